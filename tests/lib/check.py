@@ -213,6 +213,7 @@ def stages():
               environment=asan),
         *(Stage(stage, f"{pytest} {' '.join(files[stage])}", ["build asan"], count_summary, 2400, environment=asan) for stage in files),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py", ["build asan"], count_summary, 2400, environment=asan),
+        Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
         Stage("unit tsan", unit("tsan"), ["build tsan"], count_cmocka, 1200),
         Stage("threads", f"{PYTHON} tests/scenario/run.py --binary build/tsan/cli/holdfast-test {THREADS}", ["build tsan"],

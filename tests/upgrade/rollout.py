@@ -1,0 +1,166 @@
+"""A rolling upgrade from the released binary to this tree's, recording what test_upgrade.py compares."""
+import json
+import os
+import signal
+import sys
+import urllib.request
+from pathlib import Path
+
+import psycopg
+from stack import free_port
+from world import Pod
+
+PATIENCE = 120
+HANDLER = f"{sys.executable} {Path(__file__).with_name('handler.py')}"
+SLEEP_S = 3600
+WAIT = {"decision": "wait_signal", "name": "go"}
+KINDS = ("plain", "encrypted")
+TABLES = ("agent_tasks", "agent_runs", "run_data", "tool_operations", "operation_evidence", "run_history", "requests",
+          "signals", "timers", "outbox_events")
+SQL_INTERFACE = """
+    SELECT p.oid::regproc::text, a.mode::text, a.name, a.type::regtype::text
+      FROM pg_proc p, unnest(p.proargmodes, p.proargnames, coalesce(p.proallargtypes, p.proargtypes)) a(mode, name, type)
+     WHERE p.pronamespace::regnamespace::text ~ '^holdfast_v[0-9]+$'
+    UNION ALL
+    SELECT table_schema || '.' || table_name, 'view', column_name, data_type
+      FROM information_schema.columns JOIN information_schema.views USING (table_schema, table_name)
+     WHERE table_schema LIKE 'holdfast%'"""
+
+
+class Rollout:
+    def __init__(self, world, old, new):
+        self.world, self.old, self.new = world, old, new
+        self.folder = Path(world.dir)
+        self.inputs, self.ports = {}, {}
+        self.bank = world.remotes["bank"] = world.services.remote(world, "bank")
+        (self.folder / "key").write_text(os.urandom(32).hex())
+        del world.sections["dispatch"]["claim_ttl_ms"]
+        world.sections |= {
+            "lease": {},  # the defaults: a slow machine must not cause a takeover
+            "key.k1": {"file": self.folder / "key"},
+            "handler.agent": {"command": HANDLER, "processes": 4},
+            "tool.pay": {"url": f"{self.bank.url}/pay", "allow_private": "true"},
+            "tool.silent": {"url": f"{self.bank.url}/pay?fault=close_after", "allow_private": "true"},
+        }
+
+    def sql(self, query, *values):
+        with psycopg.connect(self.world.dsn) as connection:
+            return connection.execute(query, values or None).fetchall()
+
+    def cli(self, binary, *arguments, dsn=None, check=True):
+        self.world.binary = binary
+        dsn = dsn or self.world.services.dsn_of(self.world, "operator")
+        return self.world.run_command(*arguments, "--set", f"postgres.dsn={dsn}", check=check, within=PATIENCE)
+
+    def wait(self, what, fact):
+        self.world.wait(f"still waiting for {what}", fact, PATIENCE)
+
+    def start(self, name, binary, *settings):
+        self.world.binary, self.ports[name] = binary, free_port()
+        pod = self.world.pods[name] = Pod(self.world, name)
+        pod.start([f"admin.listen=127.0.0.1:{self.ports[name]}", f"handler.on_{name}.command={HANDLER}", *settings])
+        self.wait(f"pod {name}", lambda: pod.process.poll() is not None
+                  or any(line.get("event") == "pod.running" for line in pod.lines()))
+        assert pod.process.poll() is None, pod.lines()[-5:]
+
+    def stop(self, name):
+        self.world.pods[name].signal(signal.SIGTERM)
+        return self.world.pods[name].process.wait(PATIENCE)
+
+    def submit(self, task, handler="agent", **value):
+        self.inputs[task] = value | {"note": f"note of {task}"}
+        record = {"task_id": task, "request_id": task, "handler": handler, "input": self.inputs[task]}
+        self.world.produce("tasks", task, json.dumps(record))
+
+    def await_run(self, task, condition="status = 'succeeded'"):
+        self.wait(f"{task}: {condition}",
+                  lambda: self.sql(f"SELECT FROM holdfast.agent_runs WHERE task_id = %s AND {condition}", task))
+
+    def await_published(self):
+        self.wait("the relay", lambda: not self.sql("SELECT FROM holdfast.outbox_events"))
+
+    def unknown_operations(self):
+        return self.sql("SELECT operation_id, revision FROM holdfast.tool_operations WHERE status = 'unknown' ORDER BY 1")
+
+    def rows(self):
+        return {table: [row for row, in self.sql(f"SELECT to_jsonb(t) FROM holdfast.{table} t")] for table in TABLES}
+
+    def snapshot(self, binary):
+        commands = [("show", task) for task in self.inputs] + [("op", "show", op) for op, _ in self.unknown_operations()]
+        commands += [("op", "list"), ("gate", "status"), ("topics", "check"), ("doctor",)]
+        return {"rows": self.rows(), "sql": set(self.sql(SQL_INTERFACE)),
+                "json": {words: list(map(json.loads, self.cli(binary, *words, "--json", check=False).stdout.splitlines()))
+                         for words in commands}}
+
+    def metric_types(self, name):
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[name]}/metrics", timeout=PATIENCE) as response:
+            return {line for line in response.read().decode().splitlines() if line.startswith("# TYPE")}
+
+    def create_runs(self, kind):
+        states = {
+            "succeeded": ({}, "status = 'succeeded'"),
+            "failed": ({"fail_until": str(self.folder / "fixed")}, "status = 'failed'"),
+            "cancelled": ({"wait": WAIT}, "wait_signal = 'go'"),
+            "waiting": ({"wait": WAIT}, "wait_signal = 'go'"),
+            "sleeping": ({"wait": {"decision": "sleep", "ms": SLEEP_S * 1000}}, "wait_until IS NOT NULL"),
+            "unknown": ({"tool": "silent"}, "run_id IN (SELECT run_id FROM holdfast.tool_operations WHERE status = 'unknown')"),
+        }
+        for state, (value, _) in states.items():
+            self.submit(f"{kind}-{state}", **value)
+        for state, (_, condition) in states.items():
+            self.await_run(f"{kind}-{state}", condition)
+        self.cli(self.old, "cancel", f"{kind}-cancelled", "--reason", "withdrawn")
+
+    def populate(self):
+        """Leaves one old pod running, with two steps in progress and its events unpublished."""
+        self.start("first", self.old)
+        self.create_runs("plain")
+        self.await_published()
+        self.old_metrics = self.metric_types("first")
+        self.stop("first")
+        self.world.set("encryption", "write_key", "k1")
+        self.start("old", self.old, "relay.enabled=false")
+        self.create_runs("encrypted")
+        for task in ("running", "orphaned"):
+            self.submit(task, run_until=str(self.folder / task))
+            self.wait(task, (self.folder / f"{task}.starts").exists)
+
+    def migrate(self):
+        self.before = self.snapshot(self.old)
+        self.cli(self.new, "migrate", dsn=self.world.dsn)
+        self.cli(self.new, "migrate", "--check", dsn=self.world.dsn)
+        self.cli(self.new, "topics", "apply")
+        self.after = self.snapshot(self.new)
+        self.submit("old-pod-alone")
+        self.await_run("old-pod-alone")
+
+    def run_together(self):
+        self.start("new", self.new)
+        self.start("restarted", self.old)  # an old pod must also be able to start on the new schema
+        for n, handler in enumerate(("on_old", "on_new", "on_restarted", "agent") * 3):
+            self.submit(f"mixed-{n}", handler)
+        (self.folder / "running").touch()
+        (self.folder / "fixed").touch()
+        for kind, binary, (operation, revision) in zip(KINDS, (self.old, self.new), self.unknown_operations(), strict=True):
+            self.submit(f"{kind}-succeeded")  # a resend, under a request_id that the release stored
+            self.cli(binary, "signal", f"{kind}-waiting", "go", "--payload", "{}")
+            self.cli(binary, "retry", f"{kind}-failed")
+            self.cli(binary, "op", "resolve", operation, "--succeeded", "--revision", str(revision), "--result", "{}",
+                     "--evidence", "statement", "--reason", "checked")
+        for task in self.inputs:
+            if not task.endswith(("sleeping", "cancelled", "orphaned")):
+                self.await_run(task)
+        self.wait("ingest", lambda: self.world.services.lag(self.world, "tasks") == 0)
+
+    def finish(self):
+        self.stop("restarted")
+        assert self.stop("new") == 0
+        self.world.pods["old"].end()
+        (self.folder / "orphaned").touch()
+        self.world.services.clock.set(SLEEP_S)  # ends the sleeps and the killed pod's leases
+        self.start("last", self.new)
+        for task in ("orphaned", "plain-sleeping", "encrypted-sleeping"):
+            self.await_run(task)
+        self.await_published()
+        self.new_metrics = self.metric_types("last")
+        assert self.stop("last") == 0

@@ -1,0 +1,140 @@
+"""Data, pods, configuration and scripts of the last release keep working. HOLDFAST_TEST_BINARY is the new binary."""
+import json
+import os
+import re
+import subprocess
+from collections import Counter
+
+import pytest
+from release import released_binary
+from rollout import Rollout
+from services import Services
+from stack import ROOT
+from world import World, always
+
+NEW = os.path.abspath(os.environ.get("HOLDFAST_TEST_BINARY", f"{ROOT}/build/debug/cli/holdfast-test"))
+
+
+@pytest.fixture(scope="module")
+def old():
+    return released_binary()
+
+
+@pytest.fixture(scope="module")
+def rollout(old, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("upgrade")
+    with Services(str(folder), old) as services:
+        world = World(services, "upgrade", str(folder / "pods"), old, 900)
+        try:
+            made = Rollout(world, old, NEW)
+            made.populate()
+            made.migrate()
+            made.run_together()
+            made.finish()
+            yield made
+        except Exception:
+            print(f"logs: {folder}")
+            for pod in world.pods.values():
+                print(pod.name, *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:], sep="\n")
+            raise
+        finally:
+            world.end()
+            services.stack.kafka.discard()
+
+
+def output(*command):
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
+
+
+def leaves(value, path=()):
+    """The (path, value) pairs of a JSON document, without array positions."""
+    if isinstance(value, dict):
+        return {leaf for key, item in value.items() for leaf in leaves(item, (*path, key))}
+    if isinstance(value, list):
+        return {leaf for item in value for leaf in leaves(item, (*path, "[]"))}
+    return {(path, value)}
+
+
+def missing(before, after):
+    """Rows that were removed or changed. Added columns are allowed."""
+    return [row for row in before if not any(row.items() <= other.items() for other in after)]
+
+
+def test_migration_keeps_every_row(rollout):
+    for table, rows in rollout.before["rows"].items():
+        assert missing(rows, rollout.after["rows"][table]) == [], table
+
+
+def test_history_is_intact_at_the_end(rollout):
+    for table in ("run_history", "operation_evidence"):
+        assert rollout.before["rows"][table]
+        assert missing(rollout.before["rows"][table], rollout.rows()[table]) == []
+
+
+def test_every_run_ends_once_with_its_output(rollout):
+    ends = {}
+    for record in rollout.world.whole("results"):
+        event = json.loads(record["value"])
+        if event["type"] in ("run.succeeded", "run.failed", "run.cancelled"):
+            ends.setdefault(event["task_id"], []).append(event.get("output") or event["type"])
+    assert ends == {task: {"cancelled": ["run.cancelled"], "failed": ["run.failed", value]}.get(task.split("-")[-1], [value])
+                    for task, value in rollout.inputs.items()}
+    always(rollout.world)
+
+
+def test_no_effect_happens_twice(rollout):
+    tasks = dict(rollout.sql("SELECT run_id::text, task_id FROM holdfast.agent_runs"))
+    keys = [execution["key"].split("/") for execution in rollout.bank.call("/_ledger")["executions"]]
+    assert Counter((tasks[run], step) for _, run, step, _ in keys) == {
+        (task, step): 1 for task in rollout.inputs for step in ("first", "second")
+        if step == "first" or not task.endswith("cancelled")}
+
+
+def test_a_running_step_restarts_only_when_its_pod_dies(rollout):
+    assert (rollout.folder / "running.starts").read_text().split() == ["first"]
+    assert (rollout.folder / "orphaned.starts").read_text().split() == ["first", "save"]
+
+
+def test_unpublished_events_are_published_once(rollout):
+    published = Counter(record["headers"]["ce_id"] for record in rollout.world.whole("results"))
+    assert {published[row["event_id"]] for row in rollout.before["rows"]["outbox_events"]} == {1}
+
+
+def test_encrypted_values_stay_encrypted(rollout):
+    stored = json.dumps(rollout.rows())
+    assert "note of plain" in stored
+    assert "note of encrypted" not in stored
+
+
+def test_json_fields_keep_their_names_and_types(rollout):
+    def fields(document):
+        return {(path, float if type(value) is int else type(value)) for path, value in leaves(document) if value is not None}
+
+    for command, document in rollout.before["json"].items():
+        assert document, command
+        assert fields(document) - fields(rollout.after["json"][command]) == set(), command
+
+
+def test_sql_interface_and_metrics_remain(rollout):
+    assert any(name.endswith(".submit") for name, *_ in rollout.before["sql"])
+    assert rollout.before["sql"] - rollout.after["sql"] == set()
+    assert rollout.old_metrics
+    assert rollout.old_metrics - rollout.new_metrics == set()
+
+
+def test_every_command_and_flag_remains(old):
+    commands = re.findall(r"^## holdfast((?: [a-z]+\b)+)", output(old, "docs"), re.MULTILINE)
+    assert len(commands) > 25
+    for command in commands:
+        before, after = ({flag for pair in re.findall(r"^ +(?:(-\w), )?(--[\w-]+)", output(binary, *command.split(), "--help"),
+                                                      re.MULTILINE) for flag in pair if flag} for binary in (old, NEW))
+        assert before and before <= after, command
+
+
+def test_a_file_with_every_released_option_loads(old, tmp_path):
+    path = tmp_path / "holdfast.conf"
+    path.write_text(output(old, "config", "print", "--set", "handler.h.command=true", "--set", "tool.t.url=https://t.example"))
+    before, after = ({re.sub(r"\s+[;#].*", "", line) for line in output(binary, "config", "print", "-c", path).splitlines()
+                      if re.match(r"[\w.]+ =", line)} for binary in (old, NEW))
+    assert len(before) > 50
+    assert before - after == set()
