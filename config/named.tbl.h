@@ -113,6 +113,9 @@ NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child proces
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
 NAMED(handler, processes, INT, "4", 1, 1000, "", 0, "Child processes; each works on one step at a time")
+NAMED(handler, max_steps, INT, "0", 0, 1000000000, "", 0, "Replace a child process after it has executed this many steps. 0: never")
+NAMED(handler, prefetch_ms, INT, "50", 0, 1000, "ms", 0,
+      "If steps are shorter than this, lease this much work per process in advance. 0: lease a run only when a process is free")
 NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long a step may take before the child is ended")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
       "First back-off after a failed attempt; doubles with every failure")

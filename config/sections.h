@@ -254,6 +254,8 @@ struct config_handler {
     const char *command;
     const char *env; /* names of variables */
     int64_t processes;
+    int64_t max_steps;
+    int64_t prefetch_ms;
     int64_t timeout_ms;
     int64_t retry_ms;
     int64_t retry_max_ms;

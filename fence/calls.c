@@ -81,10 +81,12 @@ const struct db_call call_retry = DB_CALL("retry", retry_params, retry_columns, 
 #define SESSION(member) DB_SCALAR(struct fence_session_in, member)
 static const struct db_param acquire_params[] = {
     SESSION(owner), SESSION(token), SESSION(run_ids), SESSION(ttl_ms), SESSION(handlers),
+    SESSION(slots), SESSION(prefetch), SESSION(suspects),
 };
 static const struct db_param claim_params[] = {
     SESSION(owner),    SESSION(token),  SESSION(limit),   SESSION(ttl_ms),
     SESSION(handlers), SESSION(except), SESSION(careful),
+    SESSION(slots), SESSION(prefetch), SESSION(suspects),
 };
 #define ACQUIRED(member) DB_COLUMN(struct fence_acquired, member)
 #define ACQUIRED_COLUMNS                                                                           \

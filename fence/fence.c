@@ -403,6 +403,9 @@ static struct fence_session_in session_in(const struct fence_session *s)
         .token = s->token,
         .ttl_ms = s->ttl_ms,
         .handlers = {s->handlers, s->handler_n, false},
+        .slots = {s->slots, s->handler_n, s->slots == NULL},
+        .prefetch = {s->prefetch, s->handler_n, s->slots == NULL},
+        .suspects = {s->suspects, s->slots == NULL},
     };
 }
 

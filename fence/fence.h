@@ -231,6 +231,9 @@ struct fence_session {
     int64_t ttl_ms;
     const struct span *handlers; /* that this pod serves */
     size_t handler_n;
+    /* Free capacity, parallel to `handlers` (see admit_runs.sql). NULL: unlimited. */
+    const int64_t *slots, *prefetch;
+    int32_t suspects;
     const struct uuid *except; /* fence_claim: runs that are left to others */
     size_t except_n;
 };

@@ -12,6 +12,8 @@ struct fence_session_in {
     int64_t ttl_ms;
     int32_t limit;
     struct db_texts handlers;
+    struct db_ints slots, prefetch;
+    struct db_int32 suspects;
     struct db_uuids run_ids, except;
     bool careful;
 };

@@ -8,19 +8,27 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "fence/prefilter.h"
-#include "pool/exec_int.h"
+#include "pool/handler_int.h"
 #include "pool/pool_int.h"
 
 /* How often an idle pod looks at what is ready; hints and the sweep make it look at once. */
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
 #define CLAIM_REFUSED_US CLOCK_SECOND
+/* While crash suspects are kept out, nothing else announces that they may start. */
+#define CLAIM_ISOLATED_US (100 * CLOCK_MS)
+/* A few wake-ups are enough for a backlog: a pod that finds work keeps claiming. */
+#define FORWARD_WINDOW_US (100 * CLOCK_MS)
+enum { FORWARD_MAX = 8 };
+
 struct acquire {
     struct pool *pool;
     struct fence *fence;
     struct prefilter *prefilter;
     struct arena *arena; /* of one round */
     size_t batch;
-    int64_t claim_us;            /* when to look at what is ready */
+    int64_t claim_us; /* when to look at what is ready */
+    int64_t forward_until_us;
+    size_t forwarded;            /* wake-ups sent in the window that ends then */
     bool gate_closed, gate_told; /* at the last look; told: in the log */
 };
 
@@ -32,28 +40,18 @@ struct term {
     bool in_doubt; /* an earlier answer to the same call is not known */
 };
 
-static struct term new_term(struct acquire *a)
+static struct term new_term(struct acquire *a, bool by_name)
 {
     const struct config *cfg = a->pool->cfg;
     struct uuid token = uuid_v4();
     char text[UUID_TEXT_SIZE];
     char *owner = arena_printf(a->arena, "%s/%s", cfg->pod.name, uuid_format(token, text));
-    struct span *handlers = arena_array(a->arena, cfg->n_handlers + 1, sizeof(*handlers));
-    size_t handler_n = 0;
-    for (size_t i = 0; i < cfg->n_handlers; i++)
-        if (exec_serves(a->pool->exec, &cfg->handlers[i]))
-            handlers[handler_n++] = span_of(cfg->handlers[i].name);
-    return (struct term){
-        .session =
-            {
-                .owner = span_of(owner),
-                .token = token,
-                .ttl_ms = cfg->lease.ttl_ms,
-                .handlers = handlers,
-                .handler_n = handler_n,
-            },
+    struct term term = {
+        .session = {.owner = span_of(owner), .token = token, .ttl_ms = cfg->lease.ttl_ms},
         .first_asked_us = clock_mono_us(),
     };
+    capacity_offer(a->pool->capacity, by_name, a->arena, &term.session);
+    return term;
 }
 
 /* ---- acquired ---- */
@@ -67,6 +65,8 @@ static void begin(struct acquire *a, const struct term *term, const struct fence
     s->pool = p;
     s->prefiltered = prefiltered;
     s->config = config_handler(p->cfg, s->handler.p);
+    s->prefetched = row->attempt == 0;
+    capacity_reserve(p->capacity, s);
     if (s->takeover) {
         metric_add(METRIC_TAKEOVERS, NO_LABELS, 1);
         metric_observe(METRIC_WORKFLOW_TAKEOVER_DURATION, NO_LABELS,
@@ -85,9 +85,9 @@ static void begin(struct acquire *a, const struct term *term, const struct fence
         s->phase = SESSION_FAILED;
     }
     if (sessions_add(p->sessions, s, p->steps))
-        exec_nudge(p->exec); /* the older term's handler should hear it */
+        handlers_nudge(p); /* the older term's handler should hear it */
     STOP_POINT("acquire.held");
-    step_push(p, s);
+    step_start(p, s);
 }
 
 /* ---- runs that this pod has no key for ---- */
@@ -179,6 +179,18 @@ static bool ask_again(struct acquire *a, struct term *term, enum outcome o)
 
 /* ---- by name ---- */
 
+/* Tells other pods about a run for which this pod has no capacity. The wake-up has no epoch, so its
+ * receiver claims from the queue and does not forward it again. */
+static void forward(struct acquire *a, struct uuid run_id)
+{
+    if (clock_mono_us() >= a->forward_until_us) {
+        a->forward_until_us = clock_deadline_us(FORWARD_WINDOW_US);
+        a->forwarded = 0;
+    }
+    if (a->forwarded++ < FORWARD_MAX)
+        hint_others(a->pool, run_id, 0);
+}
+
 /* Each run once, with the highest epoch that was named, and none that a claim has brought here
  * meanwhile, or that is left to others. */
 static size_t distinct(struct acquire *a, struct hint *hints, size_t n)
@@ -193,7 +205,11 @@ static size_t distinct(struct acquire *a, struct hint *hints, size_t n)
                 if (hints[k].epoch < hints[i].epoch)
                     hints[k].epoch = hints[i].epoch;
             }
-        if (!again)
+        if (again)
+            continue;
+        if (hints[i].handler != NULL && capacity_defer(a->pool->capacity, hints[i].handler))
+            forward(a, hints[i].run_id);
+        else
             hints[kept++] = hints[i];
     }
     return kept;
@@ -218,7 +234,7 @@ static size_t filtered(struct acquire *a, const struct term *term, struct hint *
 
 static void acquire_named(struct acquire *a, struct hint *hints, size_t n)
 {
-    struct term term = new_term(a);
+    struct term term = new_term(a, true);
     struct prefilter_key *keys;
     n = filtered(a, &term, hints, distinct(a, hints, n), &keys);
     if (n == 0)
@@ -235,24 +251,44 @@ static void acquire_named(struct acquire *a, struct hint *hints, size_t n)
     if (o != OUTCOME_OK)
         return;
     leave_sealed(a, &term, rows, n);
-    size_t vain = 0;
+    capacity_observe(a->pool->capacity, &term.session, rows, n, false);
+    /* Runs that were given a slot start before prefetched ones. */
+    bool *taken = arena_array(a->arena, n, sizeof(*taken));
     for (size_t i = 0; i < n; i++)
-        if (!take_answer(a, &term, &rows[i], true))
+        taken[i] = rows[i].attempt > 0 && take_answer(a, &term, &rows[i], true);
+    size_t vain = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (rows[i].attempt == 0)
+            taken[i] = take_answer(a, &term, &rows[i], true);
+        if (!taken[i])
             keys[vain++] = keys[i];
+        if (rows[i].outcome == OUTCOME_NOT_READY)
+            forward(a, runs[i]);
+    }
     pool_tell_events(a->pool); /* what was taken has started, or ended */
     prefilter_drop(a->prefilter, keys, vain);
 }
 
 /* ---- from what is ready ---- */
 
+/* True if the claim may have left ready runs behind although slots are free: a run ended instead of
+ * starting, or a crash suspect displaced others. */
+static bool fell_short(const struct fence_acquired *rows, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (rows[i].outcome != OUTCOME_ACQUIRED || rows[i].attempt > 1)
+            return true;
+    return false;
+}
+
 static void claim(struct acquire *a, size_t room)
 {
     size_t limit = room < a->batch ? room : a->batch;
-    struct term term = new_term(a);
+    struct term term = new_term(a, false);
     struct uuid *left = arena_array(a->arena, LEFT_MAX, sizeof(*left));
     term.session.except = left;
     term.session.except_n = left_list(a->pool->left, left);
-    struct fence_acquired *rows;
+    struct fence_acquired *rows = NULL;
     size_t n = 0;
     enum outcome o;
     do {
@@ -270,8 +306,13 @@ static void claim(struct acquire *a, size_t room)
         a->gate_told = false;
     }
     /* With a full list those come again that were forgotten for others. */
-    bool more = n == limit && term.session.except_n < LEFT_MAX;
-    int64_t pause_us = a->gate_closed ? CLAIM_REFUSED_US : more ? 0 : CLAIM_IDLE_US;
+    if (o != OUTCOME_OK || a->gate_closed ||
+        (term.session.except_n == LEFT_MAX && n > 0 && rows[0].sealed == SEAL_NO_KEY))
+        n = 0;
+    bool more = (n == limit || fell_short(rows, n)) && term.session.except_n < LEFT_MAX;
+    capacity_observe(a->pool->capacity, &term.session, rows, n, !more);
+    int64_t idle_us = term.session.suspects == 0 ? CLAIM_ISOLATED_US : CLAIM_IDLE_US;
+    int64_t pause_us = a->gate_closed ? CLAIM_REFUSED_US : more ? 0 : idle_us;
     a->claim_us = clock_deadline_us(pause_us);
 }
 
@@ -287,6 +328,16 @@ static void look(struct acquire *a, struct hint *hints)
 {
     struct pool *p = a->pool;
     size_t room = room_of(p);
+    if (capacity_wants_claim(p->capacity))
+        a->claim_us = 0;
+    /* The queue goes before hints, so that new runs overtake neither priority nor age. */
+    if (room > 0 && clock_mono_us() >= a->claim_us) {
+        arena_reset(a->arena);
+        claim(a, room);
+        room = room_of(p);
+        if (capacity_wants_claim(p->capacity))
+            a->claim_us = 0;
+    }
     int64_t wait_us = room == 0 ? CLAIM_IDLE_US : a->claim_us - clock_mono_us();
     bool nudged;
     size_t n = hints_take(p->hints, hints, room < a->batch ? room : a->batch,
@@ -296,11 +347,8 @@ static void look(struct acquire *a, struct hint *hints)
     arena_reset(a->arena);
     if (n > 0)
         acquire_named(a, hints, n);
-    room = room_of(p);
-    if (room > 0 && (nudged || clock_mono_us() >= a->claim_us)) {
-        arena_reset(a->arena);
-        claim(a, room);
-    }
+    if (nudged)
+        a->claim_us = 0;
     metric_set(METRIC_QUEUE_LENGTH, LABELS("hints"), (double)hints_len(p->hints));
 }
 

@@ -49,6 +49,14 @@ struct span decision_failure(struct arena *arena, const char *reason, struct spa
     return json_build(b, failure);
 }
 
+struct span decision_failure_field(struct span failure, const char *member, struct arena *arena)
+{
+    const struct json_value *v;
+    struct json_error error;
+    return json_parse(failure, NULL, arena, &v, &error) ? json_text(json_get(v, member))
+                                                        : SPAN_NULL;
+}
+
 int64_t decision_backoff_ms(int32_t failures, int64_t first_ms, int64_t last_ms)
 {
     int64_t ms = first_ms > 0 ? first_ms : 1;

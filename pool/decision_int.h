@@ -53,6 +53,8 @@ struct decision decision_retry(struct span failure, int64_t retry_ms);
 void decision_consume(struct decision *d, struct span signals, struct arena *arena);
 /* {"reason","detail"} */
 struct span decision_failure(struct arena *arena, const char *reason, struct span detail);
+/* A string field of such a failure, or SPAN_NULL. "detail" may quote a payload. */
+struct span decision_failure_field(struct span failure, const char *member, struct arena *arena);
 
 /* Back-off of a handler's nth failure (from 0), with jitter. */
 int64_t decision_backoff_ms(int32_t failures, int64_t first_ms, int64_t last_ms);

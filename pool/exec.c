@@ -12,12 +12,12 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "pool/exec_child_int.h"
+#include "pool/handler_int.h"
 
 /* A handler that cannot be started is not tried at every step. */
 #define SPAWN_PAUSE_US CLOCK_SECOND
-#define LEAVE_US (10 * CLOCK_SECOND)
 #define CHILD_GRACE_US (500 * CLOCK_MS)
-#define LOOK_US (250 * CLOCK_MS)
+#define LOOK_US (100 * CLOCK_MS)
 #define NUDGE_TAG UINT64_MAX
 enum { EVENTS_MAX = 64 };
 
@@ -32,7 +32,8 @@ struct exec_handler {
     size_t n;
     struct waiting waiting; /* sessions for which no child is free */
     int64_t spawn_us;       /* not before */
-    atomic_bool lost;       /* all its processes are: it serves nobody */
+    bool lost;              /* all its processes are: it serves nobody */
+    atomic_size_t slots;    /* processes that run or may be started */
 };
 
 struct exec {
@@ -73,8 +74,9 @@ static struct session *get(struct waiting *w)
 
 /* ---- from other threads ---- */
 
-void exec_nudge(struct exec *e)
+static void exec_nudge(struct pool *p)
 {
+    struct exec *e = p->exec;
     if (e == NULL)
         return;
     uint64_t one = 1;
@@ -88,12 +90,12 @@ static void hand_over(struct exec *e, struct session *s)
         LOCK_SCOPE(&e->lock);
         put(&e->inbox, s);
     }
-    exec_nudge(e);
+    exec_nudge(e->pool);
 }
 
-void exec_start(struct exec *e, struct session *s)
+static void exec_start(struct pool *p, struct session *s)
 {
-    hand_over(e, s);
+    hand_over(p->exec, s);
 }
 
 void exec_saved(struct exec *e, struct session *s)
@@ -127,7 +129,13 @@ static void read_inbox(struct exec *e)
         }
         struct exec_handler *h = handler_of(e, s);
         CHECK(h != NULL); /* only runs of handlers that this pod serves are acquired */
-        put(&h->waiting, s);
+        if (s->handler_us > 0 && h->waiting.first != NULL) { /* it had a slot: keep its turn */
+            s->queued = h->waiting.first;
+            h->waiting.first = s;
+            h->waiting.n++;
+        } else {
+            put(&h->waiting, s);
+        }
     }
 }
 
@@ -143,17 +151,6 @@ static struct exec_child *free_child(struct exec_handler *h)
         cold = c;
     }
     return cold;
-}
-
-/* No process can be had here: that is no failure of the handler's, and another pod may have one. */
-static void leave(struct session *s, struct span why)
-{
-    struct pool *p = s->pool;
-    if (left_add(p->left, s->run_id, LEAVE_US, why))
-        log_event(LOG_ERROR, "handler.cannot_start", LOG_TEXT("handler", s->config->name),
-                  LOG_UUID("run_id", s->run_id), LOG_SPAN("detail", why));
-    s->phase = SESSION_REPEAT;
-    step_push(p, s);
 }
 
 /* Gives waiting sessions to free children, in order. */
@@ -172,32 +169,41 @@ static void assign(struct exec *e, struct exec_handler *h)
             child_begin(c, s);
         } else {
             h->spawn_us = clock_deadline_us(SPAWN_PAUSE_US);
-            leave(s, why);
+            child_cannot_start(s, why);
         }
     }
 }
 
-/* Processes that do not end though they were killed. */
-static void count_lost(struct exec_handler *h)
+/* A process is no slot if it survives being killed, or while starting processes is paused. */
+static void count_slots(struct exec *e, struct exec_handler *h, int64_t now_us)
 {
-    size_t lost = 0;
-    for (size_t i = 0; i < h->n; i++)
-        lost += child_is_lost(&h->children[i]) ? 1 : 0;
-    atomic_store(&h->lost, lost == h->n);
+    size_t lost = 0, running = 0;
+    for (size_t i = 0; i < h->n; i++) {
+        struct exec_child *c = &h->children[i];
+        lost += child_is_lost(c) ? 1 : 0;
+        running += child_is_running(c) ? 1 : 0;
+        if (c->failed_to_start)
+            h->spawn_us = now_us + SPAWN_PAUSE_US;
+        c->failed_to_start = false;
+    }
+    h->lost = lost == h->n;
+    size_t slots = now_us < h->spawn_us ? running : h->n - lost;
+    if (atomic_exchange(&h->slots, slots) < slots)
+        hints_wake(e->pool->hints);
     metric_set(METRIC_CHILDREN_LOST, LABELS(h->config->name), (double)lost);
 }
 
-bool exec_serves(const struct exec *e, const struct config_handler *config)
+static size_t exec_slots(const struct pool *p, const struct config_handler *config)
 {
-    for (size_t i = 0; i < e->handler_n; i++)
-        if (e->handlers[i].config == config)
-            return !atomic_load(&e->handlers[i].lost);
-    return true;
+    for (size_t i = 0; i < p->exec->handler_n; i++)
+        if (p->exec->handlers[i].config == config)
+            return atomic_load(&p->exec->handlers[i].slots);
+    return 0;
 }
 
 /* Sessions that wait here and may not go on, or all of them when the pod stops or no process is
- * left for them, go back to the workers. */
-static void weed(struct exec *e, struct exec_handler *h)
+ * left for them, go back to the workers. So do prefetched ones that have waited too long. */
+static void weed(struct exec *e, struct exec_handler *h, int64_t now_us)
 {
     struct waiting all = h->waiting;
     h->waiting = (struct waiting){NULL, NULL, 0};
@@ -205,7 +211,7 @@ static void weed(struct exec *e, struct exec_handler *h)
     while ((s = get(&all)) != NULL)
         if (session_stopped(s) != SESSION_GOES || atomic_load(&e->pool->stopping)) {
             step_push(e->pool, s);
-        } else if (atomic_load(&h->lost)) {
+        } else if (h->lost || now_us >= capacity_prefetch_deadline_us(s)) {
             s->phase = SESSION_REPEAT; /* by another pod */
             step_push(e->pool, s);
         } else {
@@ -220,7 +226,7 @@ static int timeout_ms(const struct exec *e)
         if (child_due_us(&e->children[i]) < next_us)
             next_us = child_due_us(&e->children[i]);
     for (size_t i = 0; i < e->handler_n; i++)
-        if (e->handlers[i].waiting.n > 0 && e->handlers[i].spawn_us < next_us)
+        if (e->handlers[i].waiting.n > 0 || atomic_load(&e->handlers[i].slots) < e->handlers[i].n)
             next_us = clock_mono_us() + LOOK_US < next_us ? clock_mono_us() + LOOK_US : next_us;
     return clock_poll_ms(next_us);
 }
@@ -253,8 +259,8 @@ static void *run(void *arg)
             child_look(&e->children[i], now_us);
         size_t waiting = 0;
         for (size_t i = 0; i < e->handler_n; i++) {
-            count_lost(&e->handlers[i]);
-            weed(e, &e->handlers[i]);
+            count_slots(e, &e->handlers[i], now_us);
+            weed(e, &e->handlers[i], now_us);
             assign(e, &e->handlers[i]);
             waiting += e->handlers[i].waiting.n;
         }
@@ -280,6 +286,7 @@ static void make_children(struct exec *e, const struct config *cfg)
     size_t at = 0;
     for (size_t i = 0; i < e->handler_n; i++) {
         struct exec_handler *h = &e->handlers[i];
+        atomic_init(&h->slots, h->n);
         h->children = e->children + at;
         for (size_t k = 0; k < h->n; k++, at++)
             child_init(&e->children[at], e->pool, h->config, e->epoll, at * CHILD_ENDS);
@@ -299,7 +306,7 @@ static void free_exec(struct exec *e)
     free(e);
 }
 
-enum outcome exec_open(struct pool *p, struct exec **ret)
+static enum outcome exec_open(struct pool *p)
 {
     struct exec *e = memory_new(1, sizeof(*e));
     e->pool = p;
@@ -319,16 +326,25 @@ enum outcome exec_open(struct pool *p, struct exec **ret)
         free_exec(e);
         return OUTCOME_DB_BUG;
     }
-    *ret = e;
+    p->exec = e;
     return OUTCOME_OK;
 }
 
-void exec_close(struct exec *e)
+static void exec_close(struct pool *p)
 {
+    struct exec *e = p->exec;
     if (e == NULL)
         return;
     atomic_store(&e->closing, true);
-    exec_nudge(e);
+    exec_nudge(e->pool);
     thread_join(e->thread);
     free_exec(e);
 }
+
+const struct handler_kind exec_handler_kind = {
+    .open = exec_open,
+    .slots = exec_slots,
+    .start = exec_start,
+    .nudge = exec_nudge,
+    .close = exec_close,
+};

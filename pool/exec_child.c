@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,6 +16,8 @@
 #define LINE_MAX_BYTES ((size_t)2 << 20)
 #define STOP_GRACE_US (5 * CLOCK_SECOND)
 #define DRAIN_GRACE_US CLOCK_SECOND
+#define LEAVE_US (10 * CLOCK_SECOND)
+#define RECEIPT_POLL_US (50 * CLOCK_MS)
 enum { READ_BYTES = 65536, ERR_LINE_BYTES = 4096 };
 /* The end of a killed process is looked for after 1, 2, 4 … ms. */
 enum { DYING_FIRST_US = 1000, DYING_LAST_US = DYING_FIRST_US << 12 };
@@ -111,6 +114,7 @@ bool child_ready(struct exec_child *c, struct arena *arena, struct span *ret_why
         forget_process(c);
         return false;
     }
+    c->steps = 0;
     watch(c, c->child.out, CHILD_OUT, EPOLLIN, EPOLL_CTL_ADD);
     watch(c, c->child.in, CHILD_IN, 0, EPOLL_CTL_ADD);
     watch(c, c->err, CHILD_ERR, EPOLLIN, EPOLL_CTL_ADD);
@@ -133,6 +137,7 @@ static struct session *take_session(struct exec_child *c)
     if (c->dying_us == 0)
         c->deadline_us = CLOCK_FOREVER;
     s->child = NULL;
+    s->handler_us = clock_mono_us() - c->began_us + 1;
     return s;
 }
 
@@ -145,6 +150,47 @@ static void fail(struct exec_child *c, const char *reason, struct span detail)
     s->answer = decision_failure(session_step(s), reason, detail);
     s->phase = was_told ? SESSION_START : SESSION_FAILED;
     step_push(c->pool, s);
+}
+
+/* No process can be had here: that is no failure of the handler's, and another pod may have one. */
+void child_cannot_start(struct session *s, struct span why)
+{
+    struct pool *p = s->pool;
+    if (left_add(p->left, s->run_id, LEAVE_US, why))
+        log_event(LOG_ERROR, "handler.cannot_start", LOG_TEXT("handler", s->config->name),
+                  LOG_UUID("run_id", s->run_id), LOG_SPAN("detail", why));
+    s->phase = SESSION_REPEAT;
+    step_push(p, s);
+}
+
+/* The process has not received its step while the whole context is still in the pipe or in our
+ * buffer. Call this before the pipe is closed. */
+static void check_receipt(struct exec_child *c)
+{
+    int in_pipe = 0;
+    if (c->unread_bytes == 0 || c->child.in < 0)
+        return;
+    if (ioctl(c->child.in, FIONREAD, &in_pipe) != 0 ||
+        (size_t)in_pipe + c->out.n - c->out_at < c->unread_bytes)
+        c->unread_bytes = 0;
+}
+
+/* The process ended during a step. The attempt counts only if the step reached it. A new process
+ * that exits with status 0 may have done its work without reading, so that counts too. */
+static void process_ended(struct exec_child *c, int status, const char *how)
+{
+    if (c->unread_bytes == 0 || c->told || (c->steps == 0 && status == 0)) {
+        fail(c, "process_ended", span_of(how));
+    } else if (c->steps > 0) {
+        step_push(c->pool, take_session(c));
+    } else {
+        c->failed_to_start = true;
+        const char *why = arena_printf(c->line,
+                                       "%s before reading its first step; check handler.%s.command "
+                                       "and the handler.stderr log events",
+                                       how, c->handler->name);
+        child_cannot_start(take_session(c), span_of(why));
+    }
 }
 
 /* ---- its end: nothing waits for it, for it may sleep where no signal reaches it ---- */
@@ -174,7 +220,7 @@ static void look_for_end(struct exec_child *c)
         log_event(LOG_INFO, "handler.ended", LOG_TEXT("handler", c->handler->name),
                   LOG_INT("pid", pid), LOG_TEXT("detail", how));
         if (has_step(c))
-            fail(c, "process_ended", span_of(how));
+            process_ended(c, status, how);
         c->dying_us = 0;
         c->deadline_us = CLOCK_FOREVER;
         return;
@@ -194,6 +240,8 @@ static void look_for_end(struct exec_child *c)
 static void begin_end(struct exec_child *c)
 {
     child_kill(&c->child, SIGKILL);
+    check_receipt(c);
+    c->retiring = false;
     child_close_in(&c->child);
     close_fd(&c->child.out);
     forget_process(c);
@@ -280,7 +328,10 @@ void child_begin(struct exec_child *c, struct session *s)
 {
     c->session = s;
     s->child = c;
+    size_t before = c->out.n;
     context_write(s, &c->out);
+    c->unread_bytes = c->out.n - before;
+    c->began_us = clock_mono_us();
     restart_clock(c);
     flush(c);
 }
@@ -371,12 +422,21 @@ void child_saved(struct exec_child *c)
 
 /* ---- reading ---- */
 
+/* End of input lets the process clean up; it is killed if it takes too long. */
+static void retire(struct exec_child *c)
+{
+    child_close_in(&c->child);
+    c->retiring = true;
+    c->deadline_us = clock_deadline_us(DRAIN_GRACE_US);
+}
+
 static void take_line(struct exec_child *c, struct span line)
 {
     struct session *s = c->session;
     const struct json_value *v, *part;
     struct json_error error;
     arena_reset(c->line);
+    c->unread_bytes = 0;
     if (s == NULL) {
         kill_and_fail(c, "output_without_step",
                       SPAN_LIT("a line on standard output while no step was under way"));
@@ -387,6 +447,8 @@ static void take_line(struct exec_child *c, struct span line)
         s->answer = arena_dup(arena, line);
         s->phase = SESSION_ANSWERED;
         (void)take_session(c);
+        if (++c->steps == c->handler->max_steps)
+            retire(c);
         step_push(c->pool, s);
     } else if (json_get(v, "progress") != NULL && json_count(v) == 1) {
         restart_clock(c);
@@ -490,6 +552,7 @@ void child_serve(struct exec_child *c, enum child_end_of end, uint32_t events)
             end_by_itself(c); /* only a hang-up is told while its lines wait */
         return;
     case CHILD_IN:
+        check_receipt(c);
         if ((events & (EPOLLERR | EPOLLHUP)) != 0)
             child_close_in(&c->child); /* it reads no more; the end of its output will tell */
         else
@@ -509,8 +572,15 @@ void child_serve(struct exec_child *c, enum child_end_of end, uint32_t events)
     }
 }
 
+static bool has_unread_crash_retry(const struct exec_child *c)
+{
+    return child_is_running(c) && has_step(c) && c->session->attempt > 1 && c->unread_bytes > 0;
+}
+
 int64_t child_due_us(const struct exec_child *c)
 {
+    if (has_unread_crash_retry(c))
+        return clock_deadline_us(RECEIPT_POLL_US);
     bool waits = child_is_running(c) && c->session != NULL && c->session->saving;
     return waits ? CLOCK_FOREVER : c->deadline_us;
 }
@@ -519,6 +589,12 @@ void child_look(struct exec_child *c, int64_t now_us)
 {
     if (c->dying_us > 0 && now_us >= c->deadline_us)
         look_for_end(c);
+    if (c->retiring && now_us >= c->deadline_us)
+        end_by_itself(c);
+    if (has_unread_crash_retry(c)) {
+        capacity_extend_isolation(c->pool->capacity);
+        check_receipt(c);
+    }
     if (!child_is_running(c) || !has_step(c))
         return;
     if (!c->told && session_stopped(c->session) != SESSION_GOES)

@@ -26,7 +26,12 @@ struct exec_child {
     bool told;               /* to stop */
     int64_t deadline_us;     /* then it is killed; CLOCK_FOREVER: never */
     int64_t dying_us; /* killed; after so long its end is looked for again, at deadline_us. 0: no */
-    struct arena *line; /* scratch */
+    int64_t steps;    /* answered by this process */
+    int64_t began_us; /* when the session was assigned */
+    size_t unread_bytes;  /* size of the context; 0 once the process is known to have read any */
+    bool retiring;        /* it reached max_steps, and its input is closed */
+    bool failed_to_start; /* it exited before reading its first step; the owner resets this */
+    struct arena *line;   /* scratch */
 };
 
 void child_init(struct exec_child *c, struct pool *p, const struct config_handler *handler,
@@ -41,7 +46,7 @@ static inline bool child_is_running(const struct exec_child *c)
 /* It can be given a session. */
 static inline bool child_is_free(const struct exec_child *c)
 {
-    return c->session == NULL && c->dying_us == 0;
+    return c->session == NULL && c->dying_us == 0 && !c->retiring;
 }
 /* It should have ended long ago: it sleeps where no signal reaches it. */
 bool child_is_lost(const struct exec_child *c);
@@ -50,6 +55,8 @@ int64_t child_due_us(const struct exec_child *c);
 
 /* Starts the process if it does not run. False: *ret_why (in `arena`). */
 MUST_CHECK bool child_ready(struct exec_child *c, struct arena *arena, struct span *ret_why);
+/* Releases the run uncounted and leaves it to other pods for a while. */
+void child_cannot_start(struct session *s, struct span why);
 /* Takes the session and sends its context. */
 void child_begin(struct exec_child *c, struct session *s);
 /* Something can be read or written; events as epoll told them. */

@@ -13,18 +13,8 @@
 
 #include "pool/pool_int.h"
 
-MUST_CHECK enum outcome exec_open(struct pool *p, struct exec **ret);
-/* Takes the session; it comes back through step_push(), answered or failed. Thread: worker. */
-void exec_start(struct exec *e, struct session *s);
 /* The commit lane has answered a session's intermediate checkpoint. Thread: commit. */
 void exec_saved(struct exec *e, struct session *s);
-/* Reasons to stop have changed, or the pod stops: waiting sessions go back to the workers. Thread:
- * any. NULL is fine. */
-void exec_nudge(struct exec *e);
-/* False: none of its processes can be ended, so it takes no run. Thread: any. */
-bool exec_serves(const struct exec *e, const struct config_handler *config);
-/* Ends all children and the thread. No session may be left. */
-void exec_close(struct exec *e);
 
 /* {"context":{…}} and a newline (context.c). */
 void context_write(const struct session *s, struct text *t);

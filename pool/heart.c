@@ -6,7 +6,7 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "fence/prefilter.h"
-#include "pool/exec_int.h"
+#include "pool/handler_int.h"
 #include "pool/pool_int.h"
 
 /* A busy lease with little time left, or a lost connection: ask again this soon. */
@@ -149,7 +149,7 @@ static void renew(struct beat *b, int64_t left_us)
     if (n == 0 && atomic_load(&p->heart_away))
         atomic_store(&p->heart_away, fence_connect(p->heart_fence, 0) != OUTCOME_OK);
     if (b->changed)
-        exec_nudge(p->exec);
+        handlers_nudge(p);
 }
 
 void *heart_run(void *pool)

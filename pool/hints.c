@@ -11,7 +11,7 @@ struct hints {
     struct condition some;
     struct hint *ring;
     size_t capacity, first, n;
-    bool nudged;
+    bool nudged, woken;
 };
 
 struct hints *hints_new(size_t capacity)
@@ -51,12 +51,19 @@ void hints_nudge(struct hints *h)
     condition_signal(&h->some);
 }
 
+void hints_wake(struct hints *h)
+{
+    LOCK_SCOPE(&h->lock);
+    h->woken = true;
+    condition_signal(&h->some);
+}
+
 size_t hints_take(struct hints *h, struct hint *ret, size_t max, int64_t timeout_us,
                   bool *ret_nudged)
 {
     int64_t deadline_us = clock_deadline_us(timeout_us);
     LOCK_SCOPE(&h->lock);
-    while ((h->n == 0 || max == 0) && !h->nudged)
+    while ((h->n == 0 || max == 0) && !h->nudged && !h->woken)
         if (!condition_wait_until(&h->some, &h->lock, deadline_us))
             break;
     size_t n = h->n < max ? h->n : max;
@@ -65,7 +72,7 @@ size_t hints_take(struct hints *h, struct hint *ret, size_t max, int64_t timeout
     h->first = (h->first + n) % h->capacity;
     h->n -= n;
     *ret_nudged = h->nudged;
-    h->nudged = false;
+    h->nudged = h->woken = false;
     return n;
 }
 

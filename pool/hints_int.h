@@ -10,9 +10,12 @@
 #include "base/check.h"
 #include "base/uuid.h"
 
+struct config_handler;
+
 struct hint {
     struct uuid run_id;
-    int64_t epoch; /* that the run would get */
+    int64_t epoch;                        /* that the run would get */
+    const struct config_handler *handler; /* NULL: not known */
 };
 
 struct hints;
@@ -23,6 +26,8 @@ void hints_free(struct hints *h);
 bool hints_add(struct hints *h, struct hint hint);
 /* Work may be ready that nobody named, or room has come: look around now. Thread: any. */
 void hints_nudge(struct hints *h);
+/* Ends the wait in hints_take() without reporting a nudge. Thread: any. */
+void hints_wake(struct hints *h);
 /* Waits for a hint or a nudge, then takes at most max hints. *ret_nudged: there was a nudge since
  * the last time. */
 size_t hints_take(struct hints *h, struct hint *ret, size_t max, int64_t timeout_us,

@@ -305,7 +305,8 @@ static void hear(struct pool *p, struct arena *arena, struct broker_record *reco
     if (!wakeup_decode(record->value, arena, &wakeup, &error))
         log_event(LOG_WARN, "wakeup.not_understood", LOG_TEXT("topic", record->topic),
                   LOG_INT("partition", record->partition), LOG_INT("offset", record->offset));
-    else if (wakeup.epoch == 0 || !hints_add(p->hints, (struct hint){wakeup.run_id, wakeup.epoch}))
+    else if (wakeup.epoch == 0 ||
+             !hints_add(p->hints, (struct hint){wakeup.run_id, wakeup.epoch, NULL}))
         hints_nudge(p->hints);
     broker_done(record); /* a hint is acknowledged when heard: what it points to is in PostgreSQL */
     broker_record_free(record);

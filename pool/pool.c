@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "fence/prefilter.h"
-#include "pool/exec_int.h"
+#include "pool/handler_int.h"
 #include "pool/pool_int.h"
 #include "pool/record_int.h"
 
@@ -95,6 +95,7 @@ static void make_shared(struct pool *p)
     p->records = queue_new((size_t)cfg->pool.queue);
     p->steps = queue_new(max_running);
     p->hints = hints_new(max_running);
+    p->capacity = capacity_new(p);
     p->left = left_new();
     p->sessions = sessions_new(max_running);
     /* Half: below it a full intake opens again, whatever becomes of the letters. */
@@ -128,7 +129,7 @@ static enum outcome open_lanes(struct pool *p)
     for (size_t i = 0; i < COMMIT_LANES && o == OUTCOME_OK; i++)
         o = commit_open(cfg, names[i], &p->commits[i]);
     if (o == OUTCOME_OK)
-        o = exec_open(p, &p->exec);
+        o = handlers_open(p);
     return o;
 }
 
@@ -207,7 +208,7 @@ static void stop_taking(struct pool *p)
     pool_wake_sleepers(p);
     interrupt(p->acquire_fence);
     hints_nudge(p->hints);
-    exec_nudge(p->exec);
+    handlers_nudge(p);
     join(p->acquire, &p->acquire_runs);
 }
 
@@ -219,7 +220,7 @@ static void let_finish(struct pool *p, int64_t grace_us)
         return;
     log_event(LOG_WARN, "pool.grace_over", LOG_INT("runs", sessions_count(p->sessions)));
     sessions_stop_all(p->sessions, SESSION_DRAIN, p->steps);
-    exec_nudge(p->exec);
+    handlers_nudge(p);
     if (sessions_wait_empty(p->sessions, DRAIN_US))
         return;
     atomic_store(&p->hurry, true);
@@ -239,6 +240,7 @@ static void free_shared(struct pool *p)
     dead_free(p->dead);
     names_free(p->names);
     hints_free(p->hints);
+    capacity_free(p->capacity);
     left_free(p->left);
     sessions_free(p->sessions);
     queue_free(p->records);
@@ -277,11 +279,11 @@ void pool_stop(struct pool *p, int64_t grace_ms)
         thread_join(p->workers[i]);
     for (size_t i = 0; i < COMMIT_LANES; i++)
         commit_close(p->commits[i]);
-    exec_close(p->exec);
     atomic_store(&p->heart_over, true);
     interrupt(p->heart_fence);
     pool_wake_sleepers(p);
     join(p->heart, &p->heart_runs);
+    handlers_close(p);
     if (broker_flush(p->producer, FLUSH_MS) != BROKER_OK)
         log_event(LOG_WARN, "pool.hints_not_flushed");
     broker_producer_close(p->producer);

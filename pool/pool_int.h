@@ -11,6 +11,7 @@
 #include "base/lock.h"
 #include "base/queue.h"
 #include "broker/broker.h"
+#include "pool/capacity_int.h"
 #include "pool/hints_int.h"
 #include "pool/left_int.h"
 #include "pool/names_int.h"
@@ -38,6 +39,7 @@ struct pool {
     struct left_runs *left;
     struct sessions *sessions;
     struct commit_lane *commits[COMMIT_LANES];
+    struct capacity *capacity;
     struct exec *exec;
     struct dead_letters *dead;
     _Atomic size_t record_bytes; /* memory of records between Kafka and their durable end */
@@ -92,8 +94,9 @@ void pool_wake_sleepers(struct pool *p);
 void pool_tell_events(const struct pool *p);
 void pool_tell_intents(const struct pool *p);
 
-/* A run is due: here first, while there is room; else another pod may hear it. Thread: any. */
-void hint_run(struct pool *p, struct uuid run_id, int64_t epoch);
+/* A run is due: here first, while there is room; else another pod may hear it. `handler` is
+ * SPAN_NULL if not known. Thread: any. */
+void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span handler);
 /* To other pods, by Kafka. epoch 0: unknown, who hears it looks at what is ready. */
 void hint_others(struct pool *p, struct uuid run_id, int64_t epoch);
 
@@ -101,6 +104,12 @@ void hint_others(struct pool *p, struct uuid run_id, int64_t epoch);
 
 /* Gives a session to the workers. */
 void step_push(struct pool *p, struct session *s);
+/* Starts the step of a newly leased run. Thread: acquire. */
+void step_start(struct pool *p, struct session *s);
+/* Commits the decision that ends the step, and then ends the session. */
+void step_decide(struct pool *p, struct session *s, const struct decision *d);
+/* Releases the lease without counting the attempt, and then ends the session. */
+void step_release(struct pool *p, struct session *s);
 /* Sends what the step has decided to the run's commit lane. */
 void step_commit(struct pool *p, struct session *s, const struct decision *d,
                  void (*done)(struct commit_request *));

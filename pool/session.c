@@ -93,7 +93,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->epoch = row->epoch;
     s->revision = row->revision;
     s->deadline = row->deadline;
-    s->attempt = row->attempt;
+    s->attempt = row->attempt > 0 ? row->attempt : 1;
     s->failures = row->failures;
     s->takeover = row->takeover;
     s->first_asked_us = first_asked_us;

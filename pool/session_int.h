@@ -46,6 +46,7 @@ struct session {
     struct db_time deadline;
     int32_t attempt, failures;
     bool takeover, prefiltered;
+    bool prefetched;        /* leased without a free slot; the attempt is not counted */
     int64_t first_asked_us; /* monotonic, before this token was first sent */
     const struct config_handler *config;
 
@@ -57,6 +58,8 @@ struct session {
     struct arena *step;   /* of the step under way; NULL: none */
     struct span answer;   /* in `step` */
     int64_t step_started_us;
+    int64_t handler_us; /* how long it occupied a slot; 0 until it has left one */
+    bool reserved;      /* counted against the capacity of its handler */
     struct commit_request commit;
     void *pool;             /* for callbacks */
     void *child;            /* the exec handler's process, while it has this session */

@@ -7,7 +7,7 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "pool/exec_int.h"
-#include "pool/pool_int.h"
+#include "pool/handler_int.h"
 #include "schemas/intent.h"
 
 void step_push(struct pool *p, struct session *s)
@@ -19,6 +19,7 @@ void step_push(struct pool *p, struct session *s)
 void step_end(struct pool *p, struct session *s)
 {
     bool was_full = sessions_count(p->sessions) >= (size_t)p->cfg->pool.max_running;
+    capacity_release(p->capacity, s);
     sessions_end(p->sessions, s);
     if (was_full)
         hints_nudge(p->hints);
@@ -46,11 +47,15 @@ void hint_others(struct pool *p, struct uuid run_id, int64_t epoch)
     produce(p, p->wakeups_topic, run_id, wakeup_encode(&wakeup, arena));
 }
 
-void hint_run(struct pool *p, struct uuid run_id, int64_t epoch)
+void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span handler)
 {
+    struct hint hint = {run_id, epoch, NULL};
+    for (size_t i = 0; i < p->cfg->n_handlers && !span_is_null(handler); i++)
+        if (span_eq(handler, span_of(p->cfg->handlers[i].name)))
+            hint.handler = &p->cfg->handlers[i];
     bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) &&
                 sessions_count(p->sessions) < (size_t)p->cfg->pool.max_running;
-    if (!room || !hints_add(p->hints, (struct hint){run_id, epoch}))
+    if (!room || !hints_add(p->hints, hint))
         hint_others(p, run_id, epoch);
 }
 
@@ -83,7 +88,7 @@ void step_hints(struct pool *p, const struct session *s, const struct commit_req
     if (to_send)
         pool_tell_intents(p);
     if (r->due)
-        hint_run(p, s->run_id, s->epoch + 1);
+        hint_run(p, s->run_id, s->epoch + 1, s->handler);
 }
 
 /* ---- refusals ---- */
@@ -120,13 +125,13 @@ static void returned(struct commit_request *r)
     if (r->outcome == OUTCOME_RELEASED && left_has(p->left, s->run_id))
         hint_others(p, s->run_id, s->epoch + 1);
     else if (r->outcome == OUTCOME_RELEASED)
-        hint_run(p, s->run_id, s->epoch + 1);
+        hint_run(p, s->run_id, s->epoch + 1, s->handler);
     else
         step_refused(s, r);
     step_end(p, s);
 }
 
-static void give_back(struct pool *p, struct session *s)
+void step_release(struct pool *p, struct session *s)
 {
     atomic_store(&s->leaving, true);
     s->commit = (struct commit_request){
@@ -169,15 +174,6 @@ static bool is_plan(const struct session *s)
     return s->config == NULL || s->config->kind == HANDLER_PLAN;
 }
 
-/* The pool's own word; the rest may quote what the handler said, and the run has it. */
-static struct span said_by(struct span failure, const char *member, struct arena *arena)
-{
-    const struct json_value *v;
-    struct json_error error;
-    return json_parse(failure, NULL, arena, &v, &error) ? json_text(json_get(v, member))
-                                                        : SPAN_NULL;
-}
-
 /* The attempt failed, for a reason that is no decision of the handler's. */
 static void fail_attempt(struct pool *p, struct session *s, struct span failure)
 {
@@ -191,7 +187,7 @@ static void fail_attempt(struct pool *p, struct session *s, struct span failure)
     log_event(LOG_WARN, "step.failed", LOG_UUID("run_id", s->run_id), LOG_SPAN("task_id", s->task),
               LOG_SPAN("handler", s->handler), LOG_SPAN("owner", s->owner),
               LOG_INT("epoch", s->epoch), LOG_INT("failures", s->failures + 1),
-              LOG_SPAN("reason", said_by(failure, "reason", s->step)),
+              LOG_SPAN("reason", decision_failure_field(failure, "reason", s->step)),
               LOG_SPAN("trace_id", s->trace_id));
     step_commit(p, s, &d, answered);
 }
@@ -273,76 +269,16 @@ static void answered(struct commit_request *r)
 
 /* ---- handlers ---- */
 
-static struct fence_intent *intents_of(const struct plan_decision *plan, struct arena *arena)
+void step_decide(struct pool *p, struct session *s, const struct decision *d)
 {
-    struct fence_intent *intents = arena_array(arena, plan->intent_n + 1, sizeof(*intents));
-    for (size_t i = 0; i < plan->intent_n; i++) {
-        const struct plan_intent *from = &plan->intents[i];
-        intents[i] = (struct fence_intent){
-            .operation_id = from->operation_id,
-            .step = from->step,
-            .version = from->version,
-            .tool = from->tool,
-            .digest = from->digest,
-            .body = {from->body},
-            .capability = from->capability,
-            .declaration = {from->declaration},
-            .external_key = from->external_key,
-        };
-    }
-    return intents;
-}
-
-/* While a tool is being rolled out, another pod declares it. */
-static void leave_to_others(struct pool *p, struct session *s, const struct plan_decision *plan)
-{
-    struct span detail = said_by(plan->result, "detail", s->step);
-    if (left_add(p->left, s->run_id, plan->open ? CLOCK_SECOND : LEFT_US, detail))
-        log_event(LOG_ERROR, "step.left_to_others", LOG_UUID("run_id", s->run_id),
-                  LOG_SPAN("task_id", s->task), LOG_INT("epoch", s->epoch),
-                  LOG_SPAN("detail", detail));
-    give_back(p, s);
-}
-
-static void evaluate_plan(struct pool *p, struct session *s)
-{
-    struct arena *arena = session_step(s);
-    struct plan_run run = {s->tenant, s->run_id, s->first_run_id, s->input, s->operations};
-    struct plan_decision plan;
-    plan_evaluate(&run, p->tools, p->tool_n, arena, &plan);
-    struct decision d = decision_empty("plan");
-    switch (plan.next) {
-    case PLAN_WAIT:
-        d.intents = intents_of(&plan, arena);
-        d.intent_n = plan.intent_n;
-        d.wait_for = plan.wait_for;
-        d.wait_n = plan.wait_n;
-        d.wait_mode = plan.wait_n == 0 ? SPAN_NULL
-                      : plan.wait_all  ? SPAN_LIT("all")
-                                       : SPAN_LIT("any");
-        d.release = true;
-        break;
-    case PLAN_SUCCEEDED:
-        d = decision_succeed(plan.result);
-        break;
-    case PLAN_FAILED:
-        d = decision_fail(plan.result);
-        break;
-    case PLAN_UNABLE:
-        leave_to_others(p, s, &plan);
-        return;
-    }
     STOP_POINT("step.decided");
-    step_commit(p, s, &d, answered);
+    step_commit(p, s, d, answered);
 }
 
 static void start_handler(struct pool *p, struct session *s)
 {
     s->step_started_us = clock_mono_us();
-    if (is_plan(s))
-        evaluate_plan(p, s);
-    else
-        exec_start(p->exec, s);
+    handler_kind_of(s->config)->start(p, s);
 }
 
 /* ---- the worker ---- */
@@ -366,7 +302,7 @@ static bool stopped(struct pool *p, struct session *s)
     case SESSION_GOES:
         if (!atomic_load(&p->stopping))
             return false;
-        give_back(p, s);
+        step_release(p, s);
         return true;
     case SESSION_DOUBT:
         if (sessions_shelve(p->sessions, s))
@@ -374,7 +310,7 @@ static bool stopped(struct pool *p, struct session *s)
         return stopped(p, s); /* heart has just learnt more */
     case SESSION_DRAIN:
     case SESSION_DEADLINE:
-        give_back(p, s);
+        step_release(p, s);
         return true;
     case SESSION_CANCELLED:
     case SESSION_LOST:
@@ -391,8 +327,7 @@ static void offer_answer(struct pool *p, struct session *s)
     /* the handler has decided: that is offered once, whatever the local clock says; the database
      * judges */
     if (answer_read(p, s, s->step, &d, &why)) {
-        STOP_POINT("step.decided");
-        step_commit(p, s, &d, answered);
+        step_decide(p, s, &d);
     } else {
         fail_attempt(p, s, decision_failure(s->step, "decision_refused", why));
     }
@@ -406,6 +341,7 @@ static void work(struct pool *p, struct session *s)
             start_handler(p, s);
         return;
     case SESSION_ANSWERED:
+        capacity_release(p->capacity, s);
         /* in doubt nothing is written; once heart knows more it is offered, whatever that was */
         notice_expiry(p, s);
         if (!sessions_shelve(p->sessions, s))
@@ -418,9 +354,18 @@ static void work(struct pool *p, struct session *s)
         fail_attempt(p, s, s->answer);
         return;
     case SESSION_REPEAT:
-        give_back(p, s);
+        step_release(p, s);
         return;
     }
+}
+
+void step_start(struct pool *p, struct session *s)
+{
+    /* Workers would reorder the runs, and a prefetched one could take the slot of another. */
+    if (handler_kind_of(s->config)->runs_on_worker)
+        step_push(p, s);
+    else
+        work(p, s);
 }
 
 void *worker_run(void *pool)

@@ -209,7 +209,7 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         metric_add(METRIC_SUBMIT, LABELS(outcome_word(rows[i].outcome)), 1);
         log_answer(records[i], rows[i].outcome, rows[i].run_id);
         if (rows[i].due)
-            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1);
+            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, items[i].handler);
         finish_record(s, records[i], rows[i].outcome, rows[i].first_outcome);
     }
     return o;
@@ -247,7 +247,7 @@ static enum outcome offer_signals(struct submit *s, struct task_record **records
         metric_add(METRIC_CONTROL, LABELS("signal", outcome_word(answer)), 1);
         log_answer(records[i], answer, rows[i].run_id);
         if (rows[i].woke)
-            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1);
+            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
         finish_record(s, records[i], answer, rows[i].first_outcome);
     }
     return o;
@@ -267,7 +267,7 @@ static enum outcome offer_retries(struct submit *s, struct task_record **records
         metric_add(METRIC_CONTROL, LABELS("retry", outcome_word(answer)), 1);
         log_answer(records[i], answer, rows[i].run_id);
         if (rows[i].due)
-            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1);
+            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
         finish_record(s, records[i], answer, rows[i].first_outcome);
     }
     return o;

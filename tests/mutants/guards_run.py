@@ -25,7 +25,7 @@ ACQUIRE = (
            without("take_runs", "                      WHEN r.attempts >= r.max_attempts THEN 'attempts_exhausted'\n"),
            sql(LIFE + "attempts_are_counted_before_user_code_and_end_the_run")),
     Mutant("attempts_counted", "attempt budget", "an acquisition whose worker dies is not counted",
-           without("take_runs", ", attempts = r.attempts + 1,\n", ",\n"),
+           without("take_runs", "        attempts = r.attempts + ((r.run_id = ANY (v_waiting)) IS NOT TRUE)::integer,\n"),
            sql(LIFE + "attempts_are_counted_before_user_code_and_end_the_run")),
     Mutant("attempts_sweep", "attempt budget", "the sweep offers a run again that has no attempt left",
            without("sweep", " AND r.attempts < r.max_attempts),\n", "),\n"),

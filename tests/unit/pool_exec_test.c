@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "pool/exec_int.h"
+#include "pool/handler_int.h"
 
 #define LIMIT_US (20 * CLOCK_SECOND)
 
@@ -122,8 +123,10 @@ static int set_up(void **state)
     pool.cfg = cfg;
     pool.steps = queue_new(16);
     pool.sessions = sessions_new(16);
+    pool.left = left_new();
+    pool.capacity = capacity_new(&pool);
     pool.hints = hints_new(4);
-    assert_int_equal(exec_open(&pool, &pool.exec), OUTCOME_OK);
+    assert_int_equal(handlers_open(&pool), OUTCOME_OK);
     for (size_t i = 0; i < COMMIT_LANES; i++) {
         assert_int_equal(commit_open(cfg, "commit", &pool.commits[i]), OUTCOME_OK);
         commit_hurry(pool.commits[i]);
@@ -136,7 +139,9 @@ static int tear_down(void **state)
     (void)state;
     for (size_t i = 0; i < COMMIT_LANES; i++)
         commit_close(pool.commits[i]);
-    exec_close(pool.exec);
+    handlers_close(&pool);
+    capacity_free(pool.capacity);
+    left_free(pool.left);
     sessions_free(pool.sessions);
     queue_free(pool.steps);
     hints_free(pool.hints);
@@ -166,7 +171,7 @@ static struct session *begin(const char *handler, const char *input)
     s->pool = &pool;
     s->config = config_handler(cfg, handler);
     (void)sessions_add(pool.sessions, s, pool.steps);
-    exec_start(pool.exec, s);
+    exec_handler_kind.start(&pool, s);
     return s;
 }
 
@@ -208,7 +213,7 @@ static void stop(struct session *s, enum session_stop why)
 {
     struct fence_lease lease = {s->run_id, s->owner, s->epoch};
     assert_true(sessions_stop(pool.sessions, &lease, why, pool.steps));
-    exec_nudge(pool.exec);
+    handlers_nudge(&pool);
 }
 
 /* ---- the protocol ---- */
@@ -286,12 +291,12 @@ static void a_step_has_its_time(void **state)
     end(s);
 }
 
-static void a_command_that_is_not_there_fails_the_attempt(void **state)
+static void a_command_that_is_not_there_releases_the_run(void **state)
 {
     (void)state;
     struct session *s = begin("gone", "{}");
-    comes_back(s, SESSION_FAILED);
-    says(s, "ended with status 127");
+    comes_back(s, SESSION_REPEAT);
+    assert_true(left_has(pool.left, s->run_id));
     end(s);
 }
 
@@ -372,7 +377,7 @@ static void touch(const char *name)
 static void serves(const char *handler, bool wanted)
 {
     int64_t deadline_us = clock_deadline_us(LIMIT_US);
-    while (exec_serves(pool.exec, config_handler(cfg, handler)) != wanted) {
+    while (exec_handler_kind.slots(&pool, config_handler(cfg, handler)) != wanted) {
         assert_true(clock_mono_us() < deadline_us);
         struct timespec pause = {0, 2000000};
         (void)nanosleep(&pause, NULL);
@@ -412,7 +417,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(an_exit_fails_the_attempt_and_the_next_step_gets_a_fresh_child),
         cmocka_unit_test(anything_else_on_standard_output_fails_the_attempt),
         cmocka_unit_test(a_step_has_its_time),
-        cmocka_unit_test(a_command_that_is_not_there_fails_the_attempt),
+        cmocka_unit_test(a_command_that_is_not_there_releases_the_run),
         cmocka_unit_test(a_lost_lease_is_told_unasked_and_the_decision_still_comes),
         cmocka_unit_test(a_cancelled_run_is_told_so),
         cmocka_unit_test(who_does_not_hear_is_killed_and_that_is_no_failure),

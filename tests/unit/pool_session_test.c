@@ -289,9 +289,9 @@ static void hints_are_bounded_and_in_order(void **state)
     struct hints *h = hints_new(2);
     struct hint got[4];
     bool nudged;
-    assert_true(hints_add(h, (struct hint){{{1}}, 1}));
-    assert_true(hints_add(h, (struct hint){{{2}}, 1}));
-    assert_false(hints_add(h, (struct hint){{{3}}, 1}));
+    assert_true(hints_add(h, (struct hint){{{1}}, 1, NULL}));
+    assert_true(hints_add(h, (struct hint){{{2}}, 1, NULL}));
+    assert_false(hints_add(h, (struct hint){{{3}}, 1, NULL}));
     hints_nudge(h);
     assert_int_equal(hints_take(h, got, 4, 0, &nudged), 2);
     assert_true(nudged);

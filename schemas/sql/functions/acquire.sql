@@ -6,6 +6,8 @@
 --               is extended
 --   p_run_ids   each at most once
 --   p_handlers  that this pod serves (NULL: all); a run of another one is not_ready here
+--   p_slots, p_prefetch, p_suspects  optional: the free capacity of the pod (admit_runs). A run that does not fit is not_ready.
+--               A prefetched run has attempt 0.
 --
 -- Outcomes: acquired, busy (held; or the answer is full: context_limits()), missing, terminal, not_ready (parked),
 --           token_used (asked again: not held any more), attempts_exhausted, deadline_exceeded, context_too_large (these
@@ -16,7 +18,9 @@
 --        waits for the transaction of the holder that has validated.
 -- Tables: control, claims, worker_leases, agent_runs, ready, run_data, tool_operations, signals, outbox_events,
 --         run_history.
-CREATE OR REPLACE FUNCTION @iface@.acquire(p_owner text, p_token uuid, p_run_ids uuid[], p_ttl_ms bigint, p_handlers text[])
+DROP FUNCTION IF EXISTS @iface@.acquire(text, uuid, uuid[], bigint, text[]);
+CREATE OR REPLACE FUNCTION @iface@.acquire(p_owner text, p_token uuid, p_run_ids uuid[], p_ttl_ms bigint, p_handlers text[],
+    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
@@ -40,6 +44,7 @@ DECLARE
     k      record;
 BEGIN
     PERFORM @schema@.lease_check('acquire', p_owner, p_token, p_ttl_ms);
+    PERFORM @schema@.check_capacity('acquire', p_handlers, p_slots, p_prefetch);
     IF (SELECT count(DISTINCT i.run_id) <> count(i.run_id) FROM unnest(p_run_ids) AS i(run_id)) THEN
         RAISE EXCEPTION 'acquire: a run is named twice' USING ERRCODE = '22023';
     END IF;
@@ -62,7 +67,7 @@ BEGIN
     PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;
     t := clock_timestamp();
     -- Decide and write.
-    k := @schema@.take_runs(t, p_owner, p_token, p_run_ids, p_ttl_ms, p_handlers, false);
+    k := @schema@.take_runs(t, p_owner, p_token, p_run_ids, p_ttl_ms, p_handlers, false, p_slots, p_prefetch, p_suspects);
     RETURN QUERY SELECT c.*, v_wait FROM @schema@.step_contexts(@schema@.ordinals(v_n), p_run_ids, k.o_outcomes, k.o_takeovers,
                                                         k.o_takeover_ms, k.o_started) c;
 END $$;

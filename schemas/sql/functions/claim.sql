@@ -5,6 +5,7 @@
 -- Runs whose lease has run out are ready once the sweep has seen them.
 --   p_except  runs that are left to others: this pod has no key for what they hold (may be left out)
 --   p_careful a claim has failed: runs that cannot be taken are passed over (possible())
+--   p_slots, p_prefetch, p_suspects  as for acquire. With them, handlers share p_limit evenly among runs of equal priority.
 --
 -- Outcomes: acquired, attempts_exhausted, deadline_exceeded, context_too_large; asked again: acquired, token_used or busy (its rows
 --           are locked: ask once more, or let it run out) for what the first call took; gate_closed (one row). No row: nothing was ready.
@@ -12,8 +13,10 @@
 -- Locks: token (advisory), gate (shared), leases and runs (SKIP LOCKED), operations of runs that it ends.
 -- Tables: as acquire.
 DROP FUNCTION IF EXISTS @iface@.claim(text, uuid, integer, bigint, text[], uuid[]);
+DROP FUNCTION IF EXISTS @iface@.claim(text, uuid, integer, bigint, text[], uuid[], boolean);
 CREATE OR REPLACE FUNCTION @iface@.claim(p_owner text, p_token uuid, p_limit integer, p_ttl_ms bigint, p_handlers text[],
-                                         p_except uuid[] DEFAULT NULL, p_careful boolean DEFAULT false)
+                                         p_except uuid[] DEFAULT NULL, p_careful boolean DEFAULT false,
+    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
@@ -39,6 +42,7 @@ DECLARE
     k          record;
 BEGIN
     PERFORM @schema@.lease_check('claim', p_owner, p_token, p_ttl_ms);
+    PERFORM @schema@.check_capacity('claim', p_handlers, p_slots, p_prefetch);
     IF coalesce(p_limit, 0) <= 0 OR p_limit > (SELECT c.max_batch FROM @schema@.control c) THEN
         RAISE EXCEPTION 'claim: a limit of %', p_limit USING ERRCODE = '22023';
     END IF;
@@ -68,15 +72,21 @@ BEGIN
 
     -- Lock: each handler's front, the row locks taken in that order and under the limit; what somebody else holds is
     -- passed over.
-    SELECT array_agg(q.run_id ORDER BY q.priority DESC, q.since, q.run_id) INTO v_ids
-    FROM (SELECT c.run_id, c.priority, c.since
-          FROM unnest(v_handlers) AS h(handler)
+    SELECT array_agg(q.run_id ORDER BY q.priority DESC, q.turn, q.since, q.run_id) INTO v_ids
+    FROM (SELECT c.run_id, c.priority, c.since,
+                 CASE WHEN p_slots IS NOT NULL THEN
+                     row_number() OVER (PARTITION BY h.handler ORDER BY c.priority DESC, c.since, c.run_id) END AS turn
+          FROM (SELECT u.handler, array_position(p_handlers, u.handler) AS n FROM unnest(v_handlers) AS u(handler)) h
           CROSS JOIN LATERAL (SELECT y.run_id, y.priority, y.since
                               FROM @schema@.ready y JOIN @schema@.worker_leases l ON l.run_id = y.run_id
                               WHERE y.handler = h.handler AND y.run_id <> ALL (v_except)
+                                AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
+                                     OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
+                                         FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))
                               ORDER BY y.priority DESC, y.since, y.run_id
-                              LIMIT v_most FOR NO KEY UPDATE OF l SKIP LOCKED) c
-          ORDER BY c.priority DESC, c.since, c.run_id LIMIT v_most) q;
+                              LIMIT least(v_most, p_slots[h.n] + p_prefetch[h.n] + v_most - p_limit)
+                              FOR NO KEY UPDATE OF l SKIP LOCKED) c
+          ORDER BY c.priority DESC, turn, c.since, c.run_id LIMIT v_most) q;
     SELECT array_agg(i.run_id ORDER BY i.ord) INTO v_ids
     FROM unnest(v_ids) WITH ORDINALITY AS i(run_id, ord)
     CROSS JOIN LATERAL (SELECT 1 FROM @schema@.agent_runs r WHERE r.run_id = i.run_id
@@ -94,7 +104,7 @@ BEGIN
     END IF;
 
     -- Decide and write. What somebody else took between the look and the lock is dropped.
-    k := @schema@.take_runs(t, p_owner, p_token, v_ids, p_ttl_ms, v_handlers, true);
+    k := @schema@.take_runs(t, p_owner, p_token, v_ids, p_ttl_ms, p_handlers, true, p_slots, p_prefetch, p_suspects);
     RETURN QUERY
     SELECT c.* FROM @schema@.step_contexts(@schema@.ordinals(cardinality(v_ids)), v_ids, k.o_outcomes, k.o_takeovers,
                                            k.o_takeover_ms, k.o_started) c

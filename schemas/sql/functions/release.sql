@@ -56,12 +56,14 @@ BEGIN
 
     -- Write.
     UPDATE @schema@.worker_leases l SET owner = NULL, expires_at = t, updated_at = t WHERE l.run_id = ANY (v_release);
+    -- A prefetched run has no counted attempt. It returns to its old position in the queue.
+    INSERT INTO @schema@.ready (run_id, handler, priority, since)
+    SELECT r.run_id, r.handler, r.priority, CASE WHEN r.attempts = 0 THEN r.created_at ELSE t END
+    FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready)
+    ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
     IF p_graceful THEN
         UPDATE @schema@.agent_runs r SET attempts = 0, updated_at = t WHERE r.run_id = ANY (v_ready);
     END IF;
-    INSERT INTO @schema@.ready (run_id, handler, priority, since)
-    SELECT r.run_id, r.handler, r.priority, t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready)
-    ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
     IF 'not_holder' = ANY (v_outcomes) THEN
         PERFORM @schema@.refuse(t, 'release', array_agg(p_run_ids[o.n]), array_agg(p_epochs[o.n]),
                                 array_agg('not_holder'::text), array_agg(p_owners[o.n]), array_agg(v_epochs[o.n]))

@@ -3,16 +3,21 @@
 -- and read p_t after the last of them. Order of the answer: that of p_run_ids.
 -- p_skip: the caller may not wait for a row; a run that would end is left alone (busy) when somebody works on one of its
 -- operations.
+-- p_slots, p_prefetch, p_suspects: the free capacity of the pod (admit_runs). A run that does not fit is not_ready.
 -- Outcomes: acquired, busy, missing, terminal, not_ready, attempts_exhausted, deadline_exceeded, context_too_large. The
 -- last three end the run.
 -- Locks: operations (of runs that end).
+DROP FUNCTION IF EXISTS @schema@.take_runs(timestamptz, text, uuid, uuid[], bigint, text[], boolean);
 CREATE OR REPLACE FUNCTION @schema@.take_runs(p_t timestamptz, p_owner text, p_token uuid, p_run_ids uuid[],
     p_ttl_ms bigint, p_handlers text[], p_skip boolean,
+    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL,
     OUT o_outcomes text[], OUT o_takeovers boolean[], OUT o_takeover_ms bigint[], OUT o_started boolean[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ends    constant text[] := '{attempts_exhausted,deadline_exceeded,context_too_large}';
     v_take    uuid[];
+    v_limited boolean;
+    v_waiting uuid[];
     v_fail    uuid[];
     v_free    uuid[];
     v_reasons text[];
@@ -25,9 +30,10 @@ BEGIN
            array_agg(d.outcome = 'acquired' AND d.status = 'pending'),
            array_agg(d.run_id) FILTER (WHERE d.outcome = 'acquired'),
            array_agg(d.run_id) FILTER (WHERE d.outcome = ANY (v_ends)),
-           array_agg(d.outcome) FILTER (WHERE d.outcome = ANY (v_ends))
-    INTO o_outcomes, o_takeovers, o_takeover_ms, o_started, v_take, v_fail, v_reasons
-    FROM (SELECT i.ord, i.run_id, r.status,
+           array_agg(d.outcome) FILTER (WHERE d.outcome = ANY (v_ends)),
+           bool_or(d.attempts > 0 OR d.ord > p_slots[array_position(p_handlers, d.handler)]) FILTER (WHERE d.outcome = 'acquired')
+    INTO o_outcomes, o_takeovers, o_takeover_ms, o_started, v_take, v_fail, v_reasons, v_limited
+    FROM (SELECT i.ord, i.run_id, r.status, r.handler, r.attempts,
                  CASE WHEN l.ran_out THEN l.lapsed_at WHEN l.owner IS NOT NULL THEN l.expires_at END AS lapsed_at,
                  CASE WHEN r.run_id IS NULL OR l.run_id IS NULL THEN 'missing'
                       WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'
@@ -43,6 +49,15 @@ BEGIN
           LEFT JOIN @schema@.ready y ON y.run_id = i.run_id
           ORDER BY i.ord OFFSET 0) d;
 
+    IF v_limited AND p_slots IS NOT NULL THEN
+        SELECT a.o_admitted, a.o_prefetched INTO v_take, v_waiting
+        FROM @schema@.admit_runs(v_take, p_handlers, p_slots, p_prefetch, p_suspects) a;
+        SELECT array_agg(CASE WHEN o.outcome = 'acquired' AND NOT o.taken THEN 'not_ready' ELSE o.outcome END),
+               array_agg(o.takeover AND o.taken), array_agg(o.started AND o.taken)
+        INTO o_outcomes, o_takeovers, o_started
+        FROM (SELECT u.*, (u.run_id = ANY (v_take)) IS TRUE AS taken
+              FROM unnest(p_run_ids, o_outcomes, o_takeovers, o_started) AS u(run_id, outcome, takeover, started) OFFSET 0) o;
+    END IF;
     IF p_skip AND v_fail IS NOT NULL THEN
         v_free := @schema@.endable_runs(v_fail);
         SELECT array_agg(CASE WHEN o.outcome = ANY (v_ends) AND NOT p_run_ids[o.ord] = ANY (v_free) THEN 'busy' ELSE o.outcome END ORDER BY o.ord)
@@ -81,7 +96,8 @@ BEGIN
     WHERE l.run_id = ANY (v_take);
     -- The last write of the term before is kept beside its number: the answer to its COMMIT may have been lost.
     UPDATE @schema@.agent_runs r
-    SET status = 'running', revision = r.revision + (r.status = 'pending')::integer, attempts = r.attempts + 1,
+    SET status = 'running', revision = r.revision + (r.status = 'pending')::integer,
+        attempts = r.attempts + ((r.run_id = ANY (v_waiting)) IS NOT TRUE)::integer,
         prev_commit_id = r.commit_id, prev_commit_epoch = r.commit_epoch, prev_commit_revision = r.commit_revision,
         prev_commit_digest = r.commit_digest,
         commit_id = NULL, commit_epoch = l.epoch, commit_revision = NULL, commit_digest = NULL, updated_at = p_t

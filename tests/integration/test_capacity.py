@@ -1,0 +1,122 @@
+"""A pod leases only what its handlers can start, and a run that never reached a handler is not charged."""
+import collections
+import pathlib
+import sys
+
+import pytest
+
+from tests.integration.outbox_stack import FullPods
+from tests.lib.stack import wait_until
+
+HANDLER = pathlib.Path(__file__).with_name("capacity_handler.py")
+
+
+class Cluster(FullPods):
+    program = "holdfast-test"
+
+    def start(self, options="", before="", argument=""):
+        command = f"{before} exec {sys.executable} -S {HANDLER} $D {argument}"
+        path = pathlib.Path(self.folder, "pod.conf")
+        path.write_text(f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
+                        f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
+                        f"[handler.other]\nenv = D\ncommand = {command}\n[handler.work]\nenv = D\ncommand = {command}\n{options}\n")
+        return self.full_pod(str(path), D=self.folder)
+
+    def enqueue(self, name, count, **fields):
+        self.db.submit(*[{"task": f"{name}{n}", "handler": "work", "input": {}} | fields for n in range(count)])
+
+    def touch(self, name):
+        pathlib.Path(self.folder, name).touch()
+
+    def received(self):
+        self.touch("received")
+        return [line.split() for line in pathlib.Path(self.folder, "received").read_text().splitlines()]
+
+    def await_received(self, count):
+        wait_until(lambda: len(self.received()) >= count, 60, f"{count} steps reached a handler")
+
+    def count(self, condition):
+        return self.db.one(f"SELECT count(*) FROM @schema@.agent_runs JOIN @schema@.worker_leases USING (run_id) WHERE {condition}")
+
+    def await_count(self, condition, count):
+        wait_until(lambda: self.count(condition) == count, 60, f"{count} runs with {condition}")
+
+
+@pytest.fixture
+def cluster(build, postgres, kafka, tmp_path):
+    made = Cluster(build, postgres, kafka, tmp_path)
+    yield made
+    made.close()
+
+
+def test_an_added_pod_and_an_idle_handler_get_work_during_a_backlog(cluster):
+    cluster.enqueue("a", 600, input={"wait": "never"})
+    cluster.enqueue("b", 600, input={"wait": "never"})
+    cluster.start()
+    cluster.await_received(4)
+    cluster.submit("idle", "other")
+    cluster.await_run("idle", "succeeded")
+    cluster.start()
+    cluster.await_received(9)
+    assert [cluster.count(f"starts_with(owner, '{pod}/')") for pod in ("p1", "p2")] == [4, 4]
+    assert cluster.count("status = 'pending' AND attempts = 0") == 1192
+
+
+def test_the_highest_priority_gets_the_next_free_slot(cluster):
+    cluster.start("processes = 1")
+    for n in range(10):
+        cluster.submit(f"t{n}", "work", wait="go")
+    cluster.await_received(1)
+    cluster.produce("tasks", "urgent", {"task_id": "urgent", "handler": "work", "input": {}, "priority": 1000})
+    cluster.await_count("true", 11)
+    cluster.touch("go")
+    cluster.await_count("status = 'succeeded'", 11)
+    assert cluster.received()[1][0] == "urgent"
+
+
+def test_only_the_run_that_kills_its_pod_fails(cluster):
+    cluster.enqueue("poison", 1, input={"kill_pod": True})
+    cluster.enqueue("t", 100, input={"wait": "go"})
+    for _ in range(3):
+        assert cluster.start().wait(60) == -9
+        cluster.db.sql("UPDATE @schema@.worker_leases SET expires_at = clock_timestamp() WHERE owner IS NOT NULL")
+        cluster.db.sql("UPDATE @schema@.service_leases SET expires_at = clock_timestamp()")
+        cluster.db.sweep()
+    cluster.touch("go")
+    cluster.start()
+    cluster.await_run("poison0", "failed")
+    cluster.await_count("status = 'succeeded'", 100)
+
+
+def test_prefetched_runs_are_released_when_a_step_turns_out_slow(cluster):
+    cluster.enqueue("quick", 60)
+    cluster.enqueue("slow", 20, input={"wait": "go"})
+    cluster.start("processes = 1\nprefetch_ms = 200")
+    cluster.await_received(61)
+    wait_until(lambda: cluster.count("status = 'running' AND owner IS NULL AND attempts = 0"), 60, "a prefetched run is released")
+    cluster.await_count("owner IS NOT NULL", 1)
+    cluster.touch("go")
+    cluster.await_count("status = 'succeeded'", 80)
+    assert len(cluster.received()) == 80
+
+
+def test_a_handler_that_exits_after_each_step_fails_no_run(cluster):
+    cluster.enqueue("t", 20, max_attempts=1)
+    cluster.start("processes = 1", argument="once")
+    cluster.await_count("status = 'succeeded'", 20)
+    assert len(cluster.received()) == 20
+
+
+def test_a_handler_that_cannot_start_leaves_its_runs_to_other_pods(cluster):
+    cluster.enqueue("t", 4, max_attempts=1)
+    cluster.start(before="false &&")
+    wait_until(lambda: "before reading its first step" in cluster.logs(), 60, "the log names the cause")
+    cluster.start()
+    cluster.await_count("status = 'succeeded'", 4)
+
+
+def test_a_process_is_replaced_after_max_steps(cluster):
+    cluster.enqueue("t", 10, max_attempts=1)
+    cluster.start("processes = 1\nmax_steps = 3")
+    cluster.await_count("status = 'succeeded'", 10)
+    assert list(collections.Counter(pid for _, pid in cluster.received()).values()) == [3, 3, 3, 1]
