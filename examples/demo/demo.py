@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The demo: three pods, real tasks, one pod stopped in mid-step and continued after its work was taken over, one killed.
+"""The demo: three pods run real tasks. One is frozen until its work is taken over, a fourth joins, and one is killed.
 
 Everything it reports is read, never assumed: how tasks ended from the result topic, what was refused from PostgreSQL,
 what was paid from the payment service's own ledger. The last line of standard output is one JSON object.
@@ -113,6 +113,14 @@ class Stack:
         self.environment = dict(os.environ, HOLDFAST_CONFIG=self.facts["config"])
         self.psql_program = os.path.join(self.facts["postgres_bin"], "psql")
         self.schema = self.facts["schema"]
+        self.added = []
+
+    def add_pod(self, name: str) -> None:
+        """Starts one more pod with the settings of the others."""
+        with open(f"/proc/{self.pods['p1']['pid']}/cmdline", encoding="utf-8") as cmdline:
+            arguments = cmdline.read().split("\0")[1:-1]
+        arguments[arguments.index("--name") + 1] = name
+        self.added.append(Process([self.binary, *arguments, "--set", "admin.listen="], os.path.join(self.dir, f"{name}.log")))
 
     def command(self, *arguments, text=None):
         done = subprocess.run([self.binary, *arguments], input=text, capture_output=True, text=True, timeout=60,
@@ -158,8 +166,8 @@ class Results:
 
 def tasks():
     """What is produced: slow reports that hold leases, payments whose service answers slowly, and a few that fail."""
-    for n in range(1, 25):
-        yield {"task_id": f"report-{n}", "handler": "report", "input": {"pages": 8 + n, "seconds_a_page": 0.5}}
+    for n in range(1, 61):
+        yield {"task_id": f"report-{n}", "handler": "report", "input": {"pages": 8 + n % 8, "seconds_a_page": 0.5}}
     for n in range(1, 31):
         yield {"task_id": f"order-{n}", "handler": "plan", "input": {"steps": [
             {"id": "reserve", "tool": "payments", "request": {"amount": 10 * n, "currency": "EUR", "kind": "reserve"}},
@@ -168,7 +176,7 @@ def tasks():
     for n in range(1, 4):
         yield {"task_id": f"declined-{n}", "handler": "plan", "input": {"steps": [
             {"id": "pay", "tool": "payments_declined", "request": {"amount": n, "currency": "EUR"}}]}}
-    yield {"task_id": "withdrawn-1", "handler": "report", "input": {"pages": 200, "seconds_a_page": 0.5}}
+    yield {"task_id": "withdrawn-1", "handler": "report", "priority": 1, "input": {"pages": 200, "seconds_a_page": 0.5}}
 
 
 CONFIG = """\
@@ -310,11 +318,18 @@ class Demo:
         self.tell(f"SIGKILL to {name}: it dies with {len(held)} leases", "1;31")
         self.wait_taken_over(name, held)
 
+    def add_one(self) -> None:
+        waiting = self.stack.rows("select count(*) n from ready")[0]["n"]
+        self.stack.add_pod("p4")
+        self.tell(f"started a fourth pod, p4, while {waiting} runs were waiting")
+        held = self.watch(lambda: self.held_by("p4"), 30, "the added pod takes work")
+        self.tell(f"p4 took {len(held)} runs from the queue", "1;32")
+
     def cancel_one(self):
         done = self.stack.command("cancel", "withdrawn-1", "--reason", "the customer withdrew")
         if done.returncode:
             raise AssertionError(f"cancel: {done.stdout}{done.stderr}")
-        self.tell("cancelled withdrawn-1 while it was running")
+        self.tell("cancelled withdrawn-1 before it finished")
 
     def drain(self):
         self.watch(lambda: len({e["run_id"] for e in self.results.of(*ENDS)}) == self.submitted, 120, "every run has ended")
@@ -343,7 +358,9 @@ def count(demo, payments):
     return {"submitted": demo.accepted(), "succeeded": by_end["succeeded"], "failed": by_end["failed"],
             "cancelled": by_end["cancelled"], "takeovers": len(demo.results.of("run.taken_over")),
             "stale_writes_refused": stale, "duplicate_effects": duplicates(payments.ledger()),
-            "events": len(demo.results.all())}
+            "events": len(demo.results.all()),
+            "succeeded_by_pod": {row["pod"]: row["n"] for row in demo.stack.rows(
+                "select split_part(owner, '/', 1) pod, count(*) n from run_history where kind = 'succeeded' group by 1 order by 1")}}
 
 
 def wrongs(counts):
@@ -351,6 +368,8 @@ def wrongs(counts):
         yield "the ends do not add up to the submissions"
     if counts["failed"] != 3 or counts["cancelled"] != 1:
         yield "three orders are declined and one report is withdrawn, and that is not what was read"
+    if not counts["succeeded_by_pod"].get("p4"):
+        yield "the added pod finished no run"
     if counts["takeovers"] < 2:
         yield "fewer than two take-overs"
     if counts["stale_writes_refused"] < 1:
@@ -381,6 +400,10 @@ def summary(demo, payments, counts):
     for at, text in demo.moments:
         print(f"  {at:6.1f}s  {text}")
     ended_tasks(demo)
+    print("\n" + style("1", "Runs finished by each pod") + "  (from PostgreSQL)")
+    for pod in [*demo.stack.pods, "p4"]:
+        finished = counts["succeeded_by_pod"].get(pod, 0)
+        print(f"  {pod:<4} {finished:>3} {'#' * finished}")
     print("\n" + style("1", "What was refused") + "  (from PostgreSQL)")
     for row in demo.stack.rows("select verb, reason, split_part(owner, '/', 1) pod, sum(refused) n, min(epoch) epoch,"
                                " max(current_epoch) now from refusals group by 1, 2, 3 order by 4 desc limit 12"):
@@ -414,6 +437,7 @@ def run(arguments, directory):
         demo = Demo(stack, results)
         demo.submit()
         stopped = demo.stop_one()
+        demo.add_one()
         demo.cancel_one()
         demo.kill_one(stopped)
         demo.drain()
@@ -423,6 +447,8 @@ def run(arguments, directory):
             keep(stack, payments, directory)
         return counts
     finally:
+        for pod in stack.added if stack else ():
+            pod.end()
         for actor in (results, stack, payments):
             if actor:
                 actor.child.end()
