@@ -205,7 +205,7 @@ enum broker_result broker_open_config(const struct config *config, const char *b
 
 void broker_close(struct broker *broker)
 {
-    if (!broker)
+    if (!broker || atomic_load(&broker->has_abandoned_client))
         return;
     rd_kafka_conf_destroy(broker->consumer_conf);
     rd_kafka_conf_destroy(broker->producer_conf);

@@ -34,6 +34,7 @@ struct broker {
     _Atomic size_t waiting; /* partitions, of all consumers */
     struct lock lock;       /* cluster_id */
     char cluster_id[128];
+    atomic_bool has_abandoned_client; /* it points here, so the broker is never freed */
 };
 
 enum { TROUBLE_SIZE = 512 };

@@ -27,8 +27,7 @@ struct broker_consumer {
     int64_t revoke_wait_us, commit_interval_us;
     int64_t next_commit_us;
     bool commit_under_way; /* at most one asynchronous commit at a time */
-    char *group;
-    bool subscribed;
+    atomic_bool sent_join, sent_sync;
     bool assigned;                /* the group has given it partitions, or none, at least once */
     bool closing;                 /* nothing that the group says changes anything any more */
     rd_kafka_queue_t *left_queue; /* of a close that was given up; stays with the client */
@@ -194,8 +193,33 @@ static void on_rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err,
     }
 }
 
+/* Thread: librdkafka's own. */
+static rd_kafka_resp_err_t on_request_sent(rd_kafka_t *rk, int fd, const char *broker_name,
+                                           int32_t broker_id, int16_t api_key, int16_t api_version,
+                                           int32_t correlation_id, size_t size, void *opaque)
+{
+    enum { API_JOIN_GROUP = 11, API_SYNC_GROUP = 14 };
+    struct broker_consumer *c = consumer_of(rd_kafka_opaque(rk));
+
+    (void)fd, (void)broker_name, (void)broker_id, (void)api_version;
+    (void)correlation_id, (void)size, (void)opaque;
+    if (api_key == API_JOIN_GROUP)
+        atomic_store(&c->sent_join, true);
+    else if (api_key == API_SYNC_GROUP)
+        atomic_store(&c->sent_sync, true);
+    return RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
+static rd_kafka_resp_err_t on_new(rd_kafka_t *rk, const rd_kafka_conf_t *conf, void *opaque,
+                                  char *error, size_t error_size)
+{
+    (void)conf, (void)opaque, (void)error, (void)error_size;
+    return rd_kafka_interceptor_add_on_request_sent(rk, "holdfast", on_request_sent, NULL);
+}
+
 static void set_callbacks(rd_kafka_conf_t *conf)
 {
+    CHECK(!rd_kafka_conf_interceptor_add_on_new(conf, "holdfast", on_new, NULL));
     rd_kafka_conf_set_rebalance_cb(conf, on_rebalance);
     rd_kafka_conf_set_offset_commit_cb(conf, on_commit);
 }
@@ -256,7 +280,6 @@ static enum broker_result subscribe(struct broker_consumer *c,
         rd_kafka_topic_partition_list_add(topics, options->topics[i], RD_KAFKA_PARTITION_UA);
     rd_kafka_resp_err_t err = rd_kafka_subscribe(c->rk, topics);
     rd_kafka_topic_partition_list_destroy(topics);
-    c->subscribed = !err;
     return err ? broker_fail(ret_error, BROKER_REFUSED, "subscription: %s", rd_kafka_err2str(err))
                : BROKER_OK;
 }
@@ -285,7 +308,6 @@ enum broker_result broker_consumer_open(struct broker *broker,
         free(c);
         return result;
     }
-    c->group = memory_copy_text(options->group);
     c->offsets = broker_offsets_new(count_done, broker);
     lock_init(&c->pause_lock);
     (void)rd_kafka_poll_set_consumer(
@@ -299,45 +321,29 @@ enum broker_result broker_consumer_open(struct broker *broker,
     return BROKER_OK;
 }
 
-/* The group has answered its request to join: it is of a generation. The client does not tell the
- * number, but it writes down what it is, and what it would be without one. */
-static bool has_joined(struct broker_consumer *c)
+/* librdkafka 2.0 aborts (an assertion on the sticky assignor's state) when a client is destroyed
+ * between a JoinGroup response and its first assignment. The response can arrive during the close
+ * and errors reset the generation, so only a client that never sent JoinGroup is known to be safe.
+ * The result is final once the client is closed. */
+static bool can_destroy(struct broker_consumer *c)
 {
-    void *texts[2] = {NULL, NULL};
-    size_t sizes[2] = {0, 0};
-    char *member = rd_kafka_memberid(c->rk);
-    rd_kafka_consumer_group_metadata_t *both[2] = {
-        rd_kafka_consumer_group_metadata(c->rk),
-        rd_kafka_consumer_group_metadata_new_with_genid(c->group, -1, member ? member : "", NULL)};
-
-    for (int i = 0; i < 2; i++) {
-        rd_kafka_error_destroy(
-            both[i] ? rd_kafka_consumer_group_metadata_write(both[i], &texts[i], &sizes[i]) : NULL);
-        if (both[i])
-            rd_kafka_consumer_group_metadata_destroy(both[i]);
-    }
-    bool same =
-        texts[0] && texts[1] && sizes[0] == sizes[1] && memcmp(texts[0], texts[1], sizes[0]) == 0;
-    for (int i = 0; i < 2; i++)
-        rd_kafka_mem_free(c->rk, texts[i]);
-    rd_kafka_mem_free(c->rk, member);
-    return !same;
+    return c->assigned || !atomic_load(&c->sent_join);
 }
 
-/* librdkafka 2.0 ends the process (an assertion on its sticky assignor's state, which the first
- * assignment makes) when a client is destroyed between the answer to its JoinGroup and that
- * assignment. So it is waited for. True: the client may be destroyed. */
-static bool await_assignment(struct broker_consumer *c)
+static void await_assignment(struct broker_consumer *c)
 {
     int64_t join_by = ending_cap(clock_deadline_us(JOIN_WAIT_MS * CLOCK_MS));
     int64_t ask_by = ending_cap(clock_deadline_us(ASK_WAIT_MS * CLOCK_MS));
-    bool joined = has_joined(c);
 
-    while (!c->assigned && clock_mono_us() < (joined ? join_by : ask_by)) {
+    while (!can_destroy(c) && clock_mono_us() < (atomic_load(&c->sent_sync) ? join_by : ask_by))
         broker_record_free(broker_poll(c, JOIN_POLL_MS)); /* not done: it comes again elsewhere */
-        joined = has_joined(c);
-    }
-    return c->assigned || !joined;
+}
+
+/* The client's idle threads stay until the process exits, and still use the address map. */
+static void abandon(struct broker_consumer *c)
+{
+    rd_kafka_set_log_level(c->rk, 0); /* the log hook's owner may be gone */
+    atomic_store(&c->client.broker->has_abandoned_client, true);
 }
 
 static bool holds_nothing(struct broker_consumer *c, rd_kafka_queue_t *queue)
@@ -397,21 +403,20 @@ void broker_consumer_close(struct broker_consumer *consumer)
 {
     if (!consumer)
         return;
-    bool destroyable = !consumer->subscribed || consumer->assigned || await_assignment(consumer);
+    await_assignment(consumer);
     leave(consumer); /* revokes: waits for what is being made durable and commits */
     bool closed = close_client(consumer);
     if (!closed)
         tell_left_behind(consumer);
     broker_offsets_close(consumer->offsets);
     count_waiting(consumer, 0);
-    destroyable = destroyable && closed;
+    bool destroyable = closed && can_destroy(consumer);
     if (destroyable)
         rd_kafka_destroy(consumer->rk);
-    else                                         /* its idle threads stay until the process ends */
-        rd_kafka_set_log_level(consumer->rk, 0); /* says nothing: the broker may be closed */
+    else
+        abandon(consumer);
     broker_offsets_unref(consumer->offsets);
     lock_destroy(&consumer->pause_lock);
-    free(consumer->group);
     if (destroyable)
         free(consumer); /* else the client still points here */
 }

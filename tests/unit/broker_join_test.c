@@ -115,6 +115,16 @@ static void a_group_that_never_assigns_is_left_all_the_same(void **state)
     assert_int_equal(close_and_count_rebalances(w), 0);
 }
 
+/* This error resets the client's generation, so it looks as if it had never joined. */
+static void closing_after_a_rejected_generation_does_not_abort(void **state)
+{
+    struct world *w = *state;
+    for (int i = 0; i < 100; i++)
+        rd_kafka_mock_push_request_errors(w->cluster, SYNC_GROUP, 1,
+                                          RD_KAFKA_RESP_ERR_ILLEGAL_GENERATION);
+    assert_int_equal(close_and_count_rebalances(w), 0);
+}
+
 struct member {
     struct broker_consumer *consumer;
     unsigned given, taken; /* partitions, so often */
@@ -184,6 +194,8 @@ static void closing_with_an_assignment_unserved_comes_back(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(closing_after_a_rejected_generation_does_not_abort, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(closing_waits_for_the_first_assignment, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_group_that_never_assigns_is_left_all_the_same, set_up,
                                         tear_down),
