@@ -88,3 +88,5 @@ METRIC(GAUGE, DB_CONNECTED, "holdfast_db_connected", "", "Connections to Postgre
 METRIC(GAUGE, DB_WAITS_FOR_STANDBY, "holdfast_db_waits_for_standby", "", "Statements waiting for a synchronous standby now.")
 METRIC(GAUGE, DB_CLOCK_OFFSET, "holdfast_db_clock_offset_seconds", "", "The database's clock minus this pod's.")
 METRIC(COUNTER, KAFKA_ERRORS, "holdfast_kafka_errors_total", "code", "Errors reported by the Kafka client.")
+METRIC(GAUGE, KAFKA_LAG, "holdfast_kafka_consumer_lag", "topic", "Records after the committed offset in the partitions assigned to this pod.")
+METRIC(COUNTER, KAFKA_RECORDS_LOST, "holdfast_kafka_records_lost_total", "topic", "Records that Kafka removed before they were read.")

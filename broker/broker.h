@@ -8,12 +8,12 @@
  *            outlives what was opened from it. A record is one allocation of its own: any thread
  *            may keep it, also past the consumer. Messages and headers passed in are copied before
  *            the call returns.
- * Threads    No thread of our own. Callbacks run on the thread that polls, flushes or commits.
+ * Threads    One per monitored consumer. Callbacks run on the thread that polls or flushes.
  *            "Thread:" says who may call; where it is missing: one thread at a time per handle.
  * Errors     enum broker_result says what the caller may do next, struct broker_error says it to a
  *            person. Outputs `ret_…` are set only on BROKER_OK. A `ret_error` may be NULL.
  * Never      knows what a run is; stores an offset that nobody called done; retries an unknown
- *            commit; logs.
+ *            commit; logs, except for a monitored consumer's findings.
  */
 #ifndef HOLDFAST_BROKER_BROKER_H
 #define HOLDFAST_BROKER_BROKER_H
@@ -164,6 +164,9 @@ struct broker_consumer_options {
     size_t topic_count;
     int revoke_wait_ms;     /* 0: 500 */
     int commit_interval_ms; /* 0: 1000; stored offsets are committed by broker_poll that often */
+    /* For topics whose records must not be missed: exports lag, reports records removed unread, and
+     * fails the consumer (broker_consumer_failed) when a topic is recreated. */
+    bool monitored;
     struct broker_consumer_callbacks callbacks;
 };
 
@@ -197,7 +200,7 @@ void broker_pause(struct broker_consumer *consumer, const char *topic, int32_t p
 void broker_resume(struct broker_consumer *consumer, const char *topic, int32_t partition);
 /* Handed out and not done. Thread: any. */
 size_t broker_outstanding(struct broker_consumer *consumer);
-/* Not recoverable (fatal client error): close and open again. */
+/* Not recoverable (fatal client error, recreated topic): close and open again. */
 bool broker_consumer_failed(struct broker_consumer *consumer);
 
 /* ---- Producer: idempotent, acks=all ---- */
@@ -338,6 +341,16 @@ MUST_CHECK enum broker_result broker_all_readable(struct broker *broker, const c
 MUST_CHECK enum broker_result broker_group_lag(struct broker *broker, const char *group,
                                                const char *topic, int timeout_ms, int64_t *ret_lag,
                                                struct broker_error *ret_error);
+/* A group's position in a topic, in offsets summed over the partitions. */
+struct broker_group_position {
+    int64_t lag;
+    int64_t lost;       /* between the committed offset and the start of the log */
+    int64_t maybe_lost; /* before the start of the log, where no offset is committed */
+};
+MUST_CHECK enum broker_result broker_group_position(struct broker *broker, const char *group,
+                                                    const char *topic, int timeout_ms,
+                                                    struct broker_group_position *ret,
+                                                    struct broker_error *ret_error);
 
 /* ---- Topics ---- */
 

@@ -7,6 +7,7 @@
 #include "base/ending.h"
 #include "base/memory.h"
 #include "broker/broker_int.h"
+#include "broker/monitor_int.h"
 #include "broker/offsets_int.h"
 
 #define REVOKE_WAIT_MS 500
@@ -15,6 +16,7 @@
     5000 /* a last commit is waited for that long; without it the records come again */
 #define JOIN_WAIT_MS 5000 /* closing waits that long for the assignment of a group joined */
 #define ASK_WAIT_MS 1000  /* and that long for the answer to its request to join */
+#define VERIFY_MS 2000
 #define JOIN_POLL_MS 20
 #define LEAVE_WAIT_MS 2000 /* closing waits that long until nothing is assigned any more */
 #define CLOSE_WAIT_MS 5000 /* and that long for the client to leave its group */
@@ -26,7 +28,9 @@ struct broker_consumer {
     struct broker_consumer_callbacks callbacks;
     int64_t revoke_wait_us, commit_interval_us;
     int64_t next_commit_us;
-    bool commit_under_way; /* at most one asynchronous commit at a time */
+    struct broker_monitor *monitor; /* NULL: the polling thread commits, unverified */
+    struct lock commit_lock;        /* keeps revocations out between verifying and committing */
+    atomic_bool commit_under_way;   /* at most one asynchronous commit at a time */
     atomic_bool sent_join, sent_sync;
     bool assigned;                /* the group has given it partitions, or none, at least once */
     bool closing;                 /* nothing that the group says changes anything any more */
@@ -55,6 +59,8 @@ static void on_commit(rd_kafka_t *rk, rd_kafka_resp_err_t err,
     struct broker_consumer *c = consumer_of(opaque);
 
     c->commit_under_way = false;
+    if (c->monitor && list && !err)
+        broker_monitor_committed(c->monitor, list);
     if (err && err != RD_KAFKA_RESP_ERR__NO_OFFSET)
         broker_add(c->client.broker, COUNT_COMMIT_FAILURES);
     for (int i = 0; list && !err && i < list->cnt; i++) {
@@ -75,17 +81,32 @@ static rd_kafka_topic_partition_list_t *dirty_list(struct broker_consumer *c)
     return NULL;
 }
 
+/* Takes `list`, which may be NULL. The answer comes to on_commit, from within a poll. */
+static void commit_async(struct broker_consumer *c, rd_kafka_topic_partition_list_t *list)
+{
+    if (!list)
+        return;
+    if (!atomic_exchange(&c->commit_under_way, true) && rd_kafka_commit(c->rk, list, 1))
+        c->commit_under_way = false;
+    rd_kafka_topic_partition_list_destroy(list);
+}
+
+/* Thread: the monitor's, because verifying blocks while the group rebalances. */
+static void commit_verified(struct broker_client *client)
+{
+    struct broker_consumer *c = consumer_of(client);
+
+    LOCK_SCOPE(&c->commit_lock);
+    commit_async(c, broker_monitor_verify(c->monitor, dirty_list(c), VERIFY_MS));
+}
+
 static void commit_when_due(struct broker_consumer *c)
 {
     if (c->commit_under_way || clock_mono_us() < c->next_commit_us)
         return;
     c->next_commit_us = clock_deadline_us(c->commit_interval_us);
-    rd_kafka_topic_partition_list_t *list = dirty_list(c);
-    if (!list)
-        return;
-    /* The answer comes to on_commit, from within a poll. */
-    c->commit_under_way = rd_kafka_commit(c->rk, list, 1) == RD_KAFKA_RESP_ERR_NO_ERROR;
-    rd_kafka_topic_partition_list_destroy(list);
+    if (!c->monitor)
+        commit_async(c, dirty_list(c));
 }
 
 /* With a queue of its own: rd_kafka_commit() waits without limit for a broker that does not answer.
@@ -94,6 +115,8 @@ static void commit_now(struct broker_consumer *c)
 {
     rd_kafka_topic_partition_list_t *list = dirty_list(c);
 
+    if (list && c->monitor)
+        list = broker_monitor_verify(c->monitor, list, COMMIT_ANSWER_MS);
     if (!list)
         return;
     rd_kafka_queue_t *queue = rd_kafka_queue_new(c->rk);
@@ -143,6 +166,8 @@ static void assign(struct broker_consumer *c, rd_kafka_topic_partition_list_t *l
 
 static void take_over(struct broker_consumer *c, rd_kafka_topic_partition_list_t *list)
 {
+    if (c->monitor)
+        broker_monitor_assigned(c->monitor, list, true);
     assign(c, list);
     for (int i = 0; i < list->cnt && c->callbacks.assigned; i++)
         c->callbacks.assigned(c->callbacks.opaque, list->elems[i].topic, list->elems[i].partition);
@@ -164,12 +189,15 @@ static void revoke(struct broker_consumer *c, rd_kafka_topic_partition_list_t *l
         if (c->callbacks.revoked)
             c->callbacks.revoked(c->callbacks.opaque, p->topic, p->partition, lost);
     }
+    LOCK_SCOPE(&c->commit_lock);
     if (!lost) {
         (void)broker_offsets_wait_done(c->offsets, parts, n, clock_deadline_us(c->revoke_wait_us));
         commit_now(c);
     }
     for (size_t i = 0; i < n; i++)
         broker_offsets_revoke(c->offsets, parts[i]);
+    if (c->monitor)
+        broker_monitor_assigned(c->monitor, list, false);
     rd_kafka_error_t *error = rd_kafka_incremental_unassign(c->rk, list);
     if (error)
         rd_kafka_error_destroy(error);
@@ -310,9 +338,17 @@ enum broker_result broker_consumer_open(struct broker *broker,
     }
     c->offsets = broker_offsets_new(count_done, broker);
     lock_init(&c->pause_lock);
+    lock_init(&c->commit_lock);
     (void)rd_kafka_poll_set_consumer(
         c->rk); /* its callbacks come through the consumer's own queue */
     result = subscribe(c, options, ret_error);
+    if (result == BROKER_OK && options->monitored) {
+        LOCK_SCOPE(&c->commit_lock); /* the new thread reads c->monitor */
+        c->monitor = broker_monitor_start(&c->client, c->rk, options, c->commit_interval_us,
+                                          commit_verified);
+        if (!c->monitor)
+            result = broker_fail(ret_error, BROKER_RETRY, "cannot start the monitor thread");
+    }
     if (result != BROKER_OK) {
         broker_consumer_close(c);
         return result;
@@ -403,6 +439,8 @@ void broker_consumer_close(struct broker_consumer *consumer)
 {
     if (!consumer)
         return;
+    if (consumer->monitor)
+        broker_monitor_stop(consumer->monitor);
     await_assignment(consumer);
     leave(consumer); /* revokes: waits for what is being made durable and commits */
     bool closed = close_client(consumer);
@@ -416,6 +454,8 @@ void broker_consumer_close(struct broker_consumer *consumer)
     else
         abandon(consumer);
     broker_offsets_unref(consumer->offsets);
+    broker_monitor_free(consumer->monitor);
+    lock_destroy(&consumer->commit_lock);
     lock_destroy(&consumer->pause_lock);
     if (destroyable)
         free(consumer); /* else the client still points here */
@@ -431,6 +471,8 @@ static struct broker_record *hand_out(struct broker_consumer *c, const rd_kafka_
     if (!part)
         return NULL; /* of a partition that was given up between fetch and poll: it is another
                         consumer's */
+    if (c->monitor)
+        broker_monitor_received(c->monitor, message);
     if (message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) {
         broker_offsets_end(c->offsets, part, message->offset);
         return NULL;

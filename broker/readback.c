@@ -487,9 +487,10 @@ enum broker_result broker_all_readable(struct broker *broker, const char *topic,
 
 /* ---- Lag ---- */
 
-enum broker_result broker_group_lag(struct broker *broker, const char *group, const char *topic,
-                                    int timeout_ms, int64_t *ret_lag,
-                                    struct broker_error *ret_error)
+enum broker_result broker_group_position(struct broker *broker, const char *group,
+                                         const char *topic, int timeout_ms,
+                                         struct broker_group_position *ret,
+                                         struct broker_error *ret_error)
 {
     const struct broker_setting fixed[] = {
         {"group.id", group}, {"isolation.level", "read_uncommitted"}, {NULL, NULL}};
@@ -498,7 +499,7 @@ enum broker_result broker_group_lag(struct broker *broker, const char *group, co
         reader_open(&s.r, broker, topic, timeout_ms, SHARED_STABLE_MS, ret_error);
     struct broker_client client = {0};
     rd_kafka_t *member = NULL;
-    int64_t lag = 0;
+    struct broker_group_position sum = {0};
 
     if (result == BROKER_OK)
         result = count_partitions(&s, ret_error);
@@ -516,13 +517,31 @@ enum broker_result broker_group_lag(struct broker *broker, const char *group, co
         err = ask_place(&s.r, s.r.uncommitted, p, RD_KAFKA_OFFSET_BEGINNING, &low);
         if (!err)
             err = ask_place(&s.r, s.r.uncommitted, p, RD_KAFKA_OFFSET_END, &high);
-        if (!err)
-            lag += high - (list->elems[p].offset < low ? low : list->elems[p].offset);
+        if (err)
+            break;
+        int64_t committed = list->elems[p].offset;
+        sum.lag += high - (committed < low ? low : committed);
+        if (committed < 0)
+            sum.maybe_lost += low;
+        else if (committed < low)
+            sum.lost += low - committed;
     }
     rd_kafka_topic_partition_list_destroy(list);
     rd_kafka_destroy(member);
     if (err)
         return failed(&s.r, err, "lag", ret_error);
-    *ret_lag = lag;
+    *ret = sum;
     return BROKER_OK;
+}
+
+enum broker_result broker_group_lag(struct broker *broker, const char *group, const char *topic,
+                                    int timeout_ms, int64_t *ret_lag,
+                                    struct broker_error *ret_error)
+{
+    struct broker_group_position position = {0};
+    enum broker_result result =
+        broker_group_position(broker, group, topic, timeout_ms, &position, ret_error);
+    if (result == BROKER_OK)
+        *ret_lag = position.lag;
+    return result;
 }

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/metric.h"
 #include "fence/prefilter.h"
+#include "pool/ingest.h"
 #include "schemas/migrate.h"
 
 enum { KAFKA_MS = 10000, ADMIN_MS = 30000, READABLE_MARGIN_MS = 5000, MIN_VERSION = 140000 };
@@ -335,6 +336,42 @@ static void check_readable(struct doctor *d, struct broker *broker, const char *
           (int)error.hidden_partition, (long long)error.hidden_from);
 }
 
+static void check_position(struct doctor *d, struct broker *broker, const char *group,
+                           const char *topic)
+{
+    struct broker_group_position position;
+    struct broker_error error;
+    const char *check = arena_printf(d->arena, "offsets %s", topic);
+    if (broker_group_position(broker, group, topic, KAFKA_MS, &position, &error) != BROKER_OK)
+        found(d, VERDICT_WARN, check,
+              "check that the topic exists, and grant DESCRIBE on the group",
+              "cannot read the offsets of group %s: %s", group, error.text);
+    else if (position.lost > 0)
+        found(d, VERDICT_FAIL, check,
+              "send the records again, and raise the topic's retention.ms or retention.bytes",
+              "Kafka removed %lld records before group %s read them", (long long)position.lost,
+              group);
+    else if (position.maybe_lost > 0)
+        found(d, VERDICT_WARN, check,
+              "send again any records that were produced while no pod was running",
+              "Kafka removed %lld records, and group %s has no offset to show that it read them",
+              (long long)position.maybe_lost, group);
+    else
+        found(d, VERDICT_OK, check, NULL, "group %s is %lld records behind", group,
+              (long long)position.lag);
+}
+
+static void check_positions(struct doctor *d, struct broker *broker, const char *completions)
+{
+    const char *topics[INGEST_TOPICS_MAX];
+    size_t n = ingest_topics(d->cfg, topics, d->arena);
+    for (size_t i = 0; i < n; i++)
+        check_position(d, broker, d->cfg->ingest.group, topics[i]);
+    if (d->cfg->dispatch.completions)
+        check_position(d, broker, arena_printf(d->arena, "%s-completions", d->cfg->dispatch.group),
+                       completions);
+}
+
 static void check_topics(struct doctor *d, struct broker *broker)
 {
     struct broker_topic topics[BROKER_TOPIC_ROLES];
@@ -357,6 +394,8 @@ static void check_topics(struct doctor *d, struct broker *broker)
             found(d, VERDICT_FAIL, durable.check, "holdfast topics apply", "%s", s->detail);
     }
     check_request_keep(d, &states[BROKER_TASKS]);
+    if (states[BROKER_TASKS].exists)
+        check_positions(d, broker, topics[BROKER_COMPLETIONS].name);
     if (states[BROKER_RELAY].exists && states[BROKER_RESULTS].exists) {
         check_readable(d, broker, topics[BROKER_RELAY].name);
         check_readable(d, broker, topics[BROKER_RESULTS].name);

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus about side effects and the gate. Thresholds are starting points.
+# Alert rules for Prometheus about side effects, the gate and waiting work. Thresholds are starting points.
 groups:
   - name: holdfast-effects
     rules:
@@ -50,3 +50,17 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Completions that cannot be right: forged, old, or a remote that mixes up requests"
+  - name: holdfast-intake
+    rules:
+      # The second term covers a pod that found the loss before its first scrape.
+      - alert: HoldfastRecordsLost
+        expr: sum by (topic) (increase(holdfast_kafka_records_lost_total[1h]) > 0 or (holdfast_kafka_records_lost_total unless holdfast_kafka_records_lost_total offset 1h)) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Kafka removed records of {{ $labels.topic }} before they were read: see kafka.records_lost in the log"
+      - alert: HoldfastKafkaLag
+        expr: sum by (topic) (holdfast_kafka_consumer_lag) > 100000
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} records wait in {{ $labels.topic }} and will be lost if they outlast its retention"

@@ -244,6 +244,7 @@ static bool open_consumer(struct completer *c)
         .group = arena_printf(c->arena, "%s-completions", outbox->config->dispatch.group),
         .topics = topics,
         .topic_count = 1,
+        .monitored = true,
     };
     struct broker_error error;
     if (broker_consumer_open(outbox->broker, &options, &c->consumer, &error) == BROKER_OK) {

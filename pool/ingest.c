@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "pool/ingest.h"
 #include "pool/pool_int.h"
 #include "pool/record_int.h"
 #include "schemas/intent.h"
@@ -19,7 +20,6 @@ enum {
     POLL_MANY = 256,
     SLOW_MANY = 10,
     SLOW_MS = 100,
-    TOPICS_MAX = 256
 };
 
 /* What ingest takes. Slow is for a full backlog: the controls that would empty it still come
@@ -72,16 +72,16 @@ static struct span tenant_of(const struct config *cfg, struct span topic)
     return SPAN_NULL;
 }
 
-/* The topic of tasks, that of control, and those of tenants, each once. */
-static size_t topics_of(const struct pool *p, const char **ret, size_t max, struct arena *arena)
+size_t ingest_topics(const struct config *cfg, const char *ret[INGEST_TOPICS_MAX],
+                     struct arena *arena)
 {
-    const char *at = p->cfg->ingest.tenants;
+    const char *at = cfg->ingest.tenants;
     struct span name, tenant;
     size_t n = 0;
-    ret[n++] = p->tasks_topic;
-    if (p->cfg->ingest.control_topic[0] != '\0')
-        ret[n++] = p->cfg->ingest.control_topic;
-    while (n < max && next_tenant(&at, &name, &tenant)) {
+    ret[n++] = arena_printf(arena, "%stasks", cfg->topics.prefix);
+    if (cfg->ingest.control_topic[0] != '\0')
+        ret[n++] = cfg->ingest.control_topic;
+    while (n < INGEST_TOPICS_MAX && next_tenant(&at, &name, &tenant)) {
         bool again = false;
         for (size_t i = 0; i < n && !again; i++)
             again = span_eq_text(name, ret[i]);
@@ -199,11 +199,12 @@ static bool open_consumer(struct ingest *in)
 {
     struct pool *p = in->pool;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const char *topics[TOPICS_MAX];
+    const char *topics[INGEST_TOPICS_MAX];
     struct broker_consumer_options options = {
         .group = p->cfg->ingest.group,
         .topics = topics,
-        .topic_count = topics_of(p, topics, TOPICS_MAX, arena),
+        .topic_count = ingest_topics(p->cfg, topics, arena),
+        .monitored = true,
         .callbacks = {.opaque = in, .assigned = assigned},
     };
     struct broker_error error;

@@ -80,7 +80,6 @@ static void make_shared(struct pool *p)
     const struct config *cfg = p->cfg;
     lock_init(&p->sleep_lock);
     condition_init(&p->wake_sleepers);
-    p->tasks_topic = topic_of(cfg, "tasks");
     p->intents_topic = topic_of(cfg, "intents");
     p->wakeups_topic = topic_of(cfg, "wakeups");
     p->dead_topic = topic_of(cfg, "dead-letters");
@@ -247,7 +246,6 @@ static void free_shared(struct pool *p)
     queue_free(p->steps);
     condition_destroy(&p->wake_sleepers);
     lock_destroy(&p->sleep_lock);
-    free(p->tasks_topic);
     free(p->intents_topic);
     free(p->wakeups_topic);
     free(p->dead_topic);

@@ -28,7 +28,7 @@ struct pool {
     struct broker *broker;
     struct broker_producer *producer;
     struct pool_told told;
-    char *tasks_topic, *intents_topic, *wakeups_topic, *dead_topic, *wakeups_group;
+    char *intents_topic, *wakeups_topic, *dead_topic, *wakeups_group;
     struct names *names;
     struct plan_tool *tools;
     size_t tool_n;

@@ -1,0 +1,168 @@
+"""Whole pods on real Kafka: recreated topics, records removed unread, and the metrics for autoscalers."""
+import json
+import signal
+import subprocess
+import urllib.request
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import NewTopic
+
+from tests.integration.outbox_stack import CONFIG, FullPods
+from tests.lib.stack import free_port, freeze, wait_until
+
+
+class Intake(FullPods):
+    program = "holdfast-test"
+
+    def start(self, more=""):
+        self.port, self.config = free_port(), Path(self.folder, "pod.conf")
+        self.config.write_text(
+            CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="pod")
+            + f"[ingest]\ngroup = {self.prefix}pods\n[dispatch]\ngroup = {self.prefix}dispatch\n"
+            + f"[admin]\nlisten = 127.0.0.1:{self.port}\n{more}")
+        return self.full_pod(self.config)
+
+    def send(self, name, count, topic="tasks", producer=None):
+        if producer is None:
+            producer = Producer({"bootstrap.servers": self.kafka.bootstrap})
+        for n in range(count):
+            record = {"task_id": f"{name}-{n}", "handler": "plan", "input": {"steps": []}}
+            producer.produce(self.topic(topic), key=record["task_id"], value=json.dumps(record), partition=0)
+        assert producer.flush(60) == 0
+
+    def await_offset(self, offset, topic="tasks", group="pods"):
+        with closing(Consumer({"bootstrap.servers": self.kafka.bootstrap, "group.id": self.prefix + group})) as consumer:
+            wait_until(lambda: consumer.committed([TopicPartition(self.topic(topic), 0)], 10)[0].offset == offset,
+                       60, f"offset {offset} is committed")
+
+    def runs(self):
+        return self.db.one("SELECT count(*) FROM @schema@.agent_runs")
+
+    def create(self, topic="tasks", partitions=2):
+        self.admin.create_topics([NewTopic(self.topic(topic), partitions, 1)])[self.topic(topic)].result(30)
+
+    def delete(self, topic="tasks"):
+        self.admin.delete_topics([self.topic(topic)])[self.topic(topic)].result(30)
+
+    def remove_before(self, offset):
+        for done in self.admin.delete_records([TopicPartition(self.topic("tasks"), 0, offset)]).values():
+            done.result(30)
+
+    def metric(self, name, **labels):
+        [(label, value)] = (labels or {"topic": self.topic("tasks")}).items()
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/metrics", timeout=20) as response:
+            series = dict(line.rsplit(" ", 1) for line in response.read().decode().splitlines())
+        return float(series[f'holdfast_{name}{{{label}="{value}"}}'])
+
+    def events(self, name):
+        return [json.loads(line) for line in self.logs().splitlines() if f'"{name}"' in line]
+
+    def doctor(self, *arguments):
+        done = subprocess.run([Path(self.build, "cli", self.program), "doctor", "--json", "-c", self.config, *arguments],
+                              capture_output=True, timeout=120, check=False)
+        return next(c for c in json.loads(done.stdout)["checks"] if c["check"] == f"offsets {self.topic('tasks')}")
+
+
+@pytest.fixture
+def intake(build, postgres, kafka, tmp_path):
+    made = Intake(build, postgres, kafka, tmp_path)
+    try:
+        yield made
+        made.end_pods()
+        assert {pod.returncode for pod in made.processes} == {0}, made.logs()[-4000:]
+    finally:
+        made.close()
+
+
+@pytest.mark.parametrize(("state", "count"), [("paused", 300), ("paused", 101), ("paused", 20), ("running", 300),
+                                              ("stopped", 300), ("terminating", 300), ("noticed", 20)])
+def test_every_task_of_a_recreated_topic_becomes_one_run(intake, state, count):
+    pod = intake.start()
+    intake.send("old", 101)
+    intake.await_offset(101)
+    if state == "stopped":
+        intake.end_pods()
+    elif state in ("paused", "terminating"):
+        freeze(pod.pid)
+    intake.delete()
+    if state == "noticed":
+        wait_until(lambda: "Subscribed topic not available" in intake.logs(), 90, "the pod misses the topic")
+    intake.create()
+    intake.send("new", count)
+    pod.send_signal(signal.SIGCONT)
+    if state == "terminating":  # the last commit must not carry an old position into the new topic
+        wait_until(lambda: intake.runs() > 101, 90, "the pod reads the new topic")
+    if state in ("stopped", "terminating"):
+        intake.end_pods()
+        intake.start()
+    intake.await_offset(count)
+    assert intake.runs() == 101 + count
+    assert intake.events("kafka.topic_recreated") or state in ("stopped", "terminating")
+    assert intake.events("kafka.records_lost") == []
+    assert sum(intake.written("dead-letters")) == 0
+
+
+def test_a_recreated_completions_topic_is_read_from_its_start(intake):
+    intake.create("completions")
+    pod = intake.start("[dispatch]\ncompletions = true\n")
+    intake.send("old", 3, "completions")  # invalid there, so each record that is read leaves a dead letter
+    intake.await_offset(3, "completions", "dispatch-completions")
+    freeze(pod.pid)
+    intake.delete("completions")
+    intake.create("completions", partitions=1)
+    intake.send("new", 5, "completions")
+    pod.send_signal(signal.SIGCONT)
+    intake.await_offset(5, "completions", "dispatch-completions")
+    assert len({record.value() for record in intake.read("dead-letters", 8, settle=True)}) == 8
+
+
+@pytest.mark.parametrize("removed", [20, 12])
+def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
+    intake.start()
+    intake.send("read", 5)
+    intake.await_offset(5)
+    intake.end_pods()
+    intake.send("unread", 20)
+    intake.remove_before(5)
+    assert intake.doctor()["result"] == "ok"
+    intake.remove_before(5 + removed)
+    finding = intake.doctor()
+    assert finding["result"] == "fail" and f"removed {removed} records" in finding["says"]
+    assert intake.doctor("--set", "ingest.group=expired")["result"] == "warn"
+    intake.start()
+    intake.await_offset(25)
+    assert intake.runs() == 25 - removed
+    assert intake.metric("kafka_records_lost_total") == removed
+    assert [(e["level"], e["offset"], e["count"]) for e in intake.events("kafka.records_lost")] == [("error", 5, removed)]
+
+
+def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
+    intake.create("control")
+    intake.start(f"[pool]\nenabled = false\n[ingest]\nmax_due = 2\ncontrol_topic = {intake.topic('control')}\n")
+    intake.send("read", 3)
+    intake.await_offset(3)
+    wait_until(lambda: intake.events("ingest.slowed"), 60, "the tasks topic is paused")
+    intake.send("unread", 20)
+    wait_until(lambda: intake.metric("kafka_consumer_lag") == 20, 60, "the lag is exported")
+    intake.remove_before(22)
+    for n in range(3):
+        intake.produce("control", f"read-{n}", {"type": "cancel", "task_id": f"read-{n}"})
+    wait_until(lambda: intake.metric("kafka_consumer_lag") == 0, 60, "the lag is gone")
+    assert intake.metric("kafka_records_lost_total") == 19
+
+
+def test_transaction_gaps_are_not_lost_records(intake):
+    intake.start()
+    producer = Producer({"bootstrap.servers": intake.kafka.bootstrap, "transactional.id": intake.prefix})
+    producer.init_transactions(60)
+    for n, end in enumerate((producer.commit_transaction, producer.abort_transaction, producer.commit_transaction)):
+        producer.begin_transaction()
+        intake.send(f"batch{n}", 2, producer=producer)
+        end(60)
+    intake.await_offset(9)
+    assert intake.runs() == 4
+    assert intake.metric("kafka_records_lost_total") == 0
+    assert intake.events("kafka.topic_recreated") == []
