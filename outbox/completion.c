@@ -314,6 +314,7 @@ void *completions_thread(void *argument)
             c.consumer = NULL;
             c.paused = false;
         }
+        broker_producer_poll(c.outbox->producer, 0); // a pod without tools has no other poller
         letters_again(c.outbox);
         if (c.consumer == NULL && (clock_mono_us() < c.again_us || !open_consumer(&c))) {
             broker_producer_poll(c.outbox->producer, POLL_MS);
