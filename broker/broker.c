@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "base/ending.h"
@@ -76,7 +77,8 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
 
     /* A property for the other kind of client is not wrong in `kafka.`; narrower scopes were
      * checked at open. */
-    if (!client || !client->broker->hooks.log || strcmp(facility, "CONFWARN") == 0)
+    if (!client || atomic_load(&client->released) || !client->broker->hooks.log ||
+        strcmp(facility, "CONFWARN") == 0)
         return;
     client->broker->hooks.log(client->broker->hooks.opaque, level, facility, text);
 }
@@ -113,6 +115,40 @@ enum broker_result broker_client_new(struct broker *broker, rd_kafka_type_t type
     }
     *ret = rk;
     return BROKER_OK;
+}
+
+static void *destroy_run(void *rk)
+{
+    rd_kafka_destroy(rk);
+    return NULL;
+}
+
+static bool destroy_in_time(rd_kafka_t *rk)
+{
+    int64_t deadline = ending_cap(clock_deadline_us(2 * CLOCK_SECOND));
+    pthread_t thread;
+
+    if (!thread_start(&thread, "kafka-destroy", destroy_run, rk))
+        return false;
+    do {
+        (void)nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+        if (pthread_tryjoin_np(thread, NULL) == 0)
+            return true;
+    } while (clock_mono_us() < deadline);
+    (void)pthread_detach(thread);
+    return false;
+}
+
+bool broker_client_release(struct broker_client *client, rd_kafka_t *rk, bool destroyable)
+{
+    static _Atomic(struct broker_client *) abandoned; /* keeps them reachable for leak checkers */
+
+    atomic_store(&client->released, true);
+    if (destroyable && destroy_in_time(rk))
+        return true;
+    atomic_store(&client->broker->has_abandoned_client, true);
+    client->next_abandoned = atomic_exchange(&abandoned, client);
+    return false;
 }
 
 static const char *named(const struct broker_property *properties, size_t n, const char *name)

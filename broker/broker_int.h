@@ -42,8 +42,10 @@ enum { TROUBLE_SIZE = 512 };
 /* First member of every handle: librdkafka's opaque points here. */
 struct broker_client {
     struct broker *broker;
-    _Atomic bool failed; /* a fatal error was reported */
-    char *trouble;       /* TROUBLE_SIZE bytes for what was reported last. NULL: nobody asks */
+    _Atomic bool failed;  /* a fatal error was reported */
+    char *trouble;        /* TROUBLE_SIZE bytes for what was reported last. NULL: nobody asks */
+    atomic_bool released; /* logs nothing more: the log hook's owner may be gone */
+    struct broker_client *next_abandoned;
 };
 
 static inline void broker_add(struct broker *broker, enum broker_count kind)
@@ -70,6 +72,11 @@ MUST_CHECK enum broker_result broker_client_new(struct broker *broker, rd_kafka_
                                                 void (*conf_hook)(rd_kafka_conf_t *conf),
                                                 struct broker_client *client, rd_kafka_t **ret,
                                                 struct broker_error *ret_error);
+/* Destroys `rk` if it is `destroyable`, waiting at most two seconds: librdkafka 2.0 hangs there
+ * after a consumed topic was deleted. False: its idle threads remain, and `client` must not be
+ * freed. */
+MUST_CHECK bool broker_client_release(struct broker_client *client, rd_kafka_t *rk,
+                                      bool destroyable);
 
 /* Templates. */
 MUST_CHECK enum broker_result broker_properties_apply(rd_kafka_conf_t *conf,

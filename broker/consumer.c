@@ -375,13 +375,6 @@ static void await_assignment(struct broker_consumer *c)
         broker_record_free(broker_poll(c, JOIN_POLL_MS)); /* not done: it comes again elsewhere */
 }
 
-/* The client's idle threads stay until the process exits, and still use the address map. */
-static void abandon(struct broker_consumer *c)
-{
-    rd_kafka_set_log_level(c->rk, 0); /* the log hook's owner may be gone */
-    atomic_store(&c->client.broker->has_abandoned_client, true);
-}
-
 static bool holds_nothing(struct broker_consumer *c, rd_kafka_queue_t *queue)
 {
     rd_kafka_topic_partition_list_t *list = NULL;
@@ -448,16 +441,13 @@ void broker_consumer_close(struct broker_consumer *consumer)
         tell_left_behind(consumer);
     broker_offsets_close(consumer->offsets);
     count_waiting(consumer, 0);
-    bool destroyable = closed && can_destroy(consumer);
-    if (destroyable)
-        rd_kafka_destroy(consumer->rk);
-    else
-        abandon(consumer);
+    bool destroyed =
+        broker_client_release(&consumer->client, consumer->rk, closed && can_destroy(consumer));
     broker_offsets_unref(consumer->offsets);
     broker_monitor_free(consumer->monitor);
     lock_destroy(&consumer->commit_lock);
     lock_destroy(&consumer->pause_lock);
-    if (destroyable)
+    if (destroyed)
         free(consumer); /* else the client still points here */
 }
 
