@@ -42,6 +42,8 @@ METRIC(COUNTER, HEARTBEATS_LATE, "holdfast_heartbeats_late_total", "", "Renewals
 
 /* Backlog, from the database */
 METRIC(GAUGE, RUNS_DUE, "holdfast_runs_due", "", "Runs that may be claimed now.")
+METRIC(GAUGE, HANDLER_READY, "holdfast_handler_ready_runs", "handler", "Runs that wait for a free handler slot on any pod.")
+METRIC(GAUGE, HANDLER_OLDEST_WAIT, "holdfast_handler_oldest_wait_seconds", "handler", "Longest current wait of a ready run; 0 if there is none.")
 METRIC(GAUGE, RUNS_HELD_ALL, "holdfast_runs_held_all", "", "Runs held by all pods.")
 METRIC(GAUGE, RUNS_PARKED, "holdfast_runs_parked", "", "Runs that wait.")
 METRIC(GAUGE, RUNS_STRANDED, "holdfast_runs_stranded", "", "Runs in no condition at all: always 0, or invariant I9 is broken.")

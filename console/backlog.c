@@ -24,9 +24,24 @@ static const struct db_column stats_columns[] = {
 };
 static const struct db_call call_stats = DB_CALL_BARE("stats", stats_columns, DB_READ);
 
+struct handler_row {
+    struct span handler;
+    int64_t ready;
+    double oldest_seconds;
+};
+static const struct db_column handler_columns[] = {
+    DB_COLUMN(struct handler_row, handler),
+    DB_COLUMN(struct handler_row, ready),
+    DB_COLUMN(struct handler_row, oldest_seconds),
+};
+static const struct db_call call_handlers =
+    DB_CALL_BARE("handler_backlog", handler_columns, DB_READ);
+
 struct answer {
     struct arena *arena;
     const struct stats_row *stats; /* NULL: not known */
+    struct handler_row *handlers;
+    size_t handler_count;
     struct fence_gate gate;
     bool gate_known;
 };
@@ -46,7 +61,7 @@ struct backlog {
 
 enum outcome console_check(struct fence *lane)
 {
-    return fence_check(lane, (const struct db_call *const[]){&call_stats}, 1);
+    return fence_check(lane, (const struct db_call *const[]){&call_stats, &call_handlers}, 2);
 }
 
 /* ---- asking: the thread ---- */
@@ -59,6 +74,9 @@ static void ask(struct fence *lane, struct answer *ret)
     bool known =
         fence_call(lane, &call_stats, NULL, NULL, ret->arena, &row, &n) == OUTCOME_OK && n == 1;
     ret->stats = known ? row : NULL;
+    if (fence_call(lane, &call_handlers, NULL, NULL, ret->arena, &ret->handlers,
+                   &ret->handler_count) != OUTCOME_OK)
+        ret->handler_count = 0;
     ret->gate_known = fence_gate_status(lane, ret->arena, &ret->gate) == OUTCOME_OK;
 }
 
@@ -86,7 +104,7 @@ static void *backlog_run(void *opaque)
 
 /* ---- telling ---- */
 
-/* The first WITHOUT_LABELS have one series each, the others one a tool. */
+/* The first WITHOUT_LABELS have one series each, the others one a tool or handler. */
 enum { WITHOUT_LABELS = 7 };
 static const enum metric_id gauges[] = {
     METRIC_RUNS_DUE,
@@ -99,6 +117,8 @@ static const enum metric_id gauges[] = {
     METRIC_OPERATIONS_UNKNOWN,
     METRIC_TOOL_OPERATION_UNKNOWN_OLDEST_AGE,
     METRIC_OPERATIONS_CONTRADICTED,
+    METRIC_HANDLER_READY,
+    METRIC_HANDLER_OLDEST_WAIT,
 };
 
 /* What is not known is left out: 0 would be a lie. */
@@ -144,6 +164,12 @@ static void set_gauges(const struct answer *answer)
         metric_set(METRIC_OUTBOX_ROWS, NO_LABELS, (double)row->outbox);
         metric_set(METRIC_OUTBOX_OLDEST_AGE, NO_LABELS, row->outbox_oldest_seconds);
         set_tools(row->tools.text, arena);
+    }
+    for (size_t i = 0; i < answer->handler_count; i++) {
+        const struct handler_row *h = &answer->handlers[i];
+        struct metric_labels labels = LABELS(arena_dup_text(arena, h->handler));
+        metric_set(METRIC_HANDLER_READY, labels, (double)h->ready);
+        metric_set(METRIC_HANDLER_OLDEST_WAIT, labels, h->oldest_seconds);
     }
     if (answer->gate_known)
         metric_set(METRIC_GATE_OPEN, NO_LABELS, answer->gate.open ? 1 : 0);

@@ -64,3 +64,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} records wait in {{ $labels.topic }} and will be lost if they outlast its retention"
+      - alert: HoldfastRunsWaiting
+        expr: max by (handler) (holdfast_handler_oldest_wait_seconds) > 900
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A run of {{ $labels.handler }} has been ready for more than 15 minutes: add pods or handler processes"

@@ -166,3 +166,18 @@ def test_transaction_gaps_are_not_lost_records(intake):
     assert intake.runs() == 4
     assert intake.metric("kafka_records_lost_total") == 0
     assert intake.events("kafka.topic_recreated") == []
+
+
+def test_ready_runs_and_oldest_wait_are_exported_per_handler(intake):
+    def backlog(handler):
+        return tuple(intake.metric(name, handler=handler) for name in ("handler_ready_runs", "handler_oldest_wait_seconds"))
+
+    runs = [intake.db.submit(task=f"t{n}", handler="unserved")[0].run_id for n in range(3)]
+    intake.db.sql("UPDATE @schema@.ready SET since = since - interval '1 hour' WHERE run_id = %s RETURNING 1", runs[1])
+    intake.start()
+    wait_until(lambda: backlog("plan") == (0, 0), 60, "an idle handler has zeros")
+    ready, wait = backlog("unserved")
+    assert ready == 3 and 3600 <= wait < 4200
+    intake.produce("tasks", "t1", {"type": "cancel", "task_id": "t1"})
+    wait_until(lambda: backlog("unserved")[0] == 2, 60, "the oldest run is gone")
+    assert 0 < backlog("unserved")[1] < 600

@@ -63,6 +63,7 @@ ELSEWHERE = {
     "record_query": "gives back a query's claim, which only its holder has",
     "relay_position": "reads", "server_facts": "reads", "service_acquire": "ledger/test_races.py: a shard's takeover",
     "service_release": "ledger/services.sql", "service_renew": "ledger/services.sql", "stats": "reads", "backlog": "reads",
+    "handler_backlog": "reads",
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
     "relay_checked": "ledger/relay.sql: no run's rows", "relay_share": "ledger/relay.sql: no run's rows",
     "relay_doubt": "ledger/relay.sql: no run's rows", "letters_sent": "runs/test_requests.py: no run's rows",

@@ -20,11 +20,11 @@ WORKER = {"submit", "acquire", "claim", "renew", "release", "commit", "cancel", 
           "claim_unknown", "claim_queries", "record_query", "converge", "compensate", "undo_due", "undo_refused", "operation_story", "record_result", "record_not_sent", "record_unknown", "expire_claims", "service_acquire",
           "service_renew", "service_release", "events_read", "events_delete", "relay_position", "relay_checked", "relay_doubt",
           "relay_share", "letters_sent", "barrier", "gate_status",
-          "gate_close", "register", "known", "server_facts", "stats", "backlog", "story", "sealed_keys"}
+          "gate_close", "register", "known", "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys"}
 OPERATOR = {"submit", "cancel", "retry", "signal", "converge", "compensate", "undo_due", "resolve",
             "cancel_operation", "raise_capability", "close_undo", "operation_story", "relay_position", "gate_status", "gate_close", "gate_open", "audit_runs", "audit_operations", "audit_pods", "audit_adopt", "known",
-            "server_facts", "stats", "backlog", "story", "sealed_keys", "sealed_values", "sealed_replace"}
-VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "backlog", "story", "sealed_keys"}
+            "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys", "sealed_values", "sealed_replace"}
+VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 WRITES = [
