@@ -66,7 +66,7 @@ static const struct broker_setting consumer_preferences[] = {
     /* A resume has to wait until the long poll under way comes back, twice at worst: with the
      * default of 500 ms a pause costs half a second to a second of standing still. */
     {"fetch.wait.max.ms", "100"},
-    {"topic.metadata.refresh.interval.ms", "60000"},
+    {"topic.metadata.refresh.interval.ms", "10000"}, /* how soon a recreated topic is found */
     {NULL, NULL},
 };
 static const struct broker_setting producer_preferences[] = {
