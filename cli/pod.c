@@ -21,6 +21,7 @@
 #include "cli/session.h"
 #include "console/console.h"
 #include "fence/fence.h"
+#include "fence/presence.h"
 #include "outbox/outbox.h"
 #include "pool/pool.h"
 
@@ -130,6 +131,8 @@ static enum outcome compare_calls(struct fence *lane)
         outcome = outbox_check(lane);
     if (outcome == OUTCOME_OK)
         outcome = console_check(lane);
+    if (outcome == OUTCOME_OK)
+        outcome = presence_check_schema(lane);
     return outcome;
 }
 
@@ -366,6 +369,20 @@ static int start(struct pod *pod, const sigset_t *signals)
     if (!pod->cfg->pod.development && !pod->embedded_broker)
         look_at_durability(pod);
     return start_rooms(pod) ? EXIT_HOLDS : EXIT_CANNOT_RUN;
+}
+
+int64_t pod_max_connections(const struct config *cfg)
+{
+    int64_t n = *cfg->admin.listen != '\0' ? 1 : 0; // metrics
+    if (cfg->pool.enabled || cfg->ingest.enabled || cfg->sweep.enabled)
+        n += 4 + cfg->pool.enabled + cfg->ingest.enabled; // 4: heartbeat, sweep, two for commits
+    if (cfg->dispatch.enabled && cfg->n_tools > 0)
+        n += 3; // claim, settle, reconcile
+    if (cfg->relay.enabled)
+        n += cfg->relay.lanes + 1; // 1: renewal of shard leases
+    if (cfg->dispatch.enabled || cfg->relay.enabled)
+        n += 1 + cfg->dispatch.completions; // 1: HTTP callbacks
+    return n;
 }
 
 int pod_run(const struct config *cfg)

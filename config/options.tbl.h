@@ -40,10 +40,12 @@ OPTION(pod, development, BOOL, "false", 0, 0, "", 0,
        "Accept what only a machine for development may have: one Kafka broker, fsync off, the embedded broker")
 
 OPTION(lease, ttl_ms, INT, "30000", 500, 600000, "ms", 0,
-       "How long a run stays with a pod that does not renew: the time until a dead worker's run goes on elsewhere")
+       "How long a run stays with a pod that does not renew: the takeover time for a frozen or unreachable pod")
 OPTION(lease, heartbeat_ms, INT, "5000", 50, 300000, "ms", 0, "How often held leases are renewed")
 OPTION(lease, heartbeat_timeout_ms, INT, "2000", 50, 300000, "ms", 0,
        "How long a renewal may take before the executions it speaks of are stopped")
+OPTION(lease, takeover_grace_ms, INT, "750", 0, 600000, "ms", 0,
+       "How long this pod's heartbeat connection may stay closed before other pods take over its runs. 0: always wait for ttl_ms")
 
 OPTION(pool, enabled, BOOL, "true", 0, 0, "", 0, "This pod executes runs")
 OPTION(pool, workers, INT, "4", 1, 256, "", 0, "Threads that evaluate plans and decisions. Handlers do not occupy them")

@@ -43,6 +43,7 @@ struct config_lease {
     int64_t ttl_ms;
     int64_t heartbeat_ms;
     int64_t heartbeat_timeout_ms;
+    int64_t takeover_grace_ms;
 };
 
 struct config_pool {

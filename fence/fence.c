@@ -26,6 +26,7 @@ struct fence {
     int64_t again_us; /* when the next connection may be tried */
     int64_t pause_us; /* of the next fence_again(); 0: the first */
     int64_t careful_until_us;
+    uint64_t generation;
     char error[1024];
     struct lock lock;
     struct condition wake;
@@ -187,6 +188,7 @@ static enum outcome try_connect(struct fence *f)
     f->again_us = 0;
     enum outcome o = db_reconnect(f->db, &f->again_us);
     if (o == OUTCOME_OK) {
+        f->generation++;
         o = check_calls(f);
         if (o == OUTCOME_OK)
             return o;
@@ -196,6 +198,27 @@ static enum outcome try_connect(struct fence *f)
     }
     keep_error(f);
     return o;
+}
+
+enum outcome fence_keep_connected(struct fence *f)
+{
+    db_close_if_broken(f->db);
+    return try_connect(f);
+}
+
+uint64_t fence_generation(const struct fence *f)
+{
+    return f->generation;
+}
+
+int32_t fence_backend_pid(const struct fence *f)
+{
+    return db_identity(f->db)->pid;
+}
+
+void fence_set_deadline(struct fence *f, int64_t deadline_us)
+{
+    db_set_deadline(f->db, deadline_us);
 }
 
 enum outcome fence_connect(struct fence *f, int64_t timeout_us)

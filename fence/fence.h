@@ -62,6 +62,15 @@ MUST_CHECK enum outcome fence_again(struct fence *f, int64_t timeout_us);
 void fence_interrupt(struct fence *f);
 
 bool fence_is_connected(const struct fence *f);
+/* For an idle lane: notices a connection that the server has closed and makes one attempt to
+ * connect, if the back-off allows it. Sends nothing on a healthy connection. */
+MUST_CHECK enum outcome fence_keep_connected(struct fence *f);
+/* The number of connections that this lane has made; a change means a new session. */
+uint64_t fence_generation(const struct fence *f);
+/* The backend process ID received at the last login. */
+int32_t fence_backend_pid(const struct fence *f);
+/* As db_set_deadline(). */
+void fence_set_deadline(struct fence *f, int64_t deadline_us);
 /* The call just answered so, and perhaps for some of its items only: one that the data or the
  * schema does not let pass, or one whose row somebody has locked. */
 bool fence_may_be_one(const struct fence *f, enum outcome o);

@@ -21,7 +21,7 @@ int64_t claim_room(const struct outbox *outbox)
 {
     int64_t room =
         outbox->config->dispatch.max_in_flight - (int64_t)atomic_load(&outbox->in_flight);
-    return room > 0 ? room : 0;
+    return room > 0 && atomic_load(&outbox->can_record) ? room : 0;
 }
 
 void dispatch_enqueue(struct dispatch *d)

@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/uuid.h"
+#include "fence/presence.h"
 #include "outbox/completion_int.h"
 #include "outbox/dispatch_int.h"
 #include "outbox/exec_int.h"
@@ -50,7 +51,7 @@ static void name_things(struct outbox *outbox)
     const char *prefix = outbox->config->topics.prefix;
     char token[UUID_TEXT_SIZE];
     (void)snprintf(outbox->session_text, sizeof outbox->session_text, "%.80s/%s",
-                   outbox->config->pod.name, uuid_format(uuid_v4(), token));
+                   outbox->config->pod.name, uuid_format(presence_token(), token));
     outbox->session = span_of(outbox->session_text);
     (void)snprintf(outbox->intents_topic, OUTBOX_TOPIC_SIZE, "%sintents", prefix);
     (void)snprintf(outbox->wakeups_topic, OUTBOX_TOPIC_SIZE, "%swakeups", prefix);
@@ -196,7 +197,8 @@ void outbox_health(struct outbox *outbox, struct outbox_health *ret)
     *ret = (struct outbox_health){
         .dispatch_enabled = outbox->dispatching,
         .relay_enabled = outbox->relay != NULL,
-        .ledger_connected = atomic_load(&outbox->ledger_connected),
+        .ledger_connected =
+            atomic_load(&outbox->ledger_connected) && atomic_load(&outbox->can_record),
         .gate_closed = atomic_load(&outbox->gate_closed),
         .letters_wait = broker_partitions_waiting(outbox->broker) > 0,
         .in_flight = (int64_t)atomic_load(&outbox->in_flight),

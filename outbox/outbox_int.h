@@ -56,6 +56,7 @@ struct outbox {
     _Atomic int64_t grace_until_us; // dispatch waits for answers until then
     atomic_bool look_for_intents;
     atomic_bool ledger_connected;
+    atomic_bool can_record; // the settle thread is connected; nothing is claimed otherwise
     atomic_bool gate_closed;
 
     struct inbound *inbound; // for outbox_complete

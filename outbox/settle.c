@@ -13,6 +13,7 @@
 enum {
     SETTLE_MAX = 256,
     CONNECT_MS = 500,
+    WATCH_MS = 100, // between checks of the idle connection
     POISON_TRIES = 3,
     LAST_TRIES_MS = 5000, // at the end: for a database that does not answer
     GATHER_AT = 64,       // where so many more are in flight, answers are waited for
@@ -25,6 +26,7 @@ struct settler {
     struct arena *call; // of one try
     int64_t give_up_us;
     struct aside aside; // what the schema does not let pass
+    bool disconnected;  // already logged
 };
 
 static enum ledger_verb verb_of(enum verdict verdict)
@@ -308,6 +310,7 @@ static void record(struct settler *s, enum ledger_verb verb, struct dispatch **i
             return;
         }
         told = outcome;
+        atomic_store(&s->outbox->can_record, false);
         (void)!fence_again(s->lane, CONNECT_MS * CLOCK_MS);
     }
 }
@@ -340,7 +343,7 @@ static void settle(struct settler *s, void *const *taken, size_t n)
 static size_t gather(struct settler *s, void **taken)
 {
     struct queue *queue = s->outbox->to_settle;
-    size_t n = queue_pop_many(queue, taken, SETTLE_MAX, CLOCK_SECOND);
+    size_t n = queue_pop_many(queue, taken, SETTLE_MAX, WATCH_MS * CLOCK_MS);
     int64_t until_us = clock_mono_us() + GATHER_MS * CLOCK_MS;
     while (n > 0 && n < SETTLE_MAX && !queue_is_closed(queue) &&
            (int64_t)atomic_load(&s->outbox->in_flight) >= (int64_t)n + GATHER_AT) {
@@ -368,12 +371,27 @@ static size_t settle_aside(struct settler *s)
     return n;
 }
 
+// Connects before the first call is claimed: PostgreSQL may have no free connection afterwards.
+static void watch_connection(struct settler *s)
+{
+    if (atomic_load(&s->outbox->stop_claiming)) {
+        return;
+    }
+    bool connected = fence_keep_connected(s->lane) == OUTCOME_OK;
+    atomic_store(&s->outbox->can_record, connected);
+    if (!connected && !s->disconnected) {
+        log_event(LOG_WARN, "dispatch.cannot_record", LOG_TEXT("detail", fence_error(s->lane)));
+    }
+    s->disconnected = !connected;
+}
+
 void *settle_thread(void *argument)
 {
     struct settler s = {.outbox = argument, .call = arena_new(), .give_up_us = CLOCK_FOREVER};
     CHECK(fence_open(s.outbox->config, "dispatch settle", 0, &s.lane) == OUTCOME_OK);
     void *taken[SETTLE_MAX];
     for (;;) {
+        watch_connection(&s);
         size_t n = gather(&s, taken);
         if (n > 0) {
             settle(&s, taken, n);

@@ -8,6 +8,7 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "fence/prefilter.h"
+#include "fence/presence.h"
 #include "pool/handler_int.h"
 #include "pool/pool_int.h"
 
@@ -43,7 +44,7 @@ struct term {
 static struct term new_term(struct acquire *a, bool by_name)
 {
     const struct config *cfg = a->pool->cfg;
-    struct uuid token = uuid_v4();
+    struct uuid token = presence_token();
     char text[UUID_TEXT_SIZE];
     char *owner = arena_printf(a->arena, "%s/%s", cfg->pod.name, uuid_format(token, text));
     struct term term = {
@@ -321,7 +322,7 @@ static void claim(struct acquire *a, size_t room)
 static size_t room_of(const struct pool *p)
 {
     size_t held = sessions_count(p->sessions), max = (size_t)p->cfg->pool.max_running;
-    return held < max ? max - held : 0;
+    return held < max && pool_can_record(p) ? max - held : 0;
 }
 
 static void look(struct acquire *a, struct hint *hints)

@@ -6,11 +6,14 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "fence/prefilter.h"
+#include "fence/presence.h"
 #include "pool/handler_int.h"
 #include "pool/pool_int.h"
 
 /* A busy lease with little time left, or a lost connection: ask again this soon. */
 #define SOON_US (50 * CLOCK_MS)
+/* How often the idle connection is checked; well below lease.takeover_grace_ms. */
+#define WATCH_US (100 * CLOCK_MS)
 /* More than so many, and it is not them. */
 enum { ALONE_MAX = 64 };
 
@@ -21,6 +24,11 @@ struct beat {
     bool changed;                /* a handler should hear something */
     bool soon;                   /* do not wait for the next beat */
     struct prefilter *prefilter; /* NULL: its keys do not live as long as leases */
+    bool unconfirmed;            /* the last renewal failed, so its steps are already stopped */
+    bool could_record;           /* pool_can_record() when last checked */
+    bool registered;             /* for early takeover */
+    uint64_t generation;         /* of the last connection that register_pod() has handled */
+    int64_t register_us;         /* earliest retry after the database rejected the registration */
 };
 
 static void log_lost(const struct fence_lease *lease, const struct fence_renew_result *row,
@@ -105,6 +113,70 @@ static void extend_keys(struct beat *b, const struct fence_lease *leases, const 
     prefilter_extend(b->prefilter, keys, key_n);
 }
 
+/* Registers once per connection. */
+static void register_pod(struct beat *b)
+{
+    const struct config *cfg = b->pool->cfg;
+    struct fence *f = b->pool->heart_fence;
+    if (cfg->postgres.pooler || cfg->lease.takeover_grace_ms == 0 ||
+        b->generation == fence_generation(f) || clock_mono_us() < b->register_us)
+        return;
+    enum outcome o = presence_join(f, span_of(cfg->pod.name), cfg->lease.takeover_grace_ms,
+                                   b->arena, &b->registered);
+    if (o == OUTCOME_OK) {
+        b->generation = fence_generation(f);
+        if (!b->registered)
+            log_event(
+                LOG_INFO, "presence.disabled",
+                LOG_TEXT("detail", "connected through a pooler; takeover needs lease.ttl_ms"));
+    } else if (fence_is_connected(f)) {
+        b->register_us = clock_deadline_us(cfg->lease.heartbeat_ms * CLOCK_MS);
+        log_event(LOG_WARN, "presence.join_failed", LOG_OUTCOME(o),
+                  LOG_TEXT("detail", fence_error(f)));
+    }
+}
+
+/* Keeps the connection open between heartbeats, because other pods take a closed one for this pod's
+ * death. Returns true after a reconnect. */
+static bool watch_connection(struct beat *b)
+{
+    struct pool *p = b->pool;
+    struct fence *f = p->heart_fence;
+    uint64_t generation = fence_generation(f);
+    /* A slow connect must not delay the heartbeat that would stop running steps. */
+    if (!b->unconfirmed && sessions_count(p->sessions) > 0)
+        fence_set_deadline(f, clock_deadline_us(p->cfg->lease.heartbeat_timeout_ms * CLOCK_MS));
+    if (fence_keep_connected(f) == OUTCOME_OK)
+        register_pod(b);
+    fence_set_deadline(f, CLOCK_FOREVER);
+    if (fence_is_connected(f))
+        return generation != fence_generation(f);
+    if (!atomic_exchange(&p->heart_away, true))
+        log_event(LOG_WARN, "heartbeat.disconnected", LOG_TEXT("detail", fence_error(f)));
+    return false;
+}
+
+/* Renewing twice is harmless, so a lost connection is retried until the heartbeat timeout. */
+static enum outcome renew_with_retry(struct beat *b, const struct fence_lease *leases, size_t n,
+                                     struct fence_renew_result **ret_rows)
+{
+    struct pool *p = b->pool;
+    struct fence *f = p->heart_fence;
+    int64_t deadline_us = clock_deadline_us(p->cfg->lease.heartbeat_timeout_ms * CLOCK_MS);
+    enum outcome o;
+    fence_set_deadline(f, deadline_us);
+    for (;;) {
+        o = fence_renew(f, leases, n, p->cfg->lease.ttl_ms, b->arena, ret_rows);
+        int64_t left_us = deadline_us - clock_mono_us();
+        if (fence_is_connected(f) || b->unconfirmed || left_us <= 0 ||
+            fence_connect(f, left_us) != OUTCOME_OK)
+            break;
+        register_pod(b);
+    }
+    fence_set_deadline(f, CLOCK_FOREVER);
+    return o;
+}
+
 /* One lease that cannot be renewed is found by halves. */
 static void renew_some(struct beat *b, const struct fence_lease *leases, const bool *prefiltered,
                        size_t n)
@@ -113,7 +185,7 @@ static void renew_some(struct beat *b, const struct fence_lease *leases, const b
     struct fence_renew_result *rows;
     int64_t asked_us = clock_mono_us();
     STOP_POINT("heart.before_renew");
-    enum outcome o = fence_renew(p->heart_fence, leases, n, p->cfg->lease.ttl_ms, b->arena, &rows);
+    enum outcome o = renew_with_retry(b, leases, n, &rows);
     bool one = fence_may_be_one(p->heart_fence, o) && b->alone < ALONE_MAX;
     b->alone += n == 1 && o != OUTCOME_OK ? 1 : 0;
     if (n > 1 && one) {
@@ -121,7 +193,8 @@ static void renew_some(struct beat *b, const struct fence_lease *leases, const b
         renew_some(b, leases + n / 2, prefiltered + n / 2, n - n / 2);
         return;
     }
-    atomic_store(&p->heart_away, o != OUTCOME_OK && !one);
+    b->unconfirmed = o != OUTCOME_OK && !one;
+    atomic_store(&p->heart_away, b->unconfirmed);
     if (o != OUTCOME_OK) {
         doubt(b, leases, n, o);
         return;
@@ -146,10 +219,21 @@ static void renew(struct beat *b, int64_t left_us)
         at += some;
     }
     /* nothing is held that a renewal could speak for: the connection alone says that it is back */
-    if (n == 0 && atomic_load(&p->heart_away))
-        atomic_store(&p->heart_away, fence_connect(p->heart_fence, 0) != OUTCOME_OK);
+    if (n == 0 && fence_is_connected(p->heart_fence)) {
+        b->unconfirmed = false;
+        atomic_store(&p->heart_away, false);
+    }
     if (b->changed)
         handlers_nudge(p);
+}
+
+/* Leasing pauses while results cannot be recorded; this ends the pause before the next poll. */
+static void resume_leasing(struct beat *b)
+{
+    bool can_record = pool_can_record(b->pool);
+    if (can_record && !b->could_record)
+        hints_nudge(b->pool->hints);
+    b->could_record = can_record;
 }
 
 void *heart_run(void *pool)
@@ -168,9 +252,12 @@ void *heart_run(void *pool)
         uint64_t wakes = pool_wakes(p);
         if (atomic_load(&p->heart_over))
             break;
+        resume_leasing(&b);
+        bool reconnected = watch_connection(&b);
         int64_t now_us = clock_mono_us();
-        if (now_us < next_us && !b.soon && !atomic_exchange(&p->heart_soon, false)) {
-            pool_sleep_until(p, wakes, next_us);
+        if (now_us < next_us && !reconnected && !b.soon &&
+            !atomic_exchange(&p->heart_soon, false)) {
+            pool_sleep_until(p, wakes, next_us < now_us + WATCH_US ? next_us : now_us + WATCH_US);
             continue;
         }
         bool regular = now_us >= next_us;
@@ -180,10 +267,16 @@ void *heart_run(void *pool)
         b.soon = b.changed = false;
         b.alone = 0;
         arena_reset(b.arena);
-        renew(&b, regular || away ? fresh_us : ttl_us / 2);
+        /* Any lease may have been taken over while the connection was closed. */
+        renew(&b, reconnected || b.unconfirmed ? INT64_MAX
+                  : regular || away            ? fresh_us
+                                               : ttl_us / 2);
         if (b.soon)
             pool_sleep_until(p, wakes, clock_deadline_us(SOON_US));
     }
+    /* The relay outlives this thread and keeps its shards until it has finished. */
+    if (b.registered && fence_is_connected(p->heart_fence))
+        (void)!presence_leave(p->heart_fence, b.arena);
     prefilter_close(b.prefilter);
     arena_free(b.arena);
     return NULL;

@@ -101,6 +101,7 @@ static void make_shared(struct pool *p)
     p->dead = dead_new(p->dead_topic, p->producer, (size_t)cfg->ingest.max_bytes / 2);
     p->workers = memory_new((size_t)cfg->pool.workers + 1, sizeof(*p->workers));
     atomic_init(&p->submit_away, true);
+    atomic_init(&p->heart_away, true);
 }
 
 static enum outcome open_lanes(struct pool *p)

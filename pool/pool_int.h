@@ -74,6 +74,13 @@ static inline bool pool_has_memory(const struct pool *p)
     return atomic_load(&p->record_bytes) < (size_t)p->cfg->ingest.max_bytes;
 }
 
+/* False while a run leased now could not be renewed or committed. Thread: any. */
+static inline bool pool_can_record(const struct pool *p)
+{
+    return !atomic_load(&p->heart_away) && commit_connected(p->commits[0]) &&
+           commit_connected(p->commits[1]);
+}
+
 /* Thread bodies. */
 void *ingest_run(void *pool);
 void *wakeups_run(void *pool);

@@ -5,11 +5,15 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "fence/presence.h"
 #include "pool/pool_int.h"
 #include "pool/record_int.h"
 
 #define LOOK_US (2 * CLOCK_SECOND)
 #define REGISTER_US (30 * CLOCK_SECOND)
+/* Twice the longest reconnect back-off (db_reconnect). */
+#define OUTAGE_HOLD_OFF_US (10 * CLOCK_SECOND)
+#define RECHECK_MIN_US (50 * CLOCK_MS)
 /* Hints a sweep sends; a pod that hears one takes what is ready, not only that run. */
 enum { HINTS_MAX = 64, LETTERS_MAX = 256 };
 
@@ -20,6 +24,8 @@ struct sweep {
     struct span owner;
     int64_t epoch; /* of the service lease; 0: not held */
     int64_t look_us, register_us;
+    uint64_t generation; /* of the connection that expire_dead_pods() last used */
+    int64_t hold_off_us; /* no pod is declared dead before this time */
 };
 
 static const struct span service = {"sweep", 5};
@@ -186,26 +192,60 @@ static void look(struct sweep *s)
         s->register_us = now_us + REGISTER_US;
 }
 
+/* Returns the monotonic time at which a missing pod's grace period ends, or CLOCK_FOREVER. */
+static int64_t expire_dead_pods(struct sweep *s)
+{
+    if (!fence_is_connected(s->fence))
+        return CLOCK_FOREVER;
+    /* An outage that broke this connection may have hit every pod: let them reconnect first. */
+    if (s->generation != 0 && s->generation != fence_generation(s->fence))
+        s->hold_off_us = clock_deadline_us(OUTAGE_HOLD_OFF_US);
+    s->generation = fence_generation(s->fence);
+    if (clock_mono_us() < s->hold_off_us)
+        return CLOCK_FOREVER;
+    struct presence_report report;
+    enum outcome o = presence_check(s->fence, s->arena, &report);
+    if (o != OUTCOME_OK) {
+        s->hold_off_us = clock_deadline_us(OUTAGE_HOLD_OFF_US);
+        if (fence_is_connected(s->fence))
+            log_event(LOG_WARN, "presence.check_failed", LOG_OUTCOME(o),
+                      LOG_TEXT("detail", fence_error(s->fence)));
+        return CLOCK_FOREVER;
+    }
+    count("pods_dead", (int32_t)report.dead.n);
+    for (size_t i = 0; i < report.dead.n; i++)
+        log_event(LOG_WARN, "presence.pod_dead", LOG_SPAN("dead_pod", report.dead.v[i]));
+    if (report.wait_ms.is_null)
+        return CLOCK_FOREVER;
+    int64_t wait_us = report.wait_ms.v * CLOCK_MS;
+    return clock_deadline_us(wait_us > RECHECK_MIN_US ? wait_us : RECHECK_MIN_US);
+}
+
 void *sweep_run(void *pool)
 {
     struct pool *p = pool;
     struct arena *own = arena_new();
     char text[UUID_TEXT_SIZE];
     struct sweep s = {.pool = p, .fence = p->sweep_fence, .arena = arena_new()};
-    s.owner = span_of(arena_printf(own, "%s/%s", p->cfg->pod.name, uuid_format(uuid_v4(), text)));
+    s.owner =
+        span_of(arena_printf(own, "%s/%s", p->cfg->pod.name, uuid_format(presence_token(), text)));
     for (;;) {
         uint64_t wakes = pool_wakes(p);
         if (atomic_load(&p->stopping))
             break;
         arena_reset(s.arena);
         bool more = false;
+        int64_t recheck_us = CLOCK_FOREVER;
         if (fence_connect(s.fence, CLOCK_SECOND) == OUTCOME_OK) {
             look(&s);
             acknowledge(&s);
+            if (p->cfg->sweep.enabled)
+                recheck_us = expire_dead_pods(&s);
             more = p->cfg->sweep.enabled && holds(&s) && sweep_once(&s);
         }
+        int64_t next_us = clock_deadline_us(p->cfg->sweep.interval_ms * CLOCK_MS);
         if (!more)
-            pool_sleep_until(p, wakes, clock_deadline_us(p->cfg->sweep.interval_ms * CLOCK_MS));
+            pool_sleep_until(p, wakes, recheck_us < next_us ? recheck_us : next_us);
     }
     struct fence_service row;
     if (s.epoch != 0 && fence_is_connected(s.fence) &&

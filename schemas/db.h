@@ -70,6 +70,11 @@ void db_free(struct db *db);
 MUST_CHECK enum outcome db_connect(struct db *db);
 bool db_is_connected(const struct db *db);
 void db_close(struct db *db);
+/* Closes the connection if the server has ended it. Sends nothing and does not block. */
+void db_close_if_broken(struct db *db);
+/* Connects and calls give up at this monotonic time, or at their own timeout if that is earlier.
+ * CLOCK_FOREVER removes the limit. */
+void db_set_deadline(struct db *db, int64_t deadline_us);
 
 /* For the caller's loop: connects unless connected or still backing off. Never waits beyond
  * connect_timeout_ms. On anything but OK *ret_again_us is the monotonic time of the next useful try

@@ -187,6 +187,12 @@ static bool broke_while_idle(struct db *db)
     return db->server_went || PQstatus(db->conn) != CONNECTION_OK;
 }
 
+void db_close_if_broken(struct db *db)
+{
+    if (db->conn && broke_while_idle(db))
+        db_close(db);
+}
+
 static bool send_call(struct db *db, const struct db_statement *s)
 {
     const struct db_call *call = s->call;

@@ -62,7 +62,18 @@ struct db *db_new(const struct db_options *options)
     db->options.iface = memory_copy_text(options->iface);
     db->options.name = memory_copy_text(options->name ? options->name : "holdfast");
     db->error = (struct db_error){"", "", ""};
+    db->deadline_us = CLOCK_FOREVER;
     return db;
+}
+
+void db_set_deadline(struct db *db, int64_t deadline_us)
+{
+    db->deadline_us = deadline_us;
+}
+
+int64_t db_cap_deadline(const struct db *db, int64_t deadline_us)
+{
+    return ending_cap(deadline_us < db->deadline_us ? deadline_us : db->deadline_us);
 }
 
 void db_free(struct db *db)
@@ -192,7 +203,8 @@ static enum outcome fail_dial(struct db *db, PGconn *conn, const char *otherwise
 
 PGconn *db_dial(struct db *db, enum outcome *ret_outcome)
 {
-    int64_t deadline = ending_cap(clock_deadline_us(db->options.connect_timeout_ms * CLOCK_MS));
+    int64_t start = clock_mono_us();
+    int64_t deadline = db_cap_deadline(db, start + db->options.connect_timeout_ms * CLOCK_MS);
     PQconninfoOption *options = PQconninfoParse(db->options.dsn, NULL);
     if (!is_readable(options)) {
         PQconninfoFree(options);
@@ -222,7 +234,7 @@ PGconn *db_dial(struct db *db, enum outcome *ret_outcome)
         return conn;
     }
     *ret_outcome = late ? db_fail(db, OUTCOME_DB_DOWN, "no connection within %lld ms",
-                                  (long long)db->options.connect_timeout_ms)
+                                  (long long)(deadline > start ? (deadline - start) / CLOCK_MS : 0))
                         : fail_dial(db, conn, "no connection");
     PQfinish(conn);
     return NULL;

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/ending.h"
 #include "base/metric.h"
 #include "schemas/db_int.h"
 
@@ -200,7 +199,7 @@ static enum outcome wait_ready(struct db *db, int64_t *deadline_us, bool is_read
     enum outcome o = OUTCOME_OK;
     for (;;) {
         int64_t until_us =
-            ending_cap(*deadline_us == DB_NO_DEADLINE ? CLOCK_FOREVER : *deadline_us);
+            db_cap_deadline(db, *deadline_us == DB_NO_DEADLINE ? CLOCK_FOREVER : *deadline_us);
         int64_t look_us = clock_deadline_us(LOOK_US);
         int ready = poll(&p, 1, clock_poll_ms(look_us < until_us ? look_us : until_us));
         if (ready > 0 || (ready < 0 && errno == EINTR))

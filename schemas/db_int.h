@@ -40,10 +40,14 @@ struct db {
     struct text error_texts[2];
     unsigned failures; /* connects in a row */
     int64_t again_us;
-    int64_t anew_us; /* see fail_call */
+    int64_t deadline_us; /* see db_set_deadline */
+    int64_t anew_us;     /* see fail_call */
 };
 
 enum { DB_NO_DEADLINE = 0 };
+
+/* The earliest of deadline_us, the db_set_deadline() limit and the shutdown limit. */
+int64_t db_cap_deadline(const struct db *db, int64_t deadline_us);
 
 /* Oids of pg_type.h; fixed by PostgreSQL's on-disk format. */
 Oid db_kind_oid(enum db_kind kind);

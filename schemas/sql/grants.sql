@@ -14,6 +14,7 @@ DECLARE
         "resolve": "o", "cancel_operation": "o", "raise_capability": "o", "close_undo": "o",
 
         "service_acquire": "w", "service_renew": "w", "service_release": "w",
+        "presence_join": "w", "presence_leave": "w", "presence_check": "w",
         "events_read": "w", "events_delete": "w", "relay_position": "wov", "relay_checked": "w",
         "relay_doubt": "w",
         "relay_share": "w", "barrier": "w",

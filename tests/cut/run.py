@@ -44,7 +44,8 @@ IDLE_S = 4.0
 # What a pod says by its own clock, whether or not it did so while the idle pod was listened to.
 BY_CLOCK = {("pg", kind) for kind in (
     "events_read", "relay_position", "sweep", "renew", "service_renew", "service_acquire", "server_facts", "stats", "handler_backlog",
-    "claim", "claim_operations", "claim_unknown", "claim_queries", "register", "gate_status", "barrier")} | {
+    "claim", "claim_operations", "claim_unknown", "claim_queries", "register", "gate_status", "barrier",
+    "presence_check")} | {
     ("kafka", kind) for kind in ("Fetch", "Heartbeat", "Metadata", "ApiVersions", "ListOffsets", "OffsetFetch", "FindCoordinator")}
 # Without these there is no run.
 CORE = {("pg", kind) for kind in ("submit", "commit", "claim_operations", "record_result", "events_read",

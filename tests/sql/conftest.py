@@ -92,7 +92,7 @@ def installation(server):
 
 
 EMPTIED = """outbox_events run_history refusals operation_evidence claims signals timers ready requests tool_operations run_data
-    worker_leases agent_runs agent_tasks service_leases tool_limits registry control""".split()
+    worker_leases agent_runs agent_tasks service_leases pod_presence tool_limits registry control""".split()
 
 
 @pytest.fixture

@@ -1,0 +1,236 @@
+"""Whole pods that die, freeze or lose connections. Leases outlast every test, so any takeover is an early one."""
+
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+
+import pytest
+
+from tests.integration.outbox_stack import CONFIG, FullPods
+from tests.integration.test_database_server import Pooler
+from tests.integration.test_together import section
+from tests.lib.stack import HOST, Postgres, free_port, freeze, wait_until
+
+# Appends its epoch to input.log, then waits until the file input.until exists.
+HANDLER = """\
+import json, os, sys, time
+for line in sys.stdin:
+    step = json.loads(line).get("context")
+    if not step:
+        continue
+    with open(step["input"]["log"], "a") as log:
+        print(step["epoch"], file=log)
+    while not os.path.exists(step["input"]["until"]):
+        time.sleep(0.02)
+    print('{"decision": "succeed"}', flush=True)
+"""
+
+
+class Cluster(FullPods):
+    program = "holdfast-test"
+
+    def path(self, name):
+        return pathlib.Path(self.folder, name)
+
+    def start(self, lease="", extra="", dsn=None):
+        port, config = free_port(), self.path(f"{len(self.processes)}.conf")
+        config.write_text(
+            CONFIG.format(dsn=dsn or self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
+            + f"[admin]\nlisten = {HOST}:{port}\n[ingest]\nenabled = false\n[lease]\nttl_ms = 600000\n{lease}\n"
+            + f"[handler.wait]\nkind = exec\ncommand = {sys.executable} {self.path('handler.py')}\n{extra}"
+        )
+        pod = self.full_pod(str(config), HOLDFAST_STOP_DIR=self.stops)
+        pod.port, pod.config = port, config
+        wait_until(lambda: readiness(pod) == 200, 60, "the pod is ready")
+        return pod
+
+    def begin_step(self):
+        self.db.submit(task="t", handler="wait", input={"log": str(self.path("starts")), "until": str(self.path("go"))})
+        wait_until(self.starts, 60, "the step starts")
+
+    def starts(self):
+        return [int(epoch) for epoch in self.path("starts").read_text().split()]
+
+    def finish(self):
+        self.path("go").touch()
+        self.await_run("t", "succeeded")
+
+    def lease(self):
+        return self.db.run(self.run_status("t").run_id)
+
+    def terminate(self, name):
+        assert self.db.sql(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
+            " WHERE datname = current_database() AND application_name LIKE %s",
+            name,
+        )
+
+    def assert_no_takeover(self):
+        """Kills a further pod: once that is detected, earlier disconnects have been judged too."""
+        self.start()
+        self.start().kill()
+        wait_until(lambda: f'"dead_pod":"p{len(self.processes)}"' in self.logs(), 60, "the last pod is declared dead")
+        assert '"dead_pod":"p1"' not in self.logs()
+        assert (self.lease().epoch, self.lease().ran_out, self.starts()) == (1, False, [1])
+
+
+def readiness(pod):
+    try:
+        with urllib.request.urlopen(f"http://{HOST}:{pod.port}/readyz", timeout=30) as response:
+            return response.status
+    except urllib.error.HTTPError as error:
+        return error.code
+    except OSError:
+        return None
+
+
+@pytest.fixture(scope="module")
+def server():
+    """Private to this module, which restarts it."""
+    with Postgres() as made:
+        yield made
+
+
+@pytest.fixture
+def cluster(build, server, kafka, tmp_path):
+    made = Cluster(build, server, kafka, tmp_path)
+    made.path("handler.py").write_text(HANDLER)
+    made.path("starts").touch()
+    yield made
+    made.close()
+
+
+@pytest.mark.parametrize("successor", ["running", "started later"])
+def test_a_killed_pod_is_taken_over(cluster, successor):
+    first = cluster.start()
+    cluster.begin_step()
+    if successor == "running":
+        cluster.start()
+    first.kill()
+    if successor == "started later":
+        cluster.start()
+    wait_until(lambda: cluster.starts() == [1, 2], 60, "the step restarts")
+    cluster.finish()
+    wait_until(lambda: not cluster.db.events(), 60, "the result is published")
+
+
+def test_a_frozen_pod_keeps_its_lease(cluster):
+    first = cluster.start()
+    cluster.begin_step()
+    freeze(first.pid)
+    cluster.assert_no_takeover()
+
+
+def test_early_takeover_can_be_disabled(cluster):
+    first = cluster.start("takeover_grace_ms = 0")
+    cluster.begin_step()
+    first.kill()
+    cluster.assert_no_takeover()
+
+
+@pytest.mark.parametrize("declared", [True, False])
+def test_a_pod_behind_a_pooler_keeps_its_lease(cluster, server, monkeypatch, declared):
+    class SessionPooler(Pooler):
+        def prepare(self):
+            super().prepare()
+            ini = pathlib.Path(self.file)
+            ini.write_text(ini.read_text().replace("= transaction", "= session").replace("size = 1", "size = 20"))
+
+    monkeypatch.setattr(server, "database", cluster.db.one("SELECT current_database()"))
+    with (Pooler if declared else SessionPooler)(server) as pooler:
+        dsn = f"postgresql://postgres@{HOST}:{pooler.port}/{server.database}"
+        first = cluster.start(extra=f"[postgres]\npooler = {json.dumps(declared)}\n", dsn=dsn)
+        cluster.begin_step()
+        first.kill()
+    cluster.assert_no_takeover()
+
+
+@pytest.mark.parametrize("how", ["restart", "backend crash"])
+def test_a_database_restart_is_not_the_death_of_a_pod(cluster, server, how):
+    first = cluster.start()
+    cluster.begin_step()
+    freeze(first.pid)  # stands for a pod that is slow to reconnect
+    if how == "restart":
+        server.restart()
+    else:  # the postmaster survives, so its start time does not change
+        os.kill(cluster.db.one("SELECT pg_backend_pid()"), signal.SIGKILL)
+        wait_until(lambda: "reinitializing" in server.log_tail(200) and server.ready(), 60, "crash recovery")
+    cluster.reconnect()
+    cluster.assert_no_takeover()
+
+
+@pytest.mark.parametrize("when", ["idle", "renewing"])
+def test_terminated_connections_do_not_stop_a_step(cluster, when):
+    heartbeat_ms = 200 if when == "renewing" else 200000
+    cluster.start(f"heartbeat_ms = {heartbeat_ms}\nheartbeat_timeout_ms = 30000")
+    cluster.begin_step()
+    if when == "renewing":
+        cluster.arm("heart.before_renew", "hold")
+        cluster.await_reached("heart.before_renew")
+    before = cluster.lease().expires_at
+    cluster.terminate("holdfast %")
+    if when == "renewing":
+        cluster.disarm("heart.before_renew", "hold")
+    wait_until(lambda: cluster.lease().expires_at > before, 60, "the lease is renewed")
+    cluster.assert_no_takeover()
+    cluster.finish()
+    assert cluster.starts() == [1]
+    assert "heartbeat.unconfirmed" not in cluster.logs()
+
+
+def limit_connections(cluster, limit):
+    """Logins then fail with the same SQLSTATE as at max_connections."""
+    name = cluster.db.one("SELECT current_database()")
+    cluster.db.sql(f"ALTER DATABASE {name} CONNECTION LIMIT {limit}")
+
+
+def test_a_step_is_stopped_when_reconnecting_fails(cluster):
+    pod = cluster.start("heartbeat_ms = 200\nheartbeat_timeout_ms = 500")
+    cluster.begin_step()
+    limit_connections(cluster, 0)
+    cluster.terminate("holdfast heart %")
+    wait_until(lambda: "heartbeat.unconfirmed" in cluster.logs() and readiness(pod) == 503, 60, "the step is stopped")
+    limit_connections(cluster, -1)
+    cluster.finish()
+
+
+def test_a_pod_takes_only_work_that_it_can_record(cluster):
+    remote = cluster.remote()
+    pod = cluster.start(extra=section("pay", remote.url + "/pay") + "[dispatch]\ninterval_ms = 50\n")
+
+    def register(task):
+        [run] = cluster.db.acquire("test/1", cluster.db.submit(task=task, handler="elsewhere")[0].run_id)
+        return cluster.register(run, ["call"])[0]
+
+    limit_connections(cluster, 0)
+    cluster.await_status(register("connected"), "succeeded")
+
+    cluster.terminate("holdfast dispatch settle %")
+    wait_until(lambda: readiness(pod) == 503, 60, "the pod is not ready")
+    cluster.terminate("holdfast heart %")
+    wait_until(lambda: "heartbeat.disconnected" in cluster.logs(), 60, "the heartbeat connection is lost")
+    waiting = register("disconnected")
+    cluster.hint(waiting)
+    cluster.db.submit(task="t", handler="plan", input={"steps": []})
+    time.sleep(1)  # the length of the fault: several polling intervals
+    assert (cluster.db.operation(waiting).status, cluster.lease().epoch) == ("prepared", 0)
+
+    limit_connections(cluster, -1)
+    cluster.await_status(waiting, "succeeded")
+    cluster.await_run("t", "succeeded")
+    assert remote.ledger()["requests"] == 2
+    wait_until(lambda: readiness(pod) == 200, 60, "the pod is ready again")
+
+
+def test_doctor_reports_the_connections_of_a_pod(cluster):
+    pod = cluster.start(extra=section("pay", cluster.remote().url))
+    done = subprocess.run([pod.args[0], "doctor", "-c", pod.config], capture_output=True, text=True, timeout=120, check=False)
+    assert "a pod uses up to 13 connections" in done.stdout
+    used = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND right(application_name, 3) = ' p1'"
+    assert 9 <= len(cluster.db.sql(used)) <= 13
