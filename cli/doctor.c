@@ -5,6 +5,7 @@
 // "fail" must be fixed.
 #include "cli/commands.h"
 #include "cli/durability.h"
+#include "cli/pod.h"
 #include "cli/reads.h"
 #include "cli/sealed_calls.h"
 #include "cli/session.h"
@@ -79,6 +80,24 @@ static void found_durability(struct doctor *d, const struct durability *durable)
           durable->says);
 }
 
+static void check_connections(struct doctor *d, const struct server_row *s)
+{
+    enum { RESERVED = 3 }; // the default of superuser_reserved_connections
+    long long per_pod = pod_max_connections(d->cfg), limit = s->max_connections - RESERVED;
+    if (per_pod == 0)
+        return;
+    bool by_login =
+        !s->login_superuser && s->login_connection_limit >= 0 && s->login_connection_limit < limit;
+    if (by_login)
+        limit = s->login_connection_limit;
+    // A rolling restart needs room for a second pod.
+    found(d, limit >= 2 * per_pod ? VERDICT_OK : VERDICT_WARN, "postgres.connections",
+          "raise the limit, or use a transaction pooler with postgres.pooler = true",
+          "a pod uses up to %lld connections; %s = %d is enough for %lld pod(s)", per_pod,
+          by_login ? "the login's CONNECTION LIMIT" : "max_connections",
+          by_login ? s->login_connection_limit : s->max_connections, limit / per_pod);
+}
+
 static void check_server(struct doctor *d, const struct server_row *s)
 {
     must(d, s->version_num >= MIN_VERSION, VERDICT_FAIL, "postgres.version", "14 or later",
@@ -87,6 +106,7 @@ static void check_server(struct doctor *d, const struct server_row *s)
          "the writable primary",
          "a standby or read-only: ownership can only be judged on the primary",
          "point postgres.dsn at the primary (target_session_attrs=read-write)");
+    check_connections(d, s);
     struct durability durable[DURABILITY_SERVER];
     durability_of_server(s, durable);
     for (size_t i = 0; i < COUNT_OF(durable); i++)

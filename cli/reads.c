@@ -31,6 +31,8 @@ static const struct db_column server_columns[] = {
     SERVER(max_service_ttl_ms),
     SERVER(request_keep_ms),
     SERVER(lock_timeout_ms),
+    SERVER(max_connections),
+    SERVER(login_connection_limit),
     SERVER(client_connection_check_interval_ms),
     SERVER(statement_timeout_ms),
     SERVER(idle_in_transaction_timeout_ms),

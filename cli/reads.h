@@ -17,7 +17,7 @@ struct server_row {
     bool in_recovery, read_only, fsync, full_page_writes, gate_open;
     bool login_superuser, login_can_make_temp, login_worker, login_operator, login_viewer;
     struct db_time clock;
-    int32_t version_num, schema_version, shards;
+    int32_t version_num, schema_version, shards, max_connections, login_connection_limit;
     int64_t timeline, max_lease_ttl_ms, max_claim_ttl_ms, max_service_ttl_ms, request_keep_ms,
         client_connection_check_interval_ms;
     int64_t lock_timeout_ms, statement_timeout_ms, idle_in_transaction_timeout_ms;
