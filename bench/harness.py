@@ -198,7 +198,16 @@ class ToolCalls:
         return said.pop("rate"), {**said, **account.facts}
 
 
-BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls}
+class Takeover:
+    """Seconds from kill -9 of a pod until its running step restarts on another pod, against a target of 2 s."""
+
+    @staticmethod
+    def measure(repetitions):
+        import takeover
+        return takeover.measure(HOLDFAST, repetitions)
+
+
+BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls, "takeover": Takeover}
 
 
 def table(rows):
@@ -215,6 +224,8 @@ def table(rows):
 
 def measure(name, repetitions, seconds):
     bench = BENCHES[name]()
+    if hasattr(bench, "measure"):  # it has no other side to alternate with
+        return bench.measure(repetitions)
     ratios, rates, others, rows = [], [], [], []
     with servers.Stack(*bench.kinds, pg={"durable": True, "settings": PG_SETTINGS}) as stack:
         for repetition in range(repetitions):
