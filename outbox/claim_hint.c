@@ -18,6 +18,7 @@ enum {
 struct hint {
     struct broker_record **record; // of the round; NULL in it: a dead letter
     struct intent intent;
+    struct tool *tool;
 };
 
 static void open_consumer(struct claimer *c)
@@ -64,8 +65,10 @@ static bool read_hint(struct claimer *c, struct broker_record **record, struct h
     if (tool == NULL) {
         return false;
     }
+    ret->tool = tool;
     // What is to be sent again goes first.
-    bool room = tool->hinted++ < tool_room(tool) && !tool->more[LEDGER_AGAIN];
+    bool room = tool->hinted++ < tool_room(tool) && !tool->more[LEDGER_AGAIN] &&
+                atomic_load(&c->outbox->can_record);
     tool->more[LEDGER_FIRST] = tool->more[LEDGER_FIRST] || !room;
     return room;
 }
@@ -108,6 +111,8 @@ static void answer_hints(struct claimer *c, const struct hint *hints, size_t n,
         for (size_t h = 0; h < n; h++) {
             if (span_eq(hints[h].intent.operation_id, rows[i].operation_id)) {
                 compare(c, &hints[h], &rows[i]);
+                // It may be queued behind a higher priority: claim in order instead.
+                hints[h].tool->more[LEDGER_FIRST] |= rows[i].outcome == OUTCOME_NOT_READY;
             }
         }
     }

@@ -1,7 +1,7 @@
 -- claim_choose(p_kind, p_limit, p_tools[], p_allowed, p_until) → operation ids, locked              internal, @schema@
 --
 -- The choosing half of claim_operations ('new'), claim_unknown ('again') and claim_queries ('query'): locks (SKIP LOCKED) up
--- to p_limit operations that look claimable, what is due first, then the oldest prepared ones. Each tool is first offered
+-- to p_limit operations that look claimable, what is due first, then prepared ones by priority and age. Each tool is first offered
 -- an equal share, so that the backlog of one, or its being slow, does not keep the others waiting; what is left over goes
 -- to those that have more, but for queries: there a share is all that a reconciler may have in flight with one remote. None
 -- is given more than p_allowed says (tool_allowance). What "looks claimable" is judged by this statement's snapshot only, to
@@ -96,7 +96,7 @@ BEGIN
            AND (r.status IN ('pending', 'running') OR o.detached)
            AND (o.after_operation IS NULL OR p.status IN ('succeeded', 'failed_final', 'cancelled'))
            AND o.operation_id <> ALL (p_not)
-         ORDER BY o.created_at FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit) l;
+         ORDER BY o.priority DESC, o.created_at FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit) l;
     RETURN coalesce(v_unsent, '{}') || coalesce(v_prepared, '{}');
 END
 $$;

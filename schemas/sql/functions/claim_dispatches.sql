@@ -68,6 +68,11 @@ BEGIN
                        WHEN o.status = 'unknown' AND coalesce(o.not_before > t, true) THEN 'not_ready'
                        WHEN o.after_operation IS NOT NULL
                             AND coalesce(p.status, '') NOT IN ('succeeded', 'failed_final', 'cancelled') THEN 'not_ready'
+                       -- A hint must not take the slot that a higher priority is waiting for.
+                       WHEN p_operation_ids IS NOT NULL AND o.status = 'prepared' AND EXISTS (
+                            SELECT FROM @schema@.tool_operations h
+                             WHERE h.status = 'prepared' AND h.tool_name = o.tool_name AND h.priority > o.priority
+                               AND h.after_operation IS NULL) THEN 'not_ready'
                        ELSE 'claimed' END
                    WHEN o.status = 'prepared' OR o.attempts = o.attempts_not_sent THEN 'not_ready'
                    WHEN NOT @schema@.may_repeat_key(o, v_until) THEN 'not_allowed'

@@ -9,7 +9,7 @@
 --   p_limit, p_ttl_ms  how many at most (choosing only), and for how long (up to control.max_claim_ttl_ms)
 --   p_tools          the tools this pod can call now (NULL: any). Each gets its share of p_limit, then the rest is
 --                    given out in this order.
---   p_operation_ids  NULL: choose the oldest due ones. Else exactly these (hints), each with an outcome of its own.
+--   p_operation_ids  NULL: choose due ones by priority and age. Else exactly these (hints), each with an outcome of its own.
 --   p_careful        a claim has failed: operations that cannot be claimed are passed over, and not_ready (possible())
 --
 -- What may be claimed: `prepared` operations, and `unsent` ones (unknown with attempts = attempts_not_sent) whose
@@ -19,7 +19,7 @@
 --
 -- Outcomes: claimed; gate_closed (one row, nothing was looked at); token_used (asked again: no longer held);
 --           and for named ones busy (locked, or dispatching), terminal (settled, or its run ended), not_ready
---           (back-off, predecessor, another tool, its tool's limit, or it may have been sent: claim_unknown), missing.
+--           (back-off, predecessor, a higher priority waits, another tool, its tool's limit, or it may have been sent: claim_unknown), missing.
 -- Errors: 22023, 25001.
 -- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED: never waits for a row).
 -- Tables: control, claims, tool_limits, tool_operations, agent_runs, run_data, worker_leases, operation_evidence.

@@ -302,14 +302,15 @@ BEGIN
         WHERE v_write[array_position(p_run_ids, o.run_id)];
         INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest,
             request_body, status, remote_id, result, capability, declaration, retention_ms, external_key,
-            after_operation, compensates, adopted_from, created_at, updated_at)
+            after_operation, compensates, adopted_from, created_at, updated_at, priority)
         SELECT p_i_operation_id[g.n], p_run_ids[p_i_item[g.n]], p_i_step[g.n], p_i_version[g.n], p_i_tool[g.n],
                p_i_digest[g.n], p_i_body[g.n], CASE WHEN a.operation_id IS NULL THEN 'prepared' ELSE 'succeeded' END,
                a.remote_id, a.result, coalesce(p_i_capability[g.n], 'none'), coalesce(p_i_declaration[g.n], '{}'),
                -- Cut to what can be added to a time: a sum out of range would stop every sweep.
                CASE WHEN jsonb_typeof(p_i_declaration[g.n] -> 'retention_ms') = 'number'
                     THEN trunc(least(greatest((p_i_declaration[g.n] ->> 'retention_ms')::numeric, 0), v_ever))::bigint END,
-               i.o_key[g.n], i.o_after[g.n], p_i_compensates[g.n], a.operation_id, t, t
+               i.o_key[g.n], i.o_after[g.n], p_i_compensates[g.n], a.operation_id, t, t,
+               (SELECT r.priority FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[p_i_item[g.n]])
         FROM generate_series(1, cardinality(p_i_item)) AS g(n)
         LEFT JOIN @schema@.tool_operations a ON a.operation_id = i.o_adopted[g.n]
         WHERE i.o_verdict[g.n] = 'new' AND v_write[p_i_item[g.n]]
