@@ -159,9 +159,10 @@ void letter_m(struct drill *d, struct letter *l)
 {
     struct drill_pod *pod;
     (void)d;
-    if (!letter_may(l) || !pod_up(l, &pod, (const char *const[]){NULL}) || !steps(l, 0) ||
-        !forward(l, pod) || !steps(l, 0) || !back(l, pod) || !wrong_pod(l, DAY_S) ||
-        !wrong_pod(l, -DAY_S))
+    // As on a lost host, only the clock may end this pod's lease.
+    const char *const settings[] = {"lease.takeover_grace_ms=0", NULL};
+    if (!letter_may(l) || !pod_up(l, &pod, settings) || !steps(l, 0) || !forward(l, pod) ||
+        !steps(l, 0) || !back(l, pod) || !wrong_pod(l, DAY_S) || !wrong_pod(l, -DAY_S))
         return;
     settles(l);
 }
