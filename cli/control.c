@@ -28,6 +28,8 @@ static struct span record_of(const struct invocation *inv, const char *type, con
     json_put_text(b, o, "by", span_of(session_by(inv)));
     if (invocation_value(inv, "reason") != NULL)
         json_put_text(b, o, "reason", span_of(invocation_value(inv, "reason")));
+    if (invocation_flag(inv, "resume"))
+        json_put_bool(b, o, "resume", true);
     if (invocation_flag(inv, "fresh"))
         json_put_bool(b, o, "fresh", true);
     if (invocation_flag(inv, "allow-unsettled"))

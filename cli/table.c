@@ -120,14 +120,18 @@ const struct command command_table[] = {
      "Effects that succeeded earlier are adopted, not repeated. While an effect of the earlier run "
      "is in\n"
      "doubt the answer is no, and names it: look at the remote, say what you found with op resolve "
-     "(or op undone),\nand ask again.",
+     "(or op undone),\nand ask again. "
+     "If the new run changes the request of a step that succeeded, that request\n"
+     "is not sent and the run fails; use --resume or --fresh.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+             {"resume", 0, NULL, "start from the previous checkpoint, with the results so far"},
              {"fresh", 0, NULL, "adopt nothing: do every effect again"},
              {"allow-unsettled", 0, NULL,
               "although an effect is in doubt: it may happen a second time (needs --reason)"},
              {"request-id", 0, "ID", "idempotency key (default: a new one)"}),
      EXAMPLES_AND_JSON(
          {"holdfast retry invoice-2041", "the last run again"},
+         {"holdfast retry invoice-2041 --resume", "continue where the last run stopped"},
          {"holdfast retry newsletter-7 --allow-unsettled --reason 'a second mail does no harm'",
           "do it again, whether it happened or not"})},
     {"signal", "TASK|RUN NAME", 2, 2, command_signal, "tell a run what it may wait for",

@@ -66,8 +66,15 @@ const struct db_call call_signal = DB_CALL("signal", signal_params, signal_colum
 
 #define RETRY(member) DB_ITEM(0, struct fence_retry_item, member)
 static const struct db_param retry_params[] = {
-    RECORD(struct fence_retry_item), RETRY(run_id), RETRY(new_run_id),  RETRY(fresh),
-    RETRY(allow_unsettled),          RETRY(reason), RETRY(traceparent), RETRY(tracestate),
+    RECORD(struct fence_retry_item),
+    RETRY(run_id),
+    RETRY(new_run_id),
+    RETRY(fresh),
+    RETRY(allow_unsettled),
+    RETRY(reason),
+    RETRY(traceparent),
+    RETRY(tracestate),
+    RETRY(resume),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

@@ -114,6 +114,30 @@ static bool open_one(const struct seal *seal, struct fence_acquired *row, struct
     return row->sealed == SEAL_OPENED;
 }
 
+/* A resumed run starts with a checkpoint that is encrypted for an earlier run of its chain. */
+static bool open_checkpoint(const struct seal *seal, struct fence_acquired *row,
+                            struct arena *arena)
+{
+    const struct json_span stored = row->checkpoint;
+    if (open_one(seal, row, &row->checkpoint, row->run_id, "checkpoint", arena))
+        return true;
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *earlier;
+    struct json_error error;
+    if (span_is_null(row->earlier.text) ||
+        !json_parse(row->earlier.text, &limits, arena, &earlier, &error))
+        return false;
+    struct json_iter it = json_iter(earlier);
+    while (row->sealed == SEAL_REFUSED && json_next(&it)) {
+        struct uuid run;
+        row->checkpoint = stored;
+        if (uuid_parse(json_text(json_get(it.value, "run_id")), &run) &&
+            open_one(seal, row, &row->checkpoint, run, "checkpoint", arena))
+            return true;
+    }
+    return false;
+}
+
 static bool open_list(const struct seal *seal, struct fence_acquired *row, struct json_span *value,
                       struct arena *arena)
 {
@@ -132,7 +156,7 @@ void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, 
         row->sealed_why = SPAN_NULL;
         if (row->outcome == OUTCOME_ACQUIRED)
             (void)(open_one(seal, row, &row->input, row->first_run_id, "input", arena) &&
-                   open_one(seal, row, &row->checkpoint, row->run_id, "checkpoint", arena) &&
+                   open_checkpoint(seal, row, arena) &&
                    open_list(seal, row, &row->operations, arena) &&
                    open_list(seal, row, &row->signals, arena) &&
                    open_list(seal, row, &row->earlier, arena));

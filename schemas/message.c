@@ -301,6 +301,9 @@ static bool check_together(const struct message_limits *limits, struct arena *ar
         return message_refuse(ret_reject, arena, REJECT_MISSING_FIELD, SPAN_LIT("/task_id"),
                               "a %s names a task (\"task_id\") or a run (\"run_id\")",
                               message_type_word(m->type));
+    if (m->fresh && m->resume)
+        return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/resume"),
+                              "\"resume\" and \"fresh\" cannot be combined");
     if (m->has_deadline && m->has_not_before && m->deadline_us <= m->not_before_us)
         return message_refuse(
             ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/deadline"),

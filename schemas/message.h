@@ -97,7 +97,7 @@ struct message {
     bool allow_unsettled;
 
     /* retry */
-    bool fresh;
+    bool fresh, resume;
 
     /* cancel and retry */
     struct span reason;

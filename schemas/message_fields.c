@@ -33,6 +33,7 @@ const struct field message_fields[] = {
      MESSAGE_MAX_REASON},
     {"request_id", FIELD_IDENTIFIER, IN_SUBMIT | IN_CANCEL | IN_RETRY, 0, true, AT(request_id), 0,
      1, MESSAGE_MAX_REQUEST},
+    {"resume", FIELD_FLAG, IN_RETRY, 0, false, AT(resume), 0, 0, 0},
     {"run_id", FIELD_UUID, IN_CANCEL | IN_RETRY | IN_SIGNAL, 0, false, AT(run_id), AT(has_run), 0,
      0},
     {"signal_id", FIELD_IDENTIFIER, IN_SIGNAL, IN_SIGNAL, false, AT(signal_id), 0, 1,
@@ -263,6 +264,7 @@ bool message_read_field(const struct field *field, const struct json_value *v, s
     case FIELD_INTEGER:
         return read_integer(&r, v, at);
     case FIELD_BOOL:
+    case FIELD_FLAG:
         if (!json_is(v, JSON_BOOL))
             return wrong_kind(&r, v, "true or false");
         *(bool *)at = json_bool(v);
@@ -300,6 +302,8 @@ static bool field_present(const struct field *field, const struct message *m)
     case FIELD_UUID:
     case FIELD_TIME:
         return *(const bool *)((const char *)m + field->has);
+    case FIELD_FLAG:
+        return *(const bool *)at;
     case FIELD_TYPE:
     case FIELD_INTEGER:
     case FIELD_BOOL:
@@ -339,6 +343,7 @@ static void write_field(struct canon_out *out, const struct field *field, const 
         canon_bytes(out, buf, canon_number(*(const int32_t *)at, buf));
         return;
     case FIELD_BOOL:
+    case FIELD_FLAG:
         canon_bytes(out, *(const bool *)at ? "true" : "false", *(const bool *)at ? 4 : 5);
         return;
     case FIELD_ON_ACTIVE:

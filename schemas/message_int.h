@@ -13,6 +13,7 @@ enum field_kind {
     FIELD_UUID,       /* -> struct uuid, has -> bool */
     FIELD_INTEGER,    /* -> int32_t */
     FIELD_BOOL,       /* -> bool */
+    FIELD_FLAG,       /* -> bool; omitted when false, so stored digests stay valid */
     FIELD_TIME,       /* -> int64_t, has -> bool */
     FIELD_ON_ACTIVE,  /* -> bool cancel_previous */
     FIELD_OBJECT,     /* -> struct span, canonical */

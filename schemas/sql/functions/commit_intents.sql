@@ -2,6 +2,7 @@
 -- The caller holds the locks of the runs, and of the open operations of every run that registers a version above 1.
 -- One row an intent, in the order given:
 --   verdict    new, same (registered before, exactly so), invalid, intent_conflict, effect_in_doubt
+--              intent_conflict also covers a retry that changes the request of a step that succeeded (changed_effect)
 --   detail     why not
 --   replaces   lower versions of the step that were not sent: cancelled with this registration. While a history may have
 --              been lost they may have been sent in it, too (in doubt): the caller's cancel_operations() says so
@@ -32,13 +33,18 @@ BEGIN
     SELECT array_agg(d.verdict ORDER BY d.ord),
            array_agg(CASE d.verdict
                WHEN 'invalid' THEN 'intent ' || coalesce(d.operation_id, d.ord::text) || ': ' || d.why
-               WHEN 'intent_conflict' THEN d.operation_id || ' is registered with another run, tool or request'
+               WHEN 'intent_conflict' THEN CASE WHEN d.changed IS NULL
+                   THEN d.operation_id || ' is registered with another run, tool or request'
+                   ELSE format('step "%s" (effect_version %s) already succeeded as %s with a different request, so the new '
+                               'request was not sent. Use "holdfast retry --resume" to continue from the previous checkpoint, '
+                               '"holdfast retry --fresh" to repeat every effect, or a higher effect_version to repeat this step',
+                               p_step[d.ord], p_version[d.ord], d.changed) END
                WHEN 'effect_in_doubt' THEN d.in_doubt || ' may have been sent and is not settled' END ORDER BY d.ord),
            array_agg(CASE WHEN d.verdict = 'new' AND d.adopted IS NULL AND d.after_settled THEN d.in_doubt END ORDER BY d.ord),
            array_agg(CASE WHEN d.verdict = 'new' THEN d.adopted END ORDER BY d.ord),
            array_agg(CASE WHEN d.verdict = 'new' THEN d.key END ORDER BY d.ord)
     INTO o_verdict, o_detail, o_after, o_adopted, o_key
-    FROM (SELECT k.ord, k.operation_id, k.after_settled, w.why, p.in_doubt, a.adopted,
+    FROM (SELECT k.ord, k.operation_id, k.after_settled, w.why, p.in_doubt, a.adopted, m.changed,
                  -- By the snapshot that found nothing to adopt: what succeeds meanwhile is met under its key.
                  CASE WHEN a.adopted IS NULL AND r.prev_run_id IS NOT NULL AND k.external_key <> k.operation_id
                       THEN @schema@.shared_key(r.first_run_id, k.step, k.version, k.tool, k.operation_id) ELSE k.external_key END AS key,
@@ -46,6 +52,7 @@ BEGIN
                            OR e.request_digest IS DISTINCT FROM k.digest) THEN 'intent_conflict'
                       WHEN w.why IS NOT NULL THEN 'invalid'
                       WHEN e.operation_id IS NOT NULL THEN 'same'
+                      WHEN m.changed IS NOT NULL THEN 'intent_conflict'
                       WHEN p.in_doubt IS NOT NULL AND NOT k.after_settled AND k.compensates IS DISTINCT FROM p.in_doubt THEN 'effect_in_doubt'
                       ELSE 'new' END AS verdict
           FROM (SELECT g.n AS ord, p_item[g.n] AS item, p_operation_id[g.n] AS operation_id, p_step[g.n] AS step,
@@ -65,6 +72,8 @@ BEGIN
               FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND o.step_id = k.step) p ON true
           LEFT JOIN LATERAL (SELECT @schema@.adoptable(r.run_id, r.first_run_id, k.step, k.tool, k.digest) AS adopted
                              WHERE r.prev_run_id IS NOT NULL AND NOT r.fresh AND e.operation_id IS NULL) a ON true
+          LEFT JOIN LATERAL (SELECT @schema@.changed_effect(r.run_id, r.first_run_id, k.step, k.version, k.tool, k.digest) AS changed
+                             WHERE r.prev_run_id IS NOT NULL AND a.adopted IS NULL AND NOT r.fresh) m ON true
           CROSS JOIN LATERAL (SELECT CASE
               WHEN k.operation_id IS NULL OR k.step IS NULL OR k.version IS NULL OR k.tool IS NULL OR k.digest IS NULL
                    OR k.body IS NULL OR k.external_key IS NULL THEN 'a member is missing'
@@ -109,13 +118,35 @@ BEGIN
             FROM @schema@.operations_of_chain(p_first_run_id, p_step) o
             WHERE o.run_id <> p_run_id AND o.tool_name = p_tool AND o.request_digest = p_digest
               AND o.status = 'succeeded' AND o.adopted_from IS NULL
-              AND @schema@.compensated_by(o) IS NULL
-              AND NOT EXISTS (SELECT 1 FROM @schema@.same_effect(o) x
-                              WHERE @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false))
+              AND @schema@.effect_remains(o)
               AND NOT EXISTS (SELECT 1 FROM @schema@.operations_of_chain(p_first_run_id, p_step) n
                               WHERE n.effect_version > o.effect_version
                                 AND n.status NOT IN ('cancelled', 'failed_final'))
             ORDER BY o.created_at DESC LIMIT 1);
+END $$;
+
+-- changed_effect(…) → operation_id: an earlier run's remaining effect for this step and version whose tool or request differs.
+-- Sending the intent would repeat that effect, for example because the request contains a timestamp. NULL: there is none.
+CREATE OR REPLACE FUNCTION @schema@.changed_effect(p_run_id uuid, p_first_run_id uuid, p_step text, p_version integer,
+                                                   p_tool text, p_digest text)
+RETURNS text LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT coalesce(o.adopted_from, o.operation_id)
+            FROM @schema@.operations_of_chain(p_first_run_id, p_step) o
+            WHERE o.run_id <> p_run_id AND o.effect_version = p_version
+              AND (o.tool_name, o.request_digest) <> (p_tool, p_digest) AND @schema@.effect_remains(o)
+            ORDER BY o.created_at DESC LIMIT 1);
+END $$;
+
+-- effect_remains(o): the operation succeeded, and its effect is not compensated, due for compensation or recorded as gone.
+CREATE OR REPLACE FUNCTION @schema@.effect_remains(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT o.status = 'succeeded'
+              AND @schema@.compensated_by(o) IS NULL
+              AND NOT EXISTS (SELECT 1 FROM @schema@.same_effect(o) x
+                              WHERE @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false))
+           );
 END $$;
 
 -- same_effect(o) → what stands for one effect: the operations that its remote knows by one key, which those of several runs are

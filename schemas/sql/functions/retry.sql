@@ -4,6 +4,7 @@
 --   p_run_id             the run to retry: the task's last, or it is run_mismatch (NULL: the last)
 --   p_new_run_id         made by the caller, the same when the batch is repeated
 --   p_fresh              adopts nothing of what earlier runs have effected; `again` lists what will be done once more
+--   p_resume             starts from the checkpoint and the results of resume_source(); invalid with p_fresh
 --   p_allow_unsettled    in spite of operations of that run that may have been sent and are not settled; kept with
 --                        p_by and p_reason
 --   p_traceparent, p_tracestate   NULL: those of the retried run
@@ -15,10 +16,12 @@
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
 -- Locks: tasks; requests by insert in key order. A run that has ended does not change and is not locked.
 -- Tables: as submit.
+DROP FUNCTION IF EXISTS @iface@.retry(text[], text[], text[], boolean[], text[], text[], text[], uuid[], uuid[], boolean[],
+    boolean[], text[], text[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
-    p_traceparent text[], p_tracestate text[])
+    p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -36,7 +39,7 @@ DECLARE
     v_n integer := @schema@.batch_check('retry', ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_key),
         cardinality(p_own_key), cardinality(p_digest), cardinality(p_source), cardinality(p_by), cardinality(p_run_id),
         cardinality(p_new_run_id), cardinality(p_fresh), cardinality(p_allow_unsettled), cardinality(p_reason),
-        cardinality(p_traceparent), cardinality(p_tracestate)]);
+        cardinality(p_traceparent), cardinality(p_tracestate), coalesce(cardinality(p_resume), cardinality(p_tenant))]);
     v_keys    text[] := @schema@.request_keys(p_key, p_own_key);
     v_tasks   text[] := @schema@.control_tasks(p_tenant, p_task, p_run_id);
     v_bad     boolean[];
@@ -69,6 +72,7 @@ BEGIN
            array_agg(CASE d.outcome
                WHEN 'created' THEN jsonb_strip_nulls(jsonb_build_object(
                    'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n],
+                   'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
                    'allow_unsettled', to_jsonb(d.doubt),
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN jsonb_build_object('operations', to_jsonb(d.doubt))
@@ -76,6 +80,7 @@ BEGIN
     INTO v_outcome, v_first, v_run, v_prev, v_new, v_detail
     FROM (SELECT b.*, CASE
               WHEN v_bad[b.n] OR p_new_run_id[b.n] IS NULL THEN 'invalid'
+              WHEN p_resume[b.n] AND p_fresh[b.n] THEN 'invalid'
               WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END
               WHEN @schema@.record_too_old(p_source[b.n], v_oldest) THEN 'too_old'
               WHEN b.run_id IS NULL AND (p_run_id[b.n] IS NULL OR b.active_run_id IS NULL) THEN 'missing'
@@ -119,6 +124,8 @@ BEGIN
         JOIN @schema@.run_data d ON d.run_id = r.run_id;
         PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
             h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details);
+        PERFORM @schema@.resume_runs(t, array_agg(p_new_run_id[k.n]), array_agg((v_detail[k.n] ->> 'resumed_from')::uuid))
+        FROM unnest(v_new) AS k(n) WHERE p_resume[k.n] HAVING count(*) > 0;
     END IF;
     PERFORM @schema@.keep_requests(t, 'retry', array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_keys[g.n] ORDER BY g.n),
         array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n),

@@ -75,7 +75,9 @@ BEGIN
             FROM @schema@.run_data d JOIN @schema@.agent_runs r ON r.run_id = d.run_id
             WHERE p_run IS NULL OR d.run_id > p_run ORDER BY d.run_id LIMIT p_limit;
     WHEN 'checkpoint' THEN
-        RETURN QUERY SELECT r.run_id::text, 'run/' || r.run_id || '/checkpoint', r.checkpoint
+        RETURN QUERY SELECT r.run_id::text,
+                            'run/' || @schema@.checkpoint_origin(r.run_id, r.first_run_id, r.checkpoint) || '/checkpoint',
+                            r.checkpoint
             FROM @schema@.agent_runs r WHERE p_run IS NULL OR r.run_id > p_run ORDER BY r.run_id LIMIT p_limit;
     WHEN 'request', 'result' THEN
         RETURN QUERY SELECT o.operation_id,

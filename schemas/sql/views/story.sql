@@ -71,7 +71,10 @@ AS $$
                'attempts', r.attempts, 'failures', r.failures, 'max_attempts', r.max_attempts,
                'priority', r.priority, 'deadline', r.deadline, 'first_run_id', r.first_run_id,
                'prev_run_id', r.prev_run_id, 'fresh', r.fresh, 'created_at', r.created_at, 'updated_at', r.updated_at,
-               'checkpoint', CASE WHEN p_values THEN r.checkpoint END, 'output', CASE WHEN p_values THEN d.output END,
+               -- An inherited encrypted checkpoint is shown with the run that wrote it.
+               'checkpoint', CASE WHEN p_values AND @schema@.checkpoint_origin(r.run_id, r.first_run_id, r.checkpoint) = r.run_id
+                                  THEN r.checkpoint END,
+               'output', CASE WHEN p_values THEN d.output END,
                'failure', CASE WHEN p_values THEN d.failure END, 'labels', d.labels,
                'traceparent', d.traceparent,
                'history', coalesce((

@@ -338,8 +338,10 @@ def test_success_at_once_with_an_adopted_intent(db):
 def test_a_changed_intent_is_not_adopted(db, change):
     _, _, new = retried(db)
     mine = intent(new, "pay") | change
-    assert commit(db, new, "b", intents=[mine]).adopted is None
-    assert db.operation(mine["operation_id"]).status == "prepared"
+    done = commit(db, new, "b", intents=[mine])
+    assert (done.outcome, done.adopted) == ("intent_conflict", None)
+    assert all(word in done.detail for word in ('step "pay"', "--resume", "--fresh", "higher effect_version"))
+    assert not db.sql("SELECT FROM @schema@.tool_operations WHERE run_id = %s", new.run_id)
     commit(db, new, "b", finish="failed", output={})
 
 

@@ -1,0 +1,64 @@
+-- Support for retry(p_resume). Internal.
+
+-- resume_source(p_run_id) → the run to resume, given the task's last run.
+-- A plain retry that wrote no checkpoint, or was refused a changed request, is behind the run it retried and is skipped.
+-- Resuming it would only lead to the same refusal.
+CREATE OR REPLACE FUNCTION @schema@.resume_source(p_run_id uuid) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_source uuid := p_run_id;
+    v_prev   uuid;
+BEGIN
+    LOOP
+        SELECT r.prev_run_id INTO v_prev FROM @schema@.agent_runs r
+        WHERE r.run_id = v_source AND NOT r.fresh AND r.status <> 'succeeded'
+          AND NOT EXISTS (SELECT FROM @schema@.run_history h
+                          WHERE h.run_id = v_source AND h.kind = 'created' AND h.detail ? 'resumed_from')
+          AND (r.checkpoint = '{}'
+               OR EXISTS (SELECT FROM @schema@.refusals f WHERE f.run_id = v_source AND f.reason = 'intent_conflict'));
+        EXIT WHEN v_prev IS NULL;
+        v_source := v_prev;
+    END LOOP;
+    RETURN v_source;
+END $$;
+
+-- resume_runs(p_t, p_run_ids, p_sources): gives each new run the checkpoint of its source and adopts the source's remaining
+-- effects, because a checkpoint refers to their results. The caller holds the task locks, which exclude compensate().
+-- Tables: agent_runs, tool_operations.
+CREATE OR REPLACE FUNCTION @schema@.resume_runs(p_t timestamptz, p_run_ids uuid[], p_sources uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    UPDATE @schema@.agent_runs r SET checkpoint = s.checkpoint
+    FROM unnest(p_run_ids, p_sources) AS u(run_id, source) JOIN @schema@.agent_runs s ON s.run_id = u.source
+    WHERE r.run_id = u.run_id;
+
+    INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest,
+        request_body, status, remote_id, result, capability, declaration, retention_ms, external_key, compensates,
+        adopted_from, created_at, updated_at)
+    SELECT n.operation_id, r.run_id, o.step_id, o.effect_version, o.tool_name, o.request_digest,
+           -- An encrypted request can be decrypted only in its original row.
+           CASE WHEN o.request_body ? '$sealed' THEN '{}' ELSE o.request_body END,
+           'succeeded', o.remote_id, o.result, o.capability, o.declaration, o.retention_ms, n.operation_id, o.compensates,
+           coalesce(o.adopted_from, o.operation_id),
+           o.created_at, -- keeps the order of operations in the step context
+           p_t
+    FROM unnest(p_run_ids, p_sources) AS u(run_id, source)
+    JOIN @schema@.agent_runs r ON r.run_id = u.run_id
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x
+                        WHERE x.run_id = u.source AND @schema@.effect_remains(x) OFFSET 0) o
+    CROSS JOIN LATERAL concat_ws('/', r.tenant_id, r.run_id, o.step_id, o.effect_version) AS n(operation_id)
+    WHERE NOT (o.compensates IS NOT NULL AND o.detached) -- registered by compensate(), not by a step
+    ORDER BY n.operation_id;
+END $$;
+
+-- checkpoint_origin(…) → the run that a checkpoint is encrypted for. The database has no keys, so a resumed run keeps the
+-- ciphertext of an earlier run until it writes a checkpoint of its own.
+CREATE OR REPLACE FUNCTION @schema@.checkpoint_origin(p_run_id uuid, p_first_run_id uuid, p_checkpoint jsonb) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_run_id = p_first_run_id OR NOT p_checkpoint ? '$sealed' THEN
+        RETURN p_run_id;
+    END IF;
+    RETURN coalesce((SELECT h.run_id FROM @schema@.chain_of(p_first_run_id) AS h(run_id)
+                     WHERE p_checkpoint ->> 'place' = 'run/' || h.run_id || '/checkpoint'), p_run_id);
+END $$;
