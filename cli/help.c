@@ -55,12 +55,13 @@ void help_overview(FILE *out)
     fprintf(out, "\noptions of every command:\n");
     print_options(out, command_common_options);
     fprintf(out, "  -V, --version%*s  print the version\n\n", COLUMN - 15, "");
-    fprintf(out,
-            "examples:\n"
-            "  holdfast up                            a whole local stack, until Ctrl-C\n"
-            "  holdfast submit --task t1 --input '{\"steps\":[]}' && holdfast show t1\n"
-            "  holdfast COMMAND --help                more about a command, with examples\n\n%s",
-            exit_codes);
+    fprintf(
+        out,
+        "examples:\n"
+        "  holdfast up                            a whole local stack, until Ctrl-C\n"
+        "  holdfast submit --task t1 --dedup task_id --input '{\"steps\":[]}' && holdfast show t1\n"
+        "  holdfast COMMAND --help                more about a command, with examples\n\n%s",
+        exit_codes);
 }
 
 void help_group(FILE *out, const char *group)

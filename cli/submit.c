@@ -14,6 +14,7 @@ enum { FLUSH_MS = 30000, POLL_MS = 100 };
 struct submission {
     struct broker_producer *producer;
     const char *topic;
+    const char *dedup; // --dedup, or NULL
     bool json;
     size_t sent, accepted;
     char refused[512]; // why the broker did not take one; empty when all were taken
@@ -31,6 +32,20 @@ static void delivered(void *opaque, enum broker_result result, int32_t partition
         snprintf(s->refused, sizeof s->refused, "%s", text);
 }
 
+// Adds --dedup to a submission that has no dedup field of its own.
+static struct span with_dedup(const char *dedup, struct span record, const struct json_value *value,
+                              struct arena *arena)
+{
+    const struct json_value *type = json_get(value, "type");
+    if (dedup == NULL || !json_is(value, JSON_OBJECT) || json_get(value, "dedup") != NULL ||
+        (type != NULL && !span_eq_text(json_text(type), "submit")))
+        return record;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *copy = json_new_copy(b, value);
+    json_put_text(b, copy, "dedup", span_of(dedup));
+    return json_build(b, copy);
+}
+
 // The key is the task's id, so that the records of one task stay in order.
 static bool send_record(struct submission *s, struct span record)
 {
@@ -45,7 +60,7 @@ static bool send_record(struct submission *s, struct span record)
     struct broker_message message = {.topic = s->topic,
                                      .partition = BROKER_BY_KEY,
                                      .key = json_text(json_get(value, "task_id")),
-                                     .value = record};
+                                     .value = with_dedup(s->dedup, record, value, arena)};
     struct broker_error error;
     enum broker_result result;
     while ((result = broker_produce(s->producer, &message, delivered, s, &error)) == BROKER_RETRY)
@@ -183,6 +198,13 @@ int command_submit(struct invocation *inv)
         return say_usage(inv, "--task is missing (or name a FILE of records)");
     if (invocation_argument(inv, 0) != NULL && invocation_value(inv, "task") != NULL)
         return say_usage(inv, "--task and FILE exclude each other");
+    const char *dedup = invocation_value(inv, "dedup");
+    bool by_task = dedup != NULL && strcmp(dedup, "task_id") == 0;
+    if (dedup != NULL && !by_task && strcmp(dedup, "none") != 0)
+        return say_usage(inv, "--dedup must be task_id or none");
+    if (by_task && invocation_flag(inv, "cancel-previous"))
+        return say_usage(inv, "--dedup task_id never replaces a run; use --request-id with "
+                              "--cancel-previous");
     struct config *cfg CLEANUP(config_drop) = session_config(inv, CONFIG_NEEDS_KAFKA);
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
@@ -190,7 +212,7 @@ int command_submit(struct invocation *inv)
     struct broker_error error;
     char cluster[128], topic[256];
     snprintf(topic, sizeof topic, "%stasks", cfg->topics.prefix);
-    struct submission s = {.topic = topic};
+    struct submission s = {.topic = topic, .dedup = dedup};
     if (broker == NULL)
         return EXIT_CANNOT_RUN;
     if (broker_cluster_id(broker, 10000, cluster, sizeof cluster, &error) != BROKER_OK ||

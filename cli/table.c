@@ -78,6 +78,8 @@ const struct command command_table[] = {
              {"input", 'i', "JSON", "the handler's input (\"-\": read it from standard input)"},
              OPTION_TENANT,
              {"request-id", 0, "ID", "idempotency key: the same key never submits twice"},
+             {"dedup", 0, "MODE",
+              "task_id: skip a task that already has a run (also for FILE); none: do not"},
              {"priority", 0, "N", "higher goes first (default: 0)"},
              {"not-before", 0, "TIME", "not earlier than this (RFC 3339)"},
              {"deadline", 0, "TIME", "fail what is not finished by then (RFC 3339)"},
@@ -86,12 +88,13 @@ const struct command command_table[] = {
              {"allow-unsettled", 0, NULL,
               "although an earlier effect is in doubt: it may happen a second time"},
              OPTION_RECORD_REASON, OPTION_BY),
-     EXAMPLES_AND_JSON({"holdfast submit --task invoice-2041 --input "
-                        "'{\"steps\":[{\"id\":\"pay\",\"tool\":\"payments\","
-                        "\"request\":{\"amount\":12}}]}'",
-                        "one task of one tool call"},
-                       {"holdfast submit tasks.jsonl", "one record a line"},
-                       {"jq -c '.[]' tasks.json | holdfast submit -", "from a pipe"})},
+     EXAMPLES_AND_JSON(
+         {"holdfast submit --task invoice-2041 --dedup task_id --input "
+          "'{\"steps\":[{\"id\":\"pay\",\"tool\":\"payments\","
+          "\"request\":{\"amount\":12}}]}'",
+          "one task of one tool call"},
+         {"holdfast submit --dedup task_id tasks.jsonl", "one record a line"},
+         {"jq -c '.[]' tasks.json | holdfast submit --dedup task_id -", "from a pipe"})},
     {"tail", "", 0, 0, command_tail, "follow result events (read_committed)", NULL,
      OPTIONS({"from-beginning", 0, NULL, "begin with the oldest event"},
              {"task", 0, "TASK", "only this task"},
@@ -132,15 +135,17 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON(
          {"holdfast retry invoice-2041", "the last run again"},
          {"holdfast retry invoice-2041 --resume", "continue where the last run stopped"},
-         {"holdfast retry newsletter-7 --allow-unsettled --reason 'a second mail does no harm'",
+         {"holdfast retry newsletter-7 --request-id resend-7 "
+          "--allow-unsettled --reason 'a second mail does no harm'",
           "do it again, whether it happened or not"})},
     {"signal", "TASK|RUN NAME", 2, 2, command_signal, "tell a run what it may wait for",
      "Delivered once, whatever is asked again with the same --signal-id. One for a task that is "
      "not "
      "there yet\nwaits a minute for it.",
      OPTIONS(OPTION_TENANT, OPTION_BY, {"payload", 'p', "JSON", "what the run is told"},
-             {"signal-id", 0, "ID", "its identity within the task (default: a new one)"}),
-     EXAMPLES_AND_JSON({"holdfast signal invoice-2041 approved --payload '{\"by\": \"ann\"}'",
+             {"signal-id", 0, "ID", "idempotency key, unique in the tenant (default: a new one)"}),
+     EXAMPLES_AND_JSON({"holdfast signal invoice-2041 approved --signal-id approval-2041 "
+                        "--payload '{\"by\": \"ann\"}'",
                         "a run that decided wait_signal goes on"})},
     {"op list", "", 0, 0, command_op_list, "list operations whose outcome is not known",
      "The oldest first, then effects that were to be undone and are not. Operations that were not "

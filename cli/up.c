@@ -300,7 +300,8 @@ static void print_welcome(const struct up *up, const char *conf)
         printf("  %-4s pid %-7d http://127.0.0.1:%u/metrics\n", up->pods[i].name,
                (int)up->pods[i].process.pid, up->pods[i].admin_port);
     printf("\nIn another terminal:\n"
-           "  echo 't1:{\"task_id\":\"t1\",\"handler\":\"plan\",\"input\":{\"steps\":[]}}' | kcat "
+           "  echo 't1:{\"task_id\":\"t1\",\"dedup\":\"task_id\","
+           "\"handler\":\"plan\",\"input\":{\"steps\":[]}}' | kcat "
            "-P -b %s -t %stasks -K :\n"
            "  kcat -C -b %s -t %sresults -o beginning -X isolation.level=read_committed\n"
            "  export HOLDFAST_CONFIG=%s\n"

@@ -113,4 +113,7 @@ void config_print_given(const struct config *cfg, struct text *t);
 void config_print_document(struct text *t);
 void config_print_example(struct text *t);
 
+/* Whether ingest.dedup_topics names this topic. Thread: any. */
+bool config_dedups_topic(const struct config *cfg, struct span topic);
+
 #endif

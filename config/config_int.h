@@ -92,6 +92,7 @@ void config_read_masks(struct loading *l);      /* masks.c: the pointers of all 
 /* Where that option was written, or else its section. */
 const char *config_place(const struct config *cfg, const char *section, const char *option);
 void config_check_rules(struct loading *l);
+void config_check_dedup(struct loading *l);
 void config_check_tools(struct loading *l); /* tool_rules.c */
 
 /* The known name nearest to a wrong one, NULL when none is near. "lease.tl_ms" -> "lease.ttl_ms" */

@@ -67,6 +67,9 @@ OPTION(ingest, control_topic, TEXT, "", 0, 0, "", 0,
        "Full name of a topic for cancel, retry and signal, so that Kafka's ACLs can tell who may. Empty: the topic of tasks")
 OPTION(ingest, tenants, TEXT, "", 0, 0, "", 0,
        "Tenants by topic: topic=tenant, topic=tenant. Those topics are read too, and their records belong to that tenant")
+OPTION(ingest, dedup_topics, TEXT, "", 0, 0, "", 0,
+       "Full names of topics, separated by commas, on which a submission is a duplicate if its task_id already has a run. "
+       "A record's dedup field overrides this")
 OPTION(ingest, group, TEXT, "holdfast-pods", 0, 0, "", 0, "Consumer group of the pods")
 
 OPTION(sweep, enabled, BOOL, "true", 0, 0, "", 0, "This pod may do the sweep; one pod at a time does")

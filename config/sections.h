@@ -62,6 +62,7 @@ struct config_ingest {
     int64_t max_bytes;
     const char *control_topic;
     const char *tenants;
+    const char *dedup_topics;
     const char *group;
 };
 

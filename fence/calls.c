@@ -26,6 +26,7 @@ static const struct db_param submit_params[] = {
     SUBMIT(traceparent),
     SUBMIT(tracestate),
     SUBMIT(reason),
+    SUBMIT(dedup),
 };
 #define SUBMITTED(member) DB_COLUMN(struct fence_submit_result, member)
 static const struct db_column submit_columns[] = {

@@ -129,6 +129,7 @@ struct fence_submit_item {
     struct db_time not_before, deadline;
     int32_t max_attempts;
     bool cancel_previous, allow_unsettled;
+    bool dedup; /* a task that already has a run gets no new one */
     struct json_span labels;
     struct span traceparent, tracestate, reason;
 };

@@ -133,6 +133,9 @@ static bool check(struct submit *s, struct task_record *r)
         return true;
     switch (r->message.type) {
     case MESSAGE_SUBMIT:
+        /* Applied after decoding, so that the digest does not depend on configuration. */
+        if (span_is_null(r->message.dedup) && config_dedups_topic(s->pool->cfg, r->origin.topic))
+            r->message.dedup = SPAN_LIT("task_id");
         if (!check_handler(s, r))
             return false;
         return !span_is_null(r->reject) || !is_plan(s, r) || check_plan(s, r);

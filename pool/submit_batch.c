@@ -155,6 +155,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
     item.max_attempts = m->max_attempts;
     item.cancel_previous = m->cancel_previous;
     item.allow_unsettled = m->allow_unsettled;
+    item.dedup = span_eq_text(m->dedup, "task_id");
     item.labels.text = m->labels;
     item.reason = m->reason;
     return item;

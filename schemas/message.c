@@ -294,6 +294,20 @@ static bool read_fields(const struct json_value *root, struct arena *arena, stru
     return true;
 }
 
+static bool check_dedup(const struct message *m, struct arena *arena, struct reject *ret_reject)
+{
+    if (span_is_null(m->dedup) || span_eq_text(m->dedup, "none"))
+        return true;
+    if (!span_eq_text(m->dedup, "task_id"))
+        return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/dedup"),
+                              "\"dedup\" must be \"task_id\" or \"none\"");
+    if (m->cancel_previous)
+        return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/dedup"),
+                              "\"dedup\": \"task_id\" never replaces a run; use \"request_id\" "
+                              "with \"cancel_previous\"");
+    return true;
+}
+
 static bool check_together(const struct message_limits *limits, struct arena *arena,
                            struct message *m, struct reject *ret_reject)
 {
@@ -337,7 +351,7 @@ static bool decode(const struct raw_record *record, const struct message_limits 
 {
     if (!read_value(record, limits, arena, ret_root, ret_reject) ||
         !read_type(*ret_root, arena, &m->type, ret_reject) ||
-        !read_fields(*ret_root, arena, m, ret_reject) ||
+        !read_fields(*ret_root, arena, m, ret_reject) || !check_dedup(m, arena, ret_reject) ||
         !check_together(limits, arena, m, ret_reject))
         return false;
     make_request_key(record, arena, m);

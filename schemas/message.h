@@ -91,6 +91,7 @@ struct message {
     int64_t not_before_us, deadline_us; /* Unix time */
     int32_t max_attempts;
     bool cancel_previous; /* on_active */
+    struct span dedup;    /* "task_id" or "none"; the null span: the topic's default */
     struct span labels;   /* canonical JSON object of texts */
 
     /* submit and retry */

@@ -15,6 +15,7 @@ const struct field message_fields[] = {
     {"by", FIELD_TEXT, IN_ALL, 0, true, AT(by), 0, 1, MESSAGE_MAX_BY},
     {"concurrency_key", FIELD_FUTURE, IN_SUBMIT, 0, false, 0, 0, 0, 0},
     {"deadline", FIELD_TIME, IN_SUBMIT, 0, false, AT(deadline_us), AT(has_deadline), 0, 0},
+    {"dedup", FIELD_TEXT, IN_SUBMIT, 0, false, AT(dedup), 0, 1, MESSAGE_MAX_HANDLER},
     {"fresh", FIELD_BOOL, IN_RETRY, 0, false, AT(fresh), 0, 0, 0},
     {"handler", FIELD_IDENTIFIER, IN_SUBMIT, IN_SUBMIT, false, AT(handler), 0, 1,
      MESSAGE_MAX_HANDLER},

@@ -7,6 +7,8 @@
 --   p_cancel_previous  cancels the task's active run, unless an operation of it may have been sent and is not settled
 --                      (p_allow_unsettled: all the same; kept with p_by and p_reason, which a pod of
 --                      before has none of)
+--   p_dedup            if the task already has a run, in any status, the record is a duplicate whatever its key and content:
+--                      run_id is the task's last run, and submission.duplicate is emitted once
 --
 -- Outcomes: created; duplicate (first_outcome, run_id and detail are the first delivery's); request_conflict (the key was
 --           used with another content); task_active, unsettled_operations, invalid (detail says what);
@@ -22,11 +24,14 @@
 --         run_history, outbox_events.
 DROP FUNCTION IF EXISTS @iface@.submit(text[], text[], text[], boolean[], text[], text[], text[], jsonb[], text[], uuid[], jsonb[],
     integer[], timestamptz[], timestamptz[], integer[], boolean[], boolean[], jsonb[], text[], text[]);
+DROP FUNCTION IF EXISTS @iface@.submit(text[], text[], text[], boolean[], text[], text[], text[], jsonb[], text[], uuid[], jsonb[],
+    integer[], timestamptz[], timestamptz[], integer[], boolean[], boolean[], jsonb[], text[], text[], text[]);
 CREATE OR REPLACE FUNCTION @iface@.submit(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_reject jsonb[], p_handler text[], p_run_id uuid[], p_input jsonb[], p_priority integer[],
     p_not_before timestamptz[], p_deadline timestamptz[], p_max_attempts integer[], p_cancel_previous boolean[],
-    p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL)
+    p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL,
+    p_dedup boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -45,7 +50,7 @@ DECLARE
         cardinality(p_handler), cardinality(p_run_id), cardinality(p_input), cardinality(p_priority),
         cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
         cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate),
-        coalesce(cardinality(p_reason), cardinality(p_tenant))]);
+        coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant))]);
     v_keys      text[] := @schema@.request_keys(p_key, p_own_key);
     v_max       bigint;
     v_bad       text[];    -- why an item is invalid, from what it says alone
@@ -57,6 +62,7 @@ DECLARE
     v_run       uuid[];
     v_detail    jsonb[];
     v_news      boolean[]; -- this record was never seen: its event is due, its row is to be written
+    v_known     boolean[]; -- its request key is already recorded
     v_new       integer[];
     v_cancel    integer[];
     t           timestamptz;
@@ -120,9 +126,12 @@ BEGIN
     v_oldest := @schema@.oldest_record(t);
 
     -- Decide.
-    SELECT array_agg(d.outcome), array_agg(d.first_outcome),
+    SELECT array_agg(d.outcome), array_agg(d.first_outcome IS NOT NULL),
+           array_agg(coalesce(d.first_outcome, CASE WHEN d.outcome = 'duplicate' THEN 'created' END)),
            array_agg(CASE d.outcome WHEN 'created' THEN p_run_id[d.n] WHEN 'task_active' THEN d.active_run_id
                                     WHEN 'unsettled_operations' THEN d.active_run_id
+                                    WHEN 'duplicate' THEN CASE WHEN d.first_outcome IS NULL THEN d.dedup_run_id
+                                                               ELSE d.known_run_id END
                                     WHEN 'invalid' THEN NULL ELSE d.known_run_id END),
            array_agg(CASE d.outcome
                WHEN 'duplicate' THEN d.known_detail
@@ -135,24 +144,28 @@ BEGIN
                         'allow_unsettled', to_jsonb(d.doubt), 'reason', p_reason[d.n], 'by', p_by[d.n])) END
                END),
            array_agg(NOT v_nameless[d.n] AND CASE
-               WHEN d.outcome IN ('duplicate', 'request_conflict')
+               WHEN d.first_outcome IS NOT NULL
                    THEN coalesce(p_own_key[d.n], false) AND p_source[d.n] IS NOT NULL
                         AND p_source[d.n] IS DISTINCT FROM d.known_source AND NOT d.seen
                ELSE d.outcome <> 'too_old' END),
            array_agg(d.n) FILTER (WHERE d.outcome = 'created'),
            array_agg(d.n) FILTER (WHERE d.outcome = 'created' AND d.active_run_id IS NOT NULL)
-    INTO v_outcome, v_first, v_run, v_detail, v_news, v_new, v_cancel
+    INTO v_outcome, v_known, v_first, v_run, v_detail, v_news, v_new, v_cancel
     FROM (SELECT b.*, CASE
               WHEN v_nameless[b.n] THEN 'invalid'
               WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END
               WHEN @schema@.record_too_old(p_source[b.n], v_oldest) THEN 'too_old'
               WHEN v_bad[b.n] IS NOT NULL THEN 'invalid'
+              WHEN b.dedup_run_id IS NOT NULL THEN 'duplicate'
               WHEN b.active_run_id IS NOT NULL AND NOT coalesce(p_cancel_previous[b.n], false) THEN 'task_active'
               WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'
               ELSE 'created' END AS outcome
           FROM (SELECT g.n, q.outcome AS first_outcome, q.digest = p_digest[g.n] AND q.verb = 'submit' AS same,
                        q.run_id AS known_run_id, q.source AS known_source, q.detail AS known_detail,
                        s.tenant_id IS NOT NULL AS seen, r.run_id AS active_run_id,
+                       -- A task inserted above names a run that does not exist yet.
+                       CASE WHEN p_dedup[g.n] THEN (SELECT x.run_id FROM @schema@.agent_runs x
+                                                    WHERE x.run_id = k.active_run_id) END AS dedup_run_id,
                        CASE WHEN p_cancel_previous[g.n] AND r.run_id IS NOT NULL THEN @schema@.in_doubt(r.run_id) END AS doubt
                 FROM generate_series(1, v_n) AS g(n)
                 LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]
@@ -187,7 +200,7 @@ BEGIN
     END IF;
     PERFORM @schema@.keep_requests(t, 'submit',
         array_agg(p_tenant[g.n] ORDER BY g.n),
-        array_agg(CASE WHEN v_outcome[g.n] IN ('duplicate', 'request_conflict') THEN 'd:' || p_source[g.n]
+        array_agg(CASE WHEN v_known[g.n] THEN 'd:' || p_source[g.n]
                        ELSE v_keys[g.n] END ORDER BY g.n),
         array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n), array_agg(p_task[g.n] ORDER BY g.n),
         array_agg(v_run[g.n] ORDER BY g.n), array_agg(v_outcome[g.n] ORDER BY g.n), array_agg(v_detail[g.n] ORDER BY g.n),
@@ -201,7 +214,8 @@ BEGIN
            array_agg(0::bigint) AS zeros,
            array_agg(CASE WHEN v_outcome[g.n] = 'duplicate'
                  THEN jsonb_build_object('submission', jsonb_strip_nulls(jsonb_build_object(
-                     'request_id', substr(v_keys[g.n], 3), 'first_outcome', v_first[g.n], 'source', p_source[g.n])))
+                     'request_id', CASE WHEN p_own_key[g.n] THEN substr(v_keys[g.n], 3) END,
+                     'first_outcome', v_first[g.n], 'source', p_source[g.n])))
                  ELSE jsonb_build_object('failure', jsonb_strip_nulls(jsonb_build_object(
                      'reason', v_outcome[g.n], 'request_id', CASE WHEN p_own_key[g.n] THEN substr(v_keys[g.n], 3) END,
                      'source', p_source[g.n])) || coalesce(v_detail[g.n], '{}')) END ORDER BY g.n) AS bodies
