@@ -182,6 +182,31 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     add_refusals(t, run);
 }
 
+static void add_signals(struct text *t, const struct json_value *story)
+{
+    struct json_iter it = json_iter(json_get(story, "signals"));
+    if (json_count(json_get(story, "signals")) > 0)
+        text_add_str(t, "\nsignals\n");
+    while (json_next(&it)) {
+        text_add_str(t, "  ");
+        add_time(t, text_of(it.value, "at"));
+        text_add_str(t, "  ");
+        add_text(t, text_of(it.value, "name"));
+        text_add_str(t, ", id ");
+        add_text(t, text_of(it.value, "signal_id"));
+        if (has(it.value, "consumed_by"))
+            text_addf(t, ": consumed by run %.*s", SPAN_ARG(text_of(it.value, "consumed_by")));
+        else
+            text_add_str(t, ": not consumed");
+        if (has(it.value, "consumed_revision")) {
+            text_addf(t, " at revision %lld, by the step that decided ",
+                      number_of(it.value, "consumed_revision"));
+            add_text(t, text_of(it.value, "consumed_decision"));
+        }
+        text_add_char(t, '\n');
+    }
+}
+
 static void add_requests(struct text *t, const struct json_value *story)
 {
     struct json_iter it = json_iter(json_get(story, "requests"));
@@ -210,5 +235,6 @@ void story_text(const struct json_value *story, struct arena *arena, struct text
     struct json_iter it = json_iter(json_get(story, "runs"));
     while (json_next(&it))
         add_run(t, it.value, arena);
+    add_signals(t, story);
     add_requests(t, story);
 }

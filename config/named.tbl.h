@@ -120,6 +120,8 @@ NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long a ste
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
       "First back-off after a failed attempt; doubles with every failure")
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")
+NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", 0,
+      "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the step after a wait_signal for its name. next_decision: by the first step that sees it")
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas: not shown to people")
 

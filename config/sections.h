@@ -250,9 +250,11 @@ struct config_tool {
 
 /* [handler.NAME] */
 enum config_handler_kind { HANDLER_PLAN, HANDLER_EXEC, HANDLER_HTTP, HANDLER_PLUGIN };
+enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
 struct config_handler {
     const char *name;
     enum config_handler_kind kind;
+    enum config_signals signals;
     const char *command;
     const char *env; /* names of variables */
     int64_t processes;

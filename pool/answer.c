@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/nearest.h"
 #include "pool/exec_int.h"
+#include "pool/signals_int.h"
 #include "schemas/canon.h"
 #include "schemas/message.h"
 #include "schemas/rfc3339.h"
@@ -329,7 +330,7 @@ static bool decide_wait_signal(struct reading *r)
 #define FIELDS_MAX 8
 static const struct kind {
     struct span word;
-    struct span fields[FIELDS_MAX]; /* besides decision, checkpoint, events, detach */
+    struct span fields[FIELDS_MAX]; /* besides decision, checkpoint, events, detach, consume */
     bool (*decide)(struct reading *r);
 } kinds[] = {
     {{"continue", 8}, {{0}}, decide_continue},
@@ -344,9 +345,9 @@ static const struct kind {
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 4] = {
-        {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}};
-    size_t n = 4;
+    struct span names[FIELDS_MAX + 5] = {
+        {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7}};
+    size_t n = 5;
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
     return known_fields(r, r->line, kind->word.p, names, n);
@@ -361,9 +362,9 @@ static bool read_decision(struct reading *r)
         words[i] = kind->word;
         if (!span_eq(word, kind->word))
             continue;
-        decision_consume(r->d, r->session->signals, r->arena);
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) &&
-               read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r);
+               read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
+               signals_consume(r->session, json_get(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));
     if (span_is_null(near))

@@ -1,6 +1,7 @@
 /* context: what a handler is told about its step. */
 #include "base/clock.h"
 #include "pool/exec_int.h"
+#include "pool/signals_int.h"
 #include "schemas/rfc3339.h"
 
 static void put_json(struct json_builder *b, struct json_node *o, const char *key, struct span json,
@@ -50,7 +51,11 @@ void context_write(const struct session *s, struct text *t)
     put_json(b, c, "operations", s->operations, "[]");
     put_json(b, c, "signals", s->signals, "[]");
     put_json(b, c, "earlier", s->earlier, "[]");
-    if (!span_is_null(s->woke_reason))
+    /* This step will consume the signal, so it must not be told of a timeout: the signal may have
+     * arrived just after one, or the timer may be the back-off of a failed attempt. */
+    if (!span_is_null(signals_awaited(s, arena)))
+        json_put_text(b, c, "woke_reason", SPAN_LIT("signal"));
+    else if (!span_is_null(s->woke_reason))
         json_put_text(b, c, "woke_reason", s->woke_reason);
     put_deadline(b, c, s);
     if (!span_is_null(s->traceparent))

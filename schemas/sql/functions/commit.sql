@@ -283,6 +283,9 @@ BEGIN
         wait_operations = CASE WHEN v_w ? k.n::text
                                THEN ARRAY(SELECT jsonb_array_elements_text(v_w -> k.n::text)) END,
         wait_signal = p_wait_signal[k.n],
+        awaited_signal = CASE WHEN v_end[k.n] IS NULL
+                                   AND (p_retry_ms[k.n] IS NOT NULL OR (p_release[k.n] OR v_park[k.n]) IS NOT TRUE)
+                              THEN coalesce(r.wait_signal, r.awaited_signal) END,
         wait_until = CASE WHEN v_end[k.n] IS NOT NULL THEN NULL
                           WHEN p_retry_ms[k.n] IS NOT NULL THEN t + p_retry_ms[k.n] * interval '1 millisecond'
                           ELSE coalesce(p_wait_until[k.n], t + p_wait_ms[k.n] * interval '1 millisecond') END,
@@ -323,7 +326,15 @@ BEGIN
           AND o.status IN ('dispatching', 'unknown') AND NOT o.detached;
     END IF;
     IF cardinality(p_s_item) > 0 THEN
-        UPDATE @schema@.signals s SET consumed_by = r.run_id, consumed_at = t
+        UPDATE @schema@.signals s SET consumed_by = r.run_id, consumed_at = t, consumed_revision = r.revision,
+            consumed_decision = CASE
+                WHEN r.status = 'succeeded' THEN 'succeed'
+                WHEN r.status = 'failed' THEN 'fail'
+                WHEN r.wait_signal IS NOT NULL THEN 'wait_signal ' || r.wait_signal
+                WHEN u.item = ANY (p_i_item) OR r.wait_operations IS NOT NULL
+                    THEN concat_ws(' ', 'plan', p_i_step[array_position(p_i_item, u.item)])
+                WHEN r.wait_until IS NOT NULL THEN 'sleep'
+                ELSE 'continue' END
         FROM unnest(p_s_item, p_s_signal_id) AS u(item, signal_id)
         JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[u.item]
         WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.signal_id = u.signal_id

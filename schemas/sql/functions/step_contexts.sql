@@ -17,10 +17,13 @@ BEGIN
            (SELECT jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version)
             FROM @schema@.tool_operations o WHERE o.run_id = r.run_id),
            (SELECT jsonb_agg(jsonb_build_object('signal_id', s.signal_id, 'name', s.name, 'payload', s.payload,
-                                                'at', s.created_at) ORDER BY s.created_at, s.signal_id)
-            FROM @schema@.signals s
-            WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL
-              AND coalesce(s.run_id, r.run_id) = r.run_id),
+                                                'at', s.created_at)
+                             || CASE WHEN s.name = coalesce(r.wait_signal, r.awaited_signal) AND s.nth = 1
+                                     THEN jsonb '{"awaited": true}' ELSE '{}' END ORDER BY s.created_at, s.signal_id)
+            FROM (SELECT s.*, row_number() OVER (PARTITION BY s.name ORDER BY s.created_at, s.signal_id) AS nth
+                  FROM @schema@.signals s
+                  WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL
+                    AND coalesce(s.run_id, r.run_id) = r.run_id) s),
            CASE WHEN r.prev_run_id IS NOT NULL THEN
                (SELECT jsonb_agg(jsonb_build_object('run_id', c.run_id, 'status', c.status,
                            'output', cd.output, 'failure', cd.failure,

@@ -8,7 +8,7 @@
 -- they hold, whoever can open and unmask it. It only informs: nothing may be decided by it (answers to repeated commits and claims come only from the functions that take the row locks).
 --
 -- Errors: 25001. Locks: none. Tables: agent_tasks, agent_runs, run_data, worker_leases, ready, timers, tool_operations,
---        operation_evidence, run_history, refusals, requests.
+--        operation_evidence, run_history, refusals, requests, signals.
 CREATE OR REPLACE FUNCTION @iface@.story(p_tenant text, p_task text, p_run uuid)
 RETURNS TABLE (story jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -35,6 +35,15 @@ BEGIN
                             WHERE a.tenant_id = k.tenant_id AND a.task_id = k.task_id
                               AND (p_run IS NULL OR a.run_id = p_run)
                             ORDER BY a.created_at DESC, a.run_id DESC LIMIT 50) r), '[]'),
+               'signals', coalesce((
+                   SELECT jsonb_agg(jsonb_build_object(
+                              'signal_id', s.signal_id, 'name', s.name, 'at', s.created_at, 'run_id', s.run_id,
+                              'consumed_by', s.consumed_by, 'consumed_at', s.consumed_at,
+                              'consumed_revision', s.consumed_revision, 'consumed_decision', s.consumed_decision)
+                              ORDER BY s.created_at, s.signal_id)
+                     FROM @schema@.signals s
+                    WHERE s.tenant_id = k.tenant_id AND s.task_id = k.task_id
+                      AND (p_run IS NULL OR coalesce(s.consumed_by, s.run_id, k.active_run_id) = p_run)), '[]'),
                'requests', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(
                               'request_key', q.request_key, 'verb', q.verb, 'outcome', q.outcome, 'run_id', q.run_id,

@@ -204,3 +204,28 @@ def test_a_batch_over_many_tasks(db):
     answers = signal(db, *({"task": f"t{n}"} for n in range(20)))
     assert [(a.item, a.outcome, a.woke, a.run_id) for a in answers] == [
         (n + 1, "delivered", True, g.run_id) for n, g in enumerate(got)]
+
+
+@pytest.mark.parametrize(("decision", "label"), [({"release": True}, "continue"), ({"wait_ms": 0}, "sleep")])
+def test_the_awaited_signal_is_marked_until_the_step_decides(db, decision, label):
+    def claim():
+        [run] = db.claim("a")
+        return run, [s["signal_id"] for s in run.signals if s.get("awaited")]
+
+    parked(db)
+    for signal_id, name in (("s0", "other"), ("s2", "go"), ("s1", "go")):
+        signal(db, task="t1", signal_id=signal_id, name=name)
+    run, awaited = claim()
+    assert awaited == ["s2"]
+    db.commit(item(run, "a", checkpoint={"saved": 1}))
+    db.release(lease(run, "a"))
+    run, awaited = claim()
+    assert awaited == ["s2"]
+    db.commit(item(run, "a", retry_ms=0, signals=["s2"]))
+    run, awaited = claim()
+    assert awaited == ["s2"]
+    [done] = db.commit(item(run, "a", signals=["s2"], **decision))
+    assert claim()[1] == []
+    story = db.one("SELECT story FROM @iface@.story('default', 't1', NULL)")
+    assert [(s["consumed_revision"], s["consumed_decision"]) for s in story["signals"]] == [
+        (None, None), (done.revision, label), (None, None)]
