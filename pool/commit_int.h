@@ -43,6 +43,13 @@ struct commit_request {
  */
 void commit_prepare(struct commit_request *request);
 
+/* A retry changed the request of a step that succeeded; another attempt would be refused too. The
+ * detail identifies this case (commit_intents.sql), as 0.1.0 pods would reject a new outcome. */
+static inline bool commit_changed_request(const struct commit_request *r)
+{
+    return r->outcome == OUTCOME_INTENT_CONFLICT && span_starts_with(r->detail, SPAN_LIT("step "));
+}
+
 struct commit_lane;
 /* Starts its thread. `name` is static. */
 MUST_CHECK enum outcome commit_open(const struct config *cfg, const char *name,

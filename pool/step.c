@@ -206,7 +206,7 @@ static void unacceptable(struct pool *p, struct session *s, struct commit_reques
     struct span detail =
         span_is_null(r->detail) ? span_of(outcome_sentence(r->outcome)) : r->detail;
     struct span failure = decision_failure(s->step, outcome_word(r->outcome), detail);
-    if (!is_plan(s) || outcome_class(r->outcome) == CLASS_BUG) {
+    if ((!is_plan(s) && !commit_changed_request(r)) || outcome_class(r->outcome) == CLASS_BUG) {
         fail_attempt(p, s, failure);
         return;
     }
