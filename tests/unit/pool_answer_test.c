@@ -34,6 +34,7 @@ static int set_up(void **state)
     assert_true(uuid_parse(SPAN_LIT(RUN), &session.run_id));
     session.first_run_id = session.run_id;
     session.signals = SPAN_NULL;
+    session.config = NULL;
     atomic_store(&pool.clock_offset_us, 0);
     return 0;
 }
@@ -202,6 +203,30 @@ static void signals_that_were_shown_are_consumed(void **state)
     same(d.consume[0], "s1");
 }
 
+static void a_consume_list_must_name_signals_of_the_context(void **state)
+{
+    (void)state;
+    refused("{\"decision\":\"continue\",\"consume\":[\"s1\"]}", "item 0 is not");
+    session.signals = SPAN_LIT("[{\"signal_id\":\"s1\"}]");
+    refused("{\"decision\":\"continue\",\"consume\":[\"s1\",7]}", "item 1 is not");
+    refused("{\"decision\":\"continue\",\"consume\":\"s1\"}", "must be an array");
+}
+
+static void a_step_that_consumes_the_awaited_signal_sees_no_timeout(void **state)
+{
+    (void)state;
+    static const struct config_handler handler = {.signals = SIGNALS_UNTIL_WAITED};
+    session.config = &handler;
+    session.signals = SPAN_LIT("[{\"signal_id\":\"s1\"},{\"signal_id\":\"s2\",\"awaited\":true}]");
+    session.woke_reason = SPAN_LIT("timeout");
+    struct text context CLEANUP(text_free) = TEXT_EMPTY;
+    context_write(&session, &context);
+    assert_non_null(strstr(context.p, "\"woke_reason\":\"signal\""));
+    struct decision d = read("{\"decision\":\"continue\"}");
+    assert_int_equal(d.consume_n, 1);
+    same(d.consume[0], "s2");
+}
+
 static void what_is_not_known_is_refused_by_name(void **state)
 {
     (void)state;
@@ -226,6 +251,8 @@ int main(void)
         CASE(a_plan_that_cannot_be_is_told),
         CASE(events_and_detached_operations),
         CASE(signals_that_were_shown_are_consumed),
+        CASE(a_consume_list_must_name_signals_of_the_context),
+        CASE(a_step_that_consumes_the_awaited_signal_sees_no_timeout),
         CASE(what_is_not_known_is_refused_by_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
