@@ -191,6 +191,7 @@ claim_ttl_ms = 4000
 [handler.report]
 kind = exec
 command = python3 {here}/report.py
+signals = until_waited
 processes = 8
 """
 TOOL = """\
@@ -256,7 +257,7 @@ class Demo:
 
     def submit(self):
         records = "".join(json.dumps(task) + "\n" for task in tasks())
-        done = self.stack.command("submit", "-", text=records)
+        done = self.stack.command("submit", "--dedup", "task_id", "-", text=records)
         if done.returncode:
             raise CannotRun(done.stderr.strip())
         say(done.stdout.strip())
