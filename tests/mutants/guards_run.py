@@ -118,7 +118,7 @@ HOLDER = (
            without("wake_runs", " AND coalesce(s.run_id, r.run_id) = r.run_id) THEN 'signal'", ") THEN 'signal'"),
            sql(LIFE + "a_signal_for_another_run_wakes_nobody")),
     Mutant("signal_shown", "signals", "a signal for one run is shown to the next one",
-           without("step_contexts", "              AND coalesce(s.run_id, r.run_id) = r.run_id),\n", "              ),\n"),
+           without("step_contexts", "              AND coalesce(s.run_id, r.run_id) = r.run_id) s),\n", ") s),\n"),
            sql(SIGNAL + "a_signal_for_one_run_is_not_shown_to_the_next")),
 )
 
