@@ -1,0 +1,148 @@
+"""Retries, resent tasks and early signals, through the CLI and a whole pod."""
+import json
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.integration.test_sealed import Sealed
+from tests.lib.stack import wait_until
+
+HANDLER = """
+import json, sys, time
+
+def payer(c):
+    if not c["checkpoint"]:
+        return {"decision": "plan", "checkpoint": {"paid": True},
+                "intents": [{"id": "pay", "tool": "bank", "request": {"task": c["task_id"], "at": time.time()}}]}
+    if len(c["earlier"]) < c["input"].get("failing_runs", 0):
+        return {"decision": "fail"}
+    return {"decision": "succeed", "output": c["operations"][0]["result"]}
+
+def scripted(c):
+    seen = c["checkpoint"].get("seen", []) + [[s["payload"] for s in c["signals"]]]
+    if len(seen) > len(c["input"]["decisions"]):
+        return {"decision": "succeed", "output": seen}
+    return c["input"]["decisions"][len(seen) - 1] | {"checkpoint": {"seen": seen}}
+
+for line in sys.stdin:
+    if c := json.loads(line).get("context"):
+        print(json.dumps((scripted if "decisions" in c["input"] else payer)(c)), flush=True)
+"""
+CONFIG = """\
+[tool.bank]
+kind = exec
+command = sh -c 'tee -a {folder}/payments'
+[handler.keeping]
+command = {python} {folder}/handler.py
+processes = 1
+signals = until_waited
+[handler.default]
+command = {python} {folder}/handler.py
+processes = 1
+"""
+
+
+class Shop(Sealed):
+    def start(self, key=None, more=""):
+        Path(self.folder, "handler.py").write_text(HANDLER)
+        if key:
+            self.key(key)
+        more += CONFIG.format(folder=self.folder, python=sys.executable)
+        self.operator = self.config("operator", self.keys, key, self.boss_dsn, more)
+        self.full_pod(self.config("pod", self.keys, key, more=more), HOLDFAST_LEASE_TTL_MS="30000",
+                      HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="10000")
+
+    def cli(self, *arguments, code=0):
+        return self.command(self.operator, *arguments, code=code)
+
+    def ended(self, task, status, runs=1):
+        wait_until(lambda: self.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = %s", task) == runs,
+                   60, f"{task} has {runs} runs")
+        self.await_run(task, status)
+        return json.loads(self.cli("show", task, "--json"))["runs"][0]
+
+    def payments(self, task):
+        return Path(self.folder, "payments").read_text().count(f'"{task}"')
+
+
+@pytest.fixture
+def shop(build, postgres, kafka, tmp_path):
+    made = Shop(build, postgres, kafka, tmp_path)
+    yield made
+    made.close()
+
+
+@pytest.mark.parametrize("key", [None, "k1"])
+def test_only_a_fresh_retry_pays_again(shop, key):
+    shop.start(key)
+    shop.submit("order", "default", failing_runs=3)
+    receipt = shop.ended("order", "failed")["operations"][0]["result"]
+
+    shop.cli("retry", "order")
+    refused = shop.ended("order", "failed", 2)
+    assert (refused["failure"]["reason"], refused["epoch"]) == ("intent_conflict", 1)
+    assert 'step "pay"' in refused["failure"]["detail"]
+
+    shop.produce("tasks", "order", {"type": "retry", "task_id": "order", "resume": True})
+    assert shop.ended("order", "failed", 3)["failure"] == {"reason": "handler_failed"}
+    if key:
+        shop.end_pods()
+        shop.start("k2")
+        shop.await_published()
+        shop.cli("rekey")
+        assert shop.keys_in_use() == {"k2"}
+    shop.cli("retry", "order", "--resume")
+    assert shop.ended("order", "succeeded", 4)["output"] == receipt
+    assert "not shown" not in shop.cli("show", "order")
+    assert shop.payments("order") == 1
+
+    assert "cannot be combined" in shop.cli("retry", "order", "--fresh", "--resume", code=2)
+    shop.cli("retry", "order", "--fresh")
+    shop.ended("order", "succeeded", 5)
+    assert shop.payments("order") == 2
+
+
+@pytest.mark.parametrize("per_topic", [False, True])
+def test_a_resent_task_pays_once(shop, per_topic):
+    shop.start(more=f"[ingest]\ndedup_topics = {shop.topic('tasks')}\n" if per_topic else "")
+    records = Path(shop.folder, "tasks.jsonl")
+    records.write_text('{"task_id": "order", "handler": "default"}\n')
+    on, off = ([], ["--dedup", "none"]) if per_topic else (["--dedup", "task_id"], [])
+    shop.cli("submit", records, *on)
+    run_id = shop.ended("order", "succeeded")["run_id"]
+    shop.cli("submit", records, *on)
+    wait_until(lambda: "submission.duplicate" in shop.events_of(run_id), 60, "the duplicate is reported")
+    assert shop.payments("order") == 1
+    shop.cli("submit", records, *off)
+    shop.ended("order", "succeeded", 2)
+    assert shop.payments("order") == 2
+
+    assert "task_id or none" in shop.cli("submit", records, "--dedup", "yes", code=2)
+    assert '"typo" is neither' in shop.cli("config", "print", "--set=ingest.dedup_topics=typo", code=None)
+    shop.cli("config", "print", "--set=ingest.dedup_topics=b , a", "--set=ingest.tenants=a=x, b = y")
+
+
+def test_early_signals(shop):
+    sleep = {"decision": "sleep", "ms": 1}
+    call = {"decision": "plan", "intents": [{"id": "pay", "tool": "bank"}]}
+    wait = {"decision": "wait_signal", "name": "approved", "ms": 1}
+    everything = [0, 1, 2]
+    cases = {
+        "kept": ("keeping", [sleep, call, wait, wait, sleep], [everything] * 4 + [[0, 2], [0]]),
+        "legacy": ("default", [call, wait], [everything, [], []]),
+        "listed": ("default", [sleep | {"consume": []}, sleep | {"consume": ["listed-1"]}],
+                   [everything, everything, [0, 2]]),
+        "override": ("keeping", [wait, sleep | {"consume": ["override-0"]}], [everything, everything, [1, 2]]),
+    }
+    shop.start()
+    for task, (handler, decisions, _) in cases.items():
+        for n, name in enumerate(("other", "approved", "approved")):
+            shop.produce("tasks", task, {"type": "signal", "task_id": task, "signal_id": f"{task}-{n}", "name": name,
+                                         "payload": n})
+        shop.submit(task, handler, decisions=decisions)
+    for task, (_, _, seen) in cases.items():
+        assert shop.ended(task, "succeeded")["output"] == seen, task
+    signals = json.loads(shop.cli("show", "kept", "--json"))["signals"]
+    assert [s["consumed_decision"] for s in signals] == ["succeed", "wait_signal approved", "sleep"]
+    assert "at revision 2, by the step that decided plan pay" in shop.cli("show", "legacy")
