@@ -1,9 +1,9 @@
 # holdfast_room(NAME DEPENDS room… LIBS lib…)
-#   All of NAME/*.c become the static library room_NAME and, where tests are built, room_NAME_test: the same
+#   All of NAME/**/*.c become the static library room_NAME and, where tests are built, room_NAME_test: the same
 #   sources with stop points compiled in. GENERATED lists files made by the build.
 function(holdfast_room name)
     cmake_parse_arguments(ROOM "" "" "DEPENDS;LIBS;GENERATED" ${ARGN})
-    file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/*.c")
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/*.c")
     set(kinds "")
     if(HOLDFAST_TESTS)
         set(kinds _test)

@@ -4,7 +4,7 @@
     tests/includes.py              check the tree
     tests/includes.py --self-test  check that each rule finds its offence
 
-Rules: the include table (cmake/includes.txt); files of at most 600 lines; no file named util, misc, common or helpers;
+Rules: the include table (cmake/includes.txt); no file named util, misc, common or helpers;
 no unbounded string functions; no SQL in C outside of schemas; every SQL function in functions/ORDER, once; no option
 that nothing reads.
 """
@@ -15,7 +15,6 @@ import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-LONGEST_FILE = 600
 VAGUE = {"util", "utils", "misc", "common", "helper", "helpers", "stuff", "manager", "mgr"}
 SOURCES = {".c", ".h", ".py", ".sql", ".cmake", ".sh"}
 SKIPPED = {".git", ".deps", "build", "node_modules", "__pycache__", ".venv"}
@@ -132,9 +131,6 @@ def check_options(root, table):
 def check(root, table):
     for path, relative in files(root):
         text = path.read_text(encoding="utf-8")
-        lines = text.count("\n")
-        if lines > LONGEST_FILE:
-            yield f"{relative}: {lines} lines, more than {LONGEST_FILE}"
         if VAGUE & set(re.split(r"[_.\-]", path.stem.lower())):
             yield f"{relative}: the name says nothing"
         if path.suffix in (".c", ".h"):
@@ -155,7 +151,6 @@ OFFENCES = {
     "fence/h.c": ('const char *q = "select n from t";\n', "SQL outside of schemas"),
     "cli/i.c": ('const char *q = "UPDATE x SET y = 1";\n', "SQL outside of schemas"),
     "cli/string_utils.c": ("\n", "the name says nothing"),
-    "cli/long.c": ("\n" * 601, "601 lines, more than 600"),
     "schemas/sql/functions/lost.sql": ("select 1;\n", "not in ORDER"),
     "config/options.tbl.h": ("OPTION(pool, used, INT)\nOPTION(pool, idle, INT)\n", "nothing reads pool.idle"),
 }

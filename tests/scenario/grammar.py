@@ -18,6 +18,8 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 TOPICS = ("tasks", "intents", "wakeups", "completions", "results", "dead-letters", "relay")
 ROLES = ("pod", "operator", "viewer")
 GIVEN = {"HANDLERS", "SCHEMA", "PREFIX", "DIR", "OUTPUT"}   # variables that every scene has
+C_SOURCES = [f"{os.path.dirname(path)}/**/*.c" for path in glob.glob("*/CMakeLists.txt", root_dir=ROOT)
+             if not path.startswith(("tests/", "examples/"))]
 
 
 def source(*patterns):
@@ -103,9 +105,9 @@ class Checker:
         self.lines = {name: grammar_line(function) for name, function in verbs.items()}
         events = {os.path.basename(path).split(".", 1)[1].removesuffix(".schema.json")
                   for path in glob.glob(os.path.join(ROOT, "schemas", "json", "result.*.schema.json"))}
-        self.choices = {"POINT": named(r'STOP_POINT\("([^"]+)"\)', "[a-z]*/*.c"), "TOPIC": TOPICS, "ROLE": ROLES}
+        self.choices = {"POINT": named(r'STOP_POINT\("([^"]+)"\)', *C_SOURCES), "TOPIC": TOPICS, "ROLE": ROLES}
         self.said = {"SERIES": dict(named(r'METRIC\(\w+, \w+,\s+"(\w+)",\s+"([\w,]*)"', "base/metric.tbl.h")), 
-                     "event": named(r'"([a-z_]+\.[a-z_.]+)"', "[a-z]*/*.c"), "type": events}
+                     "event": named(r'"([a-z_]+\.[a-z_.]+)"', *C_SOURCES), "type": events}
 
     def check(self, statements):
         """Raises SceneError at the first line that is not understood in full."""
