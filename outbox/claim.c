@@ -24,13 +24,6 @@ int64_t claim_room(const struct outbox *outbox)
     return room > 0 && atomic_load(&outbox->can_record) ? room : 0;
 }
 
-void dispatch_enqueue(struct dispatch *d)
-{
-    struct outbox *outbox = d->outbox;
-    CHECK(queue_force_push(outbox->to_dispatch, d));
-    http_client_wake(outbox->http);
-}
-
 // ---- one claim ----
 
 static bool any_busy(const struct ledger_claimed *rows, size_t n)

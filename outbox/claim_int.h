@@ -15,9 +15,6 @@ void claim_ack_ask(struct claim_acks *acks, struct dispatch *d);
 // Forgets what was answered; gives up what waits past its claim, or everything.
 void claim_ack_sweep(struct claim_acks *acks, bool give_up_all);
 
-// Hands a claimed operation to thread dispatch. Thread: any.
-void dispatch_enqueue(struct dispatch *d);
-
 struct claimer {
     struct outbox *outbox;
     struct fence *lane;

@@ -166,3 +166,10 @@ int64_t dispatch_back_off_ms(const struct config_dispatch *config, int32_t attem
     uuid_random_bytes(&random, sizeof random);
     return ms / 2 + (int64_t)(random % (uint32_t)(ms / 2 + 1));
 }
+
+void dispatch_enqueue(struct dispatch *d)
+{
+    struct outbox *outbox = d->outbox;
+    CHECK(queue_force_push(outbox->to_dispatch, d));
+    http_client_wake(outbox->http);
+}

@@ -134,4 +134,7 @@ struct evidence_output {
 };
 struct span evidence_of_output(const struct evidence_output *seen, struct arena *arena);
 
+// Hands a claimed operation to thread dispatch. Thread: any.
+void dispatch_enqueue(struct dispatch *d);
+
 #endif

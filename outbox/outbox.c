@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/uuid.h"
@@ -18,31 +17,8 @@
 #include "outbox/mcp_int.h"
 #include "outbox/reconcile_int.h"
 #include "outbox/undo_int.h"
-#include "schemas/intent.h"
 
 enum { STOP_FLUSH_MS = 2000 };
-
-void outbox_thread(pthread_t *ret_thread, const char *name, void *(*fn)(void *), void *argument)
-{
-    CHECK(thread_start(ret_thread, name, fn, argument));
-}
-
-// ---- Kafka ----
-
-void outbox_send_wakeup(struct outbox *outbox, struct uuid run_id, int64_t epoch,
-                        struct arena *arena)
-{
-    const struct wakeup wakeup = {.run_id = run_id, .epoch = epoch};
-    char key[UUID_TEXT_SIZE];
-    const struct broker_message message = {
-        .topic = outbox->wakeups_topic,
-        .partition = BROKER_BY_KEY,
-        .key = span_of(uuid_format(run_id, key)),
-        .value = wakeup_encode(&wakeup, arena),
-    };
-    bool sent = broker_produce(outbox->producer, &message, NULL, NULL, NULL) == BROKER_OK;
-    metric_add(METRIC_HINTS, LABELS(outbox->wakeups_topic, sent ? "sent" : "dropped"), 1);
-}
 
 // ---- start ----
 
@@ -175,21 +151,9 @@ enum outcome outbox_start(const struct config *config, struct broker *broker, bo
 
 // ---- while it runs ----
 
-void outbox_note_gate(struct outbox *outbox, bool closed)
-{
-    if (closed != atomic_exchange(&outbox->gate_closed, closed)) {
-        log_event(LOG_WARN, closed ? "dispatch.gate_closed" : "dispatch.gate_open");
-    }
-}
-
 void outbox_notify_events(struct outbox *outbox)
 {
     relay_notify(outbox->relay);
-}
-
-void outbox_notify_intents(struct outbox *outbox)
-{
-    atomic_store(&outbox->look_for_intents, true);
 }
 
 void outbox_health(struct outbox *outbox, struct outbox_health *ret)
