@@ -164,17 +164,3 @@ bool process_port_answers(uint16_t port, const char *send_text, const char *expe
         close(fd);
     return connected && strncmp(answer, expect, strlen(expect)) == 0;
 }
-
-bool process_port_get(uint16_t port, const char *path, struct text *ret)
-{
-    int fd = connect_to(port);
-    char block[4096];
-    ssize_t n = 0;
-    if (fd < 0)
-        return false;
-    if (dprintf(fd, "GET %s HTTP/1.0\r\n\r\n", path) > 0)
-        while ((n = recv(fd, block, sizeof block, 0)) > 0)
-            text_add(ret, block, (size_t)n);
-    close(fd);
-    return n == 0 && ret->n > 0;
-}

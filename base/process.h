@@ -36,7 +36,5 @@ uint16_t process_free_port(void);
 // Does somebody answer `send` there with bytes that begin with `expect`? "" for both: accepts a
 // connection.
 bool process_port_answers(uint16_t port, const char *send, const char *expect);
-// Everything that GET path answers there, head included. False: nobody answers.
-MUST_CHECK bool process_port_get(uint16_t port, const char *path, struct text *ret);
 
 #endif

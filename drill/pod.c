@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "drill/drill_int.h"
+#include "net/http_client.h"
 #include "schemas/json.h"
 
 enum { READY_S = 40, END_S = 25, LOGGED_S = 40, LOOK_US = 50 * 1000, END_ALL_US = 4 * 1000 * 1000 };
@@ -247,7 +248,7 @@ int64_t pod_metric(const struct drill_pod *pod, const char *series)
 {
     struct text page CLEANUP(text_free) = TEXT_EMPTY;
     double sum = 0;
-    if (pod->admin_port == 0 || !process_port_get(pod->admin_port, "/metrics", &page))
+    if (pod->admin_port == 0 || !http_get_local(pod->admin_port, "/metrics", 2000, &page))
         return -1;
     for (const char *line = text_span(&page).p; line != NULL && *line != '\0';) {
         const char *end = strchr(line, '\n'), *value = end;

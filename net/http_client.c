@@ -5,6 +5,7 @@
 
 #include <curl/curl.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -302,4 +303,38 @@ void http_client_wake(struct http_client *client)
 {
     uint64_t one = 1;
     (void)!write(client->wake_fd, &one, sizeof one);
+}
+
+bool http_parse_date(struct span value, long long *ret_seconds)
+{
+    char text[64];
+    if (value.n == 0 || value.n >= sizeof text) {
+        return false;
+    }
+    (void)snprintf(text, sizeof text, "%.*s", SPAN_ARG(value));
+    *ret_seconds = curl_getdate(text, NULL);
+    return *ret_seconds != -1;
+}
+
+static size_t append_body(char *data, size_t size, size_t n, void *text)
+{
+    text_add(text, data, size * n);
+    return size * n;
+}
+
+bool http_get_local(uint16_t port, const char *path, long timeout_ms, struct text *ret)
+{
+    struct text url CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&url, "http://127.0.0.1:%u%s", port, path);
+    CHECK(pthread_once(&curl_once, curl_start) == 0);
+    CURL *easy = curl_easy_init();
+    curl_easy_setopt(easy, CURLOPT_URL, url.p);
+    curl_easy_setopt(easy, CURLOPT_PROXY, "");
+    curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, timeout_ms);
+    curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, append_body);
+    curl_easy_setopt(easy, CURLOPT_WRITEDATA, ret);
+    bool ok = curl_easy_perform(easy) == CURLE_OK;
+    curl_easy_cleanup(easy);
+    return ok;
 }

@@ -23,6 +23,7 @@
 #include "base/check.h"
 #include "base/outcome.h"
 #include "base/span.h"
+#include "base/text.h"
 
 struct http_client;
 
@@ -129,5 +130,11 @@ size_t http_client_in_flight(const struct http_client *client);
 
 // Cancels what is left (calling `done`), closes everything. NULL is fine.
 void http_client_close(struct http_client *client);
+
+// Parses an HTTP date into Unix seconds. False: absent or not a date. Thread: any.
+MUST_CHECK bool http_parse_date(struct span value, long long *ret_seconds);
+
+// Blocking GET from a loopback port; appends the body to ret. False: no complete response in time.
+MUST_CHECK bool http_get_local(uint16_t port, const char *path, long timeout_ms, struct text *ret);
 
 #endif

@@ -4,27 +4,12 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/clock.h"
 #include "base/text.h"
 #include "schemas/json.h"
 
 enum { RETRY_AFTER_MAX_S = 24 * 3600, REPLAYED_AGAIN_MS = 24 * 3600 * 1000 };
-
-static bool is_http_date(struct span value, long long *ret_seconds)
-{
-    char text[64];
-    struct tm tm = {0};
-    if (span_is_null(value) || value.n >= sizeof text) {
-        return false;
-    }
-    memcpy(text, value.p, value.n);
-    text[value.n] = '\0';
-    const char *end = strptime(text, "%a, %d %b %Y %H:%M:%S GMT", &tm);
-    *ret_seconds = (long long)timegm(&tm);
-    return end != NULL && *end == '\0';
-}
 
 // Seconds, or an HTTP date, which is the remote's clock: reckoned from the answer's own Date. 0:
 // absent or nonsense.
@@ -41,8 +26,8 @@ int64_t http_retry_after_ms(const struct http_answer *answer)
     long long seconds = strtoll(text, &end, 10);
     if (*end != '\0') {
         long long now;
-        if (!is_http_date(value, &seconds) ||
-            !is_http_date(http_answer_header(answer, "date"), &now)) {
+        if (!http_parse_date(value, &seconds) ||
+            !http_parse_date(http_answer_header(answer, "date"), &now)) {
             return 0;
         }
         seconds -= now;

@@ -1,5 +1,6 @@
 // outbox/mcp_message.c: JSON-RPC texts of the Model Context Protocol, out and in.
 #include "outbox/mcp_message_int.h"
+#include "schemas/seal.h"
 
 #include <string.h>
 
@@ -122,24 +123,10 @@ static bool is_plain(struct span value)
 
 const char *mcp_header_value(struct span value, struct arena *arena)
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     if (is_plain(value)) {
         return arena_dup_text(arena, value);
     }
-    struct text t CLEANUP(text_free) = TEXT_EMPTY;
-    text_add_str(&t, "=?base64?");
-    for (size_t i = 0; i < value.n; i += 3) {
-        size_t left = value.n - i;
-        uint32_t bits = (uint32_t)(unsigned char)value.p[i] << 16;
-        bits |= left > 1 ? (uint32_t)(unsigned char)value.p[i + 1] << 8 : 0;
-        bits |= left > 2 ? (uint32_t)(unsigned char)value.p[i + 2] : 0;
-        text_add_char(&t, digits[bits >> 18]);
-        text_add_char(&t, digits[bits >> 12 & 63]);
-        text_add_char(&t, left > 1 ? digits[bits >> 6 & 63] : '=');
-        text_add_char(&t, left > 2 ? digits[bits & 63] : '=');
-    }
-    text_add_str(&t, "?=");
-    return arena_dup_text(arena, text_span(&t));
+    return arena_printf(arena, "=?base64?%s?=", to_base64(value, arena).p);
 }
 
 // ---- in ----

@@ -132,7 +132,7 @@ static bool decrypt(const struct seal *seal, const struct config_key *key, struc
     return good;
 }
 
-static struct span to_base64(struct span data, struct arena *arena)
+struct span to_base64(struct span data, struct arena *arena)
 {
     unsigned char *text = arena_alloc(arena, (data.n + 2) / 3 * 4 + 1);
     int n = EVP_EncodeBlock(text, (const unsigned char *)data.p, (int)data.n);

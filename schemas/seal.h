@@ -85,4 +85,7 @@ MUST_CHECK enum seal_result seal_document(const struct seal *seal, enum seal_act
                                           struct arena *arena, struct span *ret,
                                           struct span *ret_why);
 
+/* Padded base64 (RFC 4648), NUL-terminated, in the arena. */
+struct span to_base64(struct span data, struct arena *arena);
+
 #endif

@@ -130,6 +130,10 @@ static void test_remote_id_and_retry_after(void **state)
                                 "Retry-After: Sun, 06 Nov 1994 08:50:00 GMT";
     d = judge(arena, &(struct given){true, HTTP_FAULT_NONE, 429, "", dated, NULL});
     assert_true(d.retry_ms == 23000);
+    static const char obsolete[] = "Date: Sunday, 06-Nov-94 08:49:37 GMT\r\n"
+                                   "Retry-After: Sun Nov  6 08:50:00 1994";
+    d = judge(arena, &(struct given){true, HTTP_FAULT_NONE, 429, "", obsolete, NULL});
+    assert_true(d.retry_ms == 23000);
     d = judge(arena, &(struct given){true, HTTP_FAULT_NONE, 429, "",
                                      "Retry-After: Sun, 06 Nov 2094 08:50:00 GMT", NULL});
     assert_true(d.retry_ms >= 500 && d.retry_ms <= 1000);
