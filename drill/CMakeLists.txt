@@ -1,1 +1,1 @@
-holdfast_room(drill DEPENDS base config net schemas broker)
+holdfast_room(drill DEPENDS base config net schemas broker fence)

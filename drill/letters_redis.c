@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "drill/drill_int.h"
-#include "drill/redis.h"
+#include "fence/prefilter.h"
 
 enum { EACH = 12, HELD = 6, SLOW_MS = 120 };
 
@@ -23,9 +23,9 @@ static int64_t counted(const struct advice *a, const char *series)
     return pod_metric(a->pods[0], series) + pod_metric(a->pods[1], series);
 }
 
-static bool redis_says(struct letter *l, const char *command, char *ret, size_t size)
+static bool redis_says(struct letter *l, const char *command[], char *ret, size_t size)
 {
-    return redis_ask(l->drill->cfg->redis.url, command, ret, size) ||
+    return redis_ask(l->drill->cfg, command, ret, size) ||
            letter_unreached(l, "Redis does not answer");
 }
 
@@ -101,11 +101,11 @@ static bool flushed(struct advice *a)
                "task_id like '%s-flush%%' and l.owner is not null and status = 'running'",
                l->id) ||
         !redis_says(l,
-                    arena_printf(d->arena,
-                                 "EVAL \"local c,n='0',0 repeat local r=redis.call('scan',c,"
-                                 "'match',ARGV[1],'count',1000) c=r[1] for _,k in ipairs(r[2]) do "
-                                 "n=n+redis.call('del',k) end until c=='0' return n\" 0 %s:*",
-                                 d->prefix),
+                    (const char *[]){"EVAL",
+                                     "local c,n='0',0 repeat local r=redis.call('scan',c,"
+                                     "'match',ARGV[1],'count',1000) c=r[1] for _,k in ipairs(r[2]) "
+                                     "do n=n+redis.call('del',k) end until c=='0' return n",
+                                     "0", arena_printf(d->arena, "%s:*", d->prefix), NULL},
                     answer, sizeof answer))
         return false;
     letter_step(l, "Redis has forgotten all keys of the drill: %s", answer);
@@ -135,10 +135,11 @@ static bool lying(struct advice *a)
                    "select wait_signal = 'go' and epoch = 1 and owner is null from agent_runs join "
                    "worker_leases using (run_id) where run_id = '%s'",
                    run) ||
-            !redis_says(
-                l,
-                arena_printf(d->arena, "SET %s:run:%s:2 somebody/else PX 120000", d->prefix, run),
-                answer, sizeof answer))
+            !redis_says(l,
+                        (const char *[]){"SET",
+                                         arena_printf(d->arena, "%s:run:%s:2", d->prefix, run),
+                                         "somebody/else", "PX", "120000", NULL},
+                        answer, sizeof answer))
             return false;
     }
     letter_step(l, "Redis says of %d parked runs that somebody has them", HELD);
@@ -162,8 +163,11 @@ static bool full(struct advice *a)
     struct letter *l = a->l;
     char answer[128];
     if (!heals(a) || !letter_command(l, COMMAND_redis_fill, 0) ||
-        !redis_says(l, arena_printf(l->drill->arena, "SET %s:full 1", l->drill->prefix), answer,
-                    sizeof answer))
+        !redis_says(l,
+                    (const char *[]){"SET",
+                                     arena_printf(l->drill->arena, "%s:full", l->drill->prefix),
+                                     "1", NULL},
+                    answer, sizeof answer))
         return false;
     if (strncmp(answer, "-OOM", 4) != 0)
         return letter_unreached(l, "Redis takes writes after redis_fill: %s", answer);
@@ -176,7 +180,7 @@ static bool stopped(struct advice *a)
     char answer[128];
     if (!heals(a) || !letter_command(l, COMMAND_redis_stop, 0))
         return false;
-    if (redis_ask(l->drill->cfg->redis.url, "PING", answer, sizeof answer))
+    if (redis_ask(l->drill->cfg, (const char *[]){"PING", NULL}, answer, sizeof answer))
         return letter_unreached(l, "Redis answers after redis_stop: %s", answer);
     return round_of(a, "stopped", "stopped") && letter_command(l, COMMAND_redis_start, 0);
 }

@@ -11,7 +11,7 @@
 #include "base/memory.h"
 #include "base/uuid.h"
 #include "drill/drill_int.h"
-#include "drill/redis.h"
+#include "fence/prefilter.h"
 #include "schemas/migrate.h"
 
 #define MARK "made by holdfast drill"
@@ -332,8 +332,10 @@ static bool front_redis(struct drill *d, const char **ret_url)
     *ret_url = NULL;
     if (*url == '\0')
         return true;
-    (void)!redis_ask(url, "INFO server", d->redis_version, sizeof d->redis_version);
-    redis_place(url, host, sizeof host, port);
+    (void)!redis_ask(d->cfg, (const char *[]){"INFO", "server", NULL}, d->redis_version,
+                     sizeof d->redis_version);
+    if (!redis_place(d->cfg, host, sizeof host, port))
+        return drill_fail(d, "redis.url is not a valid Redis URL");
     d->redis = proxy_front(d->proxy, host, port);
     if (d->redis == NULL)
         return drill_fail(d, "redis.url: there is no host \"%s\"", host);

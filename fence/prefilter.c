@@ -365,3 +365,43 @@ void prefilter_extend(struct prefilter *p, const struct prefilter_key *keys, siz
 {
     run_all(p, &p->extend, keys, n, p->ttl_ms);
 }
+
+/* ---- for the drill ---- */
+
+bool redis_place(const struct config *cfg, char *host, size_t size, char port[16])
+{
+    struct prefilter *p;
+    if (cfg->redis.url[0] == '\0' || prefilter_open(cfg, &p) != OUTCOME_OK)
+        return false;
+    (void)snprintf(host, size, "%s", p->host);
+    port[0] = '\0';
+    if (!p->unix_socket)
+        (void)snprintf(port, 16, "%d", p->port);
+    prefilter_close(p);
+    return true;
+}
+
+bool redis_ask(const struct config *cfg, const char *argv[], char *ret, size_t size)
+{
+    struct prefilter *p;
+    if (cfg->redis.url[0] == '\0' || prefilter_open(cfg, &p) != OUTCOME_OK)
+        return false;
+    p->timeout_us = 2 * CLOCK_SECOND;
+    int argc = 0;
+    while (argv[argc] != NULL)
+        argc++;
+    redisReply *reply = connected(p) ? redisCommandArgv(p->redis, argc, argv, NULL) : NULL;
+    prefilter_close(p);
+    if (reply == NULL)
+        return false;
+    const char *line = reply->str != NULL ? reply->str : "";
+    if (line[0] == '#' && strchr(line, '\n') != NULL)
+        line = strchr(line, '\n') + 1;
+    if (reply->type == REDIS_REPLY_INTEGER)
+        (void)snprintf(ret, size, ":%lld", reply->integer);
+    else
+        (void)snprintf(ret, size, "%s%.*s", reply->type == REDIS_REPLY_ERROR ? "-" : "",
+                       (int)strcspn(line, "\r\n"), line);
+    freeReplyObject(reply);
+    return true;
+}

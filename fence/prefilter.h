@@ -48,4 +48,11 @@ void prefilter_drop(struct prefilter *p, const struct prefilter_key *keys, size_
  * the renewal, and only where keys live as long as leases. */
 void prefilter_extend(struct prefilter *p, const struct prefilter_key *keys, size_t n);
 
+/* For the drill: sends one command (a NULL-terminated argv) on a new connection, with a 2 s
+ * timeout. ret gets ":N" for an integer, "-TEXT" for an error, else the first line that is not a
+ * heading. False: no reply. */
+MUST_CHECK bool redis_ask(const struct config *cfg, const char *argv[], char *ret, size_t size);
+/* Host and port of redis.url, or a socket file and an empty port. False: the URL is invalid. */
+MUST_CHECK bool redis_place(const struct config *cfg, char *host, size_t size, char port[16]);
+
 #endif
