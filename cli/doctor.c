@@ -6,9 +6,9 @@
 #include "cli/commands.h"
 #include "cli/durability.h"
 #include "cli/pod.h"
-#include "cli/reads.h"
-#include "cli/sealed_calls.h"
 #include "cli/session.h"
+#include "fence/calls/failover.h"
+#include "fence/calls/rekey.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "base/metric.h"
+#include "fence/calls/ledger.h"
 #include "fence/prefilter.h"
 #include "pool/ingest.h"
 #include "schemas/migrate.h"
@@ -288,19 +289,6 @@ static void check_redis(struct doctor *d)
          "start it, or correct redis.url");
 }
 
-struct position_in {
-    int32_t shard;
-    struct db_int max_age_ms;
-};
-struct position_row {
-    int32_t held_back;
-};
-static const struct db_param position_params[] = {DB_SCALAR(struct position_in, shard),
-                                                  DB_SCALAR(struct position_in, max_age_ms)};
-static const struct db_column position_columns[] = {DB_COLUMN(struct position_row, held_back)};
-static const struct db_call read_position =
-    DB_CALL("relay_position", position_params, position_columns, DB_READ);
-
 // Events that Kafka would not remember having: the relay leaves them for a person to decide about.
 static void check_held_back(struct doctor *d, const char *topic, int64_t retention_ms)
 {
@@ -312,9 +300,9 @@ static void check_held_back(struct doctor *d, const char *topic, int64_t retenti
         return; // said before
     for (int32_t shard = 0; shard < d->shards; shard++) {
         const struct position_in in = {.shard = shard, .max_age_ms = DB_INT(retention_ms)};
-        struct position_row *row;
+        struct ledger_position *row;
         size_t n;
-        if (db_call(db, &read_position, &in, NULL, d->arena, &row, &n) == OUTCOME_OK && n == 1)
+        if (db_call(db, &relay_position, &in, NULL, d->arena, &row, &n) == OUTCOME_OK && n == 1)
             held_back += row->held_back;
     }
     if (held_back > 0)

@@ -5,7 +5,7 @@
 
 #include "base/arena.h"
 #include "broker/broker.h"
-#include "cli/reads.h"
+#include "fence/calls/failover.h"
 
 struct durability {
     bool holds;

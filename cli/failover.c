@@ -1,70 +1,13 @@
 // holdfast failover audit: compares PostgreSQL with what Kafka remembers, before the gate is opened
 // after a promotion or a restore.
+#include "fence/calls/failover.h"
 #include "cli/commands.h"
 #include "cli/failover_memory.h"
-#include "cli/reads.h"
 #include "cli/session.h"
 
 #include "base/clock.h"
 
 enum { BATCH = 500 };
-
-struct audit_item {
-    struct uuid run_id;
-    struct span operation_id, tool, digest, status, tenant_id, task_id;
-    int64_t epoch, revision;
-    int32_t attempt;
-};
-struct audit_row {
-    int32_t item;
-    struct span verdict;
-};
-struct pod_row {
-    struct span pod;
-    int64_t leases, claims, refused;
-    struct db_time may_act_until;
-};
-struct adopt_in {
-    struct span by, reason;
-};
-struct adopt_row {
-    int32_t item;
-    struct span outcome;
-};
-
-static const struct db_param run_params[] = {
-    DB_ITEM_AS("run_ids", 0, struct audit_item, run_id),
-    DB_ITEM_AS("epochs", 0, struct audit_item, epoch),
-    DB_ITEM_AS("revisions", 0, struct audit_item, revision),
-    DB_ITEM_AS("statuses", 0, struct audit_item, status),
-};
-static const struct db_param operation_params[] = {
-    DB_ITEM_AS("operation_ids", 0, struct audit_item, operation_id),
-    DB_ITEM_AS("attempts", 0, struct audit_item, attempt),
-    DB_ITEM_AS("statuses", 0, struct audit_item, status),
-};
-static const struct db_column audit_columns[] = {DB_COLUMN(struct audit_row, item),
-                                                 DB_COLUMN(struct audit_row, verdict)};
-static const struct db_call audit_runs =
-    DB_CALL("audit_runs", run_params, audit_columns, DB_READ | DB_LONG);
-static const struct db_call audit_operations =
-    DB_CALL("audit_operations", operation_params, audit_columns, DB_READ | DB_LONG);
-#define POD(member) DB_COLUMN(struct pod_row, member)
-static const struct db_column pod_columns[] = {POD(pod), POD(leases), POD(claims), POD(refused),
-                                               POD(may_act_until)};
-static const struct db_call audit_pods = DB_CALL_BARE("audit_pods", pod_columns, DB_READ | DB_LONG);
-static const struct db_param adopt_params[] = {
-    DB_ITEM_AS("operation_ids", 0, struct audit_item, operation_id),
-    DB_ITEM_AS("tools", 0, struct audit_item, tool),
-    DB_ITEM_AS("digests", 0, struct audit_item, digest),
-    DB_ITEM_AS("attempts", 0, struct audit_item, attempt),
-    DB_SCALAR(struct adopt_in, by),
-    DB_SCALAR(struct adopt_in, reason),
-};
-static const struct db_column adopt_columns[] = {DB_COLUMN(struct adopt_row, item),
-                                                 DB_COLUMN(struct adopt_row, outcome)};
-static const struct db_call audit_adopt =
-    DB_CALL("audit_adopt", adopt_params, adopt_columns, DB_LONG);
 
 struct audit {
     struct db *db;
@@ -226,7 +169,7 @@ static bool list_pods(struct audit *a)
 // a person. Returns whether the gate is open now.
 static bool open_if_strict(struct audit *a, const struct invocation *inv, bool *ret_open)
 {
-    struct gate_row *gate;
+    struct fence_gate *gate;
     size_t n;
     enum outcome outcome = db_call(a->db, &read_gate, NULL, NULL, a->arena, &gate, &n);
     if (outcome != OUTCOME_OK || n != 1) {

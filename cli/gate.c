@@ -1,7 +1,7 @@
 // holdfast gate …: whether work may be claimed.
 #include "cli/commands.h"
-#include "cli/reads.h"
 #include "cli/session.h"
+#include "fence/calls/failover.h"
 
 #include "base/clock.h"
 
@@ -38,7 +38,7 @@ static void put_time(struct json_builder *b, struct json_node *o, const char *ke
                   t.is_null ? SPAN_NULL : arena_dup(arena, span_of(clock_format(t.us, text))));
 }
 
-static void print_status_json(const struct gate_row *g, struct arena *arena)
+static void print_status_json(const struct fence_gate *g, struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
@@ -62,7 +62,7 @@ int command_gate_status(struct invocation *inv)
 {
     struct db *db CLEANUP(session_db_drop) = connect(inv);
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct gate_row *g;
+    struct fence_gate *g;
     if (db == NULL || !ask(&read_gate, NULL, db, arena, &g))
         return EXIT_CANNOT_RUN;
     if (invocation_flag(inv, "json")) {

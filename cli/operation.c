@@ -1,12 +1,13 @@
 // holdfast op …: operations in doubt, and what a person decides about them.
 #include "cli/commands.h"
-#include "cli/operation_calls.h"
 #include "cli/session.h"
+#include "fence/calls/admin.h"
 
 #include <string.h>
 
 #include "base/clock.h"
 #include "cli/story_open.h"
+#include "fence/calls/ledger.h"
 #include "schemas/canon.h"
 #include "schemas/seal.h"
 #include "schemas/tool_key.h"
@@ -334,17 +335,8 @@ static void answer_json(const struct op_answer *r, struct arena *arena)
     session_print_json(b, o);
 }
 
-static int act(const struct invocation *inv, struct acting *a, const struct db_call *call,
-               const struct op_act *item)
+static int answered(const struct invocation *inv, struct acting *a, const struct op_answer *r)
 {
-    const struct db_group group = {.items = item, .n = 1};
-    struct op_answer *r;
-    size_t n;
-    enum outcome outcome = db_call(a->db, call, NULL, &group, a->arena, &r, &n);
-    if (outcome != OUTCOME_OK || n != 1) {
-        session_db_error(a->db, outcome == OUTCOME_OK ? OUTCOME_DB_DRIFT : outcome);
-        return EXIT_CANNOT_RUN;
-    }
     if (invocation_flag(inv, "json")) {
         answer_json(r, a->arena);
     } else {
@@ -363,6 +355,20 @@ static int act(const struct invocation *inv, struct acting *a, const struct db_c
     bool good = outcome_class(r->outcome) == CLASS_DONE || r->outcome == OUTCOME_RESOLVED ||
                 r->outcome == OUTCOME_EXISTS;
     return good ? EXIT_HOLDS : EXIT_HOLDS_NOT;
+}
+
+static int act(const struct invocation *inv, struct acting *a, const struct db_call *call,
+               const struct op_act *item)
+{
+    const struct db_group group = {.items = item, .n = 1};
+    struct op_answer *r;
+    size_t n;
+    enum outcome outcome = db_call(a->db, call, NULL, &group, a->arena, &r, &n);
+    if (outcome != OUTCOME_OK || n != 1) {
+        session_db_error(a->db, outcome == OUTCOME_OK ? OUTCOME_DB_DRIFT : outcome);
+        return EXIT_CANNOT_RUN;
+    }
+    return answered(inv, a, r);
 }
 
 // What a person saw, sealed as what remotes say is.
@@ -507,9 +513,9 @@ static bool undo_body(const struct json_value *story, bool cancel, struct acting
 int command_op_compensate(struct invocation *inv)
 {
     struct acting a CLEANUP(acting_end) = {0};
-    struct op_act item = {.operation_id = span_of(invocation_argument(inv, 0)),
-                          .who = span_of(session_by(inv)),
-                          .external_key = SPAN_NULL};
+    struct ledger_undo_act item = {.operation_id = span_of(invocation_argument(inv, 0)),
+                                   .by = span_of(session_by(inv)),
+                                   .external_key = SPAN_NULL};
     bool cancel = invocation_flag(inv, "remote-cancel");
     int code;
     struct span text;
@@ -523,8 +529,12 @@ int command_op_compensate(struct invocation *inv)
     if (span_is_null(tool))
         tool = json_text(json_get(json_get(story, "declaration"),
                                   cancel ? "remote_cancel_tool" : "compensate_tool"));
-    if (!with_tool(&a, tool, &item))
+    struct op_act declared;
+    if (!with_tool(&a, tool, &declared))
         return EXIT_CANNOT_RUN;
+    item.tool = declared.tool;
+    item.capability = declared.capability;
+    item.declaration = declared.declaration;
     if (span_is_null(item.body.text) && !undo_body(story, cancel, &a, &item.body.text))
         return EXIT_CANNOT_RUN;
     item.kind = cancel ? SPAN_LIT("remote_cancel") : SPAN_LIT("compensate");
@@ -532,5 +542,17 @@ int command_op_compensate(struct invocation *inv)
     struct seal *seal CLEANUP(seal_drop) = seal_new(a.cfg);
     item.body.text = seal_value(seal, item.body.text,
                                 seal_undo_place(item.operation_id, item.kind, a.arena), a.arena);
-    return act(inv, &a, &op_compensate, &item);
+    const struct db_group group = {.items = &item, .n = 1};
+    struct ledger_undone *r;
+    size_t n;
+    enum outcome outcome = db_call(a.db, &op_compensate, NULL, &group, a.arena, &r, &n);
+    if (outcome != OUTCOME_OK || n != 1) {
+        session_db_error(a.db, outcome == OUTCOME_OK ? OUTCOME_DB_DRIFT : outcome);
+        return EXIT_CANNOT_RUN;
+    }
+    return answered(inv, &a,
+                    &(struct op_answer){.outcome = r->outcome,
+                                        .operation_id = r->operation_id,
+                                        .status = r->status,
+                                        .detail = r->detail});
 }

@@ -1,6 +1,6 @@
 // holdfast rekey: what is stored is sealed anew with the key in force, a page at a time.
+#include "fence/calls/rekey.h"
 #include "cli/commands.h"
-#include "cli/sealed_calls.h"
 #include "cli/session.h"
 
 #include "schemas/seal.h"

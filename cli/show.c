@@ -1,9 +1,9 @@
 // holdfast show: a task's or a run's story.
 #include "cli/commands.h"
-#include "cli/reads.h"
 #include "cli/session.h"
 #include "cli/story_open.h"
 #include "cli/story_text.h"
+#include "fence/calls/admin.h"
 
 int command_show(struct invocation *inv)
 {

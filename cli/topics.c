@@ -1,7 +1,7 @@
 // holdfast topics …: the topics of an installation.
 #include "cli/commands.h"
-#include "cli/reads.h"
 #include "cli/session.h"
+#include "fence/calls/failover.h"
 
 enum { ADMIN_MS = 30000 };
 

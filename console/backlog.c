@@ -6,36 +6,11 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "console/console_int.h"
+#include "fence/calls/admin.h"
 #include "fence/fence.h"
 #include "schemas/json.h"
 
 enum { CALL_TIMEOUT_MS = 2000, FRESH_US = 1000 * 1000, WAIT_US = 500 * 1000 };
-
-struct stats_row {
-    int64_t ready, held, parked, stranded, outbox;
-    double outbox_oldest_seconds;
-    struct json_span tools;
-};
-#define STATS(member) DB_COLUMN(struct stats_row, member)
-static const struct db_column stats_columns[] = {
-    STATS(ready),    STATS(held),   STATS(parked),
-    STATS(stranded), STATS(outbox), STATS(outbox_oldest_seconds),
-    STATS(tools),
-};
-static const struct db_call call_stats = DB_CALL_BARE("stats", stats_columns, DB_READ);
-
-struct handler_row {
-    struct span handler;
-    int64_t ready;
-    double oldest_seconds;
-};
-static const struct db_column handler_columns[] = {
-    DB_COLUMN(struct handler_row, handler),
-    DB_COLUMN(struct handler_row, ready),
-    DB_COLUMN(struct handler_row, oldest_seconds),
-};
-static const struct db_call call_handlers =
-    DB_CALL_BARE("handler_backlog", handler_columns, DB_READ);
 
 struct answer {
     struct arena *arena;

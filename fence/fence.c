@@ -146,9 +146,9 @@ bool fence_is_careful(const struct fence *f)
 static enum outcome check_interface(struct fence *f)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct fence_clock *rows;
+    struct server_row *rows;
     size_t n = 0;
-    enum outcome o = db_call(f->db, &call_clock, NULL, NULL, arena, &rows, &n);
+    enum outcome o = db_call(f->db, &read_server, NULL, NULL, arena, &rows, &n);
     if (o != OUTCOME_OK || n != 1) {
         keep_error(f);
         return o != OUTCOME_OK ? o : OUTCOME_DB_DRIFT;
@@ -574,7 +574,7 @@ enum outcome fence_known(struct fence *f, struct span kind, struct arena *arena,
 
 enum outcome fence_gate_status(struct fence *f, struct arena *arena, struct fence_gate *ret)
 {
-    return call_one(f, &call_gate_status, NULL, arena, ret);
+    return call_one(f, &read_gate, NULL, arena, ret);
 }
 
 enum outcome fence_backlog(struct fence *f, int64_t limit, struct arena *arena, int64_t *ret_ready)
@@ -589,9 +589,9 @@ enum outcome fence_backlog(struct fence *f, int64_t limit, struct arena *arena, 
 
 enum outcome fence_clock_offset(struct fence *f, struct arena *arena, int64_t *ret_offset_us)
 {
-    struct fence_clock row;
+    struct server_row row;
     int64_t asked_us = clock_wall_us();
-    enum outcome o = call_one(f, &call_clock, NULL, arena, &row);
+    enum outcome o = call_one(f, &read_server, NULL, arena, &row);
     if (o == OUTCOME_OK)
         *ret_offset_us = row.clock.us - (asked_us + (clock_wall_us() - asked_us) / 2);
     return o;

@@ -93,7 +93,7 @@ struct fence_limits {
 };
 
 /* Any other call of the interface over this lane, with the lane's connection, retry budget and
- * outcomes: for rooms that bring their own descriptor rows (the ledger's verbs in outbox). As
+ * outcomes: for the bindings in fence/calls. As
  * db_call(). */
 MUST_CHECK enum outcome fence_call(struct fence *f, const struct db_call *call, const void *scalars,
                                    const struct db_group *groups, struct arena *arena,
@@ -427,9 +427,9 @@ MUST_CHECK enum outcome fence_clock_offset(struct fence *f, struct arena *arena,
 
 struct fence_gate {
     bool open;
-    struct span reason;
-    int64_t system_identifier, timeline;
-    struct span mode;
+    struct span reason, mode, changed_by;
+    int64_t system_identifier, timeline, known_system, known_timeline;
+    struct db_time changed_at, sendable_until;
 };
 MUST_CHECK enum outcome fence_gate_status(struct fence *f, struct arena *arena,
                                           struct fence_gate *ret);

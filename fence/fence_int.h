@@ -3,6 +3,7 @@
 #ifndef HOLDFAST_FENCE_FENCE_INT_H
 #define HOLDFAST_FENCE_FENCE_INT_H
 
+#include "fence/calls/failover.h"
 #include "fence/fence.h"
 
 /* Scalars of the calls, named as the SQL parameters are. */
@@ -49,10 +50,6 @@ struct fence_backlog_in {
 struct fence_backlog {
     int64_t ready;
 };
-struct fence_clock {
-    struct db_time clock;
-    int32_t oldest_interface;
-};
 struct fence_known_in {
     struct span kind;
 };
@@ -70,8 +67,7 @@ enum {
 
 extern const struct db_call call_submit, call_cancel, call_signal, call_retry, call_acquire,
     call_claim, call_renew, call_release, call_commit, call_service_acquire, call_service_renew,
-    call_service_release, call_sweep, call_letters_sent, call_register, call_known,
-    call_gate_status, call_backlog, call_clock;
+    call_service_release, call_sweep, call_letters_sent, call_register, call_known, call_backlog;
 
 /* sealed.c: copies with sealed values, and answers with opened ones. Arena. */
 const struct fence_submit_item *sealed_submit(const struct seal *seal,

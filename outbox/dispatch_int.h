@@ -7,8 +7,8 @@
 
 #include "base/arena.h"
 #include "config/config.h"
+#include "fence/calls/ledger.h"
 #include "net/http_client.h"
-#include "outbox/ledger_int.h"
 #include "outbox/outbox_int.h"
 #include "schemas/json.h"
 

@@ -203,3 +203,13 @@ void outbox_stop(struct outbox *outbox, int64_t grace_ms)
     relay_stop(outbox->relay);
     outbox_free(outbox);
 }
+
+enum outcome outbox_check(struct fence *lane)
+{
+    enum outcome outcome = fence_check(lane, ledger_calls, ledger_call_n);
+    if (outcome == OUTCOME_OK) {
+        outcome = fence_check(lane, ledger_fact_calls, ledger_fact_call_n);
+    }
+    return outcome == OUTCOME_OK ? fence_check(lane, ledger_undo_calls, ledger_undo_call_n)
+                                 : outcome;
+}

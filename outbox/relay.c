@@ -333,7 +333,7 @@ static void make_shards(struct relay_lane *lane, int32_t shards)
 
 static bool open_shards(struct relay_lane *lane)
 {
-    struct ledger_facts facts = {.shards = 0};
+    struct server_row facts = {.shards = 0};
     enum outcome outcome = fence_connect(lane->lane, CONNECT_MS * CLOCK_MS);
     if (outcome == OUTCOME_OK) {
         outcome = ledger_facts(lane->lane, lane->arena, &facts);

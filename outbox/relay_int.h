@@ -8,7 +8,7 @@
 
 #include "base/arena.h"
 #include "base/lock.h"
-#include "outbox/ledger_int.h"
+#include "fence/calls/ledger.h"
 #include "outbox/outbox_int.h"
 #include "outbox/relay_mark_int.h"
 #include "schemas/intent.h"

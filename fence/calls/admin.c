@@ -1,5 +1,5 @@
-// The calls of holdfast op …
-#include "cli/operation_calls.h"
+// Bindings of the histories, statistics and operator decisions.
+#include "fence/calls/admin.h"
 
 static const struct db_param story_params[] = {DB_SCALAR(struct op_story_in, operation_id)};
 static const struct db_column story_columns[] = {DB_COLUMN(struct op_story_row, story)};
@@ -28,19 +28,6 @@ static const struct db_column raise_columns[] = {ANSWER(outcome), ANSWER(status)
                                                  ANSWER(detail)};
 const struct db_call op_raise = DB_CALL("raise_capability", raise_params, raise_columns, 0);
 
-static const struct db_param undo_params[] = {ACT("operation_ids", operation_id),
-                                              ACT("kind", kind),
-                                              ACT("tool", tool),
-                                              ACT("body", body),
-                                              ACT("digest", digest),
-                                              ACT("capability", capability),
-                                              ACT("declaration", declaration),
-                                              ACT("external_key", external_key),
-                                              ACT("by", who)};
-static const struct db_column undo_columns[] = {ANSWER(outcome), ANSWER(operation_id),
-                                                ANSWER(run_id), ANSWER(status), ANSWER(detail)};
-const struct db_call op_compensate = DB_CALL("compensate", undo_params, undo_columns, 0);
-
 static const struct db_param list_params[] = {DB_SCALAR(struct op_list_in, tool_name),
                                               DB_SCALAR(struct op_list_in, row_limit)};
 #define LISTED(member) DB_COLUMN(struct op_list_row, member)
@@ -62,6 +49,30 @@ static const struct db_column close_columns[] = {ANSWER(outcome), ANSWER(status)
                                                  ANSWER(detail)};
 const struct db_call op_close_undo = DB_CALL("close_undo", close_params, close_columns, 0);
 
-const struct db_call *const op_calls[] = {&op_story,      &op_resolve, &op_cancel, &op_raise,
-                                          &op_compensate, &op_list,    &op_undos,  &op_close_undo};
+static const struct db_param task_params[] = {
+    DB_SCALAR(struct story_in, tenant),
+    DB_SCALAR(struct story_in, task),
+    DB_SCALAR(struct story_in, run),
+};
+static const struct db_column task_columns[] = {DB_COLUMN(struct story_row, story)};
+const struct db_call read_story = DB_CALL("story", task_params, task_columns, DB_READ);
+
+#define STATS(member) DB_COLUMN(struct stats_row, member)
+static const struct db_column stats_columns[] = {
+    STATS(ready),    STATS(held),   STATS(parked),
+    STATS(stranded), STATS(outbox), STATS(outbox_oldest_seconds),
+    STATS(tools),
+};
+const struct db_call call_stats = DB_CALL_BARE("stats", stats_columns, DB_READ);
+
+static const struct db_column handler_columns[] = {
+    DB_COLUMN(struct handler_row, handler),
+    DB_COLUMN(struct handler_row, ready),
+    DB_COLUMN(struct handler_row, oldest_seconds),
+};
+const struct db_call call_handlers = DB_CALL_BARE("handler_backlog", handler_columns, DB_READ);
+
+const struct db_call *const op_calls[] = {&op_story,   &op_resolve,   &op_cancel,     &op_raise,
+                                          &read_story, &call_stats,   &call_handlers, &op_list,
+                                          &op_undos,   &op_close_undo};
 const size_t op_call_n = COUNT_OF(op_calls);

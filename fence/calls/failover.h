@@ -1,19 +1,11 @@
-// The calls of the commands, as descriptor rows, and the rows they answer.
-#ifndef HOLDFAST_CLI_READS_H
-#define HOLDFAST_CLI_READS_H
+// Bindings of the server facts, the failover gate and the audit.
+#ifndef HOLDFAST_FENCE_CALLS_FAILOVER_H
+#define HOLDFAST_FENCE_CALLS_FAILOVER_H
 
-#include "schemas/db.h"
-
-struct story_in {
-    struct span tenant, task;
-    struct uuid_opt run;
-};
-struct story_row {
-    struct json_span story; // NULL: there is no such task or run
-};
-extern const struct db_call read_story;
+#include "fence/fence.h"
 
 struct server_row {
+    int32_t oldest_interface;
     bool in_recovery, read_only, fsync, full_page_writes, gate_open;
     bool login_superuser, login_can_make_temp, login_worker, login_operator, login_viewer;
     struct db_time clock;
@@ -25,13 +17,7 @@ struct server_row {
 };
 extern const struct db_call read_server;
 
-struct gate_row {
-    bool open;
-    struct span reason, mode, changed_by;
-    int64_t system_identifier, timeline, known_system, known_timeline;
-    struct db_time changed_at, sendable_until;
-};
-extern const struct db_call read_gate;
+extern const struct db_call read_gate; // one struct fence_gate
 
 struct gate_in {
     struct span by, reason;
@@ -48,6 +34,31 @@ struct gate_open_row {
     int32_t epochs_raised, operations_doubted;
 };
 extern const struct db_call write_gate_close;
+extern const struct db_call gate_close; // the same with the call timeout, for pods
 extern const struct db_call write_gate_open;
+
+struct audit_item {
+    struct uuid run_id;
+    struct span operation_id, tool, digest, status, tenant_id, task_id;
+    int64_t epoch, revision;
+    int32_t attempt;
+};
+struct audit_row {
+    int32_t item;
+    struct span verdict;
+};
+struct pod_row {
+    struct span pod;
+    int64_t leases, claims, refused;
+    struct db_time may_act_until;
+};
+struct adopt_in {
+    struct span by, reason;
+};
+struct adopt_row {
+    int32_t item;
+    struct span outcome;
+};
+extern const struct db_call audit_runs, audit_operations, audit_pods, audit_adopt;
 
 #endif

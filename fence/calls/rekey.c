@@ -1,5 +1,5 @@
 // The calls of holdfast rekey.
-#include "cli/sealed_calls.h"
+#include "fence/calls/rekey.h"
 
 static const struct db_column key_columns[] = {DB_COLUMN(struct sealed_key_row, key),
                                                DB_COLUMN(struct sealed_key_row, part),

@@ -1,6 +1,6 @@
 // The calls of holdfast rekey and of doctor's look at what is sealed.
-#ifndef HOLDFAST_CLI_SEALED_CALLS_H
-#define HOLDFAST_CLI_SEALED_CALLS_H
+#ifndef HOLDFAST_FENCE_CALLS_REKEY_H
+#define HOLDFAST_FENCE_CALLS_REKEY_H
 
 #include "schemas/db.h"
 

@@ -1,5 +1,6 @@
-// outbox/ledger_seal.c: what the calls of the ledger store is sealed, what they answer is opened.
-#include "outbox/ledger_int.h"
+// fence/calls/ledger_seal.c: what the calls of the ledger store is sealed, what they answer is
+// opened.
+#include "fence/calls/ledger.h"
 
 struct span ledger_open(const struct fence *lane, struct span operation_id, const char *what,
                         struct span *value, struct arena *arena)

@@ -1,6 +1,6 @@
-// The calls of holdfast op …, as descriptor rows, and the rows they answer.
-#ifndef HOLDFAST_CLI_OPERATION_CALLS_H
-#define HOLDFAST_CLI_OPERATION_CALLS_H
+// Bindings of the histories, statistics and operator decisions.
+#ifndef HOLDFAST_FENCE_CALLS_ADMIN_H
+#define HOLDFAST_FENCE_CALLS_ADMIN_H
 
 #include "schemas/db.h"
 
@@ -17,8 +17,8 @@ struct op_act {
     int64_t revision; // that the person looked at
     struct span verdict, who, why, remote_id;
     struct json_span result, evidence;
-    struct span kind, tool, digest, capability, external_key;
-    struct json_span body, declaration;
+    struct span tool, capability;
+    struct json_span declaration;
 };
 struct op_answer {
     enum outcome outcome;
@@ -47,9 +47,30 @@ struct op_undo_row {
     int64_t revision;
 };
 
-extern const struct db_call op_story, op_resolve, op_cancel, op_raise, op_compensate, op_list,
-    op_undos, op_close_undo;
+extern const struct db_call op_story, op_resolve, op_cancel, op_raise, op_list, op_undos,
+    op_close_undo;
 extern const struct db_call *const op_calls[];
 extern const size_t op_call_n;
+
+struct story_in {
+    struct span tenant, task;
+    struct uuid_opt run;
+};
+struct story_row {
+    struct json_span story; // NULL: there is no such task or run
+};
+extern const struct db_call read_story;
+
+struct stats_row {
+    int64_t ready, held, parked, stranded, outbox;
+    double outbox_oldest_seconds;
+    struct json_span tools;
+};
+struct handler_row {
+    struct span handler;
+    int64_t ready;
+    double oldest_seconds;
+};
+extern const struct db_call call_stats, call_handlers;
 
 #endif

@@ -1,19 +1,19 @@
-// outbox/ledger_int.h: the database calls of dispatcher and relay, one function of the interface
+// fence/calls/ledger.h: the database calls of dispatcher and relay, one function of the interface
 // schema each.
 //
-// Private to outbox. A call goes over a lane (struct fence) of the calling thread; its outcome is
+// A call goes over a lane (struct fence) of the calling thread; its outcome is
 // the whole call's, each row carries its own. Rows and their texts live in the arena. Nothing here
 // retries, except that fence repeats what was clearly rolled back, within its budget. Results and
 // what evidence holds of a remote's words are sealed on their way in, requests and events opened on
 // their way out.
-#ifndef HOLDFAST_OUTBOX_LEDGER_INT_H
-#define HOLDFAST_OUTBOX_LEDGER_INT_H
+#ifndef HOLDFAST_FENCE_CALLS_LEDGER_H
+#define HOLDFAST_FENCE_CALLS_LEDGER_H
 
 #include "base/arena.h"
 #include "base/check.h"
 #include "base/outcome.h"
+#include "fence/calls/failover.h"
 #include "fence/fence.h"
-#include "schemas/db.h"
 
 // ---- claims ----
 
@@ -143,6 +143,62 @@ MUST_CHECK enum outcome ledger_converge(struct fence *lane, const struct ledger_
 extern const struct db_call *const ledger_fact_calls[];
 extern const size_t ledger_fact_call_n;
 
+// ---- compensation ----
+
+// An effect to be undone and not registered yet.
+struct ledger_undo {
+    struct span operation_id, kind, tool_name, undo_tool;
+    struct uuid run_id;
+    struct span tenant_id, task_id, step_id;
+    struct json_span request_body;
+    struct span status, remote_id;
+    struct json_span result;
+    struct span external_key;
+    struct json_span declaration;
+    struct span sealed_why; // not NULL: request_body or result is still sealed
+};
+// What to list: after_tool and after_operation are those of the row before, or NULL.
+struct ledger_undo_list {
+    int32_t limit;
+    struct db_texts tools;
+    struct span after_tool, after_operation;
+};
+MUST_CHECK enum outcome ledger_undo_due(struct fence *lane, const struct ledger_undo_list *which,
+                                        struct arena *arena, struct ledger_undo **ret_rows,
+                                        size_t *ret_n);
+
+// What undoes it, as an operation of its own.
+struct ledger_undo_act {
+    struct span operation_id, kind, tool;
+    struct json_span body;
+    struct span digest, capability;
+    struct json_span declaration;
+    struct span external_key; // NULL: its operation_id
+    struct span by;           // undo_refused: why
+};
+struct ledger_undone {
+    int32_t item;
+    enum outcome outcome; // registered, exists, not_allowed, missing
+    struct span operation_id;
+    struct span status, detail;
+};
+extern const struct db_call op_compensate;
+MUST_CHECK enum outcome ledger_compensate(struct fence *lane, const struct ledger_undo_act *acts,
+                                          size_t n, struct arena *arena,
+                                          struct ledger_undone **ret_rows, size_t *ret_n);
+
+// It cannot be registered: listed no more, told to a person.
+struct ledger_undo_refused {
+    int32_t item;
+    enum outcome outcome; // recorded, exists, missing
+};
+MUST_CHECK enum outcome ledger_undo_refused(struct fence *lane, const struct ledger_undo_act *acts,
+                                            size_t n, struct arena *arena,
+                                            struct ledger_undo_refused **ret_rows, size_t *ret_n);
+
+extern const struct db_call *const ledger_undo_calls[];
+extern const size_t ledger_undo_call_n;
+
 // ---- events ----
 
 struct ledger_shard {
@@ -215,6 +271,10 @@ MUST_CHECK enum outcome ledger_events_delete(struct fence *lane, struct span own
                                              const struct ledger_gone *gone, size_t gone_n,
                                              struct arena *arena, struct ledger_deleted **ret_rows);
 
+struct position_in {
+    int32_t shard;
+    struct db_int max_age_ms;
+};
 struct ledger_position {
     int64_t last_batch;
     struct span system_identifier;
@@ -228,6 +288,7 @@ struct ledger_position {
     bool doubted;      // the last identity that can be read need not be the last batch's
     struct db_int gate_closed_for; // the batch whose identity made a relay close the gate
 };
+extern const struct db_call relay_position;
 // max_age_ms NULL: nothing is counted.
 MUST_CHECK enum outcome ledger_position(struct fence *lane, int32_t shard, struct db_int max_age_ms,
                                         struct arena *arena, struct ledger_position *ret);
@@ -260,12 +321,8 @@ MUST_CHECK enum outcome ledger_barrier(struct fence *lane, struct arena *arena);
 MUST_CHECK enum outcome ledger_gate_close(struct fence *lane, struct span by, struct span reason,
                                           struct arena *arena);
 
-struct ledger_facts {
-    int32_t shards; // of the installation
-    struct span failover_mode;
-};
 MUST_CHECK enum outcome ledger_facts(struct fence *lane, struct arena *arena,
-                                     struct ledger_facts *ret);
+                                     struct server_row *ret);
 
 // ledger_seal.c: the values of these calls. Not opened: why, else NULL.
 MUST_CHECK struct span ledger_open(const struct fence *lane, struct span operation_id,

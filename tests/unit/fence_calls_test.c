@@ -13,11 +13,11 @@
 #include <libpq-fe.h>
 
 #include "base/text.h"
-#include "cli/operation_calls.h"
-#include "cli/reads.h"
-#include "cli/sealed_calls.h"
+#include "fence/calls/admin.h"
+#include "fence/calls/failover.h"
+#include "fence/calls/ledger.h"
+#include "fence/calls/rekey.h"
 #include "fence/fence_int.h"
-#include "outbox/ledger_int.h"
 #include "schemas/db.h"
 #include "schemas/migrate.h"
 
@@ -47,11 +47,12 @@ static void every_call_fits_the_installed_sql(void **state)
                                  .call_timeout_ms = 10000};
     struct db *db = db_new(&options);
     assert_int_equal(db_connect(db), OUTCOME_OK);
-    const struct db_call *const reads[] = {&read_story, &read_server, &read_gate, &write_gate_close,
-                                           &write_gate_open};
+    const struct db_call *const reads[] = {&audit_runs,  &audit_operations, &audit_pods,
+                                           &audit_adopt, &write_gate_close, &write_gate_open};
     check(db, fence_calls, fence_call_n);
     check(db, ledger_calls, ledger_call_n);
     check(db, ledger_fact_calls, ledger_fact_call_n);
+    check(db, ledger_undo_calls, ledger_undo_call_n);
     check(db, op_calls, op_call_n);
     check(db, sealed_calls, sealed_call_n);
     check(db, reads, COUNT_OF(reads));

@@ -1,6 +1,6 @@
-// outbox/ledger_facts.c: descriptor rows of the calls about facts: questions to remotes, and what
-// they, or a callback, say.
-#include "outbox/ledger_int.h"
+// fence/calls/ledger_facts.c: descriptor rows of the calls about facts: questions to remotes, and
+// what they, or a callback, say.
+#include "fence/calls/ledger.h"
 
 struct questions_in {
     struct span owner;

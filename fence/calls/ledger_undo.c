@@ -1,5 +1,5 @@
-// outbox/ledger_undo.c: descriptor rows of the calls about undoing.
-#include "outbox/undo_int.h"
+// fence/calls/ledger_undo.c: descriptor rows of the calls about undoing.
+#include "fence/calls/ledger.h"
 
 #define LIST(member) DB_SCALAR(struct ledger_undo_list, member)
 static const struct db_param due_params[] = {LIST(limit), LIST(tools), LIST(after_tool),
@@ -41,9 +41,9 @@ static const struct db_param compensate_params[] = {
     ACT("by", by),
 };
 #define UNDONE(member) DB_COLUMN(struct ledger_undone, member)
-static const struct db_column compensate_columns[] = {UNDONE(item), UNDONE(outcome),
-                                                      UNDONE(operation_id), UNDONE(detail)};
-static const struct db_call compensate =
+static const struct db_column compensate_columns[] = {
+    UNDONE(item), UNDONE(outcome), UNDONE(operation_id), UNDONE(status), UNDONE(detail)};
+const struct db_call op_compensate =
     DB_CALL("compensate", compensate_params, compensate_columns, 0);
 
 enum outcome ledger_compensate(struct fence *lane, const struct ledger_undo_act *acts, size_t n,
@@ -57,7 +57,7 @@ enum outcome ledger_compensate(struct fence *lane, const struct ledger_undo_act 
                        seal_undo_place(acts[i].operation_id, acts[i].kind, arena), arena);
     }
     const struct db_group group = {.items = sealed, .n = n};
-    return fence_call(lane, &compensate, NULL, &group, arena, ret_rows, ret_n);
+    return fence_call(lane, &op_compensate, NULL, &group, arena, ret_rows, ret_n);
 }
 
 static const struct db_param refused_params[] = {ACT("operation_ids", operation_id),
@@ -75,5 +75,5 @@ enum outcome ledger_undo_refused(struct fence *lane, const struct ledger_undo_ac
     return fence_call(lane, &undo_refused, NULL, &group, arena, ret_rows, ret_n);
 }
 
-const struct db_call *const ledger_undo_calls[] = {&undo_due, &compensate, &undo_refused};
+const struct db_call *const ledger_undo_calls[] = {&undo_due, &op_compensate, &undo_refused};
 const size_t ledger_undo_call_n = COUNT_OF(ledger_undo_calls);

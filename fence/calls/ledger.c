@@ -1,7 +1,5 @@
-// outbox/ledger.c: descriptor rows of the ledger's and the relay's functions.
-#include "outbox/ledger_int.h"
-#include "outbox/outbox.h"
-#include "outbox/undo_int.h"
+// fence/calls/ledger.c: descriptor rows of the ledger's and the relay's functions.
+#include "fence/calls/ledger.h"
 
 // ---- claims ----
 
@@ -209,10 +207,6 @@ enum outcome ledger_events_delete(struct fence *lane, struct span owner,
     return outcome == OUTCOME_OK && rows_n != n ? OUTCOME_DB_DRIFT : outcome;
 }
 
-struct position_in {
-    int32_t shard;
-    struct db_int max_age_ms;
-};
 static const struct db_param position_params[] = {DB_SCALAR(struct position_in, shard),
                                                   DB_SCALAR(struct position_in, max_age_ms)};
 #define POSITION(member) DB_COLUMN(struct ledger_position, member)
@@ -221,7 +215,7 @@ static const struct db_column position_columns[] = {
     POSITION(oldest_at),  POSITION(oldest_seq),        POSITION(server_start),    POSITION(checked),
     POSITION(held_back),  POSITION(doubted),           POSITION(gate_closed_for),
 };
-static const struct db_call relay_position =
+const struct db_call relay_position =
     DB_CALL("relay_position", position_params, position_columns, DB_READ);
 
 enum outcome ledger_position(struct fence *lane, int32_t shard, struct db_int max_age_ms,
@@ -348,34 +342,20 @@ enum outcome ledger_relay_share(struct fence *lane, struct span owner, struct db
     return outcome;
 }
 
-struct gate_close_in {
-    struct span by, reason;
-    bool set_back;
-};
-static const struct db_param gate_close_params[] = {DB_SCALAR(struct gate_close_in, by),
-                                                    DB_SCALAR(struct gate_close_in, reason),
-                                                    DB_SCALAR(struct gate_close_in, set_back)};
-static const struct db_call gate_close =
-    DB_CALL("gate_close", gate_close_params, only_outcome_columns, 0);
-
 enum outcome ledger_gate_close(struct fence *lane, struct span by, struct span reason,
                                struct arena *arena)
 {
-    const struct gate_close_in in = {.by = by, .reason = reason, .set_back = true};
-    struct only_outcome *rows = NULL;
+    const struct gate_in in = {.by = by, .reason = reason, .set_back = true};
+    struct gate_close_row *rows = NULL;
     size_t n = 0;
     return fence_call(lane, &gate_close, &in, NULL, arena, &rows, &n);
 }
 
-static const struct db_column facts_columns[] = {DB_COLUMN(struct ledger_facts, shards),
-                                                 DB_COLUMN(struct ledger_facts, failover_mode)};
-static const struct db_call server_facts = DB_CALL_BARE("server_facts", facts_columns, DB_READ);
-
-enum outcome ledger_facts(struct fence *lane, struct arena *arena, struct ledger_facts *ret)
+enum outcome ledger_facts(struct fence *lane, struct arena *arena, struct server_row *ret)
 {
-    struct ledger_facts *rows = NULL;
+    struct server_row *rows = NULL;
     size_t n = 0;
-    enum outcome outcome = fence_call(lane, &server_facts, NULL, NULL, arena, &rows, &n);
+    enum outcome outcome = fence_call(lane, &read_server, NULL, NULL, arena, &rows, &n);
     if (outcome == OUTCOME_OK && n != 1) {
         return OUTCOME_DB_DRIFT;
     }
@@ -399,16 +379,5 @@ const struct db_call *const ledger_calls[] = {
     &relay_share,
     &barrier,
     &gate_close,
-    &server_facts,
 };
 const size_t ledger_call_n = COUNT_OF(ledger_calls);
-
-enum outcome outbox_check(struct fence *lane)
-{
-    enum outcome outcome = fence_check(lane, ledger_calls, ledger_call_n);
-    if (outcome == OUTCOME_OK) {
-        outcome = fence_check(lane, ledger_fact_calls, ledger_fact_call_n);
-    }
-    return outcome == OUTCOME_OK ? fence_check(lane, ledger_undo_calls, ledger_undo_call_n)
-                                 : outcome;
-}

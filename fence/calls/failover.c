@@ -1,13 +1,5 @@
-// The calls of the commands.
-#include "cli/reads.h"
-
-static const struct db_param story_params[] = {
-    DB_SCALAR(struct story_in, tenant),
-    DB_SCALAR(struct story_in, task),
-    DB_SCALAR(struct story_in, run),
-};
-static const struct db_column story_columns[] = {DB_COLUMN(struct story_row, story)};
-const struct db_call read_story = DB_CALL("story", story_params, story_columns, DB_READ);
+// Bindings of the server facts, the failover gate and the audit.
+#include "fence/calls/failover.h"
 
 #define SERVER(member) DB_COLUMN(struct server_row, member)
 static const struct db_column server_columns[] = {
@@ -22,6 +14,7 @@ static const struct db_column server_columns[] = {
     SERVER(login_operator),
     SERVER(login_viewer),
     SERVER(clock),
+    SERVER(oldest_interface),
     SERVER(version_num),
     SERVER(schema_version),
     SERVER(shards),
@@ -44,7 +37,7 @@ static const struct db_column server_columns[] = {
 };
 const struct db_call read_server = DB_CALL_BARE("server_facts", server_columns, DB_READ);
 
-#define GATE(member) DB_COLUMN(struct gate_row, member)
+#define GATE(member) DB_COLUMN(struct fence_gate, member)
 static const struct db_column gate_columns[] = {
     GATE(open),
     GATE(reason),
@@ -65,6 +58,7 @@ static const struct db_param close_params[] = {DB_SCALAR(struct gate_in, by),
 static const struct db_column close_columns[] = {DB_COLUMN(struct gate_close_row, outcome),
                                                  DB_COLUMN(struct gate_close_row, sendable_until)};
 const struct db_call write_gate_close = DB_CALL("gate_close", close_params, close_columns, DB_LONG);
+const struct db_call gate_close = DB_CALL("gate_close", close_params, close_columns, 0);
 
 static const struct db_param open_params[] = {
     DB_SCALAR(struct gate_in, by),         DB_SCALAR(struct gate_in, reason),
@@ -78,3 +72,36 @@ static const struct db_column open_columns[] = {
     DB_COLUMN(struct gate_open_row, operations_doubted),
 };
 const struct db_call write_gate_open = DB_CALL("gate_open", open_params, open_columns, DB_LONG);
+
+static const struct db_param run_params[] = {
+    DB_ITEM_AS("run_ids", 0, struct audit_item, run_id),
+    DB_ITEM_AS("epochs", 0, struct audit_item, epoch),
+    DB_ITEM_AS("revisions", 0, struct audit_item, revision),
+    DB_ITEM_AS("statuses", 0, struct audit_item, status),
+};
+static const struct db_param operation_params[] = {
+    DB_ITEM_AS("operation_ids", 0, struct audit_item, operation_id),
+    DB_ITEM_AS("attempts", 0, struct audit_item, attempt),
+    DB_ITEM_AS("statuses", 0, struct audit_item, status),
+};
+static const struct db_column audit_columns[] = {DB_COLUMN(struct audit_row, item),
+                                                 DB_COLUMN(struct audit_row, verdict)};
+const struct db_call audit_runs =
+    DB_CALL("audit_runs", run_params, audit_columns, DB_READ | DB_LONG);
+const struct db_call audit_operations =
+    DB_CALL("audit_operations", operation_params, audit_columns, DB_READ | DB_LONG);
+#define POD(member) DB_COLUMN(struct pod_row, member)
+static const struct db_column pod_columns[] = {POD(pod), POD(leases), POD(claims), POD(refused),
+                                               POD(may_act_until)};
+const struct db_call audit_pods = DB_CALL_BARE("audit_pods", pod_columns, DB_READ | DB_LONG);
+static const struct db_param adopt_params[] = {
+    DB_ITEM_AS("operation_ids", 0, struct audit_item, operation_id),
+    DB_ITEM_AS("tools", 0, struct audit_item, tool),
+    DB_ITEM_AS("digests", 0, struct audit_item, digest),
+    DB_ITEM_AS("attempts", 0, struct audit_item, attempt),
+    DB_SCALAR(struct adopt_in, by),
+    DB_SCALAR(struct adopt_in, reason),
+};
+static const struct db_column adopt_columns[] = {DB_COLUMN(struct adopt_row, item),
+                                                 DB_COLUMN(struct adopt_row, outcome)};
+const struct db_call audit_adopt = DB_CALL("audit_adopt", adopt_params, adopt_columns, DB_LONG);
