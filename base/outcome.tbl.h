@@ -69,6 +69,10 @@ OUTCOME(STALE, "stale", REFUSED, "it has changed since the operator looked at it
 OUTCOME(HELD, "held", REFUSED, "another pod holds this service lease")
 OUTCOME(DELETED, "deleted", DONE, "the published rows are gone")
 
+/* operator requests */
+OUTCOME(CHECK_FAILED, "check_failed", REFUSED, "the request ran and found problems")
+OUTCOME(KAFKA_ERROR, "kafka_error", UNKNOWN, "Kafka could not be reached or did not confirm the request")
+
 /* the database as such */
 OUTCOME(DB_UNKNOWN, "db_unknown", UNKNOWN, "the answer of the database was lost: it may have happened")
 OUTCOME(DB_RETRY, "db_retry", RETRY, "the database rolled the transaction back for a passing reason")

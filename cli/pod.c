@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "admin/durability.h"
 #include "base/clock.h"
 #include "base/ending.h"
 #include "base/lock.h"
@@ -16,7 +17,6 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "cli/command.h"
-#include "cli/durability.h"
 #include "cli/session.h"
 #include "console/console.h"
 #include "fence/calls/failover.h"
@@ -139,12 +139,12 @@ static enum outcome compare_calls(struct fence *lane)
 // NULL: the server does not say.
 static struct server_row *ask_server(const struct config *cfg, struct arena *arena)
 {
-    struct db *db CLEANUP(session_db_drop) = session_db(cfg, false);
-    struct server_row *row;
-    size_t n;
-    bool told = db != NULL &&
-                db_call(db, &read_server, NULL, NULL, arena, &row, &n) == OUTCOME_OK && n == 1;
-    return told ? row : NULL;
+    struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena};
+    struct server_row *row = admin_server_facts(&a);
+    if (row == NULL)
+        say_error(a.failure.fix, "%s", a.failure.error);
+    a.arena = NULL; // the caller owns it
+    return row;
 }
 
 // A pod that is told `strict` does nothing where the gate does not ask for a standby. (Where it
@@ -369,20 +369,6 @@ static int start(struct pod *pod, const sigset_t *signals)
     if (!pod->cfg->pod.development && !pod->embedded_broker)
         look_at_durability(pod);
     return start_rooms(pod) ? EXIT_HOLDS : EXIT_CANNOT_RUN;
-}
-
-int64_t pod_max_connections(const struct config *cfg)
-{
-    int64_t n = *cfg->admin.listen != '\0' ? 1 : 0; // metrics
-    if (cfg->pool.enabled || cfg->ingest.enabled || cfg->sweep.enabled)
-        n += 4 + cfg->pool.enabled + cfg->ingest.enabled; // 4: heartbeat, sweep, two for commits
-    if (cfg->dispatch.enabled && cfg->n_tools > 0)
-        n += 3; // claim, settle, reconcile
-    if (cfg->relay.enabled)
-        n += cfg->relay.lanes + 1; // 1: renewal of shard leases
-    if (cfg->dispatch.enabled || cfg->relay.enabled)
-        n += 1 + cfg->dispatch.completions; // 1: HTTP callbacks
-    return n;
 }
 
 int pod_run(const struct config *cfg)

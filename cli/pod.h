@@ -11,7 +11,4 @@
 // end, 2 when it cannot run as configured. A second signal ends the process at once.
 int pod_run(const struct config *cfg);
 
-// The most PostgreSQL connections that a pod with this configuration keeps open.
-int64_t pod_max_connections(const struct config *cfg);
-
 #endif

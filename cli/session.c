@@ -6,8 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "schemas/migrate.h"
-
 extern char **environ;
 
 struct sets {
@@ -69,68 +67,57 @@ struct config *session_config(const struct invocation *inv, unsigned needs)
     return session_config_with(inv, needs, NULL, 0);
 }
 
-struct db *session_db_new(const struct config *cfg, bool any_server)
+static void free_config(void *cfg)
 {
-    char *iface = migrate_iface(cfg->postgres.schema);
-    struct db_options options = {
-        .dsn = cfg->postgres.dsn,
-        .schema = cfg->postgres.schema,
-        .iface = iface,
-        .name = "holdfast cli",
-        .connect_timeout_ms = cfg->postgres.connect_timeout_ms,
-        .call_timeout_ms = cfg->postgres.call_timeout_ms,
-        .pooler = cfg->postgres.pooler,
-        .any_server = any_server,
-    };
-    struct db *db = db_new(&options);
-    free(iface);
-    return db;
+    config_free(cfg);
 }
 
-struct db *session_db(const struct config *cfg, bool any_server)
+bool session_begin(const struct invocation *inv, unsigned needs, struct admin *ret)
 {
-    struct db *db = session_db_new(cfg, any_server);
-    enum outcome outcome = db_connect(db);
-    if (outcome != OUTCOME_OK) {
-        session_db_error(db, outcome);
-        db_free(db);
-        return NULL;
+    struct config *cfg = session_config(inv, needs);
+    if (cfg == NULL)
+        return false;
+    *ret = (struct admin){.cfg = cfg, .arena = arena_new()};
+    arena_defer(ret->arena, free_config, cfg);
+    return true;
+}
+
+int session_finish(const struct invocation *inv, struct admin_reply reply, void (*print)(const struct admin_reply *))
+{
+    if (reply.error != NULL) {
+        say_error(reply.fix, "%s", reply.error);
+        return reply.outcome == OUTCOME_MISSING ? EXIT_HOLDS_NOT : EXIT_CANNOT_RUN;
     }
-    return db;
+    if (invocation_flag(inv, "json"))
+        printf("%.*s\n", SPAN_ARG(reply.json));
+    else if (print != NULL)
+        print(&reply);
+    return outcome_class(reply.outcome) == CLASS_DONE ? EXIT_HOLDS : EXIT_HOLDS_NOT;
 }
 
-static const char *fix_of(enum outcome outcome)
+void session_print_item(void *opaque, const struct json_value *item, struct span note)
 {
-    switch (outcome_class(outcome)) {
-    case CLASS_BUG:
-        return outcome == OUTCOME_DB_DRIFT ? "holdfast migrate (the schema is missing, or of "
-                                             "another version than this program); else mend what "
-                                             "the message names"
-                                           : "check the login's role: pods need holdfast_worker, "
-                                             "commands marked (operator) holdfast_operator, the "
-                                             "others holdfast_viewer";
-    case CLASS_UNKNOWN:
-        return "it may have happened: look with holdfast show before asking again";
-    case CLASS_RETRY:
-        return "check postgres.dsn and that the server is up: holdfast doctor";
-    case CLASS_DONE:
-    case CLASS_REFUSED:
-        break;
-    }
-    return "holdfast doctor";
+    (void)opaque, (void)note;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    puts(json_write(item, arena).p);
 }
 
-void session_db_error(const struct db *db, enum outcome outcome)
+const char *field_text(const struct json_value *object, const char *key)
 {
-    const struct db_error *error = db_error(db);
-    say_error(fix_of(outcome), "PostgreSQL: %s%s%s", outcome_sentence(outcome),
-              *error->message != '\0' ? ": " : "", error->message);
+    const char *text = json_text(json_get(object, key)).p;
+    return text != NULL ? text : "";
 }
 
-void session_db_drop(struct db **db)
+long long field_integer(const struct json_value *object, const char *key)
 {
-    if (*db != NULL)
-        db_free(*db);
+    int64_t n = 0;
+    return json_integer(json_get(object, key), &n) ? n : 0;
+}
+
+void print_field(const char *prefix, const struct json_value *object, const char *key)
+{
+    if (json_is(json_get(object, key), JSON_STRING))
+        printf("%s%s", prefix, field_text(object, key));
 }
 
 struct broker *session_broker(const struct config *cfg, const struct broker_hooks *hooks)
@@ -163,20 +150,4 @@ const char *session_by(const struct invocation *inv)
         return by;
     const struct passwd *entry = getpwuid(getuid());
     return entry != NULL ? entry->pw_name : "unknown";
-}
-
-bool session_claims_wait(const struct config *cfg)
-{
-    return cfg->relay.enabled && cfg->relay.mode == RELAY_EXACTLY_ONCE;
-}
-
-const char *session_failover_word(const struct config *cfg)
-{
-    switch (cfg->failover.mode) {
-    case FAILOVER_STRICT:
-        return "strict";
-    case FAILOVER_ASYNC:
-        break;
-    }
-    return "async";
 }

@@ -9,70 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { FLUSH_MS = 30000, POLL_MS = 100 };
-
-struct submission {
-    struct broker_producer *producer;
-    const char *topic;
-    const char *dedup; // --dedup, or NULL
-    bool json;
-    size_t sent, accepted;
-    char refused[512]; // why the broker did not take one; empty when all were taken
-};
-
-static void delivered(void *opaque, enum broker_result result, int32_t partition, int64_t offset,
-                      const char *text)
-{
-    struct submission *s = opaque;
-    (void)partition;
-    (void)offset;
-    if (result == BROKER_OK)
-        s->accepted++;
-    else
-        snprintf(s->refused, sizeof s->refused, "%s", text);
-}
-
-// Adds --dedup to a submission that has no dedup field of its own.
-static struct span with_dedup(const char *dedup, struct span record, const struct json_value *value,
-                              struct arena *arena)
-{
-    const struct json_value *type = json_get(value, "type");
-    if (dedup == NULL || !json_is(value, JSON_OBJECT) || json_get(value, "dedup") != NULL ||
-        (type != NULL && !span_eq_text(json_text(type), "submit")))
-        return record;
-    struct json_builder *b = json_builder_new(arena);
-    struct json_node *copy = json_new_copy(b, value);
-    json_put_text(b, copy, "dedup", span_of(dedup));
-    return json_build(b, copy);
-}
-
-// The key is the task's id, so that the records of one task stay in order.
-static bool send_record(struct submission *s, struct span record)
-{
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const struct json_value *value;
-    struct json_error problem;
-    if (!json_parse(record, NULL, arena, &value, &problem)) {
-        say_error("a record is one JSON object a line", "record %zu is no valid JSON: %.*s",
-                  s->sent + 1, SPAN_ARG(problem.detail));
-        return false;
-    }
-    struct broker_message message = {.topic = s->topic,
-                                     .partition = BROKER_BY_KEY,
-                                     .key = json_text(json_get(value, "task_id")),
-                                     .value = with_dedup(s->dedup, record, value, arena)};
-    struct broker_error error;
-    enum broker_result result;
-    while ((result = broker_produce(s->producer, &message, delivered, s, &error)) == BROKER_RETRY)
-        broker_producer_poll(s->producer, POLL_MS);
-    if (result != BROKER_OK) {
-        say_error("holdfast topics check", "record %zu: %s", s->sent + 1, error.text);
-        return false;
-    }
-    s->sent++;
-    return true;
-}
-
 // One record over the whole file, or one a line.
 static bool send_file(struct submission *s, FILE *in, const char *name)
 {
@@ -89,19 +25,20 @@ static bool send_file(struct submission *s, FILE *in, const char *name)
     const struct json_value *value;
     struct json_error problem;
     if (json_parse(text_span(&all), NULL, arena, &value, &problem))
-        return send_record(s, text_span(&all));
+        return admin_submit(s, text_span(&all));
     size_t at = 0;
     while (at < all.n) {
         const char *end = memchr(all.p + at, '\n', all.n - at);
         size_t length = end != NULL ? (size_t)(end - all.p) - at : all.n - at;
         struct span line = {all.p + at, length};
-        if (strspn(line.p, " \t\r\n") < length && !send_record(s, line))
+        if (strspn(line.p, " \t\r\n") < length && !admin_submit(s, line))
             return false;
         at += length + 1;
     }
-    if (s->sent == 0)
+    bool any = strspn(text_span(&all).p, " \t\r\n") < all.n;
+    if (!any)
         say_error("give records, one JSON object a line", "%s holds no record", name);
-    return s->sent > 0;
+    return any;
 }
 
 static bool put_number(const struct invocation *inv, struct json_builder *b, struct json_node *o,
@@ -161,7 +98,7 @@ static bool send_flags(const struct invocation *inv, struct submission *s)
         json_put_text(b, o, "on_active", SPAN_LIT("cancel_previous"));
     if (invocation_flag(inv, "allow-unsettled"))
         json_put_bool(b, o, "allow_unsettled", true);
-    return send_record(s, json_build(b, o));
+    return admin_submit(s, json_build(b, o));
 }
 
 static bool send_all(const struct invocation *inv, struct submission *s)
@@ -181,17 +118,6 @@ static bool send_all(const struct invocation *inv, struct submission *s)
     return ok;
 }
 
-static int report(const struct invocation *inv, const struct submission *s)
-{
-    if (s->refused[0] != '\0')
-        say_error("holdfast topics check", "Kafka did not take all of them: %s", s->refused);
-    if (invocation_flag(inv, "json"))
-        printf("{\"sent\":%zu,\"accepted\":%zu}\n", s->sent, s->accepted);
-    else
-        printf("%zu of %zu records are on %s\n", s->accepted, s->sent, s->topic);
-    return s->accepted == s->sent ? EXIT_HOLDS : EXIT_HOLDS_NOT;
-}
-
 int command_submit(struct invocation *inv)
 {
     if (invocation_argument(inv, 0) == NULL && invocation_value(inv, "task") == NULL)
@@ -205,25 +131,23 @@ int command_submit(struct invocation *inv)
     if (by_task && invocation_flag(inv, "cancel-previous"))
         return say_usage(inv, "--dedup task_id never replaces a run; use --request-id with "
                               "--cancel-previous");
-    struct config *cfg CLEANUP(config_drop) = session_config(inv, CONFIG_NEEDS_KAFKA);
-    if (cfg == NULL)
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_begin(inv, CONFIG_NEEDS_KAFKA, &a))
         return EXIT_CANNOT_RUN;
-    struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, NULL);
-    struct broker_error error;
-    char cluster[128], topic[256];
-    snprintf(topic, sizeof topic, "%stasks", cfg->topics.prefix);
-    struct submission s = {.topic = topic, .dedup = dedup};
-    if (broker == NULL)
+    struct submission *s = admin_submit_begin(&a, dedup);
+    if (s == NULL)
+        return session_finish(inv, a.failure, NULL);
+    bool ok = send_all(inv, s);
+    if (a.failure.error != NULL)
+        say_error(a.failure.fix, "%s", a.failure.error);
+    struct admin_reply reply = admin_submit_end(s);
+    if (field_integer(reply.value, "sent") == 0)
         return EXIT_CANNOT_RUN;
-    if (broker_cluster_id(broker, 10000, cluster, sizeof cluster, &error) != BROKER_OK ||
-        broker_producer_open(broker, &s.producer, &error) != BROKER_OK) {
-        say_error("check kafka.bootstrap.servers: holdfast doctor", "Kafka: %s", error.text);
-        return EXIT_CANNOT_RUN;
-    }
-    bool ok = send_all(inv, &s);
-    if (broker_flush(s.producer, FLUSH_MS) != BROKER_OK)
-        snprintf(s.refused, sizeof s.refused, "no answer within %d s", FLUSH_MS / 1000);
-    broker_producer_close(s.producer);
-    int code = s.sent > 0 ? report(inv, &s) : EXIT_CANNOT_RUN;
+    if (reply.note.n > 0)
+        say_error("holdfast topics check", "Kafka did not take all of them: %s", reply.note.p);
+    if (!invocation_flag(inv, "json"))
+        printf("%lld of %lld records are on %stasks\n", field_integer(reply.value, "accepted"),
+               field_integer(reply.value, "sent"), a.cfg->topics.prefix);
+    int code = session_finish(inv, reply, NULL);
     return ok ? code : EXIT_CANNOT_RUN;
 }

@@ -19,17 +19,11 @@ static long shards_of(const struct invocation *inv, const struct config *cfg)
         say_usage(inv, "--shards is missing, or postgres.dsn, where the number is kept");
         return -1;
     }
-    struct db *db CLEANUP(session_db_drop) = session_db(cfg, true);
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct server_row *rows;
-    size_t n;
-    if (db == NULL)
-        return -1;
-    enum outcome outcome = db_call(db, &read_server, NULL, NULL, arena, &rows, &n);
-    if (outcome == OUTCOME_OK && n == 1)
-        return rows[0].shards;
-    session_db_error(db, outcome == OUTCOME_OK ? OUTCOME_DB_DRIFT : outcome);
-    return -1;
+    struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new(), .any_server = true};
+    const struct server_row *server = admin_server_facts(&a);
+    if (server == NULL)
+        say_error(a.failure.fix, "%s", a.failure.error);
+    return server != NULL ? server->shards : -1;
 }
 
 static int report(const struct invocation *inv, const struct broker_topic *topics,

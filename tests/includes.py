@@ -19,6 +19,7 @@ VAGUE = {"util", "utils", "misc", "common", "helper", "helpers", "stuff", "manag
 SOURCES = {".c", ".h", ".py", ".sql", ".cmake", ".sh"}
 SKIPPED = {".git", ".deps", "build", "node_modules", "__pycache__", ".venv"}
 BANNED = re.compile(r"\b(sprintf|vsprintf|strcpy|strcat|strncat|atoi|atol|atof|gets|strtok|alloca)\s*\(")
+PRINTS = re.compile(r"\b(printf|puts|putchar|perror|stdout|stderr)\b")
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 STRING = re.compile(r'"((?:[^"\\]|\\.)*)"')
 SQL = re.compile(
@@ -92,6 +93,8 @@ def check_c(table, relative, text):
             complaint = table.complaint(room, found.group(2), found.group(1) == '"')
             if complaint:
                 yield number, complaint
+        if room == "admin" and PRINTS.search(STRING.sub('""', line)):
+            yield number, "admin returns a reply and never prints"
         found = BANNED.search(STRING.sub('""', line))
         if found and room in table.rooms:
             yield number, f"{found.group(1)} has no bound or no error"
@@ -147,6 +150,7 @@ OFFENCES = {
     "pool/d.c": ('#include "schemas/db.h"\n', "pool may not include schemas/db.h"),
     "base/e.c": ("#include <jansson.h>\n", "jansson.h is not in cmake/includes.txt"),
     "base/f.c": ('#include "text.h"\n', "text.h is not in cmake/includes.txt (write room/header.h)"),
+    "admin/k.c": ('void f(void) { puts("x"); }\n', "never prints"),
     "net/g.c": ('void f(char *s) { strcpy(s, "x"); }\n', "strcpy has no bound or no error"),
     "fence/h.c": ('const char *q = "select n from t";\n', "SQL outside of schemas"),
     "cli/i.c": ('const char *q = "UPDATE x SET y = 1";\n', "SQL outside of schemas"),

@@ -1,7 +1,7 @@
 // Whether what was acknowledged survives the loss of a machine: doctor and the start of a pod ask
 // the same. What does not hold is told and refused nobody: a pod that works keeps working.
-#ifndef HOLDFAST_CLI_DURABILITY_H
-#define HOLDFAST_CLI_DURABILITY_H
+#ifndef HOLDFAST_ADMIN_DURABILITY_H
+#define HOLDFAST_ADMIN_DURABILITY_H
 
 #include "base/arena.h"
 #include "broker/broker.h"

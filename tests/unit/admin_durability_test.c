@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "cli/durability.h"
+#include "admin/durability.h"
 
 static void a_server_that_loses_what_it_acknowledged(void **state)
 {

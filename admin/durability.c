@@ -1,4 +1,4 @@
-#include "cli/durability.h"
+#include "admin/durability.h"
 
 enum { REPLICATION = 3, MIN_INSYNC = 2 };
 

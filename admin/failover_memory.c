@@ -1,6 +1,6 @@
 // What Kafka remembers: of the result topic each run's and operation's latest word, of the intents
 // topic the claims that were made before anything was sent.
-#include "cli/failover_memory.h"
+#include "admin/failover_memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 // What Kafka remembers of runs and operations, for the audit of a failover.
 //
 // Ownership: the caller's, freed with memory_of_kafka_free; spans live as long. Threads: one.
-#ifndef HOLDFAST_CLI_FAILOVER_MEMORY_H
-#define HOLDFAST_CLI_FAILOVER_MEMORY_H
+#ifndef HOLDFAST_ADMIN_FAILOVER_MEMORY_H
+#define HOLDFAST_ADMIN_FAILOVER_MEMORY_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,0 +1,1 @@
+holdfast_room(admin DEPENDS base config schemas broker fence pool)

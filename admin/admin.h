@@ -1,0 +1,86 @@
+// Operator requests, independent of the front end. Nothing here prints or chooses an exit code.
+//
+// Ownership: arguments are borrowed. Replies live in admin.arena, which the caller may reset
+// between requests. Connections open on first use and reopen after a failure. Threads: one at a
+// time per struct admin. Requests block.
+#ifndef HOLDFAST_ADMIN_ADMIN_H
+#define HOLDFAST_ADMIN_ADMIN_H
+
+#include "broker/broker.h"
+#include "fence/calls/admin.h"
+#include "fence/calls/failover.h"
+#include "schemas/json.h"
+
+struct admin_reply {
+    enum outcome outcome; // of CLASS_DONE if the request succeeded or the answer is yes
+    const char *error,
+        *fix; // error is set if there is no JSON: missing, invalid, or a service failed
+    struct span json;
+    const struct json_value *value; // the same, parsed; NULL if it is nested too deeply
+    struct span note;               // for people; not part of the JSON
+};
+
+// Set cfg and arena, and optionally the next three fields.
+struct admin {
+    const struct config *cfg;
+    struct arena *arena; // freed by admin_close()
+    bool any_server;     // also accept a standby
+    // Receives list rows and progress. The arguments are valid during the call only.
+    void (*on_item)(void *opaque, const struct json_value *item, struct span note);
+    void *opaque;
+    struct admin_reply failure; // why a function returned false or NULL
+    struct db *db;
+    struct fence *lane;
+    struct broker *broker;
+};
+void admin_close(struct admin *a);
+
+// The history of a task or run, decrypted and masked. A null tenant is the default tenant.
+struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run);
+// Applies a cancel, retry or signal record at once. `via` names the front end and `by` the
+// operator.
+struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
+                                 const char *by);
+
+// Writes records to the tasks topic. After a successful begin, always call end: it waits for Kafka
+// and returns the counts. `dedup` (may be NULL) applies to submissions without that field.
+struct submission;
+MUST_CHECK struct submission *admin_submit_begin(struct admin *a, const char *dedup);
+MUST_CHECK bool admin_submit(struct submission *s, struct span record);
+struct admin_reply admin_submit_end(struct submission *s);
+// Items: the last `limit` (at least 1) dead letters.
+struct admin_reply admin_dlq_list(struct admin *a, size_t limit);
+
+// Items: unknown operations (note: the pending compensation), then failed compensations.
+struct admin_reply admin_op_list(struct admin *a, struct span tool, int64_t limit);
+// Note: the idempotency key as the remote saw it; null if the tool's key_secret is not configured.
+struct admin_reply admin_op_show(struct admin *a, struct span operation);
+// `call` is op_resolve, op_cancel or op_close_undo; `seen` is the operator's evidence.
+struct admin_reply admin_op_decide(struct admin *a, const struct db_call *call, struct op_act item,
+                                   const char *seen);
+struct admin_reply admin_op_raise(struct admin *a, struct op_act item);
+// Uses operation_id, who and tool of `asked`. A null tool or body (canonical JSON) is taken from
+// the operation's declaration. `cancel` requests a remote cancellation instead of a compensation.
+struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, struct span body,
+                                       bool cancel);
+
+struct admin_reply admin_gate_status(struct admin *a);
+struct admin_reply admin_gate_close(struct admin *a, const struct gate_in *in);
+// Note: why the gate is not open yet.
+struct admin_reply admin_gate_open(struct admin *a, const struct gate_in *in);
+// Items: differences between PostgreSQL and Kafka, then pods from before the failover.
+struct admin_reply admin_failover_audit(struct admin *a, struct adopt_in who, bool dry_run,
+                                        bool keep_closed);
+
+// Items: progress per kind of value. `plain` also encrypts plain values; `count` changes nothing.
+struct admin_reply admin_rekey(struct admin *a, bool plain, bool count);
+// Items: each check as it finishes. The reply lists them all.
+struct admin_reply admin_doctor(struct admin *a);
+MUST_CHECK struct server_row *admin_server_facts(struct admin *a);
+
+// Failover mode and other choices as the words of the configuration.
+const char *session_failover_word(const struct config *cfg);
+// Whether an installation with this configuration lets claims wait for the relay's comparison.
+bool session_claims_wait(const struct config *cfg);
+
+#endif

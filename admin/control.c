@@ -1,0 +1,97 @@
+// Cancel, retry and signal. Records pass through the decoder of the tasks topic.
+#include "admin/admin_int.h"
+#include "schemas/message.h"
+
+struct answer {
+    enum outcome outcome;
+    struct span first_outcome;
+    struct uuid run_id;
+    struct span status;
+    struct db_texts operations;
+    const char *operations_are; // the member's name and the sentence's beginning
+};
+
+static enum outcome cancel(struct fence *lane, const struct message *m, struct arena *arena,
+                           struct answer *ret)
+{
+    struct fence_cancel_item item = fence_cancel_item_of(m);
+    struct fence_cancel_result *r;
+    enum outcome outcome = fence_cancel(lane, &item, 1, arena, &r);
+    if (outcome == OUTCOME_OK)
+        *ret = (struct answer){r->outcome, r->first_outcome, r->run_id,
+                               r->status,  r->detached,      "detached"};
+    return outcome;
+}
+
+static enum outcome retry(struct fence *lane, const struct message *m, struct arena *arena,
+                          struct answer *ret)
+{
+    struct fence_retry_item item = fence_retry_item_of(m, uuid_v7());
+    struct fence_retry_result *r;
+    enum outcome outcome = fence_retry(lane, &item, 1, arena, &r);
+    if (outcome == OUTCOME_OK)
+        *ret = (struct answer){r->outcome, r->first_outcome, r->run_id,
+                               SPAN_NULL,  r->unsettled,     "unsettled"};
+    return outcome;
+}
+
+static enum outcome signal_run(struct fence *lane, const struct message *m, struct arena *arena,
+                               struct answer *ret)
+{
+    struct fence_signal_item item = fence_signal_item_of(m);
+    struct fence_signal_result *r;
+    enum outcome outcome = fence_signal(lane, &item, 1, arena, &r);
+    if (outcome == OUTCOME_OK)
+        *ret = (struct answer){.outcome = r->outcome,
+                               .first_outcome = r->first_outcome,
+                               .run_id = r->run_id,
+                               .operations_are = "operations"};
+    return outcome;
+}
+
+static struct admin_reply reply_of(const struct answer *a, struct arena *arena)
+{
+    char run[UUID_TEXT_SIZE];
+    uuid_format(a->run_id, run);
+    bool has_run = !uuid_is_nil(a->run_id);
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "outcome", span_of(outcome_word(a->outcome)));
+    json_put_text(b, o, "first_outcome", a->first_outcome);
+    json_put_text(b, o, "run_id", has_run ? span_of(run) : SPAN_NULL);
+    json_put_text(b, o, "status", a->status);
+    struct json_node *list = json_new_array(b);
+    for (size_t i = 0; i < a->operations.n; i++)
+        json_push(b, list, json_new_text(b, a->operations.v[i]));
+    json_put_node(b, o, a->operations_are, list);
+    return admin_reply(a->outcome, b, o, SPAN_NULL);
+}
+
+struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
+                                 const char *by)
+{
+    struct raw_record raw = {.cluster = span_of(via), .topic = span_of(via), .value = record};
+    struct message m;
+    struct reject reject;
+    if (!message_decode(&raw, NULL, a->arena, &m, &reject))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "%.*s", SPAN_ARG(reject.detail));
+    if (m.type == MESSAGE_SUBMIT)
+        return admin_fail(a, OUTCOME_INVALID, NULL, "type must be cancel, retry or signal");
+    m.source = span_of(arena_printf(a->arena, "%s:%s", via, by));
+    if (a->lane == NULL)
+        CHECK(fence_open(a->cfg, via, 0, &a->lane) == OUTCOME_OK);
+    struct answer answer;
+    enum outcome outcome = fence_connect(a->lane, a->cfg->postgres.connect_timeout_ms * 1000);
+    if (outcome == OUTCOME_OK)
+        outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
+                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, a->arena, &answer)
+                                            : signal_run(a->lane, &m, a->arena, &answer);
+    if (outcome == OUTCOME_OK)
+        return reply_of(&answer, a->arena);
+    const char *fix =
+        outcome_class(outcome) == CLASS_UNKNOWN
+            ? "look with holdfast show; asking again with the same --request-id is safe"
+            : "holdfast doctor";
+    return admin_fail(a, outcome, fix, "PostgreSQL: %s: %s", outcome_sentence(outcome),
+                      fence_error(a->lane));
+}

@@ -1,0 +1,468 @@
+// holdfast doctor: looks at everything a pod will need and says for each what is wrong and what to
+// do about it.
+//
+// A check is one line; it never stops the others. "warn" is what works and will hurt one day;
+// "fail" must be fixed.
+#include "admin/admin_int.h"
+#include "admin/durability.h"
+#include "fence/calls/failover.h"
+#include "fence/calls/rekey.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/metric.h"
+#include "fence/calls/ledger.h"
+#include "fence/prefilter.h"
+#include "pool/ingest.h"
+#include "schemas/migrate.h"
+
+enum { KAFKA_MS = 10000, ADMIN_MS = 30000, READABLE_MARGIN_MS = 5000, MIN_VERSION = 140000 };
+enum { CLOCK_WARN_MS = 500 };
+
+enum verdict { VERDICT_OK, VERDICT_WARN, VERDICT_FAIL };
+static const char *const verdict_words[] = {"ok", "warn", "fail"};
+
+struct doctor {
+    const struct config *cfg;
+    struct admin *admin;
+    struct arena *arena;
+    struct json_builder *b;
+    struct json_node *checks;
+    size_t failed, warned;
+    const char *kafka_error; // why the kafka.* options were refused
+    int32_t shards;          // 0: the database did not say
+    int64_t request_keep_ms;
+};
+
+// `fix` NULL: nothing to do.
+PRINTF_LIKE(5, 6)
+static void found(struct doctor *d, enum verdict verdict, const char *check, const char *fix,
+                  const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    const char *says = arena_vprintf(d->arena, format, args);
+    va_end(args);
+    d->failed += verdict == VERDICT_FAIL;
+    d->warned += verdict == VERDICT_WARN;
+    struct json_node *o = json_new_object(d->b);
+    json_put_text(d->b, o, "check", span_of(check));
+    json_put_text(d->b, o, "result", span_of(verdict_words[verdict]));
+    json_put_text(d->b, o, "says", span_of(says));
+    json_put_text(d->b, o, "fix", span_of(fix));
+    json_push(d->b, d->checks, o);
+    admin_emit(d->admin, d->b, o, SPAN_NULL);
+}
+
+// `holds` or else the finding.
+static void must(struct doctor *d, bool holds, enum verdict otherwise, const char *check,
+                 const char *says_ok, const char *says_wrong, const char *fix)
+{
+    found(d, holds ? VERDICT_OK : otherwise, check, fix, "%s", holds ? says_ok : says_wrong);
+}
+
+// What hurts only outside development.
+static enum verdict in_production(const struct doctor *d)
+{
+    return d->cfg->pod.development ? VERDICT_WARN : VERDICT_FAIL;
+}
+
+static void found_durability(struct doctor *d, const struct durability *durable)
+{
+    found(d, durable->holds ? VERDICT_OK : in_production(d), durable->check, durable->fix, "%s",
+          durable->says);
+}
+
+// The most PostgreSQL connections that a pod with this configuration keeps open.
+static int64_t pod_max_connections(const struct config *cfg)
+{
+    int64_t n = *cfg->admin.listen != '\0' ? 1 : 0; // metrics
+    if (cfg->pool.enabled || cfg->ingest.enabled || cfg->sweep.enabled)
+        n += 4 + cfg->pool.enabled + cfg->ingest.enabled; // 4: heartbeat, sweep, two for commits
+    if (cfg->dispatch.enabled && cfg->n_tools > 0)
+        n += 3; // claim, settle, reconcile
+    if (cfg->relay.enabled)
+        n += cfg->relay.lanes + 1; // 1: renewal of shard leases
+    if (cfg->dispatch.enabled || cfg->relay.enabled)
+        n += 1 + cfg->dispatch.completions; // 1: HTTP callbacks
+    return n;
+}
+
+static void check_connections(struct doctor *d, const struct server_row *s)
+{
+    enum { RESERVED = 3 }; // the default of superuser_reserved_connections
+    long long per_pod = pod_max_connections(d->cfg), limit = s->max_connections - RESERVED;
+    if (per_pod == 0)
+        return;
+    bool by_login =
+        !s->login_superuser && s->login_connection_limit >= 0 && s->login_connection_limit < limit;
+    if (by_login)
+        limit = s->login_connection_limit;
+    // A rolling restart needs room for a second pod.
+    found(d, limit >= 2 * per_pod ? VERDICT_OK : VERDICT_WARN, "postgres.connections",
+          "raise the limit, or use a transaction pooler with postgres.pooler = true",
+          "a pod uses up to %lld connections; %s = %d is enough for %lld pod(s)", per_pod,
+          by_login ? "the login's CONNECTION LIMIT" : "max_connections",
+          by_login ? s->login_connection_limit : s->max_connections, limit / per_pod);
+}
+
+static void check_server(struct doctor *d, const struct server_row *s)
+{
+    must(d, s->version_num >= MIN_VERSION, VERDICT_FAIL, "postgres.version", "14 or later",
+         "older than 14", "upgrade PostgreSQL");
+    must(d, !s->in_recovery && !s->read_only, VERDICT_FAIL, "postgres.primary",
+         "the writable primary",
+         "a standby or read-only: ownership can only be judged on the primary",
+         "point postgres.dsn at the primary (target_session_attrs=read-write)");
+    check_connections(d, s);
+    struct durability durable[DURABILITY_SERVER];
+    durability_of_server(s, durable);
+    for (size_t i = 0; i < COUNT_OF(durable); i++)
+        found_durability(d, &durable[i]);
+    bool strict = span_eq_text(s->failover_mode, "strict");
+    must(d, !strict || s->synchronous_standby_names.n > 0, VERDICT_FAIL, "postgres.standby",
+         strict ? "a synchronous standby is named"
+                : "async mode: acknowledged writes may be lost at a failover",
+         "strict mode, and no synchronous standby is named",
+         "set synchronous_standby_names, or failover.mode = async");
+    must(d, *d->cfg->failover.fencing != '\0', d->cfg->pod.development ? VERDICT_OK : VERDICT_WARN,
+         "failover.fencing", "declared",
+         "not declared: how is the old primary kept from writing before another is promoted?",
+         "name the means in failover.fencing; holdfast cannot fence a server");
+    if (span_eq_text(s->gate_reason, "relay_unchecked") && !s->gate_open)
+        found(
+            d, VERDICT_WARN, "gate",
+            "run pods with relay.enabled, or migrate with relay.enabled=false where there are none",
+            "nothing is claimed until a relay has compared every shard with Kafka since the "
+            "server's start");
+    else
+        must(d, s->gate_open, VERDICT_FAIL, "gate", "open",
+             arena_printf(d->arena, "closed: %.*s", SPAN_ARG(s->gate_reason)),
+             "holdfast gate status; after the audit holdfast gate open --reason …");
+}
+
+static void check_login(struct doctor *d, const struct server_row *s)
+{
+    const char *login = arena_printf(d->arena, "%.*s", SPAN_ARG(s->login));
+    must(d, !s->login_superuser, in_production(d), "login.superuser",
+         arena_printf(d->arena, "%s is none", login),
+         arena_printf(d->arena, "%s is a superuser: it can write past the functions", login),
+         "a login IN ROLE holdfast_worker, as schemas/sql/roles.sql shows");
+    must(d, s->login_worker, VERDICT_WARN, "login.worker", "may act as a pod",
+         "may not act as a pod (right for a viewer or operator)",
+         "GRANT holdfast_worker TO the login of the pods");
+    must(d, !s->login_can_make_temp, in_production(d), "login.temp", "cannot make temporary tables",
+         "can make temporary tables",
+         "REVOKE TEMPORARY ON DATABASE … FROM PUBLIC (holdfast migrate does it)");
+    bool limits = s->lock_timeout_ms > 0 && s->statement_timeout_ms > 0 &&
+                  s->idle_in_transaction_timeout_ms > 0 &&
+                  s->client_connection_check_interval_ms > 0;
+    must(d, limits, VERDICT_WARN, "login.limits", "time-outs are set",
+         "lock_timeout, statement_timeout, idle_in_transaction_session_timeout or "
+         "client_connection_check_interval is not "
+         "set",
+         "ALTER ROLE … SET, as schemas/sql/roles.sql shows");
+    must(d,
+         d->cfg->lease.ttl_ms <= s->max_lease_ttl_ms &&
+             d->cfg->dispatch.claim_ttl_ms <= s->max_claim_ttl_ms,
+         VERDICT_FAIL, "ceilings",
+         "lease.ttl_ms and dispatch.claim_ttl_ms are below the installation's ceilings",
+         "lease.ttl_ms or dispatch.claim_ttl_ms is above the installation's ceiling: every call "
+         "would be refused",
+         "lower them, or raise the ceiling in the control table");
+}
+
+// The round trip bounds what can be said: the database read its clock somewhere inside it.
+static void check_clock(struct doctor *d, const struct server_row *s, int64_t before_us,
+                        int64_t after_us)
+{
+    int64_t off_us = 0;
+    if (s->clock.us < before_us)
+        off_us = s->clock.us - before_us;
+    else if (s->clock.us > after_us)
+        off_us = s->clock.us - after_us;
+    long long off_ms = (long long)(off_us / CLOCK_MS);
+    found(d, llabs(off_ms) > CLOCK_WARN_MS ? VERDICT_WARN : VERDICT_OK, "clock",
+          "check NTP on both machines (leases are judged by the database's clock alone: state is "
+          "safe)",
+          "the database's clock differs by %lld ms", off_ms);
+}
+
+static void check_schema(struct doctor *d)
+{
+    struct migrate_options options = {.dsn = d->cfg->postgres.dsn,
+                                      .schema = d->cfg->postgres.schema,
+                                      .role_prefix = d->cfg->postgres.role_prefix,
+                                      .mode = session_failover_word(d->cfg),
+                                      .claims_wait_for_relay = session_claims_wait(d->cfg),
+                                      .shards = d->shards > 0 ? d->shards : 8};
+    struct text report CLEANUP(text_free) = TEXT_EMPTY;
+    enum outcome outcome = migrate_check(&options, &report);
+    size_t n = report.n > 0 && report.p[report.n - 1] == '\n' ? report.n - 1 : report.n;
+    found(d, outcome == OUTCOME_OK ? VERDICT_OK : VERDICT_FAIL, "postgres.schema",
+          "holdfast migrate", "%.*s", (int)n, report.p != NULL ? report.p : "");
+}
+
+// What is sealed with a key that is not declared here cannot be read by pods with this
+// configuration.
+static void check_keys(struct doctor *d, struct db *db)
+{
+    struct sealed_key_row *rows;
+    size_t n;
+    int64_t missing = 0, sealed = 0;
+    const char *name = "";
+    if (db_call(db, &sealed_keys, NULL, NULL, d->arena, &rows, &n) != OUTCOME_OK) {
+        found(d, VERDICT_WARN, "encryption", "holdfast rekey --count",
+              "what is sealed could not be counted: %s", db_error(db)->message);
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        const char *key = arena_dup_text(d->arena, rows[i].key);
+        sealed += rows[i].count;
+        if (config_key(d->cfg, key) == NULL) {
+            missing += rows[i].count;
+            name = key;
+        }
+    }
+    bool on = d->cfg->encryption.write_key[0] != '\0';
+    if (missing > 0)
+        found(d, VERDICT_FAIL, "encryption",
+              arena_printf(d->arena, "declare [key.%s] as the pods that sealed it do", name),
+              "%lld rows are sealed with a key that is not declared here (%s)", (long long)missing,
+              name);
+    else if (on || sealed > 0)
+        found(d, on ? VERDICT_OK : VERDICT_WARN, "encryption",
+              on ? NULL : "set encryption.write_key, if that is not meant",
+              on ? "new values are sealed; %lld rows are, and every key of them is declared"
+                 : "%lld rows are sealed, new values are not",
+              (long long)sealed);
+}
+
+static void check_postgres(struct doctor *d)
+{
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    if (!config_has(d->cfg, CONFIG_NEEDS_POSTGRES, &errors)) {
+        found(d, VERDICT_FAIL, "postgres", "set postgres.dsn", "not configured");
+        return;
+    }
+    struct db *db CLEANUP(session_db_drop) = session_db_new(d->cfg, true);
+    enum outcome outcome = db_connect(db);
+    if (outcome != OUTCOME_OK) {
+        found(d, VERDICT_FAIL, "postgres.connect", "start it, or correct postgres.dsn", "%s: %s",
+              outcome_sentence(outcome), db_error(db)->message);
+        return;
+    }
+    found(d, VERDICT_OK, "postgres.connect", NULL, "connected, version %d",
+          db_identity(db)->version / 10000);
+    check_schema(d);
+    struct server_row *row;
+    size_t n;
+    int64_t before_us = clock_wall_us();
+    outcome = db_call(db, &read_server, NULL, NULL, d->arena, &row, &n);
+    if (outcome != OUTCOME_OK || n != 1) {
+        found(d, VERDICT_FAIL, "postgres.functions",
+              "holdfast migrate, and grant one of the roles to this login", "%s: %s",
+              outcome_sentence(outcome), db_error(db)->message);
+        return;
+    }
+    d->shards = row->shards;
+    d->request_keep_ms = row->request_keep_ms;
+    check_clock(d, row, before_us, clock_wall_us());
+    check_server(d, row);
+    check_login(d, row);
+    check_keys(d, db);
+}
+
+// One key nobody else uses: whether it was won says whether Redis answers.
+static void check_redis(struct doctor *d)
+{
+    if (*d->cfg->redis.url == '\0') {
+        found(d, VERDICT_OK, "redis", NULL, "not configured: acquisitions are not pre-filtered");
+        return;
+    }
+    struct prefilter *p;
+    if (prefilter_open(d->cfg, &p) != OUTCOME_OK) {
+        found(d, VERDICT_FAIL, "redis", "correct redis.url", "redis.url cannot be used");
+        return;
+    }
+    struct prefilter_key key = {.run_id = uuid_v4(), .epoch = 1, .token = SPAN_LIT("doctor")};
+    bool go;
+    prefilter_take(p, &key, 1, &go);
+    bool won = metric_read(METRIC_PREFILTER, LABELS("won")) > 0;
+    prefilter_drop(p, &key, 1);
+    prefilter_close(p);
+    must(d, won, VERDICT_WARN, "redis", "answers",
+         "does not answer: pods go on without it (redis.on_failure)",
+         "start it, or correct redis.url");
+}
+
+// Events that Kafka would not remember having: the relay leaves them for a person to decide about.
+static void check_held_back(struct doctor *d, const char *topic, int64_t retention_ms)
+{
+    if (retention_ms < 0 || d->shards <= 0)
+        return;
+    struct db *db CLEANUP(session_db_drop) = session_db_new(d->cfg, true);
+    int64_t held_back = 0;
+    if (db_connect(db) != OUTCOME_OK)
+        return; // said before
+    for (int32_t shard = 0; shard < d->shards; shard++) {
+        const struct position_in in = {.shard = shard, .max_age_ms = DB_INT(retention_ms)};
+        struct ledger_position *row;
+        size_t n;
+        if (db_call(db, &relay_position, &in, NULL, d->arena, &row, &n) == OUTCOME_OK && n == 1)
+            held_back += row->held_back;
+    }
+    if (held_back > 0)
+        found(d, VERDICT_FAIL, "relay.held_back",
+              arena_printf(d->arena,
+                           "raise retention.ms of %s above their age to have them published",
+                           topic),
+              "%lld events are older than what Kafka keeps of the results, and are not published",
+              (long long)held_back);
+}
+
+// A group that is set back to the topic's beginning meets records whose answers are forgotten.
+static void check_request_keep(struct doctor *d, const struct broker_topic_state *tasks)
+{
+    if (!tasks->exists || d->shards <= 0 ||
+        (tasks->retention_ms >= 0 && tasks->retention_ms <= d->request_keep_ms))
+        return;
+    found(d, VERDICT_WARN, "requests.keep",
+          "a shorter retention.ms of the topic of tasks, or UPDATE holdfast.control SET "
+          "request_keep_ms = …",
+          "the topic of tasks keeps records longer than answers to them are kept (%lld ms): older "
+          "ones are dead-lettered as too_old",
+          (long long)d->request_keep_ms);
+}
+
+// A transaction that its coordinator has forgotten never ends, and nobody can read what follows it.
+static void check_readable(struct doctor *d, struct broker *broker, const char *topic)
+{
+    struct broker_error error = {.text = ""};
+    struct broker_ends ends CLEANUP(broker_ends_clear) = {0};
+    int longest_ms = (int)d->cfg->relay.transaction_timeout_ms + READABLE_MARGIN_MS;
+    if (broker_all_readable(broker, topic, longest_ms, &ends, &error) == BROKER_OK || !error.hidden)
+        return; // not reachable: said before
+    found(d, VERDICT_FAIL, arena_printf(d->arena, "topic %s", topic),
+          arena_printf(d->arena,
+                       "kafka-transactions.sh abort --topic %s --partition %d --start-offset %lld",
+                       topic, (int)error.hidden_partition, (long long)error.hidden_from),
+          "partition %d: a transaction that does not end hides what follows offset %lld",
+          (int)error.hidden_partition, (long long)error.hidden_from);
+}
+
+static void check_position(struct doctor *d, struct broker *broker, const char *group,
+                           const char *topic)
+{
+    struct broker_group_position position;
+    struct broker_error error;
+    const char *check = arena_printf(d->arena, "offsets %s", topic);
+    if (broker_group_position(broker, group, topic, KAFKA_MS, &position, &error) != BROKER_OK)
+        found(d, VERDICT_WARN, check,
+              "check that the topic exists, and grant DESCRIBE on the group",
+              "cannot read the offsets of group %s: %s", group, error.text);
+    else if (position.lost > 0)
+        found(d, VERDICT_FAIL, check,
+              "send the records again, and raise the topic's retention.ms or retention.bytes",
+              "Kafka removed %lld records before group %s read them", (long long)position.lost,
+              group);
+    else if (position.maybe_lost > 0)
+        found(d, VERDICT_WARN, check,
+              "send again any records that were produced while no pod was running",
+              "Kafka removed %lld records, and group %s has no offset to show that it read them",
+              (long long)position.maybe_lost, group);
+    else
+        found(d, VERDICT_OK, check, NULL, "group %s is %lld records behind", group,
+              (long long)position.lag);
+}
+
+static void check_positions(struct doctor *d, struct broker *broker, const char *completions)
+{
+    const char *topics[INGEST_TOPICS_MAX];
+    size_t n = ingest_topics(d->cfg, topics, d->arena);
+    for (size_t i = 0; i < n; i++)
+        check_position(d, broker, d->cfg->ingest.group, topics[i]);
+    if (d->cfg->dispatch.completions)
+        check_position(d, broker, arena_printf(d->arena, "%s-completions", d->cfg->dispatch.group),
+                       completions);
+}
+
+static void check_topics(struct doctor *d, struct broker *broker)
+{
+    struct broker_topic topics[BROKER_TOPIC_ROLES];
+    struct broker_topic_state states[BROKER_TOPIC_ROLES];
+    struct broker_error error;
+    broker_topics_of(d->cfg->topics.prefix, (int32_t)d->cfg->topics.partitions,
+                     d->shards > 0 ? d->shards : 8, topics);
+    if (broker_topics_check(broker, topics, COUNT_OF(topics), ADMIN_MS, states, &error) !=
+        BROKER_OK) {
+        found(d, VERDICT_FAIL, "kafka.topics", "grant DESCRIBE and DESCRIBE_CONFIGS", "%s",
+              error.text);
+        return;
+    }
+    for (size_t i = 0; i < COUNT_OF(topics); i++) {
+        const struct broker_topic_state *s = &states[i];
+        struct durability durable = durability_of_topic(d->arena, topics[i].name, s);
+        if (s->ok)
+            found_durability(d, &durable);
+        else
+            found(d, VERDICT_FAIL, durable.check, "holdfast topics apply", "%s", s->detail);
+    }
+    check_request_keep(d, &states[BROKER_TASKS]);
+    if (states[BROKER_TASKS].exists)
+        check_positions(d, broker, topics[BROKER_COMPLETIONS].name);
+    if (states[BROKER_RELAY].exists && states[BROKER_RESULTS].exists) {
+        check_readable(d, broker, topics[BROKER_RELAY].name);
+        check_readable(d, broker, topics[BROKER_RESULTS].name);
+    }
+    if (session_claims_wait(d->cfg))
+        check_held_back(d, topics[BROKER_RESULTS].name, states[BROKER_RESULTS].retention_ms);
+}
+
+static void check_kafka(struct doctor *d)
+{
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    if (!config_has(d->cfg, CONFIG_NEEDS_KAFKA, &errors)) {
+        found(d, VERDICT_FAIL, "kafka", "set kafka.bootstrap.servers", "not configured");
+        return;
+    }
+    struct broker *broker = admin_broker(d->admin);
+    struct broker_error error = {.text = ""};
+    char cluster[128];
+    if (broker == NULL) {
+        d->kafka_error = d->admin->failure.error;
+        found(d, VERDICT_FAIL, "kafka.properties", "correct the kafka.* options", "refused");
+        return;
+    }
+    if (broker_cluster_id(broker, KAFKA_MS, cluster, sizeof cluster, &error) != BROKER_OK) {
+        found(d, VERDICT_FAIL, "kafka.connect", "start it, or correct kafka.bootstrap.servers",
+              "%s", error.text);
+        return;
+    }
+    if (broker_cluster_is_mock(cluster)) {
+        found(d, in_production(d), "kafka.connect", "use a real Kafka",
+              "the embedded mock broker: at least once, forgets at exit");
+        return; // it has no admin API to ask
+    }
+    found(d, VERDICT_OK, "kafka.connect", NULL, "cluster %s", cluster);
+    check_topics(d, broker);
+}
+
+struct admin_reply admin_doctor(struct admin *a)
+{
+    struct doctor d = {
+        .cfg = a->cfg, .admin = a, .arena = a->arena, .b = json_builder_new(a->arena)};
+    d.checks = json_new_array(d.b);
+    check_postgres(&d);
+    check_redis(&d);
+    check_kafka(&d);
+    struct json_node *root = json_new_object(d.b);
+    json_put_integer(d.b, root, "failed", (int64_t)d.failed);
+    json_put_integer(d.b, root, "warned", (int64_t)d.warned);
+    json_put_node(d.b, root, "checks", d.checks);
+    return admin_reply(d.failed == 0 ? OUTCOME_OK : OUTCOME_CHECK_FAILED, d.b, root,
+                       span_of(d.kafka_error));
+}

@@ -1,0 +1,50 @@
+// Reads, closes and opens the failover gate.
+#include "admin/admin_int.h"
+
+struct admin_reply admin_gate_status(struct admin *a)
+{
+    struct fence_gate *g;
+    if (!admin_call(a, &read_gate, NULL, NULL, a->arena, &g, NULL))
+        return a->failure;
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *o = json_new_object(b);
+    json_put_bool(b, o, "open", g->open);
+    json_put_text(b, o, "reason", g->reason);
+    json_put_text(b, o, "mode", g->mode);
+    // Beyond 2^53: as text, so that every reader sees all of its digits.
+    json_put_text(b, o, "system_identifier",
+                  span_of(arena_printf(a->arena, "%lld", (long long)g->system_identifier)));
+    json_put_text(b, o, "known_system",
+                  span_of(arena_printf(a->arena, "%lld", (long long)g->known_system)));
+    json_put_integer(b, o, "timeline", g->timeline);
+    json_put_integer(b, o, "known_timeline", g->known_timeline);
+    json_put_text(b, o, "changed_by", g->changed_by);
+    admin_put_time(b, o, "changed_at", g->changed_at);
+    admin_put_time(b, o, "sendable_until", g->sendable_until);
+    return admin_reply(g->open ? OUTCOME_OK : OUTCOME_GATE_CLOSED, b, o, SPAN_NULL);
+}
+
+struct admin_reply admin_gate_close(struct admin *a, const struct gate_in *in)
+{
+    struct gate_close_row *g;
+    if (!admin_call(a, &write_gate_close, in, NULL, a->arena, &g, NULL))
+        return a->failure;
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "outcome", span_of(outcome_word(g->outcome)));
+    admin_put_time(b, o, "sendable_until", g->sendable_until);
+    return admin_reply(OUTCOME_OK, b, o, SPAN_NULL);
+}
+
+struct admin_reply admin_gate_open(struct admin *a, const struct gate_in *in)
+{
+    struct gate_open_row *g;
+    if (!admin_call(a, &write_gate_open, in, NULL, a->arena, &g, NULL))
+        return a->failure;
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "outcome", span_of(outcome_word(g->outcome)));
+    json_put_integer(b, o, "epochs_raised", g->epochs_raised);
+    json_put_integer(b, o, "operations_doubted", g->operations_doubted);
+    return admin_reply(g->outcome, b, o, g->reason);
+}

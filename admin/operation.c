@@ -1,0 +1,260 @@
+// Operations with an unknown outcome, and operator decisions about them.
+#include "admin/admin_int.h"
+#include "fence/calls/ledger.h"
+#include "schemas/canon.h"
+#include "schemas/seal.h"
+#include "schemas/tool_key.h"
+#include "schemas/undo.h"
+
+// to_show: what people may see of it.
+static const struct json_value *load_story(struct admin *a, struct span operation, bool to_show,
+                                           struct span *ret_text)
+{
+    const struct op_story_in in = {.operation_id = operation};
+    struct op_story_row *rows;
+    size_t n;
+    if (!admin_call(a, &op_story, &in, NULL, a->arena, &rows, &n))
+        return NULL;
+    if (n == 0 || span_is_null(rows[0].story.text)) {
+        admin_fail(a, OUTCOME_MISSING, "holdfast op list, or holdfast show TASK",
+                   "there is no operation %.*s", SPAN_ARG(operation));
+        return NULL;
+    }
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *story = NULL;
+    struct json_error problem;
+    struct span text = rows[0].story.text, why;
+    if (to_show) {
+        text = story_for_people(a->cfg, text, a->arena);
+    } else if (!story_for_use(a->cfg, text, a->arena, &text, &why)) {
+        admin_fail(a, OUTCOME_INVALID, "declare the key as the pods do", "%.*s", SPAN_ARG(why));
+        return NULL;
+    }
+    if (!json_parse(text, &limits, a->arena, &story, &problem)) {
+        admin_fail(a, OUTCOME_INVALID, "use --json", "the story cannot be read: %.*s",
+                   SPAN_ARG(problem.detail));
+        return NULL;
+    }
+    *ret_text = text;
+    return story;
+}
+
+// What the remote was told as the key (key_length). NULL: that needs the tool's secret, which is
+// not declared here, or has been changed.
+static struct span told_key(const struct json_value *story, const struct admin *a)
+{
+    const struct json_value *declaration = json_get(story, "declaration");
+    struct span key = json_text(json_get(story, "external_key"));
+    int64_t length = 0;
+    if (!json_integer(json_get(declaration, "key_length"), &length) || length == 0)
+        return key;
+    const struct config_tool *now =
+        config_tool(a->cfg, arena_dup_text(a->arena, json_text(json_get(story, "tool_name"))));
+    return now == NULL ? SPAN_NULL
+                       : tool_key(tool_declared(now, json_write(declaration, a->arena), a->arena),
+                                  key, a->arena);
+}
+
+// Of an effect that was adopted: the story of the operation that was sent.
+static const struct json_value *sent_story(const struct json_value *story, struct admin *a)
+{
+    struct span from = json_text(json_get(story, "adopted_from")), text;
+    return span_is_null(from) ? story : load_story(a, from, true, &text);
+}
+
+struct admin_reply admin_op_show(struct admin *a, struct span operation)
+{
+    struct admin_reply reply = {.outcome = OUTCOME_OK};
+    reply.value = load_story(a, operation, true, &reply.json);
+    if (reply.value == NULL)
+        return a->failure;
+    const struct json_value *sent = sent_story(reply.value, a);
+    reply.note = sent == NULL ? SPAN_NULL : told_key(sent, a);
+    return reply;
+}
+
+static void list_json(const struct op_list_row *r, struct admin *a)
+{
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "operation_id", r->operation_id);
+    json_put_text(b, o, "task_id", r->task_id);
+    json_put_text(b, o, "run_status", r->run_status);
+    json_put_text(b, o, "tool", r->tool_name);
+    json_put_text(b, o, "capability", r->capability);
+    json_put_integer(b, o, "attempts", r->attempts);
+    json_put_integer(b, o, "queries", r->queries);
+    json_put_integer(b, o, "revision", r->revision);
+    json_put_bool(b, o, "escalated", !r->escalated_at.is_null);
+    admin_put_time(b, o, "first_sent_at", r->first_sent_at);
+    admin_emit(a, b, o, r->undo);
+}
+
+struct admin_reply admin_op_list(struct admin *a, struct span tool, int64_t limit)
+{
+    const struct op_list_in in = {.tool_name = tool, .row_limit = limit};
+    struct op_list_row *rows;
+    struct op_undo_row *undos;
+    size_t n, undos_n;
+    if (!admin_call(a, &op_list, &in, NULL, a->arena, &rows, &n))
+        return a->failure;
+    for (size_t i = 0; i < n; i++)
+        list_json(&rows[i], a);
+    if (!admin_call(a, &op_undos, &in, NULL, a->arena, &undos, &undos_n))
+        return a->failure;
+    for (const struct op_undo_row *r = undos; r < undos + undos_n; r++) {
+        struct json_builder *b = json_builder_new(a->arena);
+        struct json_node *o = json_new_object(b);
+        json_put_text(b, o, "operation_id", r->operation_id);
+        json_put_text(b, o, "task_id", r->task_id);
+        json_put_text(b, o, "tool", r->tool_name);
+        json_put_text(b, o, "undo_failed", r->undo);
+        json_put_text(b, o, "undo_state", r->state);
+        json_put_text(b, o, "undone_by", r->undone_by);
+        json_put_integer(b, o, "revision", r->revision);
+        admin_emit(a, b, o, SPAN_NULL);
+    }
+    return admin_total(a, n + undos_n);
+}
+
+static struct admin_reply answer_json(const struct op_answer *r, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "outcome", span_of(outcome_word(r->outcome)));
+    json_put_text(b, o, "operation_id", r->operation_id);
+    json_put_text(b, o, "status", r->status);
+    json_put_integer(b, o, "revision", r->revision);
+    json_put_text(b, o, "policy", r->policy);
+    json_put_text(b, o, "detail", span_is_null(r->what) ? r->detail : r->what);
+    return admin_reply(r->outcome, b, o, SPAN_NULL);
+}
+
+static struct admin_reply act(struct admin *a, const struct db_call *call,
+                              const struct op_act *item)
+{
+    const struct db_group group = {.items = item, .n = 1};
+    struct op_answer *r;
+    return admin_call(a, call, NULL, &group, a->arena, &r, NULL) ? answer_json(r, a->arena)
+                                                                 : a->failure;
+}
+
+// What a person saw, sealed as what remotes say is.
+static void put_evidence(struct admin *a, const char *seen, struct op_act *item)
+{
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *evidence = json_new_object(b);
+    json_put_text(b, evidence, "seen", span_of(seen));
+    item->evidence.text = json_build(b, evidence);
+    const struct seal_scope scope = {.operation = item->operation_id};
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct span why, place = seal_operation_place(item->operation_id, "result", a->arena);
+    item->result.text = seal_value(seal, item->result.text, place, a->arena);
+    CHECK(seal_document(seal, SEAL_ACT_SEAL, item->evidence.text, &scope, a->arena,
+                        &item->evidence.text, &why) == SEAL_OPENED);
+}
+
+struct admin_reply admin_op_decide(struct admin *a, const struct db_call *call, struct op_act item,
+                                   const char *seen)
+{
+    put_evidence(a, seen, &item);
+    return act(a, call, &item);
+}
+
+// The tool as it is declared now.
+static bool with_tool(struct admin *a, struct span name, struct op_act *item)
+{
+    const struct config_tool *tool =
+        span_is_null(name) ? NULL : config_tool(a->cfg, arena_dup_text(a->arena, name));
+    if (tool == NULL) {
+        admin_fail(a, OUTCOME_INVALID, "declare it in the configuration, or name one with --tool",
+                   "there is no tool \"%.*s\"", (int)name.n, name.n > 0 ? name.p : "");
+        return false;
+    }
+    item->tool = span_of(tool->name);
+    item->capability = config_capability_word(tool->capability);
+    item->declaration.text = tool_declaration(tool, a->arena);
+    return true;
+}
+
+struct admin_reply admin_op_raise(struct admin *a, struct op_act item)
+{
+    struct span text;
+    const struct json_value *story = load_story(a, item.operation_id, false, &text);
+    if (story == NULL || !with_tool(a, json_text(json_get(story, "tool_name")), &item))
+        return a->failure;
+    return act(a, &op_raise, &item);
+}
+
+// What the undoing tool is told: as the operation's declaration says.
+static bool undo_body(const struct json_value *story, bool cancel, struct admin *a,
+                      struct span *ret)
+{
+    const struct json_value *declaration = json_get(story, "declaration");
+    const struct json_value *result = json_get(story, "result");
+    const struct json_value *sent = sent_story(story, a);
+    if (sent == NULL)
+        return false;
+    struct span key = told_key(sent, a), operation_id = json_text(json_get(sent, "operation_id"));
+    bool hashed = !span_eq(key, json_text(json_get(sent, "external_key")));
+    if (span_is_null(key)) {
+        admin_fail(a, OUTCOME_INVALID,
+                   "declare it as the pods do, or say it yourself with --request",
+                   "the key_secret of the tool is not the one of its keys");
+        return false;
+    }
+    struct undo_source source = {
+        .operation_id = hashed ? key : operation_id, // as the remote was told
+        .key = key,
+        .tenant_id = json_text(json_get(story, "tenant_id")),
+        .task_id = json_text(json_get(story, "task_id")),
+        .step_id = json_text(json_get(story, "step_id")),
+        .remote_id = json_text(json_get(story, "remote_id")),
+        .request = SPAN_NULL, // no part of a story: a viewer may not see it
+        .result = result == NULL ? SPAN_NULL : json_write(result, a->arena),
+    };
+    struct span template =
+        json_text(json_get(declaration, cancel ? "remote_cancel_request" : "compensate_request"));
+    struct span why = SPAN_NULL;
+    if (!uuid_parse(json_text(json_get(story, "run_id")), &source.run_id) ||
+        !undo_request(template, &source, a->arena, ret, &why)) {
+        admin_fail(a, OUTCOME_INVALID, "say it yourself with --request",
+                   "the declared request cannot be made: %.*s", (int)why.n, why.n > 0 ? why.p : "");
+        return false;
+    }
+    return true;
+}
+
+struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, struct span body,
+                                       bool cancel)
+{
+    struct span text;
+    const struct json_value *story = load_story(a, asked.operation_id, false, &text);
+    if (story == NULL)
+        return a->failure;
+    if (span_is_null(asked.tool))
+        asked.tool = json_text(json_get(json_get(story, "declaration"),
+                                        cancel ? "remote_cancel_tool" : "compensate_tool"));
+    if (!with_tool(a, asked.tool, &asked) ||
+        (span_is_null(body) && !undo_body(story, cancel, a, &body)))
+        return a->failure;
+    struct ledger_undo_act item = {.operation_id = asked.operation_id,
+                                   .kind = span_of(cancel ? "remote_cancel" : "compensate"),
+                                   .tool = asked.tool,
+                                   .digest = digest_span(body, a->arena),
+                                   .capability = asked.capability,
+                                   .declaration = asked.declaration,
+                                   .by = asked.who};
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    item.body.text =
+        seal_value(seal, body, seal_undo_place(item.operation_id, item.kind, a->arena), a->arena);
+    const struct db_group group = {.items = &item, .n = 1};
+    struct ledger_undone *r;
+    if (!admin_call(a, &op_compensate, NULL, &group, a->arena, &r, NULL))
+        return a->failure;
+    const struct op_answer answer = {.outcome = r->outcome,
+                                     .operation_id = r->operation_id,
+                                     .status = r->status,
+                                     .detail = r->detail};
+    return answer_json(&answer, a->arena);
+}

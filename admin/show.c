@@ -1,0 +1,44 @@
+// Stories, opened and masked.
+#include "admin/admin_int.h"
+
+#include "schemas/mask.h"
+#include "schemas/seal.h"
+
+struct span story_for_people(const struct config *cfg, struct span story, struct arena *arena)
+{
+    struct seal *seal CLEANUP(seal_drop) = seal_new(cfg);
+    const struct seal_scope none = {0};
+    struct span opened = SPAN_NULL, why;
+    if (seal_document(seal, SEAL_ACT_SHOW, story, &none, arena, &opened, &why) != SEAL_OPENED)
+        return SPAN_LIT("null"); // what cannot be opened is a text that says so
+    return mask_story(cfg, opened, arena);
+}
+
+bool story_for_use(const struct config *cfg, struct span story, struct arena *arena,
+                   struct span *ret, struct span *ret_why)
+{
+    struct seal *seal CLEANUP(seal_drop) = seal_new(cfg);
+    const struct seal_scope none = {0};
+    return seal_document(seal, SEAL_ACT_OPEN, story, &none, arena, ret, ret_why) == SEAL_OPENED;
+}
+
+struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run)
+{
+    struct story_in in = {.tenant = tenant, .task = span_of(task_or_run)};
+    in.run.is_null = !uuid_parse(in.task, &in.run.v);
+    struct story_row *rows;
+    size_t n;
+    if (!admin_call(a, &read_story, &in, NULL, a->arena, &rows, &n))
+        return a->failure;
+    if (n == 0 || span_is_null(rows[0].story.text))
+        return admin_fail(a, OUTCOME_MISSING,
+                          "check the spelling and --tenant; a submission that was refused is in "
+                          "holdfast dlq list",
+                          "there is no %s %s", in.run.is_null ? "task" : "run", task_or_run);
+    struct admin_reply reply = {.json = story_for_people(a->cfg, rows[0].story.text, a->arena)};
+    struct json_error problem;
+    struct json_limits limits = {.any_number = true};
+    if (!json_parse(reply.json, &limits, a->arena, &reply.value, &problem))
+        return (struct admin_reply){.json = reply.json, .note = problem.detail};
+    return reply;
+}

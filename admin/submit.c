@@ -1,0 +1,100 @@
+// Writes records to the tasks topic. The pod that reads them validates them.
+#include "admin/admin_int.h"
+
+#include <stdio.h>
+
+enum { FLUSH_MS = 30000, POLL_MS = 100 };
+
+struct submission {
+    struct broker_producer *producer;
+    const char *topic;
+    const char *dedup; // --dedup, or NULL
+    struct admin *admin;
+    size_t sent, accepted;
+    char refused[512]; // why the broker did not take one; empty when all were taken
+};
+
+static void delivered(void *opaque, enum broker_result result, int32_t partition, int64_t offset,
+                      const char *text)
+{
+    struct submission *s = opaque;
+    (void)partition;
+    (void)offset;
+    if (result == BROKER_OK)
+        s->accepted++;
+    else
+        snprintf(s->refused, sizeof s->refused, "%s", text);
+}
+
+// Adds --dedup to a submission that has no dedup field of its own.
+static struct span with_dedup(const char *dedup, struct span record, const struct json_value *value,
+                              struct arena *arena)
+{
+    const struct json_value *type = json_get(value, "type");
+    if (dedup == NULL || !json_is(value, JSON_OBJECT) || json_get(value, "dedup") != NULL ||
+        (type != NULL && !span_eq_text(json_text(type), "submit")))
+        return record;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *copy = json_new_copy(b, value);
+    json_put_text(b, copy, "dedup", span_of(dedup));
+    return json_build(b, copy);
+}
+
+// The key is the task's id, so that the records of one task stay in order.
+bool admin_submit(struct submission *s, struct span record)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *value;
+    struct json_error problem;
+    if (!json_parse(record, NULL, arena, &value, &problem)) {
+        admin_fail(s->admin, OUTCOME_INVALID, "a record is one JSON object a line",
+                   "record %zu is no valid JSON: %.*s", s->sent + 1, SPAN_ARG(problem.detail));
+        return false;
+    }
+    struct broker_message message = {.topic = s->topic,
+                                     .partition = BROKER_BY_KEY,
+                                     .key = json_text(json_get(value, "task_id")),
+                                     .value = with_dedup(s->dedup, record, value, arena)};
+    struct broker_error error;
+    enum broker_result result;
+    while ((result = broker_produce(s->producer, &message, delivered, s, &error)) == BROKER_RETRY)
+        broker_producer_poll(s->producer, POLL_MS);
+    if (result != BROKER_OK) {
+        admin_fail(s->admin, OUTCOME_KAFKA_ERROR, "holdfast topics check", "record %zu: %s",
+                   s->sent + 1, error.text);
+        return false;
+    }
+    s->sent++;
+    return true;
+}
+
+struct submission *admin_submit_begin(struct admin *a, const char *dedup)
+{
+    if (admin_broker(a) == NULL)
+        return NULL;
+    struct submission *s = arena_alloc(a->arena, sizeof *s);
+    s->admin = a;
+    s->dedup = dedup;
+    s->topic = arena_printf(a->arena, "%stasks", a->cfg->topics.prefix);
+    struct broker_error error;
+    char cluster[128];
+    if (broker_cluster_id(a->broker, 10000, cluster, sizeof cluster, &error) == BROKER_OK &&
+        broker_producer_open(a->broker, &s->producer, &error) == BROKER_OK)
+        return s;
+    admin_fail(a, OUTCOME_KAFKA_ERROR, "check kafka.bootstrap.servers: holdfast doctor",
+               "Kafka: %s", error.text);
+    return NULL;
+}
+
+struct admin_reply admin_submit_end(struct submission *s)
+{
+    if (broker_flush(s->producer, FLUSH_MS) != BROKER_OK)
+        snprintf(s->refused, sizeof s->refused, "no answer within %d s", FLUSH_MS / 1000);
+    broker_producer_close(s->producer);
+    struct json_builder *b = json_builder_new(s->admin->arena);
+    struct json_node *o = json_new_object(b);
+    json_put_integer(b, o, "sent", (int64_t)s->sent);
+    json_put_integer(b, o, "accepted", (int64_t)s->accepted);
+    return admin_reply(s->accepted == s->sent ? OUTCOME_OK : OUTCOME_KAFKA_ERROR, b, o,
+                       span_of(s->refused));
+}
