@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/uuid.h"
 
 static int64_t read_clock(clockid_t id)
 {
@@ -79,4 +80,16 @@ char *clock_format(int64_t wall_us, char buf[CLOCK_TEXT_SIZE])
     size_t n = strftime(buf, CLOCK_TEXT_SIZE, "%Y-%m-%dT%H:%M:%S", &tm);
     snprintf(buf + n, CLOCK_TEXT_SIZE - n, ".%06ldZ", (long)rest);
     return buf;
+}
+
+int64_t clock_backoff_ms(int32_t failures, int64_t first_ms, int64_t last_ms)
+{
+    int64_t ms = first_ms > 0 ? first_ms : 1;
+    for (int32_t i = 0; i < failures && ms < last_ms; i++)
+        ms *= 2;
+    if (ms > last_ms)
+        ms = last_ms;
+    uint16_t random;
+    uuid_random_bytes(&random, sizeof(random));
+    return ms / 2 + ms * random / (2 * (int64_t)UINT16_MAX);
 }

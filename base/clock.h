@@ -28,4 +28,7 @@ char *clock_format(int64_t wall_us, char buf[CLOCK_TEXT_SIZE]);
 /* Seam for tests: replaces both clocks until called with NULL. Not while other threads run. */
 void clock_replace(int64_t (*mono_us)(void), int64_t (*wall_us)(void));
 
+/* first_ms doubled `failures` times, at most last_ms, then reduced at random by up to half. */
+int64_t clock_backoff_ms(int32_t failures, int64_t first_ms, int64_t last_ms);
+
 #endif

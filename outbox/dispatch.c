@@ -155,16 +155,7 @@ void dispatch_refuse(struct dispatch *d, const char *fault, const char *detail)
 
 int64_t dispatch_back_off_ms(const struct config_dispatch *config, int32_t attempts)
 {
-    int64_t ms = config->retry_ms;
-    for (int32_t i = 1; i < attempts && ms < config->retry_max_ms; i++) {
-        ms *= 2;
-    }
-    if (ms > config->retry_max_ms) {
-        ms = config->retry_max_ms;
-    }
-    uint32_t random = 0;
-    uuid_random_bytes(&random, sizeof random);
-    return ms / 2 + (int64_t)(random % (uint32_t)(ms / 2 + 1));
+    return clock_backoff_ms(attempts - 1, config->retry_ms, config->retry_max_ms);
 }
 
 void dispatch_enqueue(struct dispatch *d)

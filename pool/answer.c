@@ -6,6 +6,7 @@
 #include "pool/exec_int.h"
 #include "pool/signals_int.h"
 #include "schemas/canon.h"
+#include "schemas/intent.h"
 #include "schemas/message.h"
 #include "schemas/rfc3339.h"
 
@@ -151,13 +152,6 @@ static bool unknown_tool(struct reading *r, size_t index, struct span name)
                   index, SPAN_ARG(name), SPAN_ARG(near));
 }
 
-static struct span identity(struct reading *r, struct uuid run, struct span step, int64_t version)
-{
-    char text[UUID_TEXT_SIZE];
-    return span_of(arena_printf(r->arena, "%.*s/%s/%.*s/%d", SPAN_ARG(r->session->tenant),
-                                uuid_format(run, text), SPAN_ARG(step), (int)version));
-}
-
 static bool read_intent(struct reading *r, const struct json_value *v, size_t index,
                         struct fence_intent *ret)
 {
@@ -186,7 +180,8 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
     if (tool == NULL)
         return unknown_tool(r, index, name);
     struct span body = request != NULL ? canon_write(request, r->arena) : SPAN_LIT("{}");
-    struct span operation_id = identity(r, r->session->run_id, step, version);
+    struct span operation_id =
+        intent_operation_id(r->session->tenant, r->session->run_id, step, version, r->arena);
     *ret = (struct fence_intent){
         .operation_id = operation_id,
         .step = arena_dup(r->arena, step),
@@ -196,8 +191,10 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
         .body = {body},
         .capability = tool->capability,
         .declaration = {tool->declaration},
-        .external_key = tool->submission_key ? identity(r, r->session->first_run_id, step, version)
-                                             : operation_id,
+        .external_key = tool->submission_key
+                            ? intent_operation_id(r->session->tenant, r->session->first_run_id,
+                                                  step, version, r->arena)
+                            : operation_id,
         .after_settled = json_bool(json_get(v, "after_settled")),
         .compensates = arena_dup(r->arena, json_text(json_get(v, "compensates"))),
     };

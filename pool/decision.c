@@ -56,15 +56,3 @@ struct span decision_failure_field(struct span failure, const char *member, stru
     return json_parse(failure, NULL, arena, &v, &error) ? json_text(json_get(v, member))
                                                         : SPAN_NULL;
 }
-
-int64_t decision_backoff_ms(int32_t failures, int64_t first_ms, int64_t last_ms)
-{
-    int64_t ms = first_ms > 0 ? first_ms : 1;
-    for (int32_t i = 0; i < failures && ms < last_ms; i++)
-        ms *= 2;
-    if (ms > last_ms)
-        ms = last_ms;
-    uint16_t random;
-    uuid_random_bytes(&random, sizeof(random));
-    return ms / 2 + ms * random / (2 * (int64_t)UINT16_MAX);
-}

@@ -56,7 +56,4 @@ struct span decision_failure(struct arena *arena, const char *reason, struct spa
 /* A string field of such a failure, or SPAN_NULL. "detail" may quote a payload. */
 struct span decision_failure_field(struct span failure, const char *member, struct arena *arena);
 
-/* Back-off of a handler's nth failure (from 0), with jitter. */
-int64_t decision_backoff_ms(int32_t failures, int64_t first_ms, int64_t last_ms);
-
 #endif

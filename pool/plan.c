@@ -5,6 +5,7 @@
 
 #include "pool/plan_int.h"
 #include "schemas/canon.h"
+#include "schemas/intent.h"
 
 enum step_state { STEP_ABSENT, STEP_OPEN, STEP_SUCCEEDED, STEP_FAILED };
 
@@ -174,13 +175,6 @@ static const struct plan_tool *tool_of(const struct evaluation *e, struct span n
     return NULL;
 }
 
-static struct span identity(struct evaluation *e, struct uuid run, const struct plan_step *step)
-{
-    char text[UUID_TEXT_SIZE];
-    return span_of(arena_printf(e->arena, "%.*s/%s/%.*s/%d", SPAN_ARG(e->run->tenant),
-                                uuid_format(run, text), SPAN_ARG(step->id), (int)step->version));
-}
-
 static bool add_intent(struct evaluation *e, size_t index)
 {
     const struct plan_step *step = &e->graph.steps[index];
@@ -198,7 +192,8 @@ static bool add_intent(struct evaluation *e, size_t index)
     if (!resolve_request(e, step, &body))
         return false;
     struct plan_intent *intent = &e->ret->intents[e->ret->intent_n++];
-    struct span operation_id = identity(e, e->run->run_id, step);
+    struct span operation_id =
+        intent_operation_id(e->run->tenant, e->run->run_id, step->id, step->version, e->arena);
     *intent = (struct plan_intent){
         .operation_id = operation_id,
         .step = step->id,
@@ -207,8 +202,10 @@ static bool add_intent(struct evaluation *e, size_t index)
         .body = body,
         .capability = tool->capability,
         .declaration = tool->declaration,
-        .external_key =
-            tool->submission_key ? identity(e, e->run->first_run_id, step) : operation_id,
+        .external_key = tool->submission_key
+                            ? intent_operation_id(e->run->tenant, e->run->first_run_id, step->id,
+                                                  step->version, e->arena)
+                            : operation_id,
         .version = step->version,
     };
     return true;

@@ -179,8 +179,7 @@ static void fail_attempt(struct pool *p, struct session *s, struct span failure)
 {
     int64_t first_ms = s->config ? s->config->retry_ms : 1000,
             last_ms = s->config ? s->config->retry_max_ms : 60000;
-    struct decision d =
-        decision_retry(failure, decision_backoff_ms(s->failures, first_ms, last_ms));
+    struct decision d = decision_retry(failure, clock_backoff_ms(s->failures, first_ms, last_ms));
     d.word = "attempt_failed";
     d.by_pool = true;
     decision_consume(&d, s->signals, s->step);

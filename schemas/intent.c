@@ -172,3 +172,11 @@ bool relay_identity_decode(struct span value, struct arena *arena, struct relay_
     *ret = found;
     return true;
 }
+
+struct span intent_operation_id(struct span tenant, struct uuid run, struct span step,
+                                int64_t version, struct arena *arena)
+{
+    char text[UUID_TEXT_SIZE];
+    return span_of(arena_printf(arena, "%.*s/%s/%.*s/%d", SPAN_ARG(tenant), uuid_format(run, text),
+                                SPAN_ARG(step), (int)version));
+}

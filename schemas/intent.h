@@ -59,4 +59,8 @@ struct span relay_identity_encode(const struct relay_identity *identity, struct 
 MUST_CHECK bool relay_identity_decode(struct span value, struct arena *arena,
                                       struct relay_identity *ret, struct json_error *ret_error);
 
+/* "tenant/run/step/version", in the arena. */
+struct span intent_operation_id(struct span tenant, struct uuid run, struct span step,
+                                int64_t version, struct arena *arena);
+
 #endif

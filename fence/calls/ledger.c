@@ -1,6 +1,23 @@
 // fence/calls/ledger.c: descriptor rows of the ledger's and the relay's functions.
 #include "fence/calls/ledger.h"
 
+#include <string.h>
+
+// Copies the only row of a call to ret. For a row of one column, ret may be that column's type.
+static enum outcome single_row(struct fence *lane, const struct db_call *call, const void *in,
+                               struct arena *arena, void *ret, size_t size)
+{
+    void *rows = NULL;
+    size_t n = 0;
+    CHECK(size == call->columns[0].stride);
+    enum outcome outcome = fence_call(lane, call, in, NULL, arena, &rows, &n);
+    if (outcome != OUTCOME_OK || n != 1) {
+        return outcome == OUTCOME_OK ? OUTCOME_DB_DRIFT : outcome;
+    }
+    memcpy(ret, rows, size);
+    return OUTCOME_OK;
+}
+
 // ---- claims ----
 
 #define CLAIM(member) DB_SCALAR(struct ledger_claim, member)
@@ -222,16 +239,7 @@ enum outcome ledger_position(struct fence *lane, int32_t shard, struct db_int ma
                              struct arena *arena, struct ledger_position *ret)
 {
     const struct position_in in = {.shard = shard, .max_age_ms = max_age_ms};
-    struct ledger_position *rows = NULL;
-    size_t n = 0;
-    enum outcome outcome = fence_call(lane, &relay_position, &in, NULL, arena, &rows, &n);
-    if (outcome == OUTCOME_OK && n != 1) {
-        return OUTCOME_DB_DRIFT;
-    }
-    if (outcome == OUTCOME_OK) {
-        *ret = rows[0];
-    }
-    return outcome;
+    return single_row(lane, &relay_position, &in, arena, ret, sizeof *ret);
 }
 
 // ---- durability, gate, facts ----
@@ -271,16 +279,7 @@ enum outcome ledger_relay_checked(struct fence *lane, const struct ledger_shard 
                                         .epoch = shard->epoch,
                                         .server_start = server_start,
                                         .closed_for = closed_for};
-    struct only_outcome *rows = NULL;
-    size_t n = 0;
-    enum outcome outcome = fence_call(lane, &relay_checked, &in, NULL, arena, &rows, &n);
-    if (outcome == OUTCOME_OK && n != 1) {
-        return OUTCOME_DB_DRIFT;
-    }
-    if (outcome == OUTCOME_OK) {
-        *ret_outcome = rows[0].outcome;
-    }
-    return outcome;
+    return single_row(lane, &relay_checked, &in, arena, ret_outcome, sizeof *ret_outcome);
 }
 
 struct relay_doubt_in {
@@ -300,16 +299,7 @@ enum outcome ledger_relay_doubt(struct fence *lane, const struct ledger_shard *s
 {
     const struct relay_doubt_in in = {
         .shard = shard->shard, .owner = shard->owner, .epoch = shard->epoch, .doubted = doubted};
-    struct only_outcome *rows = NULL;
-    size_t n = 0;
-    enum outcome outcome = fence_call(lane, &relay_doubt, &in, NULL, arena, &rows, &n);
-    if (outcome == OUTCOME_OK && n != 1) {
-        return OUTCOME_DB_DRIFT;
-    }
-    if (outcome == OUTCOME_OK) {
-        *ret_outcome = rows[0].outcome;
-    }
-    return outcome;
+    return single_row(lane, &relay_doubt, &in, arena, ret_outcome, sizeof *ret_outcome);
 }
 
 struct relay_share_in {
@@ -330,16 +320,7 @@ enum outcome ledger_relay_share(struct fence *lane, struct span owner, struct db
                                 struct db_int out_ms, struct arena *arena, int32_t *ret_share)
 {
     const struct relay_share_in in = {.owner = owner, .ttl_ms = ttl_ms, .out_ms = out_ms};
-    struct relay_share_out *rows = NULL;
-    size_t n = 0;
-    enum outcome outcome = fence_call(lane, &relay_share, &in, NULL, arena, &rows, &n);
-    if (outcome == OUTCOME_OK && n != 1) {
-        return OUTCOME_DB_DRIFT;
-    }
-    if (outcome == OUTCOME_OK) {
-        *ret_share = rows[0].share;
-    }
-    return outcome;
+    return single_row(lane, &relay_share, &in, arena, ret_share, sizeof *ret_share);
 }
 
 enum outcome ledger_gate_close(struct fence *lane, struct span by, struct span reason,
@@ -353,16 +334,7 @@ enum outcome ledger_gate_close(struct fence *lane, struct span by, struct span r
 
 enum outcome ledger_facts(struct fence *lane, struct arena *arena, struct server_row *ret)
 {
-    struct server_row *rows = NULL;
-    size_t n = 0;
-    enum outcome outcome = fence_call(lane, &read_server, NULL, NULL, arena, &rows, &n);
-    if (outcome == OUTCOME_OK && n != 1) {
-        return OUTCOME_DB_DRIFT;
-    }
-    if (outcome == OUTCOME_OK) {
-        *ret = rows[0];
-    }
-    return outcome;
+    return single_row(lane, &read_server, NULL, arena, ret, sizeof *ret);
 }
 
 const struct db_call *const ledger_calls[] = {

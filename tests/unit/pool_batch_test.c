@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "pool/commit_int.h"
 #include "pool/record_int.h"
@@ -350,9 +351,9 @@ static void backoff_grows_to_its_limit(void **state)
 {
     (void)state;
     for (int i = 0; i < 200; i++) {
-        assert_in_range(decision_backoff_ms(0, 1000, 60000), 500, 1000);
-        assert_in_range(decision_backoff_ms(3, 1000, 60000), 4000, 8000);
-        assert_in_range(decision_backoff_ms(40, 1000, 60000), 30000, 60000);
+        assert_in_range(clock_backoff_ms(0, 1000, 60000), 500, 1000);
+        assert_in_range(clock_backoff_ms(3, 1000, 60000), 4000, 8000);
+        assert_in_range(clock_backoff_ms(40, 1000, 60000), 30000, 60000);
     }
 }
 
