@@ -35,16 +35,6 @@ bool log_enabled(enum log_level level)
     return (int)level >= atomic_load_explicit(&least, memory_order_relaxed);
 }
 
-bool log_level_parse(const char *word, enum log_level *ret)
-{
-    for (size_t i = 0; i < COUNT_OF(level_words); i++)
-        if (strcmp(word, level_words[i]) == 0) {
-            *ret = (enum log_level)i;
-            return true;
-        }
-    return false;
-}
-
 static void add_member(struct text *line, const char *name)
 {
     text_add_str(line, line->n > 1 ? ",\"" : "\"");

@@ -58,7 +58,6 @@ void log_write(enum log_level level, const char *event, ...);
 
 void log_set_level(enum log_level level); /* default LOG_INFO */
 bool log_enabled(enum log_level level);
-MUST_CHECK bool log_level_parse(const char *word, enum log_level *ret);
 
 /* Appends to that file from now on (NULL: stderr), opened anew by log_reopen after a rotation.
  * False: cannot be opened (errno); the log stays where it was. */

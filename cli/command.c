@@ -19,7 +19,6 @@ struct given {
 
 struct invocation {
     const struct command *command;
-    const char *program;
     struct given given[MAX_GIVEN];
     size_t given_n;
     char **arguments;
@@ -58,16 +57,6 @@ int say_usage(const struct invocation *inv, const char *format, ...)
     if (inv->command->cannot != NULL)
         inv->command->cannot(why);
     return EXIT_CANNOT_RUN;
-}
-
-const struct command *invocation_command(const struct invocation *inv)
-{
-    return inv->command;
-}
-
-const char *invocation_program(const struct invocation *inv)
-{
-    return inv->program;
 }
 
 const char *invocation_value(const struct invocation *inv, const char *option)
@@ -300,7 +289,7 @@ int command_main(int argc, char **argv)
     const struct command *command = find(argc, argv, &words);
     if (command == NULL)
         return without_command(argc, argv);
-    struct invocation inv = {.command = command, .program = argv[0]};
+    struct invocation inv = {.command = command};
     // getopt starts after its first word, so the last word of the name stands for the program.
     if (!read_options(&inv, argc - words, argv + words))
         return EXIT_CANNOT_RUN;

@@ -55,7 +55,6 @@ int command_main(int argc, char **argv);
 
 // What the user typed. Values are NULL when the option was not given; the last of a repeated one
 // wins.
-const struct command *invocation_command(const struct invocation *inv);
 const char *invocation_value(const struct invocation *inv, const char *option);
 bool invocation_flag(const struct invocation *inv, const char *option);
 size_t invocation_count(const struct invocation *inv);
@@ -63,7 +62,6 @@ const char *invocation_argument(const struct invocation *inv, size_t i);
 // Calls fn for every value of a repeated option, in the order typed.
 void invocation_each(const struct invocation *inv, const char *option,
                      void (*fn)(const char *value, void *opaque), void *opaque);
-const char *invocation_program(const struct invocation *inv); // argv[0]
 
 // A whole number with a range; prints a usage error that names option and range.
 bool invocation_integer(const struct invocation *inv, const char *option, long min, long max,

@@ -113,18 +113,3 @@ int64_t remote_requests(struct remote *r)
     LOCK_SCOPE(&r->lock);
     return r->requests;
 }
-
-int64_t remote_executions(struct remote *r)
-{
-    LOCK_SCOPE(&r->lock);
-    return r->executions;
-}
-
-int64_t remote_repeated(struct remote *r)
-{
-    LOCK_SCOPE(&r->lock);
-    int64_t n = 0;
-    for (size_t i = 0; i < r->n; i++)
-        n += r->effects[i].executed > 1;
-    return n;
-}

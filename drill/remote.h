@@ -18,9 +18,6 @@ uint16_t remote_port(const struct remote *r);
 // Executions under that key (of a path without /key: with that header).
 int64_t remote_executed(struct remote *r, const char *key);
 int64_t remote_requests(struct remote *r);
-int64_t remote_executions(struct remote *r);
-// Keys that were executed more than once.
-int64_t remote_repeated(struct remote *r);
 // The highest epoch that a request with this key named; -1 for none.
 int64_t remote_epoch(struct remote *r, const char *key);
 

@@ -226,11 +226,6 @@ static void write_value(struct canon_out *out, const struct json_value *v)
     }
 }
 
-void canon_value(struct canon_out *out, const struct json_value *v)
-{
-    write_value(out, v);
-}
-
 struct span canon_write(const struct json_value *v, struct arena *arena)
 {
     struct canon_out out = {.arena = arena};

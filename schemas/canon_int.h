@@ -27,7 +27,6 @@ static inline void canon_bytes(struct canon_out *out, const char *p, size_t n)
 }
 
 void canon_text(struct canon_out *out, struct span s); /* quoted and escaped */
-void canon_value(struct canon_out *out, const struct json_value *v);
 struct span canon_end(struct canon_out *out); /* ends in NUL */
 
 #endif

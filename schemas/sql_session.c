@@ -14,7 +14,6 @@ struct sql_session {
     PGresult *rows; /* of the last statement that had some */
     bool busy, failed;
     struct text error;
-    char sqlstate[6];
 };
 
 static void quote(struct text *t, const char *keyword, const char *value)
@@ -121,30 +120,28 @@ bool sql_session_broken(const struct sql_session *s)
     return PQstatus(s->conn) != CONNECTION_OK;
 }
 
-static void fail(struct sql_session *s, const char *sqlstate, const char *message)
+static void fail(struct sql_session *s, const char *message)
 {
     s->failed = true;
     text_reset(&s->error);
     text_add_str(&s->error, message);
     while (s->error.n > 0 && s->error.p[s->error.n - 1] == '\n')
         s->error.p[--s->error.n] = '\0';
-    snprintf(s->sqlstate, sizeof s->sqlstate, "%s", sqlstate != NULL ? sqlstate : "");
 }
 
 bool sql_session_send(struct sql_session *s, const char *sql)
 {
     if (s->busy) {
-        fail(s, NULL, "the session still waits for its last answer");
+        fail(s, "the session still waits for its last answer");
         return false;
     }
     PQclear(s->rows);
     s->rows = NULL;
     s->failed = false;
-    s->sqlstate[0] = '\0';
     text_reset(&s->error);
     s->busy = PQsendQuery(s->conn, sql) == 1;
     if (!s->busy)
-        fail(s, NULL, PQerrorMessage(s->conn));
+        fail(s, PQerrorMessage(s->conn));
     return s->busy;
 }
 
@@ -163,7 +160,7 @@ static void take_results(struct sql_session *s)
             continue;
         }
         if (status != PGRES_COMMAND_OK && status != PGRES_EMPTY_QUERY)
-            fail(s, PQresultErrorField(result, PG_DIAG_SQLSTATE), PQresultErrorMessage(result));
+            fail(s, PQresultErrorMessage(result));
         PQclear(result);
     }
 }
@@ -176,7 +173,7 @@ enum sql_state sql_session_wait(struct sql_session *s, int64_t timeout_us)
         struct pollfd fd = {.fd = PQsocket(s->conn),
                             .events = (short)(POLLIN | (unsent == 1 ? POLLOUT : 0))};
         if (unsent < 0 || fd.fd < 0 || PQconsumeInput(s->conn) != 1) {
-            fail(s, NULL, PQerrorMessage(s->conn));
+            fail(s, PQerrorMessage(s->conn));
             s->busy = false;
             break;
         }
@@ -194,15 +191,10 @@ enum sql_state sql_session_run(struct sql_session *s, const char *sql, int64_t t
         state = sql_session_wait(s, timeout_us);
     if (state != SQL_BUSY)
         return state;
-    fail(s, NULL, "no answer in time");
+    fail(s, "no answer in time");
     s->busy = false;
     PQreset(s->conn); // what it waited for must not be answered to the next statement
     return SQL_FAILED;
-}
-
-int sql_session_rows(const struct sql_session *s)
-{
-    return s->rows != NULL ? PQntuples(s->rows) : 0;
 }
 
 const char *sql_session_value(const struct sql_session *s, int row, int column)
@@ -215,9 +207,4 @@ const char *sql_session_value(const struct sql_session *s, int row, int column)
 const char *sql_session_error(const struct sql_session *s)
 {
     return text_span(&s->error).p;
-}
-
-const char *sql_session_sqlstate(const struct sql_session *s)
-{
-    return s->sqlstate;
 }

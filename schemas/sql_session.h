@@ -49,11 +49,9 @@ enum sql_state sql_session_wait(struct sql_session *s, int64_t timeout_us);
 /* Both in one. A time-out closes the connection and counts as failed. */
 enum sql_state sql_session_run(struct sql_session *s, const char *sql, int64_t timeout_us);
 
-int sql_session_rows(const struct sql_session *s);
 /* "" for NULL and for what is not there. */
 const char *sql_session_value(const struct sql_session *s, int row, int column);
-const char *sql_session_error(const struct sql_session *s);    /* "" when there is none */
-const char *sql_session_sqlstate(const struct sql_session *s); /* "" when it is not the server's */
+const char *sql_session_error(const struct sql_session *s); /* "" when there is none */
 bool sql_session_broken(const struct sql_session *s);
 
 #endif
