@@ -6,11 +6,14 @@ set(HOLDFAST_SQL_SCRIPT "${CMAKE_CURRENT_LIST_FILE}")
 
 function(holdfast_embed_sql output)
     file(GLOB_RECURSE inputs CONFIGURE_DEPENDS "${CMAKE_SOURCE_DIR}/schemas/sql/*.sql")
+    # A renamed file keeps its timestamp, so the output also depends on the list of names.
+    file(CONFIGURE OUTPUT "${output}.inputs" CONTENT "${inputs}" @ONLY)
     add_custom_command(
         OUTPUT "${output}"
         COMMAND "${CMAKE_COMMAND}" "-DSQL_DIR=${CMAKE_SOURCE_DIR}/schemas/sql" "-DOUTPUT=${output}"
             -P "${HOLDFAST_SQL_SCRIPT}"
-        DEPENDS ${inputs} "${CMAKE_SOURCE_DIR}/schemas/sql/functions/ORDER" "${HOLDFAST_SQL_SCRIPT}"
+        DEPENDS ${inputs} "${output}.inputs"
+            "${CMAKE_SOURCE_DIR}/schemas/sql/functions/ORDER" "${HOLDFAST_SQL_SCRIPT}"
         COMMENT "Embedding schemas/sql"
         VERBATIM)
     # The plain library and the one with stop points both compile it: one command makes it for both.
