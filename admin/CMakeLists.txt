@@ -1,1 +1,1 @@
-holdfast_room(admin DEPENDS base config schemas broker fence pool)
+holdfast_room(admin DEPENDS base config schemas db broker fence pool)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "schemas/migrate.h"
+#include "db/migrate.h"
 
 struct admin_reply admin_fail(struct admin *a, enum outcome outcome, const char *fix,
                               const char *format, ...)

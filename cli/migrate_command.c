@@ -1,7 +1,7 @@
 // holdfast migrate: installs, upgrades, prints and checks the SQL.
 #include "cli/commands.h"
 #include "cli/session.h"
-#include "schemas/migrate.h"
+#include "db/migrate.h"
 
 static int report(const struct invocation *inv, enum outcome outcome, const struct text *lines)
 {

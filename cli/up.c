@@ -16,7 +16,7 @@
 #include "base/arena.h"
 #include "base/clock.h"
 #include "base/text.h"
-#include "schemas/migrate.h"
+#include "db/migrate.h"
 
 enum {
     MAX_PODS = 64,

@@ -1,1 +1,1 @@
-holdfast_room(drill DEPENDS base config net schemas broker fence)
+holdfast_room(drill DEPENDS base config net schemas db broker fence)

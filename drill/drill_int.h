@@ -14,11 +14,11 @@
 #include "base/process.h"
 #include "base/text.h"
 #include "broker/broker.h"
+#include "db/sql_session.h"
 #include "drill/commands.h"
 #include "drill/drill.h"
 #include "drill/proxy.h"
 #include "drill/remote.h"
-#include "schemas/sql_session.h"
 
 enum {
     DRILL_MAX_PODS = 40,  // of one letter

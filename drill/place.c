@@ -10,9 +10,9 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/uuid.h"
+#include "db/migrate.h"
 #include "drill/drill_int.h"
 #include "fence/prefilter.h"
-#include "schemas/migrate.h"
 
 #define MARK "made by holdfast drill"
 

@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "db/migrate.h"
 #include "drill/drill_int.h"
 #include "schemas/json.h"
-#include "schemas/migrate.h"
 
 static const char *result_word(enum letter_result result)
 {

@@ -8,8 +8,8 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "db/migrate.h"
 #include "fence/fence_int.h"
-#include "schemas/migrate.h"
 
 /* 40001 and 40P01 roll a short transaction back: it is offered again this often, after a short
  * random pause. */

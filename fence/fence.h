@@ -27,7 +27,7 @@
 #include "base/span.h"
 #include "base/uuid.h"
 #include "config/config.h"
-#include "schemas/db.h"
+#include "db/db.h"
 #include "schemas/message.h"
 #include "schemas/seal.h"
 

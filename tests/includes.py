@@ -5,7 +5,7 @@
     tests/includes.py --self-test  check that each rule finds its offence
 
 Rules: the include table (cmake/includes.txt); no file named util, misc, common or helpers;
-no unbounded string functions; no SQL in C outside of schemas; every SQL function in functions/ORDER, once; no option
+no unbounded string functions; no SQL in C outside of db; every SQL function in functions/ORDER, once; no option
 that nothing reads.
 """
 import fnmatch
@@ -31,7 +31,7 @@ COMMENT = re.compile(r"/\*.*?\*/|//[^\n]*", re.S)
 
 class Table:
     def __init__(self, text):
-        self.rooms, self.third, self.never = {}, {}, {}
+        self.rooms, self.third = {}, {}
         self.libc, self.free, self.sql = [], set(), set()
         for line in text.splitlines():
             line = line.split("#")[0].strip()
@@ -44,8 +44,6 @@ class Table:
                 self.free |= set(rest.split())
             elif head == "sql":
                 self.sql |= set(rest.split())
-            elif head.startswith("never "):
-                self.never[head.split()[1]] = rest.split()
             else:
                 rooms, _, third = rest.partition("|")
                 self.rooms[head] = set(rooms.split()) | {head}
@@ -62,8 +60,6 @@ class Table:
                 return f"{room} may not include {first}"
             if header.endswith("_int.h") and first != room:
                 return f"{header} is private to {first}"
-            if header in self.never.get(room, ()):
-                return f"{room} may not include {header}"
             return None
         for pattern, owner in self.third.items():
             if fnmatch.fnmatch(header, pattern):
@@ -101,7 +97,7 @@ def check_c(table, relative, text):
         if room in table.rooms and not {room, str(relative)} & table.sql:
             for literal in STRING.findall(line):
                 if SQL.search(literal) and SQL_START.search(literal) and "…" not in literal: # … is advice for people
-                    yield number, "SQL outside of schemas"
+                    yield number, "SQL outside of db"
 
 
 def check_order(root):
@@ -145,15 +141,15 @@ def check(root, table):
 
 OFFENCES = {
     "pool/a.c": ('#include "outbox/outbox.h"\n', "pool may not include outbox"),
-    "pool/b.c": ("#include <libpq-fe.h>\n", "<libpq-fe.h> belongs to the room schemas"),
+    "pool/b.c": ("#include <libpq-fe.h>\n", "<libpq-fe.h> belongs to the room db"),
     "pool/c.c": ('#include "fence/fence_int.h"\n', "fence/fence_int.h is private to fence"),
-    "pool/d.c": ('#include "schemas/db.h"\n', "pool may not include schemas/db.h"),
+    "pool/d.c": ('#include "db/db.h"\n', "pool may not include db"),
     "base/e.c": ("#include <jansson.h>\n", "jansson.h is not in cmake/includes.txt"),
     "base/f.c": ('#include "text.h"\n', "text.h is not in cmake/includes.txt (write room/header.h)"),
     "admin/k.c": ('void f(void) { puts("x"); }\n', "never prints"),
     "net/g.c": ('void f(char *s) { strcpy(s, "x"); }\n', "strcpy has no bound or no error"),
-    "fence/h.c": ('const char *q = "select n from t";\n', "SQL outside of schemas"),
-    "cli/i.c": ('const char *q = "UPDATE x SET y = 1";\n', "SQL outside of schemas"),
+    "fence/h.c": ('const char *q = "select n from t";\n', "SQL outside of db"),
+    "cli/i.c": ('const char *q = "UPDATE x SET y = 1";\n', "SQL outside of db"),
     "cli/string_utils.c": ("\n", "the name says nothing"),
     "schemas/sql/functions/lost.sql": ("select 1;\n", "not in ORDER"),
     "config/options.tbl.h": ("OPTION(pool, used, INT)\nOPTION(pool, idle, INT)\n", "nothing reads pool.idle"),
@@ -163,7 +159,7 @@ INNOCENT = {
                    '/* strcpy( and "select a from b" */ int f(char *s) { return snprintf(s, 3, "gets(x)"); }\n'
                    'const char *t = "cannot update the state; select another run from the list";\n',
     "outbox/good.c": "int f(const struct config *c) { return c->pool.used; }\n",
-    "schemas/good.c": '#include <libpq-fe.h>\nconst char *q = "select n from t";\n',
+    "db/good.c": '#include <libpq-fe.h>\nconst char *q = "select n from t";\n',
     "schemas/sql/functions/ORDER": "good.sql\n",
     "schemas/sql/functions/good.sql": "select 1;\n",
 }

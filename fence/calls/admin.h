@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_FENCE_CALLS_ADMIN_H
 #define HOLDFAST_FENCE_CALLS_ADMIN_H
 
-#include "schemas/db.h"
+#include "db/db.h"
 
 struct op_story_in {
     struct span operation_id;

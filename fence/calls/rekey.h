@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_FENCE_CALLS_REKEY_H
 #define HOLDFAST_FENCE_CALLS_REKEY_H
 
-#include "schemas/db.h"
+#include "db/db.h"
 
 struct sealed_key_row {
     struct span key, part;

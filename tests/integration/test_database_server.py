@@ -74,12 +74,12 @@ class Pooler(stack.Server):
 
 
 class Probe:
-    """A process of schemas_probe.c."""
+    """A process of db_probe.c."""
 
     def __init__(self, build, dsn, timeout_ms=10000, wait_for_standby=False, pooler=False):
         options = "w" * wait_for_standby + "p" * pooler + "-"
         self.process = subprocess.Popen(
-            [os.path.join(build, "tests", "schemas_probe"), dsn, "probe", str(timeout_ms), options], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+            [os.path.join(build, "tests", "db_probe"), dsn, "probe", str(timeout_ms), options], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
         self.heard = queue.Queue()
         threading.Thread(target=self._listen, daemon=True).start()
 

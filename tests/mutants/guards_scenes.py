@@ -65,7 +65,7 @@ SHOWN = (
     of("strict_is_kept", "strict mode", "a pod that is told strict works where less is kept",
        (("cli/pod.c", "    if (cfg->failover.mode != FAILOVER_STRICT)\n", "    if (cfg->failover.mode <= FAILOVER_STRICT)\n"),)),
     of("schema_changed", "drift", "records are dead-lettered, runs failed and answers dropped while somebody mends the schema",
-       (("schemas/db_exchange.c", "    enum outcome o = OUTCOME_DB_DRIFT;\n    for", "    enum outcome o = OUTCOME_DB_BUG;\n    for"),)),
+       (("db/db_exchange.c", "    enum outcome o = OUTCOME_DB_DRIFT;\n    for", "    enum outcome o = OUTCOME_DB_BUG;\n    for"),)),
     of("end_in_silence", "the end of a pod", "a pod that nobody answers never ends",
        (("base/ending.c", "    return deadline_us < instant ? deadline_us : instant;\n", "    return instant < 0 ? instant : deadline_us;\n"),)),
 )

@@ -13,13 +13,13 @@
 #include <libpq-fe.h>
 
 #include "base/text.h"
+#include "db/db.h"
+#include "db/migrate.h"
 #include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
 #include "fence/calls/ledger.h"
 #include "fence/calls/rekey.h"
 #include "fence/fence_int.h"
-#include "schemas/db.h"
-#include "schemas/migrate.h"
 
 static const char *dsn;
 static char schema[32], iface[40], roles[32];

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the unit tests of a build folder with a PostgreSQL of their own.
 
-    tests/unit/run.py BUILD [ctest options]        e.g. tests/unit/run.py build/debug -R schemas_db -V
+    tests/unit/run.py BUILD [ctest options]        e.g. tests/unit/run.py build/debug -R db_ -V
 """
 import os
 import pathlib

@@ -15,7 +15,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/text.h"
-#include "schemas/db.h"
+#include "db/db.h"
 
 static const char *dsn;
 static char schema[64];

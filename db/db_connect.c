@@ -1,4 +1,4 @@
-#include "schemas/db.h"
+#include "db/db.h"
 
 #include <poll.h>
 #include <stdio.h>
@@ -9,7 +9,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
-#include "schemas/db_int.h"
+#include "db/db_int.h"
 
 struct db_history {
     struct lock lock;

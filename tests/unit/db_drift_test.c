@@ -11,7 +11,7 @@
 #include <cmocka.h>
 #include <libpq-fe.h>
 
-#include "schemas/db.h"
+#include "db/db.h"
 
 struct execute_in {
     struct span statement;

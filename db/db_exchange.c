@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/metric.h"
-#include "schemas/db_int.h"
+#include "db/db_int.h"
 
 static atomic_int standby_waits;
 

@@ -7,8 +7,8 @@
  * written to be run again. Placeholders: @schema@, @iface@, @role@. One transaction, under an
  * advisory lock and a lock_timeout; go direct, not through a transaction pooler. Thread: any, one
  * connection of its own. */
-#ifndef HOLDFAST_SCHEMAS_MIGRATE_H
-#define HOLDFAST_SCHEMAS_MIGRATE_H
+#ifndef HOLDFAST_DB_MIGRATE_H
+#define HOLDFAST_DB_MIGRATE_H
 
 #include <stdint.h>
 

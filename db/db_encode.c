@@ -2,7 +2,7 @@
 #include <limits.h>
 #include <string.h>
 
-#include "schemas/db_int.h"
+#include "db/db_int.h"
 
 /* PostgreSQL counts microseconds from 2000-01-01. */
 static const int64_t epoch_shift_us = INT64_C(946684800) * 1000000;

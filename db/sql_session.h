@@ -5,8 +5,8 @@
  * Ownership: closed by sql_session_close. Texts that are answered are borrowed until the next
  * statement of that session. Thread: one at a time. Errors: sentences of libpq and the server.
  * Never: used by a pod; what a pod asks goes through db.h. */
-#ifndef HOLDFAST_SCHEMAS_SQL_SESSION_H
-#define HOLDFAST_SCHEMAS_SQL_SESSION_H
+#ifndef HOLDFAST_DB_SQL_SESSION_H
+#define HOLDFAST_DB_SQL_SESSION_H
 
 #include <stdbool.h>
 #include <stdint.h>

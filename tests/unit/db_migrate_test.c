@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/text.h"
-#include "schemas/migrate.h"
+#include "db/migrate.h"
 
 static const char *dsn;
 static PGconn *admin;

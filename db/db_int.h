@@ -1,11 +1,11 @@
 /* Inside of the database call runtime; for db_*.c only. */
-#ifndef HOLDFAST_SCHEMAS_DB_INT_H
-#define HOLDFAST_SCHEMAS_DB_INT_H
+#ifndef HOLDFAST_DB_DB_INT_H
+#define HOLDFAST_DB_DB_INT_H
 
 #include <libpq-fe.h>
 
 #include "base/text.h"
-#include "schemas/db.h"
+#include "db/db.h"
 
 enum { DB_MAX_PARAMS = 64 };
 

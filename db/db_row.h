@@ -10,8 +10,8 @@
  * items)
  *
  * A NULL column reads as zero where the type has no place for NULL. */
-#ifndef HOLDFAST_SCHEMAS_DB_ROW_H
-#define HOLDFAST_SCHEMAS_DB_ROW_H
+#ifndef HOLDFAST_DB_DB_ROW_H
+#define HOLDFAST_DB_DB_ROW_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "schemas/embedded_sql.h"
-#include "schemas/migrate_int.h"
+#include "db/embedded_sql.h"
+#include "db/migrate_int.h"
 
 char *migrate_iface(const char *schema)
 {

@@ -1,4 +1,4 @@
-#include "schemas/sql_session.h"
+#include "db/sql_session.h"
 
 #include <poll.h>
 #include <stdlib.h>

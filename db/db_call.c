@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metric.h"
-#include "schemas/db_int.h"
+#include "db/db_int.h"
 
 static void add_columns(struct text *t, const struct db_call *call)
 {

@@ -1,7 +1,7 @@
 /* A database lane of the call runtime, driven line by line from test_database_server.py; answers
  * are JSON lines.
  *
- *   schemas_probe DSN SCHEMA CALL_TIMEOUT_MS OPTIONS     w: wait for standbys, p: a pooler stands
+ *   db_probe DSN SCHEMA CALL_TIMEOUT_MS OPTIONS     w: wait for standbys, p: a pooler stands
  * between dsn X       the next connects go there       connect    outcome, message, system,
  * timeline, pid write       one call of SCHEMA.note()        forget     forgets the known system
  *   waits       does anybody wait for a standby? (answered at once, also during a write)
@@ -16,7 +16,7 @@
 #include "base/memory.h"
 #include "base/queue.h"
 #include "base/text.h"
-#include "schemas/db.h"
+#include "db/db.h"
 
 struct note_row {
     int64_t n;

@@ -15,7 +15,7 @@
 #include "base/clock.h"
 #include "base/lock.h"
 #include "base/text.h"
-#include "schemas/db.h"
+#include "db/db.h"
 
 static const char *dsn;
 

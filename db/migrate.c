@@ -1,11 +1,11 @@
-#include "schemas/migrate.h"
+#include "db/migrate.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/memory.h"
-#include "schemas/db_int.h"
-#include "schemas/migrate_int.h"
+#include "db/db_int.h"
+#include "db/migrate_int.h"
 
 enum { LOCK_TIMEOUT_MS = 10000, CONNECT_TIMEOUT_MS = 10000 };
 

@@ -1,6 +1,6 @@
 /* The one way to call PostgreSQL. A struct db is one connection; a call is a table of descriptor
  * rows that name the members of hand-written structs; the SQL text, the binary arrays and the check
- * against the live database come from these rows. No SQL is written outside schemas.
+ * against the live database come from these rows. No SQL is written outside db and schemas/sql.
  *
  *   struct renew_in   { int64_t ttl_ms; };
  *   struct renew_item { struct uuid run_id; struct span owner; int64_t epoch; };
@@ -26,14 +26,14 @@
  *
  * Thread: a struct db is used by one thread at a time; a struct db_history by any.
  * Never: decides, retries or sleeps. */
-#ifndef HOLDFAST_SCHEMAS_DB_H
-#define HOLDFAST_SCHEMAS_DB_H
+#ifndef HOLDFAST_DB_DB_H
+#define HOLDFAST_DB_DB_H
 
 #include <stddef.h>
 
 #include "base/arena.h"
 #include "base/outcome.h"
-#include "schemas/db_row.h"
+#include "db/db_row.h"
 
 struct db;
 struct db_history;

@@ -1,7 +1,7 @@
 #include <endian.h>
 #include <string.h>
 
-#include "schemas/db_int.h"
+#include "db/db_int.h"
 
 static const int64_t epoch_shift_us = INT64_C(946684800) * 1000000;
 

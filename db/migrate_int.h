@@ -1,9 +1,9 @@
 /* Inside of migrate*.c. */
-#ifndef HOLDFAST_SCHEMAS_MIGRATE_INT_H
-#define HOLDFAST_SCHEMAS_MIGRATE_INT_H
+#ifndef HOLDFAST_DB_MIGRATE_INT_H
+#define HOLDFAST_DB_MIGRATE_INT_H
 
-#include "schemas/embedded_sql.h"
-#include "schemas/migrate.h"
+#include "db/embedded_sql.h"
+#include "db/migrate.h"
 
 enum { MIGRATE_SHARDS = 8 };
 

@@ -1,7 +1,7 @@
 /* schemas/sql inside of the program, in the order in which a migration runs it. Made by
  * cmake/HoldfastSql.cmake. */
-#ifndef HOLDFAST_SCHEMAS_EMBEDDED_SQL_H
-#define HOLDFAST_SCHEMAS_EMBEDDED_SQL_H
+#ifndef HOLDFAST_DB_EMBEDDED_SQL_H
+#define HOLDFAST_DB_EMBEDDED_SQL_H
 
 #include <stddef.h>
 
