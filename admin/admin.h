@@ -9,7 +9,7 @@
 #include "broker/broker.h"
 #include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 struct admin_reply {
     enum outcome outcome; // of CLASS_DONE if the request succeeded or the answer is yes

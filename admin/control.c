@@ -1,6 +1,6 @@
 // Cancel, retry and signal. Records pass through the decoder of the tasks topic.
 #include "admin/admin_int.h"
-#include "schemas/message.h"
+#include "schemas/messages/message.h"
 
 struct answer {
     enum outcome outcome;

@@ -1,7 +1,7 @@
 // Lists the dead letters.
 #include "admin/admin_int.h"
 
-#include "schemas/dead_letter.h"
+#include "schemas/messages/dead_letter.h"
 
 enum { SCAN_MS = 30000 };
 

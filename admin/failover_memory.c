@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "schemas/intent.h"
-#include "schemas/json.h"
-#include "schemas/result.h"
+#include "schemas/codec/json.h"
+#include "schemas/messages/intent.h"
+#include "schemas/messages/result.h"
 
 enum {
     FIRST_SLOTS = 1024,

@@ -1,10 +1,10 @@
 // Operations with an unknown outcome, and operator decisions about them.
 #include "admin/admin_int.h"
 #include "fence/calls/ledger.h"
-#include "schemas/canon.h"
-#include "schemas/seal.h"
-#include "schemas/tool_key.h"
-#include "schemas/undo.h"
+#include "schemas/codec/canon.h"
+#include "schemas/messages/undo.h"
+#include "schemas/protect/seal.h"
+#include "schemas/protect/tool_key.h"
 
 // to_show: what people may see of it.
 static const struct json_value *load_story(struct admin *a, struct span operation, bool to_show,

@@ -2,7 +2,7 @@
 #include "fence/calls/rekey.h"
 #include "admin/admin_int.h"
 
-#include "schemas/seal.h"
+#include "schemas/protect/seal.h"
 
 enum { PAGE_ROWS = 200, TRIES = 20 };
 

@@ -1,8 +1,8 @@
 // Stories, opened and masked.
 #include "admin/admin_int.h"
 
-#include "schemas/mask.h"
-#include "schemas/seal.h"
+#include "schemas/protect/mask.h"
+#include "schemas/protect/seal.h"
 
 struct span story_for_people(const struct config *cfg, struct span story, struct arena *arena)
 {

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "schemas/canon.h"
+#include "schemas/codec/canon.h"
 
 enum { LIST_LIMIT = 50, LIST_LIMIT_MAX = 10000 };
 

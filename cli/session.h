@@ -14,7 +14,7 @@
 #include "broker/broker.h"
 #include "cli/command.h"
 #include "config/config.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 // NULL: errors are printed. `needs` as in config_has().
 MUST_CHECK struct config *session_config(const struct invocation *inv, unsigned needs);

@@ -3,7 +3,7 @@
 #define HOLDFAST_CLI_STORY_TEXT_H
 
 #include "base/text.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 // Pure. Texts out of the story are printed with control characters escaped: they came from outside.
 void story_text(const struct json_value *story, struct arena *arena, struct text *t);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "schemas/result.h"
+#include "schemas/messages/result.h"
 
 enum { POLL_MS = 200 };
 

@@ -8,7 +8,7 @@
 #include "console/console_int.h"
 #include "fence/calls/admin.h"
 #include "fence/fence.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 enum { CALL_TIMEOUT_MS = 2000, FRESH_US = 1000 * 1000, WAIT_US = 500 * 1000 };
 

@@ -18,7 +18,7 @@
 #include "base/arena.h"
 #include "base/text.h"
 #include "drill/drill.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 enum { LOOK_US = 20 * 1000 };
 

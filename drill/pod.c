@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "drill/drill_int.h"
 #include "net/http_client.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 enum { READY_S = 40, END_S = 25, LOGGED_S = 40, LOOK_US = 50 * 1000, END_ALL_US = 4 * 1000 * 1000 };
 

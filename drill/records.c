@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "drill/drill_int.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 enum { FLUSH_MS = 30000, READ_MS = 60000, POLL_MS = 100, RUN_S = 30 };
 

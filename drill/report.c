@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "db/migrate.h"
 #include "drill/drill_int.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 static const char *result_word(enum letter_result result)
 {

@@ -28,8 +28,8 @@
 #include "base/uuid.h"
 #include "config/config.h"
 #include "db/db.h"
-#include "schemas/message.h"
-#include "schemas/seal.h"
+#include "schemas/messages/message.h"
+#include "schemas/protect/seal.h"
 
 /* ---- the lane
  * ------------------------------------------------------------------------------------------------

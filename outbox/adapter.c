@@ -2,7 +2,7 @@
 #include "outbox/adapter.h"
 
 #include "base/log.h"
-#include "schemas/tool_key.h"
+#include "schemas/protect/tool_key.h"
 
 const struct adapter *adapter_of(const struct config_tool *tool)
 {

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "outbox/completion_int.h"
-#include "schemas/completion.h"
+#include "schemas/messages/completion.h"
 
 enum { ANSWER_WAIT_MS = 1000 };
 

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "schemas/intent.h"
+#include "schemas/messages/intent.h"
 
 // Held by the claim thread and by the delivery callback; the first of them to take it decides, the
 // last one frees.

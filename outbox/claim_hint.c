@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/metric.h"
-#include "schemas/dead_letter.h"
-#include "schemas/intent.h"
+#include "schemas/messages/dead_letter.h"
+#include "schemas/messages/intent.h"
 
 enum {
     HINTS_MAX = 256,

@@ -11,8 +11,8 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "outbox/letter_int.h"
-#include "schemas/completion.h"
-#include "schemas/mask.h"
+#include "schemas/messages/completion.h"
+#include "schemas/protect/mask.h"
 
 enum {
     COMPLETIONS_MAX = 256,

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "schemas/canon.h"
+#include "schemas/codec/canon.h"
 
 // ---- the body ----
 

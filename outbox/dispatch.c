@@ -8,7 +8,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/uuid.h"
-#include "schemas/tool_key.h"
+#include "schemas/protect/tool_key.h"
 
 // ---- tools ----
 

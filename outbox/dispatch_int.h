@@ -10,7 +10,7 @@
 #include "fence/calls/ledger.h"
 #include "net/http_client.h"
 #include "outbox/outbox_int.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 // A tool that this pod can call.
 struct tool {

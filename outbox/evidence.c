@@ -3,7 +3,7 @@
 #include "outbox/dispatch_int.h"
 
 #include "base/text.h"
-#include "schemas/canon.h"
+#include "schemas/codec/canon.h"
 
 enum { EVIDENCE_BODY_BYTES = 2048, EVIDENCE_HEADER_BYTES = 256 };
 

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/text.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 enum { RETRY_AFTER_MAX_S = 24 * 3600, REPLAYED_AGAIN_MS = 24 * 3600 * 1000 };
 

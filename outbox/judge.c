@@ -3,7 +3,7 @@
 
 #include "base/log.h"
 #include "base/metric.h"
-#include "schemas/mask.h"
+#include "schemas/protect/mask.h"
 
 enum { REMOTE_ID_MAX = 1000 };
 

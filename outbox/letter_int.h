@@ -4,7 +4,7 @@
 #define HOLDFAST_OUTBOX_LETTER_INT_H
 
 #include "outbox/outbox_int.h"
-#include "schemas/dead_letter.h"
+#include "schemas/messages/dead_letter.h"
 
 // Takes the record. Its offset passes once Kafka has acknowledged the letter: a pod that ends
 // before reads the record again. Thread: any.

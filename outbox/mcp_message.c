@@ -1,6 +1,6 @@
 // outbox/mcp_message.c: JSON-RPC texts of the Model Context Protocol, out and in.
 #include "outbox/mcp_message_int.h"
-#include "schemas/seal.h"
+#include "schemas/protect/seal.h"
 
 #include <string.h>
 

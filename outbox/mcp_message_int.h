@@ -7,7 +7,7 @@
 #include "base/span.h"
 #include "base/text.h"
 #include "config/config.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 // Protocol revisions that are spoken; all but the last begin with `initialize`.
 enum mcp_revision {

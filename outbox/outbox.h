@@ -59,12 +59,12 @@ MUST_CHECK enum outcome outbox_start(const struct config *config, struct broker 
 void outbox_notify_events(struct outbox *outbox);
 void outbox_notify_intents(struct outbox *outbox);
 
-// A remote's later word about an operation (schemas/completion.h), as it came by HTTP. Answers what
-// the ledger made of it (settled, evidence_only, contradiction, digest_mismatch, missing), invalid,
-// or why it could not be asked (class RETRY or UNKNOWN: saying it again is harmless). Waits a
-// second at most (db_unknown: it may still be carried out), and not at all behind another that is
-// late (busy). *ret_said gets a sentence. `by` is kept with the evidence. Thread: any; one at a
-// time is carried out.
+// A remote's later word about an operation (schemas/messages/completion.h), as it came by HTTP.
+// Answers what the ledger made of it (settled, evidence_only, contradiction, digest_mismatch,
+// missing), invalid, or why it could not be asked (class RETRY or UNKNOWN: saying it again is
+// harmless). Waits a second at most (db_unknown: it may still be carried out), and not at all
+// behind another that is late (busy). *ret_said gets a sentence. `by` is kept with the evidence.
+// Thread: any; one at a time is carried out.
 MUST_CHECK enum outcome outbox_complete(struct outbox *outbox, struct span body, struct span by,
                                         struct text *ret_said);
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "schemas/canon.h"
+#include "schemas/codec/canon.h"
 
 const char *finding_word(enum finding finding)
 {

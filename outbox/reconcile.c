@@ -16,8 +16,8 @@
 #include "outbox/adapter.h"
 #include "outbox/mcp_int.h"
 #include "outbox/undo_int.h"
-#include "schemas/mask.h"
-#include "schemas/tool_key.h"
+#include "schemas/protect/mask.h"
+#include "schemas/protect/tool_key.h"
 
 enum {
     QUESTIONS_PER_TOOL = 32, // in flight, per pod

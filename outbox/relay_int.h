@@ -11,7 +11,7 @@
 #include "fence/calls/ledger.h"
 #include "outbox/outbox_int.h"
 #include "outbox/relay_mark_int.h"
-#include "schemas/intent.h"
+#include "schemas/messages/intent.h"
 
 enum { RELAY_SHARDS_MAX = 256 };
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/memory.h"
-#include "schemas/result.h"
+#include "schemas/messages/result.h"
 
 enum {
     VALUE_BYTES_MAX =

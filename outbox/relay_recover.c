@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/stop_point.h"
-#include "schemas/result.h"
+#include "schemas/messages/result.h"
 
 enum {
     CHECK_MS = 15000,

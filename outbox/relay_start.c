@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
-#include "schemas/result.h"
+#include "schemas/messages/result.h"
 
 enum {
     OPEN_MS = 15000,

@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
-#include "schemas/mask.h"
+#include "schemas/protect/mask.h"
 
 enum {
     SETTLE_MAX = 256,

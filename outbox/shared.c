@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/uuid.h"
-#include "schemas/intent.h"
+#include "schemas/messages/intent.h"
 
 void outbox_thread(pthread_t *ret_thread, const char *name, void *(*fn)(void *), void *argument)
 {

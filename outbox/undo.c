@@ -10,9 +10,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/metric.h"
-#include "schemas/canon.h"
-#include "schemas/tool_key.h"
-#include "schemas/undo.h"
+#include "schemas/codec/canon.h"
+#include "schemas/messages/undo.h"
+#include "schemas/protect/tool_key.h"
 
 enum { UNDO_MAX = 200, LOOK_MS = 1000 };
 

@@ -5,10 +5,10 @@
 #include "base/nearest.h"
 #include "pool/exec_int.h"
 #include "pool/signals_int.h"
-#include "schemas/canon.h"
-#include "schemas/intent.h"
-#include "schemas/message.h"
-#include "schemas/rfc3339.h"
+#include "schemas/codec/canon.h"
+#include "schemas/codec/rfc3339.h"
+#include "schemas/messages/intent.h"
+#include "schemas/messages/message.h"
 
 /* The longest a run may sleep: a year. */
 #define SLEEP_MAX_MS (INT64_C(366) * 24 * 3600 * 1000)

@@ -4,7 +4,7 @@
 
 #include "base/text.h"
 #include "pool/commit_int.h"
-#include "schemas/canon.h"
+#include "schemas/codec/canon.h"
 
 /* ---- identity of a write ---- */
 

@@ -2,7 +2,7 @@
 #include "base/clock.h"
 #include "pool/exec_int.h"
 #include "pool/signals_int.h"
-#include "schemas/rfc3339.h"
+#include "schemas/codec/rfc3339.h"
 
 static void put_json(struct json_builder *b, struct json_node *o, const char *key, struct span json,
                      const char *absent)

@@ -9,7 +9,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "pool/record_int.h"
-#include "schemas/dead_letter.h"
+#include "schemas/messages/dead_letter.h"
 
 /* What stands for a value that Kafka refuses even alone. */
 enum { REFERENCE_ONLY_BYTES = 1 };

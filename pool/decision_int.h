@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_POOL_DECISION_INT_H
 #define HOLDFAST_POOL_DECISION_INT_H
 
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 #include "fence/fence.h"
 

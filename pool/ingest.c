@@ -11,7 +11,7 @@
 #include "pool/ingest.h"
 #include "pool/pool_int.h"
 #include "pool/record_int.h"
-#include "schemas/intent.h"
+#include "schemas/messages/intent.h"
 
 enum {
     POLL_MS = 50,

@@ -5,8 +5,8 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/nearest.h"
-#include "schemas/canon.h"
-#include "schemas/tool_key.h"
+#include "schemas/codec/canon.h"
+#include "schemas/protect/tool_key.h"
 
 /* A set of names that was read from the database; replaced whole. */
 struct name_set {

@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_POOL_NAMES_INT_H
 #define HOLDFAST_POOL_NAMES_INT_H
 
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 #include "fence/fence.h"
 #include "pool/plan.h"

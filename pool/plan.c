@@ -4,8 +4,8 @@
 #include <stdint.h>
 
 #include "pool/plan_int.h"
-#include "schemas/canon.h"
-#include "schemas/intent.h"
+#include "schemas/codec/canon.h"
+#include "schemas/messages/intent.h"
 
 enum step_state { STEP_ABSENT, STEP_OPEN, STEP_SUCCEEDED, STEP_FAILED };
 

@@ -3,7 +3,7 @@
 
 #include "base/nearest.h"
 #include "pool/plan_int.h"
-#include "schemas/message.h"
+#include "schemas/messages/message.h"
 
 static uint64_t hash(struct span s)
 {

@@ -4,7 +4,7 @@
 #define HOLDFAST_POOL_PLAN_INT_H
 
 #include "pool/plan.h"
-#include "schemas/json_ref.h"
+#include "schemas/codec/json_ref.h"
 
 struct plan_step {
     struct span id, tool;

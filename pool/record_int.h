@@ -2,15 +2,15 @@
 #ifndef HOLDFAST_POOL_RECORD_INT_H
 #define HOLDFAST_POOL_RECORD_INT_H
 
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 #include <stdatomic.h>
 
 #include "base/aside.h"
 #include "broker/broker.h"
 #include "fence/fence.h"
-#include "schemas/dead_letter.h"
-#include "schemas/message.h"
+#include "schemas/messages/dead_letter.h"
+#include "schemas/messages/message.h"
 
 struct task_record {
     struct broker_record

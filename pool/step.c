@@ -8,7 +8,7 @@
 #include "base/stop_point.h"
 #include "pool/exec_int.h"
 #include "pool/handler_int.h"
-#include "schemas/intent.h"
+#include "schemas/messages/intent.h"
 
 void step_push(struct pool *p, struct session *s)
 {

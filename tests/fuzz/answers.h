@@ -7,8 +7,8 @@
 
 #include "net/http_exchange_int.h"
 #include "outbox/reconcile_int.h"
-#include "schemas/completion.h"
-#include "schemas/tool_key.h"
+#include "schemas/messages/completion.h"
+#include "schemas/protect/tool_key.h"
 
 static struct config fuzz_config_of = {.dispatch = {.retry_ms = 1000, .retry_max_ms = 60000}};
 static struct outbox fuzz_outbox = {.config = &fuzz_config_of};

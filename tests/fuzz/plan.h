@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "pool/plan.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 /* The input, and behind a zero byte the run's operations. */
 static inline void fuzz_plan(struct span bytes, struct arena *arena)

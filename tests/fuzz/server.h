@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "net/http_server.h"
-#include "schemas/completion.h"
+#include "schemas/messages/completion.h"
 
 enum { ANSWER_MS = 10 };
 

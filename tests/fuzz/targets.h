@@ -12,13 +12,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "schemas/canon.h"
-#include "schemas/intent.h"
-#include "schemas/message.h"
-#include "schemas/msgpack.h"
-#include "schemas/result.h"
-#include "schemas/rfc3339.h"
-#include "schemas/seal.h"
+#include "schemas/codec/canon.h"
+#include "schemas/codec/msgpack.h"
+#include "schemas/codec/rfc3339.h"
+#include "schemas/messages/intent.h"
+#include "schemas/messages/message.h"
+#include "schemas/messages/result.h"
+#include "schemas/protect/seal.h"
 
 typedef void fuzz_target(struct span bytes, struct arena *arena);
 

@@ -55,7 +55,7 @@ SHOWN = (
        + without("sweep", " AND r.attempts < r.max_attempts),\n", "),\n")
        + without("sweep", " AND r.attempts >= r.max_attempts)", " AND false)")),
     of("K_unusable_records", "quarantine", "a record that jsonb refuses gets no reason that a person understands",
-       (("schemas/json.c", "    if (memchr(text.p, 0, text.n) == NULL)\n", "    if (memchr(text.p, 0, text.n) == NULL || at != NULL)\n"),)),
+       (("schemas/codec/json.c", "    if (memchr(text.p, 0, text.n) == NULL)\n", "    if (memchr(text.p, 0, text.n) == NULL || at != NULL)\n"),)),
     of("L_the_last_of_two_results", "wake rule", "of two results at one instant neither sees the other, and the run waits for ever",
        without("record_lock", "    PERFORM FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) ORDER BY r.run_id FOR NO KEY UPDATE;\n")),
     of("M_database_clock", "owner and epoch", "a term that a jump of the clock has ended goes on writing", FENCE),

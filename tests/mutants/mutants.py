@@ -111,7 +111,7 @@ LISTED = (
              "    if (digest.text[0] == '\\0') {"),),
            integration("test_dispatcher.py::test_a_changed_request_is_not_sent")),
     Mutant("canonical_digest_order", "canonical digest", "the same request has two digests, by the order of its members",
-           (("schemas/canon.c", "    if (!sorted)\n        qsort", "    if (sorted)\n        qsort"),),
+           (("schemas/codec/canon.c", "    if (!sorted)\n        qsort", "    if (sorted)\n        qsort"),),
            unit("schemas_canon_test")),
     Mutant("transport_resend", "transport re-send", "the library sends a request again that may have acted",
            (("net/http_exchange.c", "    if (x->passages > 0) {\n        x->fault = HTTP_FAULT_RESEND;\n    } else if",

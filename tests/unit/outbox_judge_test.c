@@ -12,8 +12,8 @@
 
 #include "net/http_exchange_int.h"
 #include "outbox/dispatch_int.h"
-#include "schemas/json.h"
-#include "schemas/tool_key.h"
+#include "schemas/codec/json.h"
+#include "schemas/protect/tool_key.h"
 
 static struct config config = {.dispatch = {.retry_ms = 1000, .retry_max_ms = 60000}};
 static struct config_tool declared = {.name = "pay", .not_acted_header = ""};

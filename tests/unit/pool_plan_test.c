@@ -11,7 +11,7 @@
 #include "base/nearest.h"
 #include "base/text.h"
 #include "pool/plan_int.h"
-#include "schemas/canon.h"
+#include "schemas/codec/canon.h"
 
 #define RUN "0190a000-0000-7000-8000-000000000001"
 #define FIRST "0190a000-0000-7000-8000-000000000000"

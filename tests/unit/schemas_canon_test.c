@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "schemas/canon.h"
-#include "schemas/msgpack.h"
+#include "schemas/codec/canon.h"
+#include "schemas/codec/msgpack.h"
 
 static struct span read_file(const char *path, struct arena *arena)
 {

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/text.h"
-#include "schemas/json.h"
+#include "schemas/codec/json.h"
 
 struct refusal {
     const char *text;

@@ -9,10 +9,10 @@
 
 #include <cmocka.h>
 
-#include "schemas/canon.h"
-#include "schemas/dead_letter.h"
-#include "schemas/message.h"
-#include "schemas/msgpack.h"
+#include "schemas/codec/canon.h"
+#include "schemas/codec/msgpack.h"
+#include "schemas/messages/dead_letter.h"
+#include "schemas/messages/message.h"
 
 static struct raw_record record_of(struct span value)
 {

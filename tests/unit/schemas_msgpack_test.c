@@ -10,9 +10,9 @@
 #include <cmocka.h>
 #include <msgpack.h>
 
-#include "schemas/canon.h"
-#include "schemas/msgpack.h"
-#include "schemas/result.h"
+#include "schemas/codec/canon.h"
+#include "schemas/codec/msgpack.h"
+#include "schemas/messages/result.h"
 
 struct refusal {
     const char *bytes;

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "schemas/rfc3339.h"
+#include "schemas/codec/rfc3339.h"
 
 static void accepted(void **state)
 {

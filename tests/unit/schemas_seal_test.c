@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/text.h"
-#include "schemas/mask.h"
-#include "schemas/seal.h"
+#include "schemas/protect/mask.h"
+#include "schemas/protect/seal.h"
 
 #define RUN "0192f0c1-7a3b-7cde-8f01-23456789abcd"
 #define PLACE SPAN_LIT("run/" RUN "/checkpoint")

@@ -12,12 +12,12 @@
 #include <cmocka.h>
 
 #include "base/text.h"
-#include "schemas/canon.h"
-#include "schemas/completion.h"
-#include "schemas/dead_letter.h"
-#include "schemas/intent.h"
-#include "schemas/msgpack.h"
-#include "schemas/result.h"
+#include "schemas/codec/canon.h"
+#include "schemas/codec/msgpack.h"
+#include "schemas/messages/completion.h"
+#include "schemas/messages/dead_letter.h"
+#include "schemas/messages/intent.h"
+#include "schemas/messages/result.h"
 
 #define RUN "0192f0c1-7a3b-7cde-8f01-23456789abcd"
 #define EVENT "4bf92f35-77b3-4da6-a3ce-929d0e0e4736"

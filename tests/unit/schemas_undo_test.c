@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "base/text.h"
-#include "schemas/tool_key.h"
-#include "schemas/undo.h"
+#include "schemas/messages/undo.h"
+#include "schemas/protect/tool_key.h"
 
 static const struct undo_source effect = {
     .operation_id = {"default/r/pay/1", 15},

@@ -1,0 +1,43 @@
+#include "schemas/codec/json_ref.h"
+
+bool json_is_ref(const struct json_value *v)
+{
+    return json_is(v, JSON_OBJECT) && json_get(v, "$ref") != NULL;
+}
+
+struct span json_ref_pointer(const struct json_value *v)
+{
+    return json_count(v) == 1 ? json_text(json_get(v, "$ref")) : SPAN_NULL;
+}
+
+static struct json_node *fill_children(struct json_builder *b, const struct json_value *v,
+                                       struct span place, json_ref_fn *fn, void *opaque,
+                                       struct arena *arena, struct json_ref_fault *ret_fault)
+{
+    bool array = json_is(v, JSON_ARRAY);
+    struct json_node *to = array ? json_new_array(b) : json_new_object(b);
+    struct json_iter it = json_iter(v);
+    while (json_next(&it)) {
+        struct span at = array ? span_of(arena_printf(arena, "%.*s/%zu", SPAN_ARG(place), it.index))
+                               : json_pointer_append(place, it.key, arena);
+        struct json_node *child = json_ref_fill(b, it.value, at, fn, opaque, arena, ret_fault);
+        if (child == NULL)
+            return NULL;
+        if (array)
+            json_push(b, to, child);
+        else
+            json_put(b, to, it.key, child);
+    }
+    return to;
+}
+
+struct json_node *json_ref_fill(struct json_builder *b, const struct json_value *v,
+                                struct span place, json_ref_fn *fn, void *opaque,
+                                struct arena *arena, struct json_ref_fault *ret_fault)
+{
+    if (json_is_ref(v))
+        return fn(opaque, v, place, ret_fault);
+    if (json_is(v, JSON_ARRAY) || json_is(v, JSON_OBJECT))
+        return fill_children(b, v, place, fn, opaque, arena, ret_fault);
+    return json_new_copy(b, v);
+}

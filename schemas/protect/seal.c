@@ -1,0 +1,321 @@
+/* seal: AES-256-GCM over libcrypto, and the form of a sealed value. */
+#include "schemas/protect/seal.h"
+
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+#include <openssl/rand.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/memory.h"
+#include "base/text.h"
+
+enum { NONCE_BYTES = 12, TAG_BYTES = 16, MARK_BYTES = 16, MAC_BYTES = 32 };
+static const char version[] = "v1";
+
+struct seal {
+    const struct config *cfg;
+    const struct config_key *write; /* NULL: nothing is sealed */
+    EVP_CIPHER *cipher;
+    unsigned char (*mark_keys)[MAC_BYTES]; /* of cfg->keys, in their order */
+};
+
+static void mac(const unsigned char *key, struct span a, struct span b,
+                unsigned char ret[MAC_BYTES])
+{
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    unsigned int n = 0;
+    text_add_span(&t, a);
+    text_add_char(&t, '\n');
+    text_add_span(&t, b);
+    CHECK(HMAC(EVP_sha256(), key, MAC_BYTES, (const unsigned char *)t.p, t.n, ret, &n) != NULL &&
+          n == MAC_BYTES);
+    OPENSSL_cleanse(t.p, t.n);
+}
+
+struct seal *seal_new(const struct config *cfg)
+{
+    _Static_assert((int)MAC_BYTES == (int)CONFIG_KEY_BYTES, "a key of 256 bits");
+    struct seal *seal = memory_new(1, sizeof(*seal));
+    seal->cfg = cfg;
+    seal->write = config_key(cfg, cfg->encryption.write_key);
+    seal->cipher = EVP_CIPHER_fetch(NULL, "AES-256-GCM", NULL);
+    CHECK(seal->cipher != NULL);
+    seal->mark_keys = memory_new(cfg->n_keys + 1, sizeof(*seal->mark_keys));
+    for (size_t i = 0; i < cfg->n_keys; i++)
+        mac(cfg->keys[i].bytes, SPAN_LIT("holdfast mark"), span_of(version), seal->mark_keys[i]);
+    return seal;
+}
+
+void seal_free(struct seal *seal)
+{
+    if (seal == NULL)
+        return;
+    OPENSSL_cleanse(seal->mark_keys, (seal->cfg->n_keys + 1) * sizeof(*seal->mark_keys));
+    free(seal->mark_keys);
+    EVP_CIPHER_free(seal->cipher);
+    free(seal);
+}
+
+void seal_drop(struct seal **seal)
+{
+    seal_free(*seal);
+    *seal = NULL;
+}
+
+bool seal_is_on(const struct seal *seal)
+{
+    return seal->write != NULL;
+}
+
+/* ---- pieces ---- */
+
+static struct span associated(const struct config_key *key, struct span place, struct arena *arena)
+{
+    return span_of(arena_printf(arena, "%s\n%s\n%.*s", version, key->name, SPAN_ARG(place)));
+}
+
+static void mark_of(const struct seal *seal, const struct config_key *key, struct span bound,
+                    struct span plain, char ret[MARK_BYTES * 2 + 1])
+{
+    unsigned char whole[MAC_BYTES];
+    mac(seal->mark_keys[key - seal->cfg->keys], bound, plain, whole);
+    for (size_t i = 0; i < MARK_BYTES; i++) {
+        ret[2 * i] = "0123456789abcdef"[whole[i] >> 4];
+        ret[2 * i + 1] = "0123456789abcdef"[whole[i] & 15];
+    }
+    ret[MARK_BYTES * 2] = '\0';
+}
+
+/* nonce, ciphertext, tag */
+static struct span encrypt(const struct seal *seal, const struct config_key *key, struct span bound,
+                           struct span plain, struct arena *arena)
+{
+    size_t n = NONCE_BYTES + plain.n + TAG_BYTES;
+    unsigned char *data = arena_alloc(arena, n);
+    EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
+    int done = 0, rest = 0;
+    CHECK(plain.n < INT32_MAX && ctx != NULL && RAND_bytes(data, NONCE_BYTES) == 1);
+    CHECK(EVP_EncryptInit_ex2(ctx, seal->cipher, key->bytes, data, NULL) == 1);
+    CHECK(EVP_EncryptUpdate(ctx, NULL, &done, (const unsigned char *)bound.p, (int)bound.n) == 1);
+    CHECK(EVP_EncryptUpdate(ctx, data + NONCE_BYTES, &done, (const unsigned char *)plain.p,
+                            (int)plain.n) == 1);
+    CHECK(EVP_EncryptFinal_ex(ctx, data + NONCE_BYTES + done, &rest) == 1);
+    CHECK((size_t)done + (size_t)rest == plain.n);
+    CHECK(EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_AEAD_GET_TAG, TAG_BYTES, data + n - TAG_BYTES) == 1);
+    EVP_CIPHER_CTX_free(ctx);
+    return (struct span){(const char *)data, n};
+}
+
+static bool decrypt(const struct seal *seal, const struct config_key *key, struct span bound,
+                    struct span data, struct arena *arena, struct span *ret)
+{
+    if (data.n < NONCE_BYTES + TAG_BYTES || data.n >= INT32_MAX)
+        return false;
+    size_t n = data.n - NONCE_BYTES - TAG_BYTES;
+    const unsigned char *from = (const unsigned char *)data.p;
+    unsigned char *plain = arena_alloc(arena, n + 1), tag[TAG_BYTES];
+    memcpy(tag, from + NONCE_BYTES + n, TAG_BYTES);
+    EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
+    int done = 0, rest = 0;
+    CHECK(ctx != NULL);
+    bool good =
+        EVP_DecryptInit_ex2(ctx, seal->cipher, key->bytes, from, NULL) == 1 &&
+        EVP_DecryptUpdate(ctx, NULL, &done, (const unsigned char *)bound.p, (int)bound.n) == 1 &&
+        EVP_DecryptUpdate(ctx, plain, &done, from + NONCE_BYTES, (int)n) == 1 &&
+        EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_AEAD_SET_TAG, TAG_BYTES, tag) == 1 &&
+        EVP_DecryptFinal_ex(ctx, plain + done, &rest) == 1;
+    EVP_CIPHER_CTX_free(ctx);
+    plain[n] = '\0';
+    *ret = (struct span){(const char *)plain, n};
+    return good;
+}
+
+struct span to_base64(struct span data, struct arena *arena)
+{
+    unsigned char *text = arena_alloc(arena, (data.n + 2) / 3 * 4 + 1);
+    int n = EVP_EncodeBlock(text, (const unsigned char *)data.p, (int)data.n);
+    return (struct span){(const char *)text, (size_t)n};
+}
+
+static bool from_base64(struct span text, struct arena *arena, struct span *ret)
+{
+    if (text.n == 0 || text.n % 4 != 0 || text.n >= INT32_MAX)
+        return false;
+    unsigned char *data = arena_alloc(arena, text.n / 4 * 3 + 1);
+    int n = EVP_DecodeBlock(data, (const unsigned char *)text.p, (int)text.n);
+    size_t padding = (size_t)(text.p[text.n - 1] == '=') + (size_t)(text.p[text.n - 2] == '=');
+    if (n < 0 || (size_t)n != text.n / 4 * 3)
+        return false;
+    *ret = (struct span){(const char *)data, (size_t)n - padding};
+    return true;
+}
+
+/* ---- the form ---- */
+
+/* The next part up to a dot. */
+static bool take_part(struct span *rest, struct span *ret)
+{
+    const char *dot = rest->n == 0 ? NULL : memchr(rest->p, '.', rest->n);
+    if (dot == NULL)
+        return false;
+    *ret = (struct span){rest->p, (size_t)(dot - rest->p)};
+    *rest = (struct span){dot + 1, rest->n - ret->n - 1};
+    return true;
+}
+
+struct sealed {
+    struct span version, key, mark, data, place;
+};
+
+/* Is it meant as a sealed value? Then its parts, as far as they are there. */
+static bool read_form(const struct json_value *v, struct sealed *ret)
+{
+    struct span text = json_text(json_get(v, "$sealed"));
+    *ret = (struct sealed){.place = json_text(json_get(v, "place"))};
+    if (!json_is(v, JSON_OBJECT) || json_count(v) != 2 || span_is_null(text) ||
+        span_is_null(ret->place))
+        return false;
+    if (take_part(&text, &ret->version) && take_part(&text, &ret->key) &&
+        take_part(&text, &ret->mark))
+        ret->data = text;
+    return true;
+}
+
+struct span seal_key_of(const struct json_value *v)
+{
+    struct sealed s;
+    if (!read_form(v, &s))
+        return SPAN_NULL;
+    return span_is_null(s.key) ? SPAN_LIT("?") : s.key;
+}
+
+/* Spares parsing what is surely not sealed. */
+static bool may_be_sealed(struct span json)
+{
+    return json.n > 9 && json.p[0] == '{' && memmem(json.p, json.n, "\"$sealed\"", 9) != NULL;
+}
+
+bool seal_has_none(struct span json)
+{
+    return span_is_null(json) || !may_be_sealed(json);
+}
+
+bool seal_leaves(const struct seal *seal, struct span json)
+{
+    return span_is_null(json) || (seal->write == NULL && !may_be_sealed(json));
+}
+
+struct span seal_value(const struct seal *seal, struct span json, struct span place,
+                       struct arena *arena)
+{
+    if (seal_leaves(seal, json))
+        return json;
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    if (seal->write == NULL) {
+        /* Something from outside that has our form is no sealed value of ours: it is kept as a
+         * text, or nobody could read what is around it. */
+        const struct json_value *v = NULL;
+        struct json_error error;
+        struct json_limits limits = {.any_number = true};
+        if (!json_parse(json, &limits, arena, &v, &error) || span_is_null(seal_key_of(v)))
+            return json;
+        text_add_char(&t, '"');
+        text_add_json(&t, json);
+        text_add_char(&t, '"');
+        return arena_dup(arena, text_span(&t));
+    }
+    char mark[MARK_BYTES * 2 + 1];
+    struct span bound = associated(seal->write, place, arena);
+    mark_of(seal, seal->write, bound, json, mark);
+    text_addf(&t, "{\"$sealed\":\"%s.%s.%s.", version, seal->write->name, mark);
+    text_add_span(&t, to_base64(encrypt(seal, seal->write, bound, json, arena), arena));
+    text_add_str(&t, "\",\"place\":\"");
+    text_add_json(&t, place);
+    text_add_str(&t, "\"}");
+    return arena_dup(arena, text_span(&t));
+}
+
+static enum seal_result refuse(struct arena *arena, struct span place, const char *what,
+                               struct span *ret_why)
+{
+    *ret_why = span_of(arena_printf(arena, "the sealed value of %.*s %s", SPAN_ARG(place), what));
+    return SEAL_REFUSED;
+}
+
+static enum seal_result open_form(const struct seal *seal, const struct sealed *s,
+                                  struct span place, struct arena *arena, struct span *ret,
+                                  struct span *ret_why)
+{
+    struct span data, plain;
+    if (span_is_null(s->data))
+        return refuse(arena, place, "is not of the form v1.KEY.MARK.DATA", ret_why);
+    if (!span_eq_text(s->version, version))
+        return refuse(arena, place, "is of a version that this program does not know", ret_why);
+    if (!span_eq(s->place, place))
+        return refuse(arena, place, "was sealed for another place: it was moved", ret_why);
+    const struct config_key *key = config_key(seal->cfg, arena_dup_text(arena, s->key));
+    if (key == NULL) {
+        *ret_why = span_of(arena_printf(
+            arena, "%.*s is sealed with %.*s, which is not declared here: add [key.%.*s]",
+            SPAN_ARG(place), SPAN_ARG(s->key), SPAN_ARG(s->key)));
+        return SEAL_NO_KEY;
+    }
+    struct span bound = associated(key, place, arena);
+    if (!from_base64(s->data, arena, &data) || !decrypt(seal, key, bound, data, arena, &plain))
+        return refuse(arena, place, "is not what was sealed there with this key", ret_why);
+    char mark[MARK_BYTES * 2 + 1];
+    mark_of(seal, key, bound, plain, mark);
+    if (!span_eq_text(s->mark, mark))
+        return refuse(arena, place, "does not have its mark", ret_why);
+    *ret = plain;
+    return SEAL_OPENED;
+}
+
+enum seal_result seal_open(const struct seal *seal, struct span json, struct span place,
+                           struct arena *arena, struct span *ret, struct span *ret_why)
+{
+    const struct json_value *v = NULL;
+    struct json_error error;
+    struct json_limits limits = {.any_number = true};
+    struct sealed s;
+    if (seal_has_none(json) || !json_parse(json, &limits, arena, &v, &error) || !read_form(v, &s)) {
+        *ret = json;
+        return SEAL_OPENED;
+    }
+    return open_form(seal, &s, place, arena, ret, ret_why);
+}
+
+/* ---- places ---- */
+
+struct span seal_run_place(struct uuid run, const char *what, struct arena *arena)
+{
+    char text[UUID_TEXT_SIZE];
+    return span_of(arena_printf(arena, "run/%s/%s", uuid_format(run, text), what));
+}
+
+struct span seal_operation_place(struct span operation, const char *what, struct arena *arena)
+{
+    return span_of(arena_printf(arena, "operation/%.*s/%s", SPAN_ARG(operation), what));
+}
+
+struct span seal_undo_place(struct span operation, struct span kind, struct arena *arena)
+{
+    const char *last = operation.n == 0 ? NULL : memrchr(operation.p, '/', operation.n);
+    size_t n = last == NULL ? operation.n : (size_t)(last - operation.p);
+    const char *name = arena_printf(arena, "%.*s.%.*s%.*s", (int)n, operation.p, SPAN_ARG(kind),
+                                    (int)(operation.n - n), operation.p + n);
+    return seal_operation_place(span_of(name), "request", arena);
+}
+
+struct span seal_signal_place(struct span tenant, struct span signal, struct arena *arena)
+{
+    return span_of(arena_printf(arena, "signal/%.*s/%.*s", SPAN_ARG(tenant), SPAN_ARG(signal)));
+}
+
+struct span seal_record_place(struct span tenant, struct span request_key, struct arena *arena)
+{
+    return span_of(
+        arena_printf(arena, "request/%.*s/%.*s", SPAN_ARG(tenant), SPAN_ARG(request_key)));
+}
