@@ -94,7 +94,7 @@ void migrate_expand(struct text *t, struct span sql, const struct migrate_option
     text_add(t, sql.p + plain, sql.n - plain);
 }
 
-/* The same text as schemas/sql/install.py prints; a test compares. */
+/* The same text as tests/lib/install.py prints; a test compares. */
 static const char versions_sql[] = "-- Which table files ran here, and with what content.\n"
                                    "CREATE TABLE IF NOT EXISTS @schema@.schema_version (\n"
                                    "    version    integer     PRIMARY KEY,\n"

@@ -41,7 +41,7 @@ void judge_alarm(struct dispatch *d, const char *what)
               LOG_SPAN("evidence", mask_for_log(d->evidence, d->arena)));
 }
 
-// The ledger takes no longer one (schemas/sql/functions/limits.sql).
+// The ledger takes no longer one (schemas/sql/functions/common/limits.sql).
 struct span judge_bounded_id(struct span id, struct span *evidence, struct arena *arena)
 {
     size_t characters = 0;

@@ -108,7 +108,7 @@ def check_order(root):
     named = [name for name in named if name]
     for name in sorted({n for n in named if named.count(n) > 1}):
         yield f"schemas/sql/functions/ORDER: {name} twice"
-    present = {p.name for p in folder.glob("*.sql")}
+    present = {p.relative_to(folder).as_posix() for p in folder.rglob("*.sql")}
     for name in sorted(present - set(named)):
         yield f"schemas/sql/functions/{name}: not in ORDER, so no migration runs it"
     for name in sorted(set(named) - present):

@@ -153,7 +153,7 @@ def template(postgres):
     """A database with the schema, made once for each server and copied for each test."""
     name = f"template_{SHARDS}"
     if not getattr(postgres, "has_template", False):
-        script = subprocess.run([sys.executable, os.path.join(ROOT, "schemas", "sql", "install.py"), "--shards", str(SHARDS)],
+        script = subprocess.run([sys.executable, os.path.join(ROOT, "tests", "lib", "install.py"), "--shards", str(SHARDS)],
                                 capture_output=True, text=True, check=True, timeout=60).stdout
         postgres.create_database(name)
         postgres.psql(script, name, extra=("--single-transaction",))

@@ -9,7 +9,9 @@ tests named for the guard; one that stays green does not kill it, one that goes 
     scene        a scene of tests/scenario
 """
 from dataclasses import dataclass
+from pathlib import Path
 
+ROOT = Path(__file__).resolve().parents[2]
 FUNCTIONS = "schemas/sql/functions/"
 
 
@@ -45,4 +47,5 @@ def scene(*names):
 
 def without(function, text, replacement=""):
     """One change of one function."""
-    return ((f"{FUNCTIONS}{function}.sql", text, replacement),)
+    [path] = ROOT.glob(f"{FUNCTIONS}*/{function}.sql")
+    return ((path.relative_to(ROOT).as_posix(), text, replacement),)

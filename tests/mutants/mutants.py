@@ -10,7 +10,7 @@ from guards_run import RUN
 from guards_scenes import scenes
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
 
-COMMIT = FUNCTIONS + "commit.sql"
+COMMIT = FUNCTIONS + "runs/commit.sql"
 LOCK_LEASES = "    PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;\n"
 LOCK_RUNS = "    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;\n"
 
@@ -19,7 +19,7 @@ LISTED = (
            ((COMMIT, " AND l.expires_at > t, false) AS holds", ", false) AS holds"),),
            sql("runs/test_commit.py::test_expired_is_lost_even_without_a_successor")),
     Mutant("expiry_renew", "expiry", "a heartbeat revives a lease that has run out (hole 1)",
-           ((FUNCTIONS + "renew.sql", " OR l.expires_at <= t THEN 'lost'", " THEN 'lost'"),),
+           ((FUNCTIONS + "runs/renew.sql", " OR l.expires_at <= t THEN 'lost'", " THEN 'lost'"),),
            sql("runs/test_life.py::test_renew", "test_specs.py::test_spec[hole_01_renew_revives]")),
     Mutant("owner", "owner", "a session of another pod that knows the epoch writes",
            ((COMMIT, "coalesce(l.owner = p_owners[g.n] AND l.epoch", "coalesce(l.epoch"),),
@@ -42,31 +42,31 @@ LISTED = (
            ((COMMIT, "              WHEN b.status <> 'running' THEN 'not_running'\n", ""),),
            sql("runs/test_commit.py::test_not_running_after_cancel", "test_specs.py::test_spec[cancel_meets_the_finish]")),
     Mutant("terminal_run_acquire", "terminal run", "a run that has ended is taken up again (hole 6)",
-           ((FUNCTIONS + "take_runs.sql", "                      WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'\n", ""),),
+           ((FUNCTIONS + "runs/take_runs.sql", "                      WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'\n", ""),),
            sql("runs/test_life.py::test_acquire_outcomes", "test_specs.py::test_spec[hole_06_acquire_of_an_ended_run]")),
     Mutant("epoch_kept_on_release", "epoch kept on release", "a later term gets an epoch that was used before",
-           ((FUNCTIONS + "release.sql", "SET owner = NULL, expires_at = t", "SET owner = NULL, epoch = 0, expires_at = t"),),
+           ((FUNCTIONS + "runs/release.sql", "SET owner = NULL, expires_at = t", "SET owner = NULL, epoch = 0, expires_at = t"),),
            sql("runs/test_life.py::test_release_keeps_the_epoch_and_never_disturbs_a_successor")),
     Mutant("run_status_at_claim", "run status at claim", "an operation of a cancelled run is sent",
-           ((FUNCTIONS + "claim_dispatches.sql",
+           ((FUNCTIONS + "operations/claim_dispatches.sql",
              "                       WHEN r.status NOT IN ('pending', 'running') AND NOT o.detached\n"
              "                           THEN 'terminal'\n", ""),),
            sql("ledger/test_races.py::test_a_run_cancelled_before_the_operations_lock_is_seen")),
     Mutant("never_back_to_prepared", "never back to prepared", "an operation that may have been sent looks as if it never was",
-           ((FUNCTIONS + "expire_claims.sql", "SET status = 'unknown'", "SET status = 'prepared'"),),
+           ((FUNCTIONS + "operations/expire_claims.sql", "SET status = 'unknown'", "SET status = 'prepared'"),),
            sql("ledger/test_races.py::test_a_result_lost_against_expiry_is_late")),
     Mutant("never_back_to_prepared_record", "never back to prepared", "the same, by a dispatcher that has no answer",
-           ((FUNCTIONS + "record_open.sql", "THEN 'cancelled' ELSE 'unknown' END,", "THEN 'cancelled' ELSE 'prepared' END,"),),
+           ((FUNCTIONS + "operations/record_open.sql", "THEN 'cancelled' ELSE 'unknown' END,", "THEN 'cancelled' ELSE 'prepared' END,"),),
            ledger("record_open")),
     Mutant("dispatch_revision", "dispatch revision", "an answer of an earlier claim of the same session settles a later one",
-           ((FUNCTIONS + "record_result.sql", " AND o.claimed_revision = i.revision", ""),),
+           ((FUNCTIONS + "operations/record_result.sql", " AND o.claimed_revision = i.revision", ""),),
            ledger("record_result")),
     Mutant("stable_operation_id", "stable operation ID", "who takes over asks for the same effect under another identity",
            (("pool/answer.c", "r->session->run_id, step, version,",
              "r->session->run_id, step, version + r->session->epoch - 1,"),),
            unit("pool_answer_test")),
     Mutant("stable_operation_id_sql", "stable operation ID", "an intent is registered under an identity of the pod's own making",
-           ((FUNCTIONS + "commit_intents.sql",
+           ((FUNCTIONS + "runs/commit_intents.sql",
              "              WHEN k.operation_id <> r.tenant_id || '/' || r.run_id || '/' || k.step || '/' || k.version\n"
              "                  THEN 'operation_id must be tenant/run/step/effect_version'\n", ""),),
            sql("runs/test_commit.py::test_an_invalid_intent")),
@@ -82,8 +82,8 @@ LISTED = (
            (("outbox/relay_start.c", "    if (identity->batch <= m->position.last_batch) {", "    if (identity->batch > 0) {"),),
            integration("test_relay.py::test_killed_at_each_step[relay.after_kafka_commit]")),
     Mutant("cancel_order", "cancel order", "an intent registered meanwhile is sent after its run was cancelled (hole 3)",
-           ((FUNCTIONS + "cancel_runs.sql", "    PERFORM @schema@.cancel_open(p_t, h.run_ids);\n", ""),
-            (FUNCTIONS + "controls.sql",
+           ((FUNCTIONS + "runs/cancel_runs.sql", "    PERFORM @schema@.cancel_open(p_t, h.run_ids);\n", ""),
+            (FUNCTIONS + "requests/controls.sql",
              "    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_runs) ORDER BY r.run_id FOR NO KEY UPDATE;\n",
              "    PERFORM @schema@.cancel_open(clock_timestamp(), o_runs);\n"
              "    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_runs) ORDER BY r.run_id FOR NO KEY UPDATE;\n")),

@@ -42,7 +42,7 @@ PAGE_BEGIN, PAGE_END = "<!-- mutants -->", "<!-- end of mutants -->"
 BEGIN = time.monotonic()
 # What the tests of each kind need built.
 PROGRAMS = {"sql": [], "scene": ["holdfast-test"], "integration": ["outbox_probe"]}
-PLACES = {"@schema@": "holdfast", "@iface@": "holdfast_v1", "@role@": "holdfast_"}  # as schemas/sql/install.py fills them in
+PLACES = {"@schema@": "holdfast", "@iface@": "holdfast_v1", "@role@": "holdfast_"}  # as tests/lib/install.py fills them in
 
 
 class CannotRun(Exception):
@@ -202,7 +202,7 @@ class Bench:
     def install(self):
         """The unchanged installation that the SQL mutants are copies of."""
         self.admin("CREATE DATABASE unchanged")
-        script = f"set -o pipefail; {sys.executable} {self.tree}/schemas/sql/install.py | " \
+        script = f"set -o pipefail; {sys.executable} {self.tree}/tests/lib/install.py | " \
                  f"psql -Xqd {self.of('unchanged')} -v ON_ERROR_STOP=1 --single-transaction"
         if run("install", ["bash", "-c", script], BUILD_SECONDS)[0] != 0:
             raise CannotRun("the SQL cannot be installed:\n" + tail("install"))

@@ -20,7 +20,7 @@ sys.path.insert(0, str(SQL / "effects"))
 from database import Database  # noqa: E402
 from stack import Postgres  # noqa: E402
 
-INSTALL = SQL.parent.parent / "schemas" / "sql" / "install.py"
+INSTALL = SQL.parent.parent / "tests" / "lib" / "install.py"
 
 
 class Server:

@@ -16,7 +16,7 @@ def steps():
 
 def test_each_step_of_the_page_is_in_the_model_and_its_function_in_the_sql():
     functions = set()
-    for path in (ROOT / "schemas" / "sql" / "functions").glob("*.sql"):
+    for path in (ROOT / "schemas" / "sql" / "functions").rglob("*.sql"):
         functions |= set(re.findall(r"FUNCTION @\w+@\.(\w+)\(", path.read_text(encoding="utf-8")))
     rows, wrong = steps(), []
     assert len(rows) > 15, rows

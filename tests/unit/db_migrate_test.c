@@ -146,7 +146,7 @@ static void install_py_prints_the_same_script(void **state)
     struct text script CLEANUP(text_free) = TEXT_EMPTY, other CLEANUP(text_free) = TEXT_EMPTY,
                        command CLEANUP(text_free) = TEXT_EMPTY;
     assert_int_equal(migrate_print(&o, &script), OUTCOME_OK);
-    text_addf(&command, "python3 '%s/schemas/sql/install.py' --schema %s --role %s --shards 4",
+    text_addf(&command, "python3 '%s/tests/lib/install.py' --schema %s --role %s --shards 4",
               SOURCE_DIR, schema, roles);
     FILE *pipe = popen(command.p, "r");
     assert_non_null(pipe);

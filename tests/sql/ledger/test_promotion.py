@@ -14,7 +14,7 @@ from database import Database
 from stack import HOST, Postgres
 from test_races import claim, planned, result
 
-INSTALL = pathlib.Path(__file__).resolve().parents[3] / "schemas" / "sql" / "install.py"
+INSTALL = pathlib.Path(__file__).resolve().parents[3] / "tests" / "lib" / "install.py"
 LIMIT = 60
 
 

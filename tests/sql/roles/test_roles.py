@@ -164,7 +164,7 @@ def test_functions(login, db, group):
 def test_each_contract_names_its_roles():
     """The first lines of a function say who may call it; so do the grants, and the table above."""
     said = {}
-    for path in (pathlib.Path(__file__).parents[3] / "schemas" / "sql").glob("*/*.sql"):
+    for path in (pathlib.Path(__file__).parents[3] / "schemas" / "sql").glob("*/**/*.sql"):
         text = path.read_text()
         for found in re.finditer(r"interface; ([a-z, ]+)", text):
             name = re.search(r"FUNCTION @iface@\.(\w+)\(", text[found.end():]).group(1)

@@ -4,27 +4,27 @@
 Order: roles.sql, the table of versions, tables/V*.sql, transitions.sql, functions/ in the order of functions/ORDER, views/*.sql in order of
 name, grants.sql, the control row.
 
-    schemas/sql/install.py --schema holdfast --role holdfast_ --shards 8 | psql -v ON_ERROR_STOP=1 --single-transaction
+    tests/lib/install.py --schema holdfast --role holdfast_ --shards 8 | psql -v ON_ERROR_STOP=1 --single-transaction
 """
 import argparse
 import hashlib
 import pathlib
 import re
 
-HERE = pathlib.Path(__file__).resolve().parent
+SQL = pathlib.Path(__file__).resolve().parents[2] / "schemas" / "sql"
 
 
 def files():
     """Every file of a fresh installation, in order; a listed file that is missing is an error."""
-    yield HERE / "roles.sql"
-    yield from sorted((HERE / "tables").glob("V[0-9]*__*.sql"))
-    yield HERE / "transitions.sql"
-    for line in (HERE / "functions" / "ORDER").read_text().splitlines():
+    yield SQL / "roles.sql"
+    yield from sorted((SQL / "tables").glob("V[0-9]*__*.sql"))
+    yield SQL / "transitions.sql"
+    for line in (SQL / "functions" / "ORDER").read_text().splitlines():
         name = line.split("#")[0].strip()
         if name:
-            yield HERE / "functions" / name
-    yield from sorted((HERE / "views").glob("*.sql"))
-    yield HERE / "grants.sql"
+            yield SQL / "functions" / name
+    yield from sorted((SQL / "views").glob("*.sql"))
+    yield SQL / "grants.sql"
 
 
 def number(path):
@@ -62,7 +62,7 @@ COMMENT ON SCHEMA @iface@ IS 'holdfast tables {version} sql {digest}';
 def script(schema="holdfast", role="holdfast_", shards=8, mode="async", wait=False):
     parts, digests, version = [], "", 0
     for path in files():
-        name, data = path.relative_to(HERE).as_posix(), path.read_bytes()
+        name, data = path.relative_to(SQL).as_posix(), path.read_bytes()
         digests += f"{name} {sha256(data)}\n"
         text = f"-- {name}\n" + data.decode().rstrip("\n") + "\n"
         if number(path):
