@@ -20,8 +20,8 @@
 #include "cli/session.h"
 #include "console/console.h"
 #include "fence/calls/failover.h"
+#include "fence/calls/presence.h"
 #include "fence/fence.h"
-#include "fence/presence.h"
 #include "outbox/outbox.h"
 #include "pool/pool.h"
 

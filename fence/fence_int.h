@@ -1,4 +1,4 @@
-/* Private to fence: the descriptor rows of all verbs (calls.c), checked against the live database
+/* Private to fence: the descriptor rows of all verbs (calls/), checked against the live database
  * at connect. */
 #ifndef HOLDFAST_FENCE_FENCE_INT_H
 #define HOLDFAST_FENCE_FENCE_INT_H

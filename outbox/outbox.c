@@ -9,7 +9,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/uuid.h"
-#include "fence/presence.h"
+#include "fence/calls/presence.h"
 #include "outbox/completion_int.h"
 #include "outbox/dispatch_int.h"
 #include "outbox/exec_int.h"

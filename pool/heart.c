@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "fence/calls/presence.h"
 #include "fence/prefilter.h"
-#include "fence/presence.h"
 #include "pool/handler_int.h"
 #include "pool/pool_int.h"
 

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
-#include "fence/presence.h"
+#include "fence/calls/presence.h"
 #include "pool/pool_int.h"
 #include "pool/record_int.h"
 

@@ -26,6 +26,7 @@ SQL = re.compile(
     r"\bselect\b.+\bfrom\b|\binsert\s+into\b|\bupdate\s+\S+\s+set\b|\bdelete\s+from\b|\bdrop\s+(table|schema|role)\b|"
     r"\b(create|alter)\s+(table|schema|function|role|index)\b|\bgrant\s+\w+\s+on\b", re.I)
 SQL_START = re.compile(r"^\s*(select\s|insert\s|update\s|delete\s|begin\b|commit\b|rollback\b|drop\s|create\s|alter\s|grant\s)", re.I)
+BINDING = re.compile(r"\bDB_(CALL|CALL_BARE|VIEW)\(")
 COMMENT = re.compile(r"/\*.*?\*/|//[^\n]*", re.S)
 
 
@@ -94,6 +95,8 @@ def check_c(table, relative, text):
         found = BANNED.search(STRING.sub('""', line))
         if found and room in table.rooms:
             yield number, f"{found.group(1)} has no bound or no error"
+        if room in table.rooms and room != "db" and relative.parts[:2] != ("fence", "calls") and BINDING.search(line):
+            yield number, "SQL bindings belong in fence/calls"
         if room in table.rooms and not {room, str(relative)} & table.sql:
             for literal in STRING.findall(line):
                 if SQL.search(literal) and SQL_START.search(literal) and "…" not in literal: # … is advice for people
@@ -150,6 +153,7 @@ OFFENCES = {
     "net/g.c": ('void f(char *s) { strcpy(s, "x"); }\n', "strcpy has no bound or no error"),
     "fence/h.c": ('const char *q = "select n from t";\n', "SQL outside of db"),
     "cli/i.c": ('const char *q = "UPDATE x SET y = 1";\n', "SQL outside of db"),
+    "cli/j.c": ('struct db_call c = DB_CALL_BARE("stats", columns, 0);\n', "SQL bindings belong in fence/calls"),
     "cli/string_utils.c": ("\n", "the name says nothing"),
     "schemas/sql/functions/lost.sql": ("select 1;\n", "not in ORDER"),
     "config/options.tbl.h": ("OPTION(pool, used, INT)\nOPTION(pool, idle, INT)\n", "nothing reads pool.idle"),

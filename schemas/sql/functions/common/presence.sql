@@ -3,7 +3,7 @@
 -- the former holder, as after any expiry.
 
 -- process_of(p_owner) → text: the first half of the UUID that ends an owner. One process uses the same half in all its
--- owners (fence/presence.h). In the owners of 0.1.0 it is random and matches no registered pod.
+-- owners (fence/calls/presence.h). In the owners of 0.1.0 it is random and matches no registered pod.
 CREATE OR REPLACE FUNCTION @schema@.process_of(p_owner text) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN left(right(p_owner, 36), 18);

@@ -1,4 +1,4 @@
-#include "fence/presence.h"
+#include "fence/calls/presence.h"
 
 #include <pthread.h>
 #include <string.h>

@@ -1,8 +1,8 @@
 /* Detection of dead pods by their closed connection (schemas/sql/functions/common/presence.sql).
  *
  * Threads, errors and ownership are those of the verbs in fence.h. Every call can be repeated. */
-#ifndef HOLDFAST_FENCE_PRESENCE_H
-#define HOLDFAST_FENCE_PRESENCE_H
+#ifndef HOLDFAST_FENCE_CALLS_PRESENCE_H
+#define HOLDFAST_FENCE_CALLS_PRESENCE_H
 
 #include "fence/fence.h"
 

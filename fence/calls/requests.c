@@ -1,0 +1,83 @@
+/* Bindings of submit, cancel, signal and retry. */
+#include "fence/fence_int.h"
+
+#define RECORD_MEMBER(name, type) DB_ITEM_AS(#name, 0, type, of.name)
+#define RECORD(type)                                                                               \
+    RECORD_MEMBER(tenant, type), RECORD_MEMBER(task, type), RECORD_MEMBER(key, type),              \
+        RECORD_MEMBER(own_key, type), RECORD_MEMBER(digest, type), RECORD_MEMBER(source, type),    \
+        RECORD_MEMBER(by, type)
+
+#define SUBMIT(member) DB_ITEM(0, struct fence_submit_item, member)
+static const struct db_param submit_params[] = {
+    RECORD(struct fence_submit_item),
+    SUBMIT(reject),
+    SUBMIT(handler),
+    SUBMIT(run_id),
+    SUBMIT(input),
+    SUBMIT(priority),
+    SUBMIT(not_before),
+    SUBMIT(deadline),
+    SUBMIT(max_attempts),
+    SUBMIT(cancel_previous),
+    SUBMIT(allow_unsettled),
+    SUBMIT(labels),
+    SUBMIT(traceparent),
+    SUBMIT(tracestate),
+    SUBMIT(reason),
+    SUBMIT(dedup),
+};
+#define SUBMITTED(member) DB_COLUMN(struct fence_submit_result, member)
+static const struct db_column submit_columns[] = {
+    SUBMITTED(item), SUBMITTED(outcome), SUBMITTED(first_outcome), SUBMITTED(run_id),
+    SUBMITTED(due),  SUBMITTED(epoch),   SUBMITTED(detail),
+};
+const struct db_call call_submit = DB_CALL("submit", submit_params, submit_columns, 0);
+
+#define CANCEL(member) DB_ITEM(0, struct fence_cancel_item, member)
+static const struct db_param cancel_params[] = {
+    RECORD(struct fence_cancel_item),
+    CANCEL(run_id),
+    CANCEL(reason),
+    CANCEL(record),
+};
+#define CANCELLED(member) DB_COLUMN(struct fence_cancel_result, member)
+static const struct db_column cancel_columns[] = {
+    CANCELLED(item),   CANCELLED(outcome), CANCELLED(first_outcome),
+    CANCELLED(run_id), CANCELLED(status),  CANCELLED(detached),
+};
+const struct db_call call_cancel = DB_CALL("cancel", cancel_params, cancel_columns, 0);
+
+#define SIGNAL(member) DB_ITEM(0, struct fence_signal_item, member)
+static const struct db_param signal_params[] = {
+    RECORD(struct fence_signal_item),
+    SIGNAL(run_id),
+    SIGNAL(signal_id),
+    SIGNAL(name),
+    SIGNAL(payload),
+    SIGNAL(record),
+};
+#define SIGNALLED(member) DB_COLUMN(struct fence_signal_result, member)
+static const struct db_column signal_columns[] = {
+    SIGNALLED(item),   SIGNALLED(outcome), SIGNALLED(first_outcome),
+    SIGNALLED(run_id), SIGNALLED(woke),    SIGNALLED(epoch),
+};
+const struct db_call call_signal = DB_CALL("signal", signal_params, signal_columns, 0);
+
+#define RETRY(member) DB_ITEM(0, struct fence_retry_item, member)
+static const struct db_param retry_params[] = {
+    RECORD(struct fence_retry_item),
+    RETRY(run_id),
+    RETRY(new_run_id),
+    RETRY(fresh),
+    RETRY(allow_unsettled),
+    RETRY(reason),
+    RETRY(traceparent),
+    RETRY(tracestate),
+    RETRY(resume),
+};
+#define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
+static const struct db_column retry_columns[] = {
+    RETRIED(item), RETRIED(outcome), RETRIED(first_outcome), RETRIED(run_id),
+    RETRIED(due),  RETRIED(epoch),   RETRIED(unsettled),
+};
+const struct db_call call_retry = DB_CALL("retry", retry_params, retry_columns, 0);
