@@ -17,7 +17,7 @@
 #include "db/migrate.h"
 #include "fence/calls/ledger.h"
 #include "fence/prefilter.h"
-#include "pool/ingest.h"
+#include "pool/ingest/ingest.h"
 
 enum { KAFKA_MS = 10000, ADMIN_MS = 30000, READABLE_MARGIN_MS = 5000, MIN_VERSION = 140000 };
 enum { CLOCK_WARN_MS = 500 };

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "fence/fence.h"
-#include "pool/commit_int.h"
+#include "pool/run/commit_int.h"
 
 #define CHECKPOINT "{\"step\":\"0123456789012345678901234567890123456789012345678901234567890123\"}"
 enum { LANES = 2, BATCH = 256 };

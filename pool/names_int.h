@@ -5,7 +5,7 @@
 #include "schemas/codec/json.h"
 
 #include "fence/fence.h"
-#include "pool/plan.h"
+#include "pool/handlers/plan.h"
 
 struct names;
 

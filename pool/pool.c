@@ -10,9 +10,9 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "fence/prefilter.h"
-#include "pool/handler_int.h"
+#include "pool/handlers/handler_int.h"
+#include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
-#include "pool/record_int.h"
 
 /* After the grace period: told to stop, given back. */
 #define DRAIN_US (3 * CLOCK_SECOND)

@@ -3,7 +3,7 @@
 #ifndef HOLDFAST_POOL_POOL_INT_H
 #define HOLDFAST_POOL_POOL_INT_H
 
-#include "pool/session_int.h"
+#include "pool/run/session_int.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -11,12 +11,12 @@
 #include "base/lock.h"
 #include "base/queue.h"
 #include "broker/broker.h"
-#include "pool/capacity_int.h"
-#include "pool/hints_int.h"
-#include "pool/left_int.h"
+#include "pool/handlers/plan.h"
 #include "pool/names_int.h"
-#include "pool/plan.h"
 #include "pool/pool.h"
+#include "pool/run/capacity_int.h"
+#include "pool/run/hints_int.h"
+#include "pool/run/left_int.h"
 
 enum { COMMIT_LANES = 2 };
 

@@ -6,8 +6,8 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "fence/calls/presence.h"
+#include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
-#include "pool/record_int.h"
 
 #define LOOK_US (2 * CLOCK_SECOND)
 #define REGISTER_US (30 * CLOCK_SECOND)

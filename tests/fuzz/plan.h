@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "pool/plan.h"
+#include "pool/handlers/plan.h"
 #include "schemas/codec/json.h"
 
 /* The input, and behind a zero byte the run's operations. */

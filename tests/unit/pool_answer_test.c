@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "pool/exec_int.h"
+#include "pool/handlers/exec_int.h"
 
 #define RUN "0190a000-0000-7000-8000-000000000001"
 

@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "pool/commit_int.h"
-#include "pool/record_int.h"
+#include "pool/ingest/record_int.h"
+#include "pool/run/commit_int.h"
 
 static struct arena *arena;
 

@@ -18,8 +18,8 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
-#include "pool/exec_int.h"
-#include "pool/handler_int.h"
+#include "pool/handlers/exec_int.h"
+#include "pool/handlers/handler_int.h"
 
 #define LIMIT_US (20 * CLOCK_SECOND)
 

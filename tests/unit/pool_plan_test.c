@@ -10,7 +10,7 @@
 
 #include "base/nearest.h"
 #include "base/text.h"
-#include "pool/plan_int.h"
+#include "pool/handlers/plan_int.h"
 #include "schemas/codec/canon.h"
 
 #define RUN "0190a000-0000-7000-8000-000000000001"

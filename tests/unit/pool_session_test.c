@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "pool/hints_int.h"
-#include "pool/session_int.h"
+#include "pool/run/hints_int.h"
+#include "pool/run/session_int.h"
 
 static int64_t now_us;
 

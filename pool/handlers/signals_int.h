@@ -1,0 +1,17 @@
+/* Which signals a step consumes (docs/SIGNALS.md). Results live in the caller's arena.
+ * Threads: the one that holds the session. */
+#ifndef HOLDFAST_POOL_HANDLERS_SIGNALS_INT_H
+#define HOLDFAST_POOL_HANDLERS_SIGNALS_INT_H
+
+#include "pool/run/session_int.h"
+
+/* The id of the signal that satisfies the wait_signal before this step. The null span if there is
+ * none, or if the handler does not use signals = until_waited. */
+struct span signals_awaited(const struct session *s, struct arena *arena);
+
+/* Sets d->consume of an otherwise complete decision: to `list`, the handler's "consume" field, or
+ * by the handler's mode if that is NULL. False: the list is invalid and *ret_why says why. */
+MUST_CHECK bool signals_consume(const struct session *s, const struct json_value *list,
+                                struct arena *arena, struct decision *d, struct span *ret_why);
+
+#endif

@@ -1,0 +1,332 @@
+/* dead: letters to the dead-letter topic, each offered until Kafka has acknowledged it. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/lock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "base/metric.h"
+#include "pool/ingest/record_int.h"
+#include "schemas/messages/dead_letter.h"
+
+/* What stands for a value that Kafka refuses even alone. */
+enum { REFERENCE_ONLY_BYTES = 1 };
+/* So many letters of one place may be on their way. */
+enum { PLACE_MAX = 1000 };
+
+/* Where letters come from: a partition, or the database (no topic). They are few, and stay. */
+struct letter_place {
+    struct letter_place *next;
+    char *topic;
+    int32_t partition;
+    size_t waiting, in_vain; /* letters as in record_int.h */
+    size_t bytes;            /* of those that wait */
+    bool held;               /* nothing more comes from there */
+};
+
+struct dead_letters {
+    char *topic;
+    struct broker_producer *producer;
+    size_t max_bytes;                 /* of all letters that wait */
+    struct lock lock;                 /* all below */
+    size_t bytes;                     /* of all places */
+    struct task_record *again, *last; /* not taken, in order */
+    struct task_record *sent;         /* controls that the database is still to be told of */
+    struct letter_place *places;
+};
+
+struct dead_letters *dead_new(const char *topic, struct broker_producer *producer, size_t max_bytes)
+{
+    struct dead_letters *d = memory_new(1, sizeof(*d));
+    d->topic = memory_copy_text(topic);
+    d->producer = producer;
+    d->max_bytes = max_bytes;
+    lock_init(&d->lock);
+    return d;
+}
+
+static void free_all(struct task_record *list)
+{
+    while (list != NULL) {
+        struct task_record *next = list->next;
+        record_free(list);
+        list = next;
+    }
+}
+
+void dead_free(struct dead_letters *d)
+{
+    if (d == NULL)
+        return;
+    free_all(d->again);
+    free_all(d->sent);
+    while (d->places != NULL) {
+        struct letter_place *place = d->places;
+        d->places = place->next;
+        free(place->topic);
+        free(place);
+    }
+    lock_destroy(&d->lock);
+    free(d->topic);
+    free(d);
+}
+
+/* ---- places ---- */
+
+/* Needs: lock. */
+static struct letter_place *place_of(struct dead_letters *d, const char *topic, int32_t partition)
+{
+    struct letter_place *place = d->places;
+    while (place != NULL && (place->partition != partition || strcmp(place->topic, topic) != 0))
+        place = place->next;
+    if (place == NULL) {
+        place = memory_new(1, sizeof(*place));
+        *place = (struct letter_place){
+            .next = d->places, .topic = memory_copy_text(topic), .partition = partition};
+        d->places = place;
+    }
+    return place;
+}
+
+/* A place may take as much as all of them leave free: many places together stay below the bound
+ * too, and one without letters is never held. Needs: lock. */
+static bool must_wait(const struct dead_letters *d, const struct letter_place *place)
+{
+    size_t left = d->bytes < d->max_bytes ? d->max_bytes - d->bytes : 0;
+    size_t times = place->held ? 2 : 1; /* it goes on at half */
+    return place->in_vain > 0 || place->waiting * times >= PLACE_MAX || place->bytes * times > left;
+}
+
+void dead_hold_back(struct dead_letters *d, struct broker_consumer *consumer)
+{
+    LOCK_SCOPE(&d->lock);
+    for (struct letter_place *place = d->places; place != NULL; place = place->next) {
+        if (place->partition < 0 || place->held == must_wait(d, place))
+            continue;
+        place->held = !place->held;
+        (place->held ? broker_pause : broker_resume)(consumer, place->topic, place->partition);
+        log_event(place->held ? LOG_WARN : LOG_INFO,
+                  place->held ? "ingest.partition_waits" : "ingest.partition_goes_on",
+                  LOG_TEXT("topic", place->topic), LOG_INT("partition", place->partition),
+                  LOG_INT("letters", place->waiting));
+    }
+}
+
+void dead_assigned(struct dead_letters *d, const char *topic, int32_t partition)
+{
+    LOCK_SCOPE(&d->lock);
+    place_of(d, topic, partition)->held = false;
+}
+
+bool dead_takes_controls(struct dead_letters *d)
+{
+    LOCK_SCOPE(&d->lock);
+    struct letter_place *place = place_of(d, "", -1);
+    place->held = must_wait(d, place);
+    return !place->held;
+}
+
+size_t dead_waiting(struct dead_letters *d)
+{
+    LOCK_SCOPE(&d->lock);
+    size_t n = 0;
+    for (const struct letter_place *place = d->places; place != NULL; place = place->next)
+        n += place->waiting;
+    return n;
+}
+
+size_t dead_in_vain(struct dead_letters *d)
+{
+    LOCK_SCOPE(&d->lock);
+    size_t n = 0;
+    for (const struct letter_place *place = d->places; place != NULL; place = place->next)
+        n += place->in_vain;
+    return n;
+}
+
+/* ---- letters ---- */
+
+/* Not taken. What Kafka refused goes in another form the next time, and only then counts as offered
+ * in vain. */
+static void put_back(struct dead_letters *d, struct task_record *r, enum broker_result result,
+                     const char *text)
+{
+    bool other_form = result == BROKER_REFUSED && !r->refused;
+    r->refused = result == BROKER_REFUSED;
+    if (!r->in_vain)
+        log_event(LOG_WARN, "dead_letter.not_taken", LOG_TEXT("result", broker_result_word(result)),
+                  LOG_TEXT("detail", text), LOG_SPAN("topic", r->origin.topic),
+                  LOG_INT("partition", r->origin.partition), LOG_INT("offset", r->origin.offset),
+                  LOG_INT("tried", r->tried));
+    LOCK_SCOPE(&d->lock);
+    if (!other_form && !r->in_vain) {
+        r->in_vain = true;
+        r->place->in_vain++;
+    }
+    r->next = NULL;
+    if (d->again == NULL)
+        d->again = r;
+    else
+        d->last->next = r;
+    d->last = r;
+}
+
+static void settle(struct dead_letters *d, struct task_record *r)
+{
+    metric_add(METRIC_DEAD_LETTERS, LABELS(dead_reason_word(r->dead_reason)), 1);
+    struct letter_place *place = r->place;
+    size_t size = r->size;
+    bool of_database = r->raw == NULL, in_vain = r->in_vain;
+    if (!of_database)
+        record_done(r);
+    LOCK_SCOPE(&d->lock);
+    place->waiting--;
+    place->in_vain -= in_vain;
+    place->bytes -= size;
+    d->bytes -= size;
+    if (of_database) {
+        r->next = d->sent;
+        d->sent = r;
+    }
+}
+
+struct delivery {
+    struct dead_letters *letters;
+    struct task_record *record;
+};
+
+static void delivered(void *opaque, enum broker_result result, int32_t partition, int64_t offset,
+                      const char *text)
+{
+    (void)partition;
+    (void)offset;
+    struct delivery *delivery = opaque;
+    struct dead_letters *d = delivery->letters;
+    struct task_record *r = delivery->record;
+    free(delivery);
+    if (result == BROKER_OK) {
+        settle(d, r);
+        return;
+    }
+    put_back(d, r, result, text);
+}
+
+static void offer(struct dead_letters *d, struct task_record *r)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct dead_letter letter;
+    /* A refusal may be for its size: the next letter carries a reference to the record instead of
+     * its value. */
+    size_t max_bytes = r->refused ? REFERENCE_ONLY_BYTES : 0;
+    r->tried++;
+    dead_letter_encode(&r->origin, r->dead_reason, r->dead_detail, r->tried, max_bytes, arena,
+                       &letter);
+    struct broker_header *headers = arena_array(arena, letter.n_headers + 1, sizeof(*headers));
+    for (size_t i = 0; i < letter.n_headers; i++)
+        headers[i] = (struct broker_header){letter.headers[i].name, letter.headers[i].value};
+    struct broker_message message = {
+        .topic = d->topic,
+        .partition = BROKER_BY_KEY,
+        .key = letter.key,
+        .value = letter.value,
+        .headers = headers,
+        .header_count = letter.n_headers,
+    };
+    struct delivery *delivery = memory_new(1, sizeof(*delivery));
+    *delivery = (struct delivery){d, r};
+    struct broker_error error;
+    enum broker_result result = broker_produce(d->producer, &message, delivered, delivery, &error);
+    if (result == BROKER_OK)
+        return;
+    free(delivery);
+    if (result == BROKER_RETRY)
+        r->tried--;
+    put_back(d, r, result, error.text);
+}
+
+static void send(struct dead_letters *d, struct task_record *r)
+{
+    log_event(
+        LOG_INFO, "record.dead_lettered", LOG_SPAN("topic", r->origin.topic),
+        LOG_INT("partition", r->origin.partition), LOG_INT("offset", r->origin.offset),
+        LOG_TEXT("reason", dead_reason_word(r->dead_reason))); /* its detail may quote the record */
+    {
+        LOCK_SCOPE(&d->lock);
+        r->place =
+            r->raw != NULL ? place_of(d, r->raw->topic, r->raw->partition) : place_of(d, "", -1);
+        r->place->waiting++;
+        r->place->bytes += r->size;
+        d->bytes += r->size;
+    }
+    offer(d, r);
+}
+
+void dead_send(struct dead_letters *d, struct task_record *r, enum dead_reason reason,
+               struct span detail)
+{
+    r->origin = record_raw(r->raw, SPAN_NULL, r->arena);
+    r->dead_reason = reason;
+    r->dead_detail = arena_dup(r->arena, detail);
+    send(d, r);
+}
+
+/* "<topic>/<partition>/<offset>/<timestamp ms>"; anything else (a person's request) names no place.
+ */
+static void read_source(struct task_record *r, struct span source)
+{
+    char *text = arena_dup_text(r->arena, source);
+    char *slash = text ? strchr(text, '/') : NULL;
+    int partition;
+    long long offset, timestamp_ms;
+    r->origin.partition = -1;
+    r->origin.offset = -1;
+    r->origin.timestamp_ms = -1;
+    if (slash == NULL || sscanf(slash, "/%d/%lld/%lld", &partition, &offset, &timestamp_ms) != 3)
+        return;
+    *slash = '\0';
+    r->origin.topic = span_of(text);
+    r->origin.partition = partition;
+    r->origin.offset = offset;
+    r->origin.timestamp_ms = timestamp_ms;
+}
+
+void dead_send_control(struct dead_letters *d, const struct json_value *control,
+                       _Atomic size_t *bytes)
+{
+    struct task_record *r = record_new(NULL);
+    r->letter.tenant = arena_dup(r->arena, json_text(json_get(control, "tenant_id")));
+    r->letter.key = arena_dup(r->arena, json_text(json_get(control, "request_key")));
+    r->origin.topic = SPAN_LIT("");
+    read_source(r, json_text(json_get(control, "source")));
+    r->origin.key = arena_dup(r->arena, json_text(json_get(control, "task_id")));
+    r->origin.value = json_write(json_get(control, "record"), r->arena);
+    r->dead_reason = DEAD_MISSING;
+    r->dead_detail = SPAN_LIT("no submission made its task in time");
+    record_count(r, bytes);
+    send(d, r);
+}
+
+struct task_record *dead_sent_controls(struct dead_letters *d)
+{
+    LOCK_SCOPE(&d->lock);
+    struct task_record *list = d->sent;
+    d->sent = NULL;
+    return list;
+}
+
+void dead_retry(struct dead_letters *d)
+{
+    struct task_record *list;
+    {
+        LOCK_SCOPE(&d->lock);
+        list = d->again;
+        d->again = d->last = NULL;
+    }
+    while (list != NULL) {
+        struct task_record *next = list->next;
+        offer(d, list);
+        list = next;
+    }
+}

@@ -1,0 +1,496 @@
+/* submit: makes records durable. One statement a verb carries what was polled; records of one task
+ * go one after the other, in the order of their partition. PostgreSQL away: the same again until it
+ * is back, partitions paused. What the schema itself does not let pass is set aside, and what comes
+ * after it of its task waits. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "base/metric.h"
+#include "base/stop_point.h"
+#include "pool/ingest/record_int.h"
+#include "pool/pool_int.h"
+
+enum { BUG_TRIES = 7 }; /* of one record within some 1.3 s, before it is taken for the fault */
+
+struct submit {
+    struct pool *pool;
+    struct fence *fence;
+    struct arena *round; /* of the records picked */
+    struct arena *call;  /* of the statement under way */
+    struct task_record **pending;
+    size_t pending_n, pending_room;
+    size_t again; /* the first so many of them were set aside, and are tried by themselves */
+    size_t held;  /* the first so many of them wait for what is set aside */
+    size_t max;   /* of the others and what is set aside */
+    struct aside aside;
+    struct fence_limits limits; /* of a round, and so of a statement */
+    enum outcome told;          /* why it waits, as logged; OK: it does not */
+    bool given_up; /* the pod ends, and a record was left for another: no later one overtakes it */
+};
+
+/* One verb's part of a round. */
+struct verb {
+    /* Offers the records in one statement; on OK settles each. */
+    enum outcome (*offer)(struct submit *s, struct task_record **records, size_t n);
+};
+
+/* ---- the database away ---- */
+
+/* False: the pod ends and does not wait any longer. */
+static bool wait_for_database(struct submit *s, enum outcome o)
+{
+    struct pool *p = s->pool;
+    if (o == OUTCOME_DB_RETRY && !fence_is_connected(s->fence) &&
+        fence_connect(s->fence, 0) == OUTCOME_OK)
+        return true; /* only its session had to begin anew */
+    atomic_store(&p->submit_away, true);
+    if (s->told != o)
+        log_event(LOG_WARN, "submit.waits_for_database", LOG_OUTCOME(o),
+                  LOG_TEXT("detail", fence_error(s->fence)));
+    s->told = o;
+    while (!atomic_load(&p->hurry))
+        if (fence_again(s->fence, CLOCK_SECOND) == OUTCOME_OK)
+            return true;
+    s->given_up = true;
+    return false;
+}
+
+static void note_answer(struct submit *s)
+{
+    s->told = OUTCOME_OK;
+    if (atomic_exchange(&s->pool->submit_away, false))
+        log_event(LOG_INFO, "submit.database_is_back");
+}
+
+/* ---- what only this pod can check: the handler's name and a plan's graph ---- */
+
+/* Reads what any pod declared until it is answered as of when the record was here: that a name is
+ * nobody's is final. False: the pod ends and does not wait any longer. */
+static bool refresh_names(struct submit *s, const struct task_record *r)
+{
+    enum outcome o;
+    while ((o = names_refresh(s->pool->names, s->fence, r->polled_us)) != OUTCOME_OK)
+        if (!wait_for_database(s, o))
+            return false;
+    note_answer(s);
+    return true;
+}
+
+static bool check_handler(struct submit *s, struct task_record *r)
+{
+    struct names *names = s->pool->names;
+    struct span handler = r->message.handler;
+    if (names_has_handler(names, handler))
+        return true;
+    if (!refresh_names(s, r))
+        return false;
+    if (names_has_handler(names, handler))
+        return true;
+    struct span near = names_nearest_handler(names, handler);
+    const char *what =
+        span_is_null(near)
+            ? arena_printf(r->arena, "no pod ever declared a handler \"%.*s\"", SPAN_ARG(handler))
+            : arena_printf(r->arena,
+                           "no pod ever declared a handler \"%.*s\"; did you mean \"%.*s\"?",
+                           SPAN_ARG(handler), SPAN_ARG(near));
+    record_reject(r, REJECT_OUT_OF_RANGE, SPAN_LIT("/handler"), span_of(what));
+    return true;
+}
+
+static bool is_plan(const struct submit *s, const struct task_record *r)
+{
+    const struct config_handler *handler = config_handler(s->pool->cfg, r->message.handler.p);
+    return handler != NULL && handler->kind == HANDLER_PLAN;
+}
+
+static bool check_plan(struct submit *s, struct task_record *r)
+{
+    struct plan_fault fault;
+    struct plan_names tools = names_tools(s->pool->names);
+    const struct json_value *input = r->message.input_value;
+    if (plan_check_value(input, &tools, r->arena, &fault))
+        return true;
+    /* perhaps a pod has just declared that tool */
+    if (!refresh_names(s, r))
+        return false;
+    tools = names_tools(s->pool->names);
+    if (plan_check_value(input, &tools, r->arena, &fault))
+        return true;
+    struct span place = span_of(arena_printf(r->arena, "/input%.*s", SPAN_ARG(fault.place)));
+    struct span detail =
+        span_of(arena_printf(r->arena, "%.*s: %.*s", SPAN_ARG(place), SPAN_ARG(fault.what)));
+    record_reject(r, REJECT_OUT_OF_RANGE, place, detail);
+    return true;
+}
+
+/* Rejects what cannot be. False: the pod ends, and nothing was decided. */
+static bool check(struct submit *s, struct task_record *r)
+{
+    if (!span_is_null(r->reject) || r->was_aside) /* checked before */
+        return true;
+    switch (r->message.type) {
+    case MESSAGE_SUBMIT:
+        /* Applied after decoding, so that the digest does not depend on configuration. */
+        if (span_is_null(r->message.dedup) && config_dedups_topic(s->pool->cfg, r->origin.topic))
+            r->message.dedup = SPAN_LIT("task_id");
+        if (!check_handler(s, r))
+            return false;
+        return !span_is_null(r->reject) || !is_plan(s, r) || check_plan(s, r);
+    case MESSAGE_SIGNAL:
+    case MESSAGE_CANCEL:
+    case MESSAGE_RETRY:
+        return true;
+    }
+    return true;
+}
+
+/* ---- answers ---- */
+
+/* Ends as a dead letter, and does so at every delivery: the first letter may not have arrived.
+ * Invalid, too old, under a key that was used for something else, or it speaks of a run that is not
+ * there: somebody should know. What the letter says is the first answer, whatever delivery it is.
+ */
+static bool is_dead(enum outcome o, struct span first_outcome, enum dead_reason *ret)
+{
+    static const struct {
+        enum outcome outcome;
+        enum dead_reason reason;
+    } dead[] = {{OUTCOME_INVALID, DEAD_INVALID},
+                {OUTCOME_TOO_OLD, DEAD_TOO_OLD},
+                {OUTCOME_MISSING, DEAD_MISSING},
+                {OUTCOME_RUN_MISMATCH, DEAD_RUN_MISMATCH},
+                {OUTCOME_REQUEST_CONFLICT, DEAD_REQUEST_CONFLICT}};
+    for (size_t i = 0; i < COUNT_OF(dead); i++) {
+        if (o == dead[i].outcome || (o == OUTCOME_DUPLICATE &&
+                                     span_eq_text(first_outcome, outcome_word(dead[i].outcome)))) {
+            *ret = dead[i].reason;
+            return true;
+        }
+    }
+    return false;
+}
+
+static void finish_record(struct submit *s, struct task_record *r, enum outcome o,
+                          struct span first_outcome)
+{
+    enum dead_reason reason;
+    if (!is_dead(o, first_outcome, &reason))
+        record_done(r);
+    else if (!span_is_null(r->reject))
+        dead_send(s->pool->dead, r, r->dead_reason, r->dead_detail);
+    else
+        dead_send(s->pool->dead, r, reason, span_of(dead_reason_meaning(reason)));
+}
+
+static void log_answer(const struct task_record *r, enum outcome o, struct uuid run_id)
+{
+    if (log_enabled(LOG_DEBUG))
+        log_event(LOG_DEBUG, "record.applied", LOG_TEXT("type", message_type_word(r->message.type)),
+                  LOG_SPAN("tenant_id", r->message.tenant_id),
+                  LOG_SPAN("task_id", r->message.task_id), LOG_UUID("run_id", run_id),
+                  LOG_OUTCOME(o));
+}
+
+static enum outcome offer_submits(struct submit *s, struct task_record **records, size_t n)
+{
+    struct fence_submit_item *items = arena_array(s->call, n, sizeof(*items));
+    struct fence_submit_result *rows;
+    for (size_t i = 0; i < n; i++)
+        items[i] = submit_item(records[i]);
+    int64_t start_us = clock_mono_us();
+    STOP_POINT("submit.before_statement");
+    enum outcome o = fence_submit(s->fence, items, n, s->call, &rows);
+    metric_observe(METRIC_SUBMIT_BATCH_SECONDS, NO_LABELS,
+                   (double)(clock_mono_us() - start_us) / (double)CLOCK_SECOND);
+    if (o != OUTCOME_OK)
+        return o;
+    STOP_POINT("submit.durable");
+    for (size_t i = 0; i < n; i++) {
+        metric_add(METRIC_SUBMIT, LABELS(outcome_word(rows[i].outcome)), 1);
+        log_answer(records[i], rows[i].outcome, rows[i].run_id);
+        if (rows[i].due)
+            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, items[i].handler);
+        finish_record(s, records[i], rows[i].outcome, rows[i].first_outcome);
+    }
+    return o;
+}
+
+static enum outcome offer_cancels(struct submit *s, struct task_record **records, size_t n)
+{
+    struct fence_cancel_item *items = arena_array(s->call, n, sizeof(*items));
+    struct fence_cancel_result *rows;
+    for (size_t i = 0; i < n; i++)
+        items[i] = fence_cancel_item_of(&records[i]->message);
+    enum outcome o = fence_cancel(s->fence, items, n, s->call, &rows);
+    if (o != OUTCOME_OK)
+        return o;
+    for (size_t i = 0; i < n; i++) {
+        enum outcome answer = rows[i].outcome;
+        metric_add(METRIC_CONTROL, LABELS("cancel", outcome_word(answer)), 1);
+        log_answer(records[i], answer, rows[i].run_id);
+        finish_record(s, records[i], answer, rows[i].first_outcome);
+    }
+    return o;
+}
+
+static enum outcome offer_signals(struct submit *s, struct task_record **records, size_t n)
+{
+    struct fence_signal_item *items = arena_array(s->call, n, sizeof(*items));
+    struct fence_signal_result *rows;
+    for (size_t i = 0; i < n; i++)
+        items[i] = fence_signal_item_of(&records[i]->message);
+    enum outcome o = fence_signal(s->fence, items, n, s->call, &rows);
+    if (o != OUTCOME_OK)
+        return o;
+    for (size_t i = 0; i < n; i++) {
+        enum outcome answer = rows[i].outcome;
+        metric_add(METRIC_CONTROL, LABELS("signal", outcome_word(answer)), 1);
+        log_answer(records[i], answer, rows[i].run_id);
+        if (rows[i].woke)
+            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
+        finish_record(s, records[i], answer, rows[i].first_outcome);
+    }
+    return o;
+}
+
+static enum outcome offer_retries(struct submit *s, struct task_record **records, size_t n)
+{
+    struct fence_retry_item *items = arena_array(s->call, n, sizeof(*items));
+    struct fence_retry_result *rows;
+    for (size_t i = 0; i < n; i++)
+        items[i] = fence_retry_item_of(&records[i]->message, records[i]->run_id);
+    enum outcome o = fence_retry(s->fence, items, n, s->call, &rows);
+    if (o != OUTCOME_OK)
+        return o;
+    for (size_t i = 0; i < n; i++) {
+        enum outcome answer = rows[i].outcome;
+        metric_add(METRIC_CONTROL, LABELS("retry", outcome_word(answer)), 1);
+        log_answer(records[i], answer, rows[i].run_id);
+        if (rows[i].due)
+            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
+        finish_record(s, records[i], answer, rows[i].first_outcome);
+    }
+    return o;
+}
+
+/* ---- one statement, until it is answered ---- */
+
+/* A record whose data the database does not take: recorded as invalid under its identity, else only
+ * dead-lettered. */
+static void reject_poison(struct submit *s, struct task_record *r)
+{
+    struct span words = span_of(arena_dup_text(r->arena, span_of(fence_error(s->fence))));
+    bool was_rejected = !span_is_null(r->reject);
+    if (!was_rejected) {
+        record_reject(r, REJECT_OUT_OF_RANGE, SPAN_LIT(""), words);
+        arena_reset(s->call);
+        if (offer_submits(s, &r, 1) == OUTCOME_OK)
+            return;
+    }
+    dead_send(s->pool->dead, r, DEAD_NOT_STORABLE, words);
+}
+
+static void set_aside(struct submit *s, struct task_record *r, enum outcome o)
+{
+    if (!r->was_aside && s->aside.n < ASIDE_NAMED)
+        log_event(LOG_WARN, "submit.set_aside", LOG_SPAN("tenant_id", r->message.tenant_id),
+                  LOG_SPAN("task_id", r->message.task_id), LOG_OUTCOME(o),
+                  LOG_TEXT("detail", fence_error(s->fence)));
+    r->was_aside = true;
+    aside_add(&s->aside, r);
+}
+
+static bool any_was_aside(struct task_record *const *records, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (records[i]->was_aside)
+            return true;
+    return false;
+}
+
+static void offer_all(struct submit *s, const struct verb *verb, struct task_record **records,
+                      size_t n)
+{
+    int bugs = 0;
+    while (n > 0) {
+        if (s->given_up) {
+            for (size_t i = 0; i < n; i++)
+                record_free(records[i]); /* not done: they come again */
+            return;
+        }
+        arena_reset(s->call);
+        bool was_aside = any_was_aside(records, n); /* an answered record is gone */
+        enum outcome o = verb->offer(s, records, n);
+        if (o == OUTCOME_OK) {
+            note_answer(s);
+            if (was_aside)
+                aside_worked(&s->aside);
+            pool_tell_events(s->pool);
+            return;
+        }
+        enum outcome_class class = outcome_class(o);
+        bool data = class == CLASS_REFUSED || class == CLASS_DONE || o == OUTCOME_DB_BUG;
+        bool aside = o == OUTCOME_DB_DRIFT || (!data && fence_may_be_one(s->fence, o));
+        if (!data && !aside) {
+            /* request keys make the same statement harmless, whatever became of it */
+            (void)wait_for_database(s, o);
+            continue;
+        }
+        note_answer(s);
+        if (n == 1 && aside) {
+            set_aside(s, records[0], o);
+            return;
+        }
+        if (n == 1 && o == OUTCOME_DB_BUG && ++bugs < BUG_TRIES) {
+            (void)!fence_again(s->fence, CLOCK_SECOND); /* it may be the server's own */
+            continue;
+        }
+        if (n == 1) {
+            reject_poison(s, records[0]);
+            return;
+        }
+        for (size_t at = 0, some = fence_part(o, n); at < n; at += some)
+            offer_all(s, verb, records + at, some < n - at ? some : n - at);
+        return;
+    }
+}
+
+/* ---- rounds ---- */
+
+/* What was found invalid is recorded by submit, whatever it wanted to be. */
+static size_t verb_of(const struct task_record *r)
+{
+    if (!span_is_null(r->reject))
+        return 0;
+    switch (r->message.type) {
+    case MESSAGE_CANCEL:
+        return 1;
+    case MESSAGE_RETRY:
+        return 2;
+    case MESSAGE_SIGNAL:
+        return 3;
+    case MESSAGE_SUBMIT:
+        return 0;
+    }
+    return 0;
+}
+
+/* The first n pending ones: no two of one task, so that the order of the verbs does not matter. */
+static void submit_round(struct submit *s, size_t n)
+{
+    static const struct verb verbs[] = {
+        {offer_submits}, {offer_cancels}, {offer_retries}, {offer_signals}};
+    struct task_record **records[COUNT_OF(verbs)];
+    size_t counts[COUNT_OF(verbs)] = {0};
+    for (size_t v = 0; v < COUNT_OF(verbs); v++)
+        records[v] = arena_array(s->round, n, sizeof(struct task_record *));
+    for (size_t i = 0; i < n; i++) {
+        if (s->given_up || !check(s, s->pending[i])) {
+            record_free(s->pending[i]); /* not done: it comes again */
+            continue;
+        }
+        size_t v = verb_of(s->pending[i]);
+        records[v][counts[v]++] = s->pending[i];
+    }
+    s->pending_n -= n;
+    memmove(s->pending, s->pending + n, s->pending_n * sizeof(struct task_record *));
+    for (size_t v = 0; v < COUNT_OF(verbs); v++)
+        offer_all(s, &verbs[v], records[v], counts[v]);
+}
+
+static void make_room(struct submit *s, size_t n)
+{
+    if (s->pending_n + n <= s->pending_room)
+        return;
+    s->pending_room = 2 * (s->pending_n + n);
+    s->pending = memory_resize(s->pending, s->pending_room, sizeof(struct task_record *));
+}
+
+/* What is to be tried again goes before what waits for it. */
+static void take_aside(struct submit *s)
+{
+    void *due[64];
+    size_t n = aside_due(&s->aside, due, COUNT_OF(due));
+    if (n == 0)
+        return;
+    make_room(s, n);
+    memmove(s->pending + n, s->pending, s->pending_n * sizeof(struct task_record *));
+    for (size_t i = 0; i < n; i++)
+        s->pending[i] = due[i];
+    s->pending_n += n;
+    s->again = n;
+    s->held = 0;
+}
+
+static void collect(struct submit *s)
+{
+    void *taken[512];
+    if (s->aside.n > 0 && atomic_load(&s->pool->hurry)) { /* another pod tries them again */
+        s->given_up = true;
+        aside_worked(&s->aside);
+    }
+    take_aside(s);
+    size_t at_work = s->pending_n - s->held, there = at_work + s->aside.n;
+    size_t room = there < s->max ? s->max - there : 0;
+    if (room > COUNT_OF(taken))
+        room = COUNT_OF(taken);
+    int64_t timeout_us = at_work == 0 ? aside_timeout_us(&s->aside) : 0;
+    size_t n = room > 0 ? queue_pop_many(s->pool->records, taken, room, timeout_us) : 0;
+    make_room(s, n);
+    for (size_t i = 0; i < n; i++)
+        s->pending[s->pending_n++] = taken[i];
+    bool waited = room > 0 && !queue_is_closed(s->pool->records);
+    if (n == 0 && timeout_us > 0 && s->aside.n > 0 && !waited)
+        (void)!fence_again(s->fence, aside_timeout_us(&s->aside));
+}
+
+static void first_contact(struct submit *s)
+{
+    while (!atomic_load(&s->pool->hurry)) {
+        enum outcome o = fence_connect(s->fence, CLOCK_SECOND);
+        if (o == OUTCOME_OK)
+            o = names_register(s->pool->names, s->fence);
+        if (o == OUTCOME_OK)
+            o = names_refresh(s->pool->names, s->fence, 0);
+        if (o == OUTCOME_OK || !wait_for_database(s, o))
+            break;
+        pool_sleep_until(s->pool, pool_wakes(s->pool), clock_deadline_us(CLOCK_SECOND));
+    }
+    s->told = OUTCOME_OK;
+    atomic_store(&s->pool->submit_away, false);
+}
+
+void *submit_run(void *pool)
+{
+    struct pool *p = pool;
+    struct submit s = {
+        .pool = p, .fence = p->submit_fence, .round = arena_new(), .call = arena_new()};
+    s.limits = (struct fence_limits){(size_t)p->cfg->ingest.batch, FENCE_STATEMENT_BYTES};
+    s.max = s.limits.items * 2;
+    first_contact(&s);
+    for (;;) {
+        collect(&s);
+        if (s.pending_n == 0) {
+            if (s.aside.n == 0 && queue_is_closed(p->records))
+                break;
+            continue;
+        }
+        arena_reset(s.round);
+        size_t among = s.again > 0 ? s.again : s.pending_n;
+        size_t n = round_pick(s.pending, among, &s.aside, &s.limits, s.round);
+        if (n > 0)
+            submit_round(&s, n);
+        else if (among == s.pending_n)
+            s.held = s.pending_n;
+        s.again = 0;
+    }
+    atomic_store(&p->submit_over, true);
+    aside_free(&s.aside);
+    free(s.pending);
+    arena_free(s.round);
+    arena_free(s.call);
+    return NULL;
+}

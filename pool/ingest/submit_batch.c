@@ -1,0 +1,162 @@
+/* submit_batch: which records may share a statement, and their items. */
+#include <stdint.h>
+#include <string.h>
+
+#include "pool/ingest/record_int.h"
+
+/* A set of 64-bit marks. Two things with one mark only make a record wait for the next round. */
+struct marks {
+    uint64_t *slots;
+    size_t mask;
+};
+
+/* Where it is, or would be. */
+static uint64_t *slot_of(const struct marks *set, uint64_t mark)
+{
+    size_t at = (size_t)(mark >> 7) & set->mask;
+    while (set->slots[at] != 0 && set->slots[at] != (mark | 1))
+        at = (at + 1) & set->mask;
+    return &set->slots[at];
+}
+
+/* False: was there. */
+static bool add_mark(struct marks *set, uint64_t mark)
+{
+    uint64_t *slot = slot_of(set, mark);
+    bool is_new = *slot == 0;
+    *slot = mark | 1; /* 0 is free */
+    return is_new;
+}
+
+static uint64_t mark_of(char kind, struct span a, struct span b)
+{
+    uint64_t h = UINT64_C(14695981039346656037) ^ (unsigned char)kind;
+    for (size_t i = 0; i < a.n; i++)
+        h = (h ^ (unsigned char)a.p[i]) * UINT64_C(1099511628211);
+    h = (h ^ '/') * UINT64_C(1099511628211);
+    for (size_t i = 0; i < b.n; i++)
+        h = (h ^ (unsigned char)b.p[i]) * UINT64_C(1099511628211);
+    return h ^ (h >> 31);
+}
+
+/* All its marks are set, also those of a record that must wait: what comes after it must not pass
+ * it. */
+static bool first_of_all(struct marks *set, const struct task_record *r)
+{
+    const struct message *m = &r->message;
+    bool first = add_mark(set, mark_of('r', m->tenant_id, m->request_key));
+    if (!span_is_null(m->task_id))
+        first &= add_mark(set, mark_of('t', m->tenant_id, m->task_id));
+    if (m->has_run) {
+        struct span run = {(const char *)m->run_id.b, sizeof(m->run_id.b)};
+        first &= add_mark(set, mark_of('n', m->tenant_id, run));
+    }
+    return first;
+}
+
+/* It names a run alone: only the database knows of which task. */
+static bool names_no_task(const struct task_record *r)
+{
+    return r->message.has_run && span_is_null(r->message.task_id) && span_is_null(r->reject);
+}
+
+static uint64_t place_of(char kind, const struct task_record *r)
+{
+    const struct raw_record *from = &r->origin;
+    return mark_of(kind, from->topic,
+                   (struct span){(const char *)&from->partition, sizeof(from->partition)});
+}
+
+/* What names no task may speak of any whose records share its partition. There it passes nothing,
+ * and nothing passes it. */
+static void must_wait(struct marks *set, const struct task_record *r)
+{
+    (void)add_mark(set, place_of(names_no_task(r) ? 'a' : 'o', r));
+}
+
+/* What was set aside had nothing before it then: there is no order among such records. */
+static bool may_pass(const struct marks *set, const struct task_record *r)
+{
+    return r->was_aside || (*slot_of(set, place_of('a', r)) == 0 &&
+                            (!names_no_task(r) || *slot_of(set, place_of('o', r)) == 0));
+}
+
+/* Whether a record may be in a round with the first one: what names no task goes with its like of
+ * one verb. */
+static bool goes_with(const struct task_record *first, const struct task_record *r)
+{
+    return names_no_task(first) ? names_no_task(r) && r->message.type == first->message.type
+                                : !names_no_task(r);
+}
+
+/* What it adds to the statement, about. */
+static size_t size_of(const struct task_record *r)
+{
+    const struct message *m = &r->message;
+    return 512 + m->input.n + m->labels.n + m->payload.n + m->record.n + r->reject.n;
+}
+
+size_t round_pick(struct task_record **records, size_t n, const struct aside *aside,
+                  const struct fence_limits *limits, struct arena *arena)
+{
+    struct marks set = {NULL, 7};
+    while (set.mask < (n + aside->n) * 8)
+        set.mask = set.mask * 2 + 1;
+    set.slots = arena_array(arena, set.mask + 1, sizeof(*set.slots));
+    for (size_t i = 0; i < aside->n; i++) {
+        (void)first_of_all(&set, aside->things[i]);
+        must_wait(&set, aside->things[i]);
+    }
+    struct task_record **rest = arena_array(arena, n + 1, sizeof(*rest));
+    size_t picked = 0, rest_n = 0, bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        struct task_record *r = records[i];
+        size_t size = size_of(r);
+        bool fits = picked == 0 || (picked < limits->items && bytes + size <= limits->bytes &&
+                                    goes_with(records[0], r));
+        if (first_of_all(&set, r) && may_pass(&set, r) && fits) {
+            bytes += size;
+            records[picked++] = r;
+        } else {
+            must_wait(&set, r);
+            rest[rest_n++] = r;
+        }
+    }
+    memcpy(records + picked, rest, rest_n * sizeof(struct task_record *));
+    return picked;
+}
+
+static struct db_time time_of(bool has, int64_t us)
+{
+    return has ? DB_TIME(us) : DB_TIME_NULL;
+}
+
+struct fence_submit_item submit_item(const struct task_record *r)
+{
+    const struct message *m = &r->message;
+    bool rejected = !span_is_null(r->reject);
+    struct fence_submit_item item = {
+        .of = fence_record_of(m),
+        .reject = {r->reject},
+        .run_id = r->run_id,
+        .not_before = DB_TIME_NULL,
+        .deadline = DB_TIME_NULL,
+        .max_attempts = MESSAGE_DEFAULT_ATTEMPTS,
+        .traceparent = m->traceparent,
+        .tracestate = m->tracestate,
+    };
+    if (rejected)
+        return item; /* what it would have run is of no interest, and may be what is wrong */
+    item.handler = m->handler;
+    item.input.text = m->input;
+    item.priority = m->priority;
+    item.not_before = time_of(m->has_not_before, m->not_before_us);
+    item.deadline = time_of(m->has_deadline, m->deadline_us);
+    item.max_attempts = m->max_attempts;
+    item.cancel_previous = m->cancel_previous;
+    item.allow_unsettled = m->allow_unsettled;
+    item.dedup = span_eq_text(m->dedup, "task_id");
+    item.labels.text = m->labels;
+    item.reason = m->reason;
+    return item;
+}

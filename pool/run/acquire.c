@@ -1,0 +1,372 @@
+/* acquire: takes leases: of runs that somebody named, and of what is ready while there is room. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "base/metric.h"
+#include "base/stop_point.h"
+#include "fence/calls/presence.h"
+#include "fence/prefilter.h"
+#include "pool/handlers/handler_int.h"
+#include "pool/pool_int.h"
+
+/* How often an idle pod looks at what is ready; hints and the sweep make it look at once. */
+#define CLAIM_IDLE_US (500 * CLOCK_MS)
+#define CLAIM_REFUSED_US CLOCK_SECOND
+/* While crash suspects are kept out, nothing else announces that they may start. */
+#define CLAIM_ISOLATED_US (100 * CLOCK_MS)
+/* A few wake-ups are enough for a backlog: a pod that finds work keeps claiming. */
+#define FORWARD_WINDOW_US (100 * CLOCK_MS)
+enum { FORWARD_MAX = 8 };
+
+struct acquire {
+    struct pool *pool;
+    struct fence *fence;
+    struct prefilter *prefilter;
+    struct arena *arena; /* of one round */
+    size_t batch;
+    int64_t claim_us; /* when to look at what is ready */
+    int64_t forward_until_us;
+    size_t forwarded;            /* wake-ups sent in the window that ends then */
+    bool gate_closed, gate_told; /* at the last look; told: in the log */
+};
+
+/* One call's session: its owner is new for every call, so that a repeated call meets only its own
+ * answer. */
+struct term {
+    struct fence_session session;
+    int64_t first_asked_us;
+    bool in_doubt; /* an earlier answer to the same call is not known */
+};
+
+static struct term new_term(struct acquire *a, bool by_name)
+{
+    const struct config *cfg = a->pool->cfg;
+    struct uuid token = presence_token();
+    char text[UUID_TEXT_SIZE];
+    char *owner = arena_printf(a->arena, "%s/%s", cfg->pod.name, uuid_format(token, text));
+    struct term term = {
+        .session = {.owner = span_of(owner), .token = token, .ttl_ms = cfg->lease.ttl_ms},
+        .first_asked_us = clock_mono_us(),
+    };
+    capacity_offer(a->pool->capacity, by_name, a->arena, &term.session);
+    return term;
+}
+
+/* ---- acquired ---- */
+
+static void begin(struct acquire *a, const struct term *term, const struct fence_acquired *row,
+                  bool prefiltered)
+{
+    struct pool *p = a->pool;
+    struct session *s = session_new(row, term->session.owner, term->first_asked_us,
+                                    p->cfg->lease.ttl_ms * CLOCK_MS);
+    s->pool = p;
+    s->prefiltered = prefiltered;
+    s->config = config_handler(p->cfg, s->handler.p);
+    s->prefetched = row->attempt == 0;
+    capacity_reserve(p->capacity, s);
+    if (s->takeover) {
+        metric_add(METRIC_TAKEOVERS, NO_LABELS, 1);
+        metric_observe(METRIC_WORKFLOW_TAKEOVER_DURATION, NO_LABELS,
+                       (double)row->takeover_ms / 1000.0);
+        log_event(LOG_INFO, "lease.taken_over", LOG_UUID("run_id", s->run_id),
+                  LOG_SPAN("task_id", s->task), LOG_SPAN("owner", s->owner),
+                  LOG_INT("epoch", s->epoch), LOG_INT("revision", s->revision),
+                  LOG_INT("after_ms", row->takeover_ms), LOG_SPAN("trace_id", s->trace_id));
+    } else if (log_enabled(LOG_DEBUG)) {
+        log_event(LOG_DEBUG, "lease.acquired", LOG_UUID("run_id", s->run_id),
+                  LOG_SPAN("task_id", s->task), LOG_SPAN("owner", s->owner),
+                  LOG_INT("epoch", s->epoch), LOG_SPAN("trace_id", s->trace_id));
+    }
+    if (row->sealed == SEAL_REFUSED) { /* it will not heal: counted like any failure of a step */
+        s->answer = decision_failure(session_step(s), "sealed_value_refused", row->sealed_why);
+        s->phase = SESSION_FAILED;
+    }
+    if (sessions_add(p->sessions, s, p->steps))
+        handlers_nudge(p); /* the older term's handler should hear it */
+    STOP_POINT("acquire.held");
+    step_start(p, s);
+}
+
+/* ---- runs that this pod has no key for ---- */
+
+/* The key, of "… is sealed with KEY, which …" (seal_open). */
+static struct span missing_key(struct span why)
+{
+    static const struct span before = {" is sealed with ", 16};
+    const char *at = span_is_null(why) ? NULL : memmem(why.p, why.n, before.p, before.n);
+    return at == NULL ? why : (struct span){at, why.n - (size_t)(at - why.p)};
+}
+
+/* Gives them back uncounted: another pod may have the key. */
+static void leave_sealed(struct acquire *a, const struct term *term,
+                         const struct fence_acquired *rows, size_t n)
+{
+    struct fence_lease *leases = arena_array(a->arena, n + 1, sizeof(*leases));
+    struct fence_release_result *released;
+    size_t lease_n = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (rows[i].outcome != OUTCOME_ACQUIRED || rows[i].sealed != SEAL_NO_KEY)
+            continue;
+        if (left_add(a->pool->left, rows[i].run_id, LEFT_US, missing_key(rows[i].sealed_why)))
+            log_event(LOG_ERROR, "acquire.sealed", LOG_UUID("run_id", rows[i].run_id),
+                      LOG_INT("epoch", rows[i].epoch), LOG_SPAN("detail", rows[i].sealed_why));
+        leases[lease_n++] =
+            (struct fence_lease){rows[i].run_id, term->session.owner, rows[i].epoch};
+    }
+    if (lease_n == 0)
+        return;
+    enum outcome o = fence_release(a->fence, leases, lease_n, true, a->arena, &released);
+    if (o != OUTCOME_OK) /* they run out */
+        log_event(LOG_WARN, "acquire.failed", LOG_OUTCOME(o),
+                  LOG_TEXT("detail", fence_error(a->fence)));
+}
+
+/* ---- answers ---- */
+
+/* True: acquired. */
+static bool take_answer(struct acquire *a, const struct term *term,
+                        const struct fence_acquired *row, bool prefiltered)
+{
+    metric_add(METRIC_LEASE_ACQUIRE, LABELS(outcome_word(row->outcome)), 1);
+    if (row->outcome == OUTCOME_ACQUIRED && row->sealed == SEAL_NO_KEY)
+        return false; /* leave_sealed() has given it back */
+    if (row->outcome == OUTCOME_ACQUIRED) {
+        begin(a, term, row, prefiltered);
+        return true;
+    }
+    if (row->outcome == OUTCOME_GATE_CLOSED) {
+        if (!a->gate_told)
+            log_event(LOG_WARN, "acquire.gate_closed");
+        a->gate_closed = a->gate_told = true;
+        return false;
+    }
+    bool ended = row->outcome == OUTCOME_ATTEMPTS_EXHAUSTED ||
+                 row->outcome == OUTCOME_DEADLINE_EXCEEDED ||
+                 row->outcome == OUTCOME_CONTEXT_TOO_LARGE;
+    if (ended || log_enabled(LOG_DEBUG))
+        log_event(ended ? LOG_WARN : LOG_DEBUG, ended ? "run.failed" : "lease.not_acquired",
+                  LOG_UUID("run_id", row->run_id), LOG_INT("epoch", row->epoch),
+                  LOG_OUTCOME(row->outcome));
+    return false;
+}
+
+/* Whether the same call should be made again, with the same token: an unknown outcome must be asked
+ * for as long as the leases it may have taken can still be valid, whatever a repetition is answered
+ * meanwhile but that it is refused; after that they run out by themselves. */
+static bool ask_again(struct acquire *a, struct term *term, enum outcome o)
+{
+    struct pool *p = a->pool;
+    term->in_doubt |= outcome_class(o) == CLASS_UNKNOWN;
+    bool later = outcome_class(o) == CLASS_RETRY && term->in_doubt;
+    if (outcome_class(o) != CLASS_UNKNOWN && !later && o != OUTCOME_DB_DOWN &&
+        o != OUTCOME_NOT_PRIMARY) {
+        log_event(LOG_WARN, "acquire.failed", LOG_OUTCOME(o),
+                  LOG_TEXT("detail", fence_error(a->fence)));
+        (void)!fence_again(a->fence, CLOCK_SECOND);
+        return false;
+    }
+    log_event(LOG_WARN, "acquire.waits_for_database", LOG_OUTCOME(o),
+              LOG_TEXT("detail", fence_error(a->fence)));
+    int64_t until_us = term->first_asked_us + p->cfg->lease.ttl_ms * CLOCK_MS;
+    while (!atomic_load(&p->stopping) && clock_mono_us() < until_us)
+        if (fence_again(a->fence, CLOCK_SECOND) == OUTCOME_OK)
+            return true;
+    return false;
+}
+
+/* ---- by name ---- */
+
+/* Tells other pods about a run for which this pod has no capacity. The wake-up has no epoch, so its
+ * receiver claims from the queue and does not forward it again. */
+static void forward(struct acquire *a, struct uuid run_id)
+{
+    if (clock_mono_us() >= a->forward_until_us) {
+        a->forward_until_us = clock_deadline_us(FORWARD_WINDOW_US);
+        a->forwarded = 0;
+    }
+    if (a->forwarded++ < FORWARD_MAX)
+        hint_others(a->pool, run_id, 0);
+}
+
+/* Each run once, with the highest epoch that was named, and none that a claim has brought here
+ * meanwhile, or that is left to others. */
+static size_t distinct(struct acquire *a, struct hint *hints, size_t n)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < n; i++) {
+        bool again = sessions_holds(a->pool->sessions, hints[i].run_id, hints[i].epoch) ||
+                     left_has(a->pool->left, hints[i].run_id);
+        for (size_t k = 0; k < kept && !again; k++)
+            if (uuid_eq(hints[k].run_id, hints[i].run_id)) {
+                again = true;
+                if (hints[k].epoch < hints[i].epoch)
+                    hints[k].epoch = hints[i].epoch;
+            }
+        if (again)
+            continue;
+        if (hints[i].handler != NULL && capacity_defer(a->pool->capacity, hints[i].handler))
+            forward(a, hints[i].run_id);
+        else
+            hints[kept++] = hints[i];
+    }
+    return kept;
+}
+
+/* Advice: several pods may hear of the same run. */
+static size_t filtered(struct acquire *a, const struct term *term, struct hint *hints, size_t n,
+                       struct prefilter_key **ret_keys)
+{
+    struct prefilter_key *keys = arena_array(a->arena, n + 1, sizeof(*keys));
+    bool *go = arena_array(a->arena, n + 1, sizeof(*go));
+    for (size_t i = 0; i < n; i++)
+        keys[i] = (struct prefilter_key){hints[i].run_id, hints[i].epoch, term->session.owner};
+    prefilter_take(a->prefilter, keys, n, go);
+    size_t kept = 0;
+    for (size_t i = 0; i < n; i++)
+        if (go[i])
+            keys[kept++] = keys[i];
+    *ret_keys = keys;
+    return kept;
+}
+
+static void acquire_named(struct acquire *a, struct hint *hints, size_t n)
+{
+    struct term term = new_term(a, true);
+    struct prefilter_key *keys;
+    n = filtered(a, &term, hints, distinct(a, hints, n), &keys);
+    if (n == 0)
+        return;
+    struct uuid *runs = arena_array(a->arena, n, sizeof(*runs));
+    for (size_t i = 0; i < n; i++)
+        runs[i] = keys[i].run_id;
+    struct fence_acquired *rows;
+    enum outcome o;
+    do {
+        STOP_POINT("acquire.before_call");
+        o = fence_acquire(a->fence, &term.session, runs, n, a->arena, &rows);
+    } while (o != OUTCOME_OK && ask_again(a, &term, o));
+    if (o != OUTCOME_OK)
+        return;
+    leave_sealed(a, &term, rows, n);
+    capacity_observe(a->pool->capacity, &term.session, rows, n, false);
+    /* Runs that were given a slot start before prefetched ones. */
+    bool *taken = arena_array(a->arena, n, sizeof(*taken));
+    for (size_t i = 0; i < n; i++)
+        taken[i] = rows[i].attempt > 0 && take_answer(a, &term, &rows[i], true);
+    size_t vain = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (rows[i].attempt == 0)
+            taken[i] = take_answer(a, &term, &rows[i], true);
+        if (!taken[i])
+            keys[vain++] = keys[i];
+        if (rows[i].outcome == OUTCOME_NOT_READY)
+            forward(a, runs[i]);
+    }
+    pool_tell_events(a->pool); /* what was taken has started, or ended */
+    prefilter_drop(a->prefilter, keys, vain);
+}
+
+/* ---- from what is ready ---- */
+
+/* True if the claim may have left ready runs behind although slots are free: a run ended instead of
+ * starting, or a crash suspect displaced others. */
+static bool fell_short(const struct fence_acquired *rows, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (rows[i].outcome != OUTCOME_ACQUIRED || rows[i].attempt > 1)
+            return true;
+    return false;
+}
+
+static void claim(struct acquire *a, size_t room)
+{
+    size_t limit = room < a->batch ? room : a->batch;
+    struct term term = new_term(a, false);
+    struct uuid *left = arena_array(a->arena, LEFT_MAX, sizeof(*left));
+    term.session.except = left;
+    term.session.except_n = left_list(a->pool->left, left);
+    struct fence_acquired *rows = NULL;
+    size_t n = 0;
+    enum outcome o;
+    do {
+        o = fence_claim(a->fence, &term.session, (int32_t)limit, a->arena, &rows, &n);
+    } while (o != OUTCOME_OK && ask_again(a, &term, o));
+    a->gate_closed = false;
+    if (o == OUTCOME_OK)
+        leave_sealed(a, &term, rows, n);
+    for (size_t i = 0; o == OUTCOME_OK && i < n; i++)
+        (void)take_answer(a, &term, &rows[i], false);
+    if (n > 0)
+        pool_tell_events(a->pool);
+    if (a->gate_told && !a->gate_closed && o == OUTCOME_OK) {
+        log_event(LOG_INFO, "acquire.gate_open");
+        a->gate_told = false;
+    }
+    /* With a full list those come again that were forgotten for others. */
+    if (o != OUTCOME_OK || a->gate_closed ||
+        (term.session.except_n == LEFT_MAX && n > 0 && rows[0].sealed == SEAL_NO_KEY))
+        n = 0;
+    bool more = (n == limit || fell_short(rows, n)) && term.session.except_n < LEFT_MAX;
+    capacity_observe(a->pool->capacity, &term.session, rows, n, !more);
+    int64_t idle_us = term.session.suspects == 0 ? CLAIM_ISOLATED_US : CLAIM_IDLE_US;
+    int64_t pause_us = a->gate_closed ? CLAIM_REFUSED_US : more ? 0 : idle_us;
+    a->claim_us = clock_deadline_us(pause_us);
+}
+
+/* ---- the thread ---- */
+
+static size_t room_of(const struct pool *p)
+{
+    size_t held = sessions_count(p->sessions), max = (size_t)p->cfg->pool.max_running;
+    return held < max && pool_can_record(p) ? max - held : 0;
+}
+
+static void look(struct acquire *a, struct hint *hints)
+{
+    struct pool *p = a->pool;
+    size_t room = room_of(p);
+    if (capacity_wants_claim(p->capacity))
+        a->claim_us = 0;
+    /* The queue goes before hints, so that new runs overtake neither priority nor age. */
+    if (room > 0 && clock_mono_us() >= a->claim_us) {
+        arena_reset(a->arena);
+        claim(a, room);
+        room = room_of(p);
+        if (capacity_wants_claim(p->capacity))
+            a->claim_us = 0;
+    }
+    int64_t wait_us = room == 0 ? CLAIM_IDLE_US : a->claim_us - clock_mono_us();
+    bool nudged;
+    size_t n = hints_take(p->hints, hints, room < a->batch ? room : a->batch,
+                          wait_us > 0 ? wait_us : 0, &nudged);
+    if (atomic_load(&p->stopping))
+        return;
+    arena_reset(a->arena);
+    if (n > 0)
+        acquire_named(a, hints, n);
+    if (nudged)
+        a->claim_us = 0;
+    metric_set(METRIC_QUEUE_LENGTH, LABELS("hints"), (double)hints_len(p->hints));
+}
+
+void *acquire_run(void *pool)
+{
+    struct pool *p = pool;
+    struct acquire a = {.pool = p, .fence = p->acquire_fence, .arena = arena_new()};
+    a.batch = (size_t)p->cfg->pool.batch;
+    if (prefilter_open(p->cfg, &a.prefilter) != OUTCOME_OK)
+        NOT_REACHED("the address of Redis was checked at start");
+    struct hint *hints = memory_new(a.batch, sizeof(*hints));
+    while (!atomic_load(&p->stopping) && fence_connect(a.fence, CLOCK_SECOND) != OUTCOME_OK)
+        log_event(LOG_WARN, "acquire.waits_for_database", LOG_TEXT("detail", fence_error(a.fence)));
+    while (!atomic_load(&p->stopping))
+        look(&a, hints);
+    free(hints);
+    prefilter_close(a.prefilter);
+    arena_free(a.arena);
+    return NULL;
+}

@@ -1,0 +1,212 @@
+#include "pool/run/capacity_int.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "pool/handlers/handler_int.h"
+
+/* How long a run that is retried after a crash keeps crash suspects from starting beside it. */
+#define ISOLATION_US (500 * CLOCK_MS)
+enum {
+    SMOOTHING = 8,    /* a new duration has this fraction of the weight in the average */
+    WAIT_WINDOWS = 5, /* a prefetched run waits at most this many times prefetch_ms */
+};
+
+enum backlog {
+    BACKLOG_NONE,
+    BACKLOG_NEEDS_SLOT, /* the next ready run, if there is one, could not be prefetched */
+    BACKLOG_MORE,
+};
+
+struct handler_load {
+    const struct config_handler *config;
+    int64_t reserved; /* leased runs that are executing or waiting for a slot */
+    int64_t step_us;  /* moving average of the step duration */
+    enum backlog backlog;
+};
+
+struct capacity {
+    const struct pool *pool;
+    struct lock lock;
+    size_t crash_retries; /* reservations whose previous attempt was lost */
+    int64_t isolated_until_us;
+    struct handler_load loads[]; /* parallel to the configured handlers */
+};
+
+struct free_capacity {
+    int64_t slots, prefetch, prefetch_limit;
+};
+
+static int64_t clamp(int64_t value, int64_t low, int64_t high)
+{
+    if (value < low)
+        return low;
+    return value > high ? high : value;
+}
+
+static int64_t max_wait_us(const struct config_handler *config)
+{
+    return WAIT_WINDOWS * config->prefetch_ms * CLOCK_MS;
+}
+
+struct capacity *capacity_new(const struct pool *p)
+{
+    const struct config *cfg = p->cfg;
+    struct capacity *c = memory_new(1, sizeof(*c) + cfg->n_handlers * sizeof(c->loads[0]));
+    c->pool = p;
+    lock_init(&c->lock);
+    for (size_t i = 0; i < cfg->n_handlers; i++) {
+        c->loads[i].config = &cfg->handlers[i];
+        c->loads[i].step_us = max_wait_us(&cfg->handlers[i]); /* slow until measured */
+    }
+    return c;
+}
+
+void capacity_free(struct capacity *c)
+{
+    lock_destroy(&c->lock);
+    free(c);
+}
+
+static struct handler_load *load_of(struct capacity *c, const struct config_handler *config)
+{
+    return &c->loads[config - c->pool->cfg->handlers];
+}
+
+static struct free_capacity free_capacity(const struct capacity *c, const struct handler_load *load)
+{
+    int64_t slots = (int64_t)handler_kind_of(load->config)->slots(c->pool, load->config);
+    int64_t window_us = load->config->prefetch_ms * CLOCK_MS;
+    int64_t limit = load->step_us < window_us ? slots * window_us / (load->step_us + 1) : 0;
+    limit = clamp(limit, 0, c->pool->cfg->pool.max_running / 2);
+    return (struct free_capacity){
+        .slots = clamp(slots - load->reserved, 0, slots),
+        .prefetch = clamp(slots + limit - load->reserved, 0, limit),
+        .prefetch_limit = limit,
+    };
+}
+
+static bool wants_claim(const struct capacity *c, const struct handler_load *load)
+{
+    if (load->backlog == BACKLOG_NONE)
+        return false;
+    struct free_capacity spare = free_capacity(c, load);
+    /* Refilling at half keeps the batches large. */
+    return spare.slots > 0 ||
+           (load->backlog == BACKLOG_MORE && spare.prefetch > spare.prefetch_limit / 2);
+}
+
+void capacity_offer(struct capacity *c, bool by_name, struct arena *arena,
+                    struct fence_session *request)
+{
+    size_t n = c->pool->cfg->n_handlers;
+    struct span *handlers = arena_array(arena, n + 1, sizeof(*handlers));
+    int64_t *slots = arena_array(arena, n + 1, sizeof(*slots));
+    int64_t *prefetch = arena_array(arena, n + 1, sizeof(*prefetch));
+    LOCK_SCOPE(&c->lock);
+    for (size_t i = 0; i < n; i++) {
+        struct free_capacity spare = {0};
+        if (!by_name || c->loads[i].backlog == BACKLOG_NONE)
+            spare = free_capacity(c, &c->loads[i]);
+        handlers[i] = span_of(c->loads[i].config->name);
+        slots[i] = spare.slots;
+        prefetch[i] = spare.prefetch;
+    }
+    request->handlers = handlers;
+    request->handler_n = n;
+    request->slots = slots;
+    request->prefetch = prefetch;
+    request->suspects = c->crash_retries > 0 && clock_mono_us() < c->isolated_until_us ? 0 : 1;
+}
+
+void capacity_observe(struct capacity *c, const struct fence_session *request,
+                      const struct fence_acquired *rows, size_t n, bool exhaustive)
+{
+    for (size_t i = 0; i < request->handler_n; i++) {
+        int64_t taken = 0;
+        for (size_t k = 0; k < n; k++)
+            if (rows[k].outcome == OUTCOME_ACQUIRED &&
+                span_eq(rows[k].handler, request->handlers[i]))
+                taken++;
+        LOCK_SCOPE(&c->lock);
+        enum backlog *backlog = &c->loads[i].backlog;
+        if (taken >= request->slots[i] + request->prefetch[i])
+            *backlog = BACKLOG_MORE;
+        else if (taken >= request->slots[i])
+            *backlog = BACKLOG_NEEDS_SLOT;
+        else if (exhaustive)
+            *backlog = BACKLOG_NONE;
+    }
+}
+
+bool capacity_defer(struct capacity *c, const struct config_handler *handler)
+{
+    struct handler_load *load = load_of(c, handler);
+    LOCK_SCOPE(&c->lock);
+    if (load->backlog == BACKLOG_NONE)
+        return false;
+    load->backlog = BACKLOG_MORE;
+    return true;
+}
+
+bool capacity_wants_claim(struct capacity *c)
+{
+    LOCK_SCOPE(&c->lock);
+    for (size_t i = 0; i < c->pool->cfg->n_handlers; i++)
+        if (wants_claim(c, &c->loads[i]))
+            return true;
+    return false;
+}
+
+void capacity_extend_isolation(struct capacity *c)
+{
+    LOCK_SCOPE(&c->lock);
+    c->isolated_until_us = clock_deadline_us(ISOLATION_US);
+}
+
+void capacity_reserve(struct capacity *c, struct session *s)
+{
+    s->reserved = true;
+    LOCK_SCOPE(&c->lock);
+    load_of(c, s->config)->reserved++;
+    if (s->attempt > 1) {
+        c->crash_retries++;
+        c->isolated_until_us = clock_deadline_us(ISOLATION_US);
+    }
+}
+
+static void measure(struct handler_load *load, const struct session *s)
+{
+    int64_t longest_us = max_wait_us(load->config);
+    if (s->handler_us > 0)
+        load->step_us += (clamp(s->handler_us, 0, longest_us) - load->step_us) / SMOOTHING;
+    else if (s->prefetched) /* it never started, so the average was too optimistic */
+        load->step_us = longest_us;
+}
+
+void capacity_release(struct capacity *c, struct session *s)
+{
+    if (!s->reserved)
+        return;
+    s->reserved = false;
+    struct handler_load *load = load_of(c, s->config);
+    bool isolation_ended = false;
+    bool wanted = false;
+    {
+        LOCK_SCOPE(&c->lock);
+        load->reserved--;
+        measure(load, s);
+        isolation_ended = s->attempt > 1 && --c->crash_retries == 0;
+        wanted = wants_claim(c, load);
+    }
+    if (isolation_ended)
+        hints_nudge(c->pool->hints);
+    else if (wanted)
+        hints_wake(c->pool->hints);
+}
+
+int64_t capacity_prefetch_deadline_us(const struct session *s)
+{
+    return s->prefetched ? s->step_started_us + max_wait_us(s->config) : CLOCK_FOREVER;
+}

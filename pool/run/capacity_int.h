@@ -1,0 +1,48 @@
+/* Decides how many runs the pod leases for each handler.
+ *
+ * A handler gets one run per free slot. If its steps are short it also gets prefetch_ms of further
+ * work, which hides the database round trip. All other runs stay in PostgreSQL, where any pod can
+ * take them in priority order. All functions are thread-safe. */
+#ifndef HOLDFAST_POOL_RUN_CAPACITY_INT_H
+#define HOLDFAST_POOL_RUN_CAPACITY_INT_H
+
+#include "pool/run/session_int.h"
+
+struct pool;
+struct capacity;
+
+/* Borrows the pool. */
+MUST_CHECK struct capacity *capacity_new(const struct pool *p);
+void capacity_free(struct capacity *c);
+
+/* Writes the handlers and their free capacity to `request`, with arrays in `arena`. A request by
+ * name gets no capacity for a handler with a backlog, because it would overtake the queue. */
+void capacity_offer(struct capacity *c, bool by_name, struct arena *arena,
+                    struct fence_session *request);
+
+/* Infers each handler's backlog from the response to that request. `exhaustive`: the request was a
+ * claim that stayed below its overall limit, so an unused slot means an empty queue. */
+void capacity_observe(struct capacity *c, const struct fence_session *request,
+                      const struct fence_acquired *rows, size_t n, bool exhaustive);
+
+/* Reports a newly ready run. True: the handler has a backlog, and a later claim will reach it. */
+bool capacity_defer(struct capacity *c, const struct config_handler *handler);
+
+/* True if a handler with a backlog has enough free capacity to justify a claim. */
+bool capacity_wants_claim(struct capacity *c);
+
+/* Counts a leased run against its handler. The caller owns the session. */
+void capacity_reserve(struct capacity *c, struct session *s);
+
+/* Frees the session's reservation, if it still has one, and wakes the acquire thread if needed. */
+void capacity_release(struct capacity *c, struct session *s);
+
+/* A handler has not yet read a run that is being retried after a crash: keep other crash suspects
+ * out a little longer. */
+void capacity_extend_isolation(struct capacity *c);
+
+/* Monotonic time, in microseconds, at which a prefetched run that has not started is released.
+ * CLOCK_FOREVER for any other run. */
+int64_t capacity_prefetch_deadline_us(const struct session *s);
+
+#endif
