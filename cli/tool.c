@@ -11,7 +11,7 @@
 #include "base/text.h"
 #include "base/uuid.h"
 #include "net/http_client.h"
-#include "outbox/tool_check.h"
+#include "outbox/adapters/tool_check.h"
 
 struct probe {
     const char *what;

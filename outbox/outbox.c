@@ -10,13 +10,13 @@
 #include "base/metric.h"
 #include "base/uuid.h"
 #include "fence/calls/presence.h"
-#include "outbox/completion_int.h"
-#include "outbox/dispatch_int.h"
-#include "outbox/exec_int.h"
+#include "outbox/adapters/exec_int.h"
+#include "outbox/adapters/mcp/mcp_int.h"
+#include "outbox/dispatch/dispatch_int.h"
 #include "outbox/letter_int.h"
-#include "outbox/mcp_int.h"
-#include "outbox/reconcile_int.h"
-#include "outbox/undo_int.h"
+#include "outbox/reconcile/completion_int.h"
+#include "outbox/reconcile/reconcile_int.h"
+#include "outbox/reconcile/undo_int.h"
 
 enum { STOP_FLUSH_MS = 2000 };
 

@@ -6,7 +6,7 @@
  * tests/unit/outbox_fuzz_test.c replays the corpus. */
 
 #include "net/http_exchange_int.h"
-#include "outbox/reconcile_int.h"
+#include "outbox/reconcile/reconcile_int.h"
 #include "schemas/messages/completion.h"
 #include "schemas/protect/tool_key.h"
 

@@ -5,7 +5,7 @@
  * found in them; it is ours; and what goes into a header is printable. tests/unit/outbox_mcp_test.c
  * replays the corpus. */
 
-#include "outbox/mcp_message_int.h"
+#include "outbox/adapters/mcp/mcp_message_int.h"
 
 static inline bool fuzz_mcp_found(struct span body, size_t stride, struct arena *arena,
                                   struct span *ret)

@@ -106,7 +106,7 @@ RELAY = (
     Mutant("barrier", "durability barrier", "what is published is not yet on the standby",
            without("barrier", "    PERFORM pg_logical_emit_message(true, 'holdfast', 'barrier');\n"), ledger("events")),
     Mutant("barrier_called", "durability barrier", "what the standby has not got is published, and a promotion loses it",
-           (("outbox/relay_round.c", "        ledger_barrier(lane->lane, lane->arena) != OUTCOME_OK) {\n", "        n == 0) {\n"),),
+           (("outbox/relay/relay_round.c", "        ledger_barrier(lane->lane, lane->arena) != OUTCOME_OK) {\n", "        n == 0) {\n"),),
            integration("test_failover.py::test_nothing_is_published_that_the_standby_has_not_got")),
 )
 

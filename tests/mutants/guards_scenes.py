@@ -10,7 +10,7 @@ ANSWERED = without("submit", "              WHEN b.first_outcome IS NOT NULL THE
 FENCE = without("commit", "coalesce(l.owner = p_owners[g.n] AND l.epoch = p_epochs[g.n] AND l.expires_at > t, false) AS holds",
                 "coalesce(l.expires_at > t, false) AS holds")
 LOCKED = "    PERFORM 1 FROM @schema@.{} WHERE {}.run_id = ANY (p_run_ids) ORDER BY {}.run_id FOR NO KEY UPDATE;\n"
-OWN_PRODUCER = (("outbox/relay.c", "sizeof s->transactional_id, \"%s-%d\", relay->relay_topic,\n                       (int)number);",
+OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\", relay->relay_topic,\n                       (int)number);",
                  "sizeof s->transactional_id, \"%s-%d-%lld\", relay->relay_topic,\n                       (int)number, (long long)clock_mono_us());"),)
 
 SHOWN = (
@@ -25,9 +25,9 @@ SHOWN = (
        without("cancel_operations", "      AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent));",
                "      AND o.status IN ('prepared', 'dispatching', 'unknown');")),
     of("H_restore", "gate", "a restored database goes on as if nothing had happened since",
-       (("outbox/relay_start.c", "(history == HISTORY_AHEAD || history == HISTORY_BEYOND) &&", "(history == HISTORY_BEYOND) &&"),)),
+       (("outbox/relay/relay_start.c", "(history == HISTORY_AHEAD || history == HISTORY_BEYOND) &&", "(history == HISTORY_BEYOND) &&"),)),
     of("H_old_primary_returns", "gate", "an old primary that nobody fenced sends what the promoted server has sent",
-       (("outbox/relay_start.c", "i->timeline > p->timeline ? HISTORY_BEYOND : HISTORY_OTHER;", "HISTORY_OTHER;"),)),
+       (("outbox/relay/relay_start.c", "i->timeline > p->timeline ? HISTORY_BEYOND : HISTORY_OTHER;", "HISTORY_OTHER;"),)),
     of("I_group_reset", "request key", "a record that comes again is judged anew", ANSWERED),
     of("I_rebalance_storm", "request key", "the same, while eight pods join and leave", ANSWERED),
     of("kill_between_submit_and_offset", "request key", "the same, after a pod was killed before it stored its offset", ANSWERED),
@@ -37,16 +37,16 @@ SHOWN = (
     of("I_postgres_refuses", "offset after durable", "records that came while the database was away are dropped",
        (("pool/ingest/submit.c", "            (void)wait_for_database(s, o);\n            continue;\n", "            (void)wait_for_database(s, o);\n"),)),
     of("J_broker_bounced", "unknown commit", "a batch whose commit Kafka did not answer counts as published, and is lost",
-       (("outbox/relay_batch.c", "broker_txn_commit(b->shard->txn, timeout_ms, &error);", "broker_txn_commit(b->shard->txn, timeout_ms, &error) == BROKER_FENCED ? BROKER_FENCED : BROKER_OK;"),
-        ("outbox/relay_round.c", "        batches_await_ends(lane, batches, n);\n", "        (void)lane;\n"))),
+       (("outbox/relay/relay_batch.c", "broker_txn_commit(b->shard->txn, timeout_ms, &error);", "broker_txn_commit(b->shard->txn, timeout_ms, &error) == BROKER_FENCED ? BROKER_FENCED : BROKER_OK;"),
+        ("outbox/relay/relay_round.c", "        batches_await_ends(lane, batches, n);\n", "        (void)lane;\n"))),
     # Three guards: what is known to be too much, what the broker refuses, and what the pod's own client does.
     of("J_event_too_large", "refused events", "one event that no Kafka record can carry blocks its shard",
-       (("outbox/relay_message.c", "        960000, // of", "        960000000, // of"),
-        ("outbox/relay_batch.c", "} else if (seq > 0 && !shard_omits(s, (int64_t)seq)) {", "} else if (n == 0) {"),
-        ("outbox/relay_batch.c", "if (result == BROKER_REFUSED && !shard_omits(s, seq)) {", "if (result == BROKER_OK && seq < 0) {"))),
+       (("outbox/relay/relay_message.c", "        960000, // of", "        960000000, // of"),
+        ("outbox/relay/relay_batch.c", "} else if (seq > 0 && !shard_omits(s, (int64_t)seq)) {", "} else if (n == 0) {"),
+        ("outbox/relay/relay_batch.c", "if (result == BROKER_REFUSED && !shard_omits(s, seq)) {", "if (result == BROKER_OK && seq < 0) {"))),
     of("J_late_commit", "no cursor", "an event that commits late with a small number is never published (hole 5)",
-       (("outbox/relay_mark.c", "open_xid >= mark->next_xid", "open_xid >= 0"),
-        ("outbox/relay_mark.c", "WHOLE_US;\n    return 0;", "WHOLE_US;\n    return mark->low;"))),
+       (("outbox/relay/relay_mark.c", "open_xid >= mark->next_xid", "open_xid >= 0"),
+        ("outbox/relay/relay_mark.c", "WHOLE_US;\n    return 0;", "WHOLE_US;\n    return mark->low;"))),
     of("J_relay_paused_and_resumed", "one producer a shard", "a relay that was paused publishes what its successor has published",
        OWN_PRODUCER),
     of("J_two_relays", "one producer a shard", "the same, of the batch that it had in its hands", OWN_PRODUCER),

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "net/http_exchange_int.h"
-#include "outbox/dispatch_int.h"
+#include "outbox/dispatch/dispatch_int.h"
 #include "schemas/codec/json.h"
 #include "schemas/protect/tool_key.h"
 

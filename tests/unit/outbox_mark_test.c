@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "outbox/relay_mark_int.h"
+#include "outbox/relay/relay_mark_int.h"
 
 enum { NOW_US = 1000 };
 

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "outbox/mcp_int.h"
+#include "outbox/adapters/mcp/mcp_int.h"
 #include "tests/fuzz/mcp.h"
 
 static struct config config = {.dispatch = {.retry_ms = 1000, .retry_max_ms = 60000}};

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "net/http_exchange_int.h"
-#include "outbox/reconcile_int.h"
+#include "outbox/reconcile/reconcile_int.h"
 
 static struct config_tool tool;
 

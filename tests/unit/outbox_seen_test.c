@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "outbox/relay_int.h"
+#include "outbox/relay/relay_int.h"
 
 enum { MANY = 5000, CHUNK = 700 };
 

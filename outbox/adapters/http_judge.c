@@ -1,0 +1,182 @@
+// outbox/adapters/http_judge.c: what an HTTP answer means for the ledger. Whatever is not certain
+// here is unknown.
+#include "outbox/dispatch/dispatch_int.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/text.h"
+#include "schemas/codec/json.h"
+
+enum { RETRY_AFTER_MAX_S = 24 * 3600, REPLAYED_AGAIN_MS = 24 * 3600 * 1000 };
+
+// Seconds, or an HTTP date, which is the remote's clock: reckoned from the answer's own Date. 0:
+// absent or nonsense.
+int64_t http_retry_after_ms(const struct http_answer *answer)
+{
+    struct span value = http_answer_header(answer, "retry-after");
+    char text[64];
+    if (span_is_null(value) || value.n == 0 || value.n >= sizeof text) {
+        return 0;
+    }
+    memcpy(text, value.p, value.n);
+    text[value.n] = '\0';
+    char *end = NULL;
+    long long seconds = strtoll(text, &end, 10);
+    if (*end != '\0') {
+        long long now;
+        if (!http_parse_date(value, &seconds) ||
+            !http_parse_date(http_answer_header(answer, "date"), &now)) {
+            return 0;
+        }
+        seconds -= now;
+    }
+    if (seconds <= 0) {
+        return 0;
+    }
+    return (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
+}
+
+// The remote's answer as one JSON value: its JSON, or its text where it is none.
+static struct span refusal(const struct http_answer *answer, const struct json_value *body,
+                           struct arena *arena)
+{
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&t, "{\"status\":%d", answer->status);
+    if (body != NULL) {
+        text_add_str(&t, ",\"body\":");
+        text_add_span(&t, json_write(body, arena));
+    }
+    text_add_char(&t, '}');
+    return arena_dup(arena, text_span(&t));
+}
+
+// A 2xx is a verified success when its body is empty or JSON: anything else came from something
+// other than the service that was declared (a captive page, a broken gateway).
+static void judge_success(struct dispatch *d, const struct http_answer *answer,
+                          const struct json_value *body, bool storable)
+{
+    if (body == NULL && answer->body.n > 0) {
+        judge_unknown(d, 0);
+        return;
+    }
+    d->verdict = VERDICT_SUCCEEDED;
+    d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
+    // What jsonb or a later digest cannot hold stays in the evidence, as text.
+    d->result = body != NULL && storable ? json_write(body, d->arena) : SPAN_LIT("null");
+}
+
+// Taken, and not done yet: 202, or 409 to a key that it still works on. The end is learned by
+// asking, by a completion, or under the same key.
+static void judge_in_progress(struct dispatch *d, const struct http_answer *answer)
+{
+    d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("in_progress"), d->arena);
+    d->taken = true;
+    judge_unknown(d, http_retry_after_ms(answer));
+}
+
+static bool has_mark(const struct http_answer *answer, const char *header)
+{
+    struct span mark = header[0] != '\0' ? http_answer_header(answer, header) : SPAN_NULL;
+    return mark.n > 0 && !span_eq_text(mark, "false");
+}
+
+// Its own word that it did not act. What a gateway says too, and may say after the tool acted,
+// needs the tool's mark.
+static bool did_not_act(const struct http_answer *answer, const struct config_tool *tool)
+{
+    return config_status_in(&tool->not_acted_statuses, answer->status) &&
+           (answer->status < 500 || has_mark(answer, tool->not_acted_header));
+}
+
+// Marked by the remote as its first answer to this key, given once more.
+static bool is_replayed(const struct http_answer *answer, const struct config_tool *tool)
+{
+    return tool->replays_errors && has_mark(answer, tool->replayed_header);
+}
+
+// What it said at first it has said about every attempt under the key, and will say as long as it
+// remembers it: a refusal settles, and after another error there is no use in sending it again.
+static void judge_replayed(struct dispatch *d, const struct http_answer *answer,
+                           const struct config_tool *tool, const struct json_value *body)
+{
+    d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("replayed"), d->arena);
+    if (config_status_in(&tool->final_statuses, answer->status)) {
+        d->verdict = VERDICT_FAILED_FINAL;
+        d->for_key = true;
+        d->result = refusal(answer, body, d->arena);
+    } else {
+        judge_unknown(d,
+                      tool->query ? d->outbox->config->dispatch.retry_max_ms : REPLAYED_AGAIN_MS);
+    }
+}
+
+// What a remote says about a key that it has seen before is not about this request, but about the
+// first one under that key. False: it says nothing of that kind.
+static bool judge_key(struct dispatch *d, const struct http_answer *answer,
+                      const struct config_tool *tool, const struct json_value *body)
+{
+    int status = answer->status;
+    if (tool->capability != CAPABILITY_IDEMPOTENCY_KEY) {
+        return false;
+    }
+    bool first = !judge_is_repeated(d) && !d->key_is_shared;
+    if (!first && is_replayed(answer, tool)) {
+        judge_replayed(d, answer, tool, body);
+        return true;
+    }
+    if (first && config_status_in(&tool->final_statuses, status)) {
+        return false; // nobody has seen this key: it is about the request
+    }
+    if (config_status_in(&tool->in_progress_statuses, status)) {
+        judge_in_progress(d, answer);
+        return true;
+    }
+    if (config_status_in(&tool->conflict_statuses, status)) {
+        d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("key_conflict"), d->arena);
+        judge_alarm(d, "the remote knows this key with other parameters");
+        judge_unknown(d, d->outbox->config->dispatch.retry_max_ms);
+        return true;
+    }
+    return false;
+}
+
+void http_judge(struct dispatch *d, const struct http_answer *answer)
+{
+    d->evidence = evidence_of_answer(answer, d->arena);
+    if (!answer->may_have_been_sent) {
+        judge_not_sent(d, 0);
+        return;
+    }
+    if (answer->fault != HTTP_FAULT_NONE) {
+        judge_unknown(d, 0);
+        return;
+    }
+    const struct config_tool *tool = d->declared;
+    struct json_error error;
+    const struct json_value *body = NULL;
+    const struct json_limits any_number = {.any_number = true};
+    bool storable = json_parse(answer->body, NULL, d->arena, &body, &error);
+    if (!storable && !json_parse(answer->body, &any_number, d->arena, &body, &error)) {
+        body = NULL;
+    }
+    int status = answer->status;
+    if (status >= 200 && status < 300 && config_status_in(&tool->in_progress_statuses, status)) {
+        d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
+        judge_in_progress(d, answer);
+    } else if (status >= 200 && status < 300) {
+        judge_success(d, answer, body, storable);
+    } else if (did_not_act(answer, tool)) {
+        judge_not_sent(d, http_retry_after_ms(answer));
+    } else if (judge_key(d, answer, tool, storable ? body : NULL)) {
+        return;
+    } else if (config_status_in(&tool->final_statuses, status)) {
+        d->verdict = VERDICT_FAILED_FINAL;
+        d->result = refusal(answer, storable ? body : NULL, d->arena);
+    } else {
+        // Its first error is what the remote will answer to this key again: no use in hurrying.
+        judge_unknown(d, tool->replays_errors ? d->outbox->config->dispatch.retry_max_ms
+                                              : http_retry_after_ms(answer));
+    }
+}

@@ -1,0 +1,231 @@
+// outbox/adapters/mcp/mcp_http.c: MCP over streamable HTTP: one POST a message, answered by JSON or
+// by an event stream, of which nothing is read behind the response. What a server asks in a stream
+// is answered by a POST of its own.
+#include "outbox/adapters/mcp/mcp_int.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+
+#define MCP_PING "ping"
+
+static const char *header_text(const struct json_value *v, struct arena *arena)
+{
+    int64_t number = 0;
+    if (json_is(v, JSON_STRING)) {
+        return mcp_header_value(json_text(v), arena);
+    }
+    if (json_is(v, JSON_BOOL)) {
+        return json_bool(v) ? "true" : "false";
+    }
+    return json_integer(v, &number) ? arena_printf(arena, "%lld", (long long)number) : NULL;
+}
+
+static void add(struct http_header_list *list, const char *name, const char *value)
+{
+    if (value != NULL) {
+        list->headers[list->n++] = (struct http_header){.name = name, .value = value};
+    }
+}
+
+static struct http_header_list headers_of(const struct mcp_exchange *x)
+{
+    const struct mcp_server *server = x->server;
+    bool modern = server->revision == MCP_2026_07_28;
+    struct http_header_list list = http_tool_headers(server->tool, &x->who, x->arena);
+    bool handshake = span_eq_text(span_of(x->method), "initialize");
+    if (!handshake) {
+        add(&list, "MCP-Protocol-Version", mcp_revision_word(server->revision));
+        add(&list, "Mcp-Session-Id", x->session_id);
+    }
+    if (modern && !handshake) {
+        add(&list, "Mcp-Method", x->method);
+        add(&list, "Mcp-Name",
+            x->name == NULL ? NULL : mcp_header_value(span_of(x->name), x->arena));
+        for (size_t i = 0; x->arguments != NULL && i < server->facts.mirrored_n; i++) {
+            const struct json_value *v =
+                json_pointer(x->arguments, span_of(server->facts.mirrored[i].pointer), NULL);
+            add(&list, server->facts.mirrored[i].header, header_text(v, x->arena));
+        }
+    }
+    return list;
+}
+
+static bool is_enough(void *opaque, struct span body)
+{
+    struct mcp_exchange *x = opaque;
+    bool found = x->id != 0 && mcp_stream_read(&x->stream, body, x->id);
+    if (x->server->revision != MCP_2026_07_28) { // its streams carry no requests
+        // Sent from the engine's turn: not from inside of libcurl.
+        text_add(&x->server->answers, x->stream.answers.p, x->stream.answers.n);
+    }
+    text_reset(&x->stream.answers);
+    return found;
+}
+
+// ---- a session that may be over ----
+
+struct doubt {
+    struct mcp_exchange *of;
+    struct mcp_reply reply;
+};
+
+static void on_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
+{
+    struct doubt *doubt = x->opaque;
+    doubt->reply.no_session = reply->message == NULL;
+    doubt->of->done(doubt->of, &doubt->reply);
+}
+
+// 400 without a word to our id is said of a session that the server does not know (npm's SDK:
+// "Server not initialized"), and of a message that it does not like. A ping in that session tells
+// which.
+static void ask_for_sign(struct mcp_exchange *x, const struct mcp_reply *reply)
+{
+    enum { SIGN_MS = 2000 };
+    struct mcp_server *server = x->server;
+    struct doubt *doubt = arena_alloc(x->arena, sizeof *doubt);
+    *doubt = (struct doubt){.of = x, .reply = *reply};
+    struct mcp_exchange *ping = arena_alloc(x->arena, sizeof *ping);
+    int64_t until_us = clock_deadline_us(SIGN_MS * CLOCK_MS);
+    *ping = (struct mcp_exchange){
+        .server = server,
+        .arena = x->arena,
+        .id = ++server->last_id,
+        .session = x->session,
+        .session_id = x->session_id,
+        .method = MCP_PING,
+        .deadline_us = until_us,
+        .send_before_us = until_us,
+        .late_after_us = until_us,
+        .max_bytes = x->max_bytes,
+        .done = on_sign,
+        .opaque = doubt,
+    };
+    struct mcp_draft draft = mcp_draft(server->revision, false, x->arena);
+    ping->text = mcp_request_text(&draft, ping->id, ping->method, x->arena);
+    mcp_http_send(ping);
+}
+
+static void judge_session(struct mcp_exchange *x, struct mcp_reply *reply)
+{
+    bool named = reply->whole && x->session_id != NULL;
+    if (named && reply->status == 400 && reply->message == NULL && x->id != 0 &&
+        strcmp(x->method, MCP_PING) != 0) {
+        ask_for_sign(x, reply);
+        return;
+    }
+    reply->no_session = named && reply->status == 404;
+    x->done(x, reply);
+}
+
+static void on_answer(void *opaque, const struct http_answer *answer)
+{
+    struct mcp_exchange *x = opaque;
+    bool whole = answer->fault == HTTP_FAULT_NONE;
+    struct mcp_reply reply = {
+        .may_have_been_sent = answer->may_have_been_sent,
+        .whole = whole,
+        .status = answer->status,
+        .retry_after_ms = whole ? http_retry_after_ms(answer) : 0,
+        .took_us = answer->took_us,
+        .bytes = answer->body.n,
+        .session_id = http_answer_header(answer, "mcp-session-id"),
+        .evidence = evidence_of_answer(answer, x->arena),
+        .fault = http_fault_word(answer->fault),
+        .detail = answer->detail,
+    };
+    if (whole && x->stream.found) {
+        reply.message = mcp_response_in(text_span(&x->stream.data), x->id, x->arena);
+    } else if (whole && !x->stream.is_events && x->id != 0) {
+        reply.message = mcp_response_in(answer->body, x->id, x->arena);
+    }
+    mcp_stream_free(&x->stream);
+    x->server->engine->flying--;
+    judge_session(x, &reply);
+}
+
+void mcp_http_send(struct mcp_exchange *x)
+{
+    const struct config_tool *tool = x->server->tool;
+    struct http_header_list list = headers_of(x);
+    int64_t left_ms = (x->deadline_us - clock_mono_us()) / CLOCK_MS;
+    const struct http_request request = {
+        .method = "POST",
+        .url = tool->url,
+        .headers = list.headers,
+        .headers_n = list.n,
+        .body = x->text,
+        .connect_timeout_ms = tool->connect_timeout_ms,
+        .timeout_ms = left_ms > 1 ? left_ms : 1,
+        .send_before_us = x->send_before_us,
+        .late_after_us = x->late_after_us,
+        .max_response_bytes = x->max_bytes,
+        .own_connection = x->own_connection,
+        .ca_file = tool->ca_file,
+        .allow_private = tool->allow_private,
+        .enough = is_enough,
+    };
+    x->server->engine->flying++;
+    if (http_client_start(x->server->engine->http, &request, on_answer, x) != OUTCOME_OK) {
+        x->server->engine->flying--;
+        const char *why = "the tool's URL or headers cannot be used";
+        const struct mcp_reply reply = {
+            .fault = "not_a_request",
+            .detail = why,
+            .evidence = evidence_of_fault("not_a_request", why, x->arena),
+        };
+        x->done(x, &reply);
+    }
+}
+
+enum { ASIDE_MS = 1000, ASIDE_BYTES = 4096 }; // what is said beside calls
+
+static void forget(void *opaque, const struct http_answer *answer)
+{
+    (void)answer;
+    arena_free(opaque);
+}
+
+static void say_aside(struct mcp_server *server, struct http_client *http, const char *method,
+                      struct span body)
+{
+    struct arena *arena = arena_new();
+    const struct mcp_exchange x = {
+        .server = server, .arena = arena, .session_id = server->session_id, .method = method};
+    struct http_header_list list = headers_of(&x);
+    int64_t until_us = clock_deadline_us(ASIDE_MS * CLOCK_MS);
+    const struct http_request request = {
+        .method = method,
+        .url = server->tool->url,
+        .headers = list.headers,
+        .headers_n = list.n,
+        .body = arena_dup(arena, body),
+        .connect_timeout_ms = ASIDE_MS,
+        .timeout_ms = ASIDE_MS,
+        .send_before_us = until_us,
+        .late_after_us = until_us,
+        .max_response_bytes = ASIDE_BYTES,
+        .ca_file = server->tool->ca_file,
+        .allow_private = server->tool->allow_private,
+    };
+    if (http_client_start(http, &request, forget, arena) != OUTCOME_OK) {
+        arena_free(arena);
+    }
+}
+
+void mcp_http_answer(struct mcp_server *server)
+{
+    struct span left = text_span(&server->answers);
+    while (left.n > 0 && server->state != MCP_CLOSED) {
+        size_t n = (size_t)((const char *)memchr(left.p, '\n', left.n) - left.p);
+        say_aside(server, server->engine->http, "POST", (struct span){left.p, n});
+        left = (struct span){left.p + n + 1, left.n - n - 1};
+    }
+    text_reset(&server->answers);
+}
+
+void mcp_http_delete(struct mcp_server *server, struct http_client *http)
+{
+    say_aside(server, http, "DELETE", SPAN_LIT(""));
+}

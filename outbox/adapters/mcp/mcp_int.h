@@ -1,0 +1,187 @@
+// outbox/adapters/mcp/mcp_int.h: inside of the client of MCP servers: one engine, on one thread,
+// keeps one session (or child process) per tool and carries thousands of requests on it. Private to
+// outbox.
+//
+// A request is sent at most once; whether it may have been sent is judged by the hook before the
+// write (streamable HTTP) or by the first byte written (stdio).
+#ifndef HOLDFAST_OUTBOX_ADAPTERS_MCP_MCP_INT_H
+#define HOLDFAST_OUTBOX_ADAPTERS_MCP_MCP_INT_H
+
+#include "base/child.h"
+#include "net/http_client.h"
+#include "outbox/adapters/adapter.h"
+#include "outbox/adapters/mcp/mcp_message_int.h"
+#include "outbox/reconcile/reconcile_int.h"
+
+struct mcp_server;
+struct mcp_engine;
+
+// ---- one request ----
+
+struct mcp_reply {
+    bool may_have_been_sent;
+    bool whole;                       // an answer was read to its end, whatever it says
+    const struct json_value *message; // the response with our id; NULL: none
+    int status;                       // streamable HTTP: 0: none
+    bool no_session; // the session that the request named is over: HTTP 404 says so, and 400
+                     // where a ping in it has no answer either
+    int64_t retry_after_ms;
+    int64_t took_us;
+    size_t bytes;           // of the answer's body
+    struct span session_id; // of the answer's header, valid during the callback
+    struct span evidence;   // in the exchange's arena
+    const char *fault;      // its word
+    const char *detail;
+};
+
+struct mcp_exchange {
+    struct mcp_exchange *next;
+    struct mcp_server *server;
+    struct arena *arena;    // the owner's; the exchange lives in it
+    int64_t id;             // 0: a notification
+    unsigned session;       // of the server, when it was sent
+    const char *session_id; // the name of it that was sent along; NULL: none
+    const char *method, *name;
+    struct span text;                   // the message
+    struct http_identities who;         // of a call
+    const struct json_value *arguments; // mirrored into headers, where the server wants it
+    int64_t started_us, deadline_us, send_before_us, late_after_us;
+    size_t max_bytes;
+    bool own_connection;
+    void (*done)(struct mcp_exchange *x, const struct mcp_reply *reply); // exactly once
+    void *opaque;
+
+    struct mcp_stream stream; // streamable HTTP
+    size_t written;           // stdio: of the line
+    int64_t written_us;       // stdio: it was written whole then
+};
+
+// Starts it. The server is open, or opening and this is a step of it.
+void mcp_send(struct mcp_exchange *x);
+void mcp_http_send(struct mcp_exchange *x);
+// Sends what is to be answered to requests in streams; best effort, like the next one.
+void mcp_http_answer(struct mcp_server *server);
+// Ends a session; best effort, what comes of it is not looked at.
+void mcp_http_delete(struct mcp_server *server, struct http_client *http);
+
+// ---- stdio ----
+
+struct mcp_stdio {
+    struct child child;
+    struct text in;                    // not yet a whole line
+    struct text answers;               // ours, to requests of the server
+    size_t answered;                   // bytes of them that are written
+    struct mcp_exchange *first, *last; // to be written, in order
+    struct mcp_exchange *flying;
+    size_t unanswered_bytes; // since its last answer
+    int64_t heard_us;        // its last line
+    int64_t suspect_us;      // 0: not. It let a request pass in silence, and is asked for a sign
+    struct mcp_late *late;   // calls whose time is over
+    uint64_t *tasks;         // that it made: hashes of their names
+    size_t tasks_n, tasks_room;
+};
+MUST_CHECK bool mcp_stdio_start(struct mcp_server *server);
+void mcp_stdio_send(struct mcp_exchange *x);
+// Reads, writes, ends what is late. Thread: the engine's.
+void mcp_stdio_turn(struct mcp_server *server);
+// Not sent: what is not written yet.
+void mcp_stdio_stop_sending(struct mcp_server *server);
+// Ends what is under way under that fault, and the child: by end of its input, SIGTERM after the
+// grace, SIGKILL.
+void mcp_stdio_end(struct mcp_server *server, const char *fault, const char *detail,
+                   int64_t grace_us);
+int64_t mcp_stdio_next_us(const struct mcp_server *server); // when something of it is late
+
+// mcp_late.c: a call whose time is over is kept for some minutes: its answer, when it comes, is
+// taken to the ledger.
+void mcp_late_keep(struct mcp_exchange *x, const struct dispatch *d);
+// False: no such call.
+bool mcp_late_hear(struct mcp_stdio *s, int64_t id, struct span line);
+// A child counts its tasks as it likes, so one is known to the child that made it only.
+void mcp_task_made(struct mcp_stdio *s, struct span id);
+bool mcp_task_is_ours(const struct mcp_stdio *s, struct span id);
+void mcp_late_free(struct mcp_stdio *s);
+
+// ---- servers ----
+
+// What wants an open server. Lives in its owner's arena.
+struct mcp_job {
+    struct mcp_job *next;
+    struct outbox *outbox;
+    const struct config_tool *tool; // today's
+    int64_t until_us;               // it does not wait longer
+    void (*ready)(struct mcp_job *job, struct mcp_server *server);
+    void (*refused)(struct mcp_job *job, const char *fault, const char *why,
+                    const char *said); // nothing was sent; said: the server's words, or ""
+    void *opaque;
+};
+
+enum mcp_state { MCP_CLOSED, MCP_OPENING, MCP_OPEN };
+struct mcp_server {
+    struct mcp_server *next;
+    struct mcp_engine *engine;
+    const struct config_tool *tool;
+    enum mcp_state state;
+    unsigned session;    // counts them
+    struct arena *arena; // of this one
+    enum mcp_revision revision;
+    const char *session_id; // NULL: none
+    struct mcp_facts facts;
+    int64_t last_id;
+    int64_t opening_until_us, again_us;
+    char why[300];      // it could not be opened
+    char said[150];     // its words to that; "": none
+    struct arena *page; // of tools/list; NULL: none is asked for
+    int listed_pages;
+    size_t listed_bytes;
+    struct mcp_job *waiting, *waiting_last;
+    struct mcp_stdio stdio;
+    struct text answers; // streamable HTTP: to requests in its streams, a line each
+};
+bool mcp_is_http(const struct mcp_server *server);
+// Ready at once, when the server is open, or refused.
+void mcp_server_take(struct mcp_server *server, struct mcp_job *job);
+// That session is over: the next job opens a new one.
+void mcp_server_lost(struct mcp_server *server, unsigned session);
+// Those whose time is over.
+void mcp_server_expire_waiting(struct mcp_server *server);
+void mcp_server_refuse_waiting(struct mcp_server *server, const char *fault, const char *why);
+
+// ---- engine ----
+
+struct mcp_engine {
+    const struct config *config;
+    struct http_client *http;
+    struct mcp_server *servers;
+    size_t flying; // exchanges sent and not done
+};
+MUST_CHECK bool mcp_engine_open(const struct config *config, size_t max_connections,
+                                struct mcp_engine *ret);
+struct mcp_server *mcp_engine_server(struct mcp_engine *engine, const struct config_tool *tool);
+void mcp_engine_turn(struct mcp_engine *engine, int64_t timeout_us);
+// Nothing is sent from here on.
+void mcp_engine_stop_sending(struct mcp_engine *engine);
+// Ends what is under way, then sessions and children, within about grace_us.
+void mcp_engine_close(struct mcp_engine *engine, int64_t grace_us);
+
+// ---- what is done with them ----
+
+struct mcp;
+struct mcp *mcp_open(struct outbox *outbox); // starts the thread. Thread: main
+// Thread: reconcile. The question ends in the outbox's queue mcp_answered; once that is closed, it
+// is forgotten.
+void mcp_ask(struct mcp *mcp, struct question *q);
+void mcp_begin_stop(struct mcp *mcp, int64_t until_us); // NULL is fine. Thread: dispatch
+void mcp_end(struct mcp *mcp);                          // the same; ends the thread
+
+// mcp_call.c: jobs out of a claim and out of a question.
+struct mcp_job *mcp_call_job(struct dispatch *d);
+struct mcp_job *mcp_question_job(struct question *q);
+
+// mcp_judge.c: what a reply means. Pure but for the arena.
+void mcp_judge(struct dispatch *d, const struct config_tool *tool, const struct mcp_reply *reply);
+// Of a task: true: it is done, and its result is to be asked for (tasks/result).
+bool mcp_judge_task(struct question *q, const struct mcp_reply *reply);
+void mcp_judge_task_result(struct question *q, const struct mcp_reply *reply);
+
+#endif

@@ -1,0 +1,26 @@
+// outbox/adapters/tool_check.h: asks the MCP server of a tool what the product would ask it before
+// the first call, and nothing else: nothing that is asked has an effect.
+#ifndef HOLDFAST_OUTBOX_ADAPTERS_TOOL_CHECK_H
+#define HOLDFAST_OUTBOX_ADAPTERS_TOOL_CHECK_H
+
+#include <stdbool.h>
+
+#include "config/config.h"
+
+struct tool_check {
+    bool good;            // opened; the tool and the declared argument are there
+    char why[300];        // not good
+    const char *revision; // of the protocol, "" if it was not opened
+    bool lowered;         // the server's hints take the declared capability away
+    bool needs_task;      // the tool runs as a task only, and the declaration does not ask for them
+    const char *read_only; // hints: "true", "false" or "absent"
+    const char *destructive;
+    const char *idempotent;
+};
+
+// Opens a session, or a child process, and ends it; takes at most about the tool's timeout_ms, or
+// as long as a child may take to start. Thread: any.
+void tool_check_mcp(const struct config *config, const struct config_tool *tool,
+                    struct tool_check *ret);
+
+#endif

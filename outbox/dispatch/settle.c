@@ -1,0 +1,414 @@
+// outbox/dispatch/settle.c: thread `settle`. Writes into the ledger what became of each claim, many
+// at a time, and keeps at it until the database has answered: a record is idempotent by its claim.
+#include "outbox/dispatch/dispatch_int.h"
+
+#include "base/aside.h"
+#include "base/clock.h"
+#include "base/ending.h"
+#include "base/log.h"
+#include "base/metric.h"
+#include "base/stop_point.h"
+#include "schemas/protect/mask.h"
+
+enum {
+    SETTLE_MAX = 256,
+    CONNECT_MS = 500,
+    WATCH_MS = 100, // between checks of the idle connection
+    POISON_TRIES = 3,
+    LAST_TRIES_MS = 5000, // at the end: for a database that does not answer
+    GATHER_AT = 64,       // where so many more are in flight, answers are waited for
+    GATHER_MS = 10,       // so long at most, or one statement would carry a few of them only
+};
+
+struct settler {
+    struct outbox *outbox;
+    struct fence *lane;
+    struct arena *call; // of one try
+    int64_t give_up_us;
+    struct aside aside; // what the schema does not let pass
+    bool disconnected;  // already logged
+};
+
+static enum ledger_verb verb_of(enum verdict verdict)
+{
+    switch (verdict) {
+    case VERDICT_SUCCEEDED:
+    case VERDICT_FAILED_FINAL:
+        return LEDGER_RESULT;
+    case VERDICT_NOT_SENT:
+        return LEDGER_NOT_SENT;
+    case VERDICT_UNKNOWN:
+        return LEDGER_UNKNOWN;
+    }
+    CHECK(false);
+    return LEDGER_UNKNOWN;
+}
+
+static struct ledger_record record_of(const struct dispatch *d)
+{
+    return (struct ledger_record){
+        .operation_id = d->claim.operation_id,
+        .owner = d->owner,
+        .revision = d->claim.revision,
+        .attempt = d->claim.attempt,
+        .digest = d->claim.request_digest,
+        .verdict = d->for_key && d->verdict == VERDICT_FAILED_FINAL
+                       ? SPAN_LIT("failed_for_key")
+                       : span_of(verdict_word(d->verdict)),
+        .remote_id = d->remote_id,
+        .result = {d->result},
+        .retry_ms = d->retry_ms,
+        .taken = d->taken,
+        .evidence = {d->evidence},
+        .kept = {d->kept},
+    };
+}
+
+// ---- what the ledger answered ----
+
+static void count_recorded(const struct dispatch *d)
+{
+    const char *tool = d->tool == NULL ? "other" : d->tool->config->name;
+    switch (d->verdict) {
+    case VERDICT_SUCCEEDED:
+    case VERDICT_FAILED_FINAL:
+        metric_add(METRIC_OPERATIONS_SETTLED, LABELS(tool, verdict_word(d->verdict)), 1);
+        break;
+    case VERDICT_NOT_SENT:
+        metric_add(METRIC_OPERATIONS_NOT_SENT, LABELS(tool), 1);
+        break;
+    case VERDICT_UNKNOWN:
+        metric_add(METRIC_TOOL_OPERATION_UNKNOWN, LABELS(tool), 1);
+        break;
+    }
+}
+
+static void note_refused(const struct dispatch *d, const struct ledger_recorded *row)
+{
+    const char *tool = d->tool == NULL ? "other" : d->tool->config->name;
+    if (row->outcome == OUTCOME_LATE) {
+        metric_add(METRIC_RESULTS_LATE, LABELS(tool), 1);
+    } else if (row->outcome ==
+               OUTCOME_EVIDENCE_ONLY) { // a refusal, but an earlier attempt may have acted
+        metric_add(METRIC_TOOL_OPERATION_UNKNOWN, LABELS(tool), 1);
+    }
+    log_event(LOG_WARN, "dispatch.record_refused", LOG_SPAN("operation_id", d->claim.operation_id),
+              LOG_UUID("run_id", d->claim.run_id), LOG_INT("revision", d->claim.revision),
+              LOG_INT("attempt", d->claim.attempt), LOG_TEXT("verdict", verdict_word(d->verdict)),
+              LOG_OUTCOME(row->outcome), LOG_SPAN("status", row->status));
+}
+
+// One hint for a run, however many of its results were in the call.
+static bool told_before(const struct ledger_recorded *rows, const struct ledger_recorded *row)
+{
+    for (; rows < row; rows++) {
+        if (rows->woke && uuid_eq(rows->run_id, row->run_id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void note_recorded(const struct dispatch *d, const struct ledger_recorded *row)
+{
+    if (row->outcome != OUTCOME_RECORDED) {
+        note_refused(d, row);
+        return;
+    }
+    count_recorded(d);
+    log_event(d->verdict == VERDICT_UNKNOWN || d->verdict == VERDICT_NOT_SENT ? LOG_WARN
+                                                                              : LOG_DEBUG,
+              "dispatch.recorded", LOG_SPAN("operation_id", d->claim.operation_id),
+              LOG_UUID("run_id", d->claim.run_id), LOG_INT("attempt", d->claim.attempt),
+              LOG_TEXT("verdict", verdict_word(d->verdict)),
+              LOG_SPAN("evidence", d->verdict == VERDICT_SUCCEEDED
+                                       ? SPAN_NULL
+                                       : mask_for_log(d->evidence, d->arena)));
+}
+
+// ---- one call ----
+
+static void finish(struct dispatch *const *items, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        dispatch_free(items[i]);
+    }
+}
+
+// Ends those that are settled; how many stay, in front: what came late is judged yet.
+static size_t keep_late(struct dispatch **items, size_t n)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (items[i]->is_late) {
+            items[kept++] = items[i];
+        } else {
+            dispatch_free(items[i]);
+        }
+    }
+    return kept;
+}
+
+// A remote's word that came after its claim is a fact all the same: the ledger decides what it is
+// worth.
+static enum outcome converge_late(struct settler *s, struct dispatch *const *items, size_t n)
+{
+    arena_reset(s->call);
+    struct ledger_fact *facts = arena_array(s->call, n, sizeof *facts);
+    for (size_t i = 0; i < n; i++) {
+        const struct dispatch *d = items[i];
+        facts[i] = (struct ledger_fact){
+            .operation_id = d->claim.operation_id,
+            .attempt = {.v = d->claim.attempt},
+            .owner = d->owner,
+            .digest = d->claim.request_digest,
+            .verdict = span_of(verdict_word(d->verdict)),
+            .remote_id = d->remote_id,
+            .result = {d->result},
+            .evidence = {d->evidence},
+            .by = SPAN_LIT("late answer"),
+            .kept = {d->kept},
+        };
+    }
+    struct ledger_recorded *judged = NULL;
+    size_t judged_n = 0;
+    enum outcome outcome = ledger_converge(s->lane, facts, n, s->call, &judged, &judged_n);
+    if (outcome != OUTCOME_OK) {
+        return outcome;
+    }
+    for (size_t i = 0; i < judged_n; i++) {
+        size_t at = (size_t)judged[i].item - 1;
+        if (judged[i].item >= 1 && at < n) {
+            converged_note("late", &facts[at], &judged[i]);
+        }
+    }
+    converged_wake(s->outbox, judged, judged_n, s->call);
+    for (size_t i = 0; i < n; i++) {
+        items[i]->is_late = false;
+    }
+    return OUTCOME_OK;
+}
+
+static enum outcome call(struct settler *s, enum ledger_verb verb, struct dispatch *const *items,
+                         size_t n)
+{
+    arena_reset(s->call);
+    struct ledger_record *records = arena_array(s->call, n, sizeof *records);
+    for (size_t i = 0; i < n; i++) {
+        records[i] = record_of(items[i]);
+    }
+    struct ledger_recorded *rows = NULL;
+    size_t rows_n = 0;
+    enum outcome outcome = ledger_record(s->lane, verb, records, n, s->call, &rows, &rows_n);
+    if (outcome == OUTCOME_OK) {
+        STOP_POINT("dispatch.result_recorded");
+        for (size_t i = 0; i < rows_n; i++) {
+            size_t at = (size_t)rows[i].item - 1;
+            if (rows[i].item >= 1 && at < n) {
+                note_recorded(items[at], &rows[i]);
+                items[at]->is_late = verb == LEDGER_RESULT && rows[i].outcome == OUTCOME_LATE;
+            }
+            if (rows[i].woke &&
+                !told_before(rows, &rows[i])) { // due at the epoch after the last one
+                outbox_send_wakeup(s->outbox, rows[i].run_id, rows[i].epoch + 1, s->call);
+            }
+        }
+    }
+    return outcome;
+}
+
+// A record that the database refuses for its content is recorded again with its verdict, but
+// without the result; refused again, as unknown, without what the remote said; when even that is
+// refused, the claim runs out and the sweep makes it unknown.
+static bool give_way(struct settler *s, struct dispatch *d)
+{
+    log_event(
+        LOG_ERROR, "dispatch.record_impossible", LOG_SPAN("operation_id", d->claim.operation_id),
+        LOG_TEXT("verdict", verdict_word(d->verdict)), LOG_TEXT("detail", fence_error(s->lane)));
+    if (++d->record_tries >= POISON_TRIES || d->verdict == VERDICT_NOT_SENT) {
+        return false;
+    }
+    if (d->verdict != VERDICT_UNKNOWN && d->record_tries == 1) {
+        d->evidence = evidence_not_storable(d->evidence, "result", d->result, d->arena);
+        d->result = SPAN_LIT("null");
+        d->kept = SPAN_NULL;
+        return true;
+    }
+    d->verdict = VERDICT_UNKNOWN;
+    d->is_late = false;
+    d->remote_id = SPAN_NULL;
+    d->evidence = SPAN_LIT("{\"fault\":\"not_storable\",\"may_have_been_sent\":true}");
+    d->retry_ms = dispatch_back_off_ms(&s->outbox->config->dispatch, d->claim.attempt);
+    return true;
+}
+
+static bool given_up(struct settler *s)
+{
+    if (s->give_up_us == CLOCK_FOREVER && queue_is_closed(s->outbox->to_settle)) {
+        s->give_up_us = ending_cap(clock_deadline_us(LAST_TRIES_MS * CLOCK_MS));
+    }
+    return clock_mono_us() >= s->give_up_us;
+}
+
+static void record(struct settler *s, enum ledger_verb verb, struct dispatch **items, size_t n);
+
+// Divides the batch down to the item that breaks it, so that it does not fail its neighbours.
+static void split(struct settler *s, enum ledger_verb verb, struct dispatch **items, size_t n,
+                  size_t some)
+{
+    if (n > 1) {
+        for (size_t at = 0; at < n; at += some) {
+            record(s, verb, items + at, some < n - at ? some : n - at);
+        }
+    } else if (give_way(s, items[0])) {
+        record(s, verb_of(items[0]->verdict), items, 1);
+    } else {
+        finish(items, 1);
+    }
+}
+
+static void set_aside(struct settler *s, struct dispatch *d, enum outcome outcome)
+{
+    if (!d->was_aside && s->aside.n < ASIDE_NAMED) {
+        log_event(LOG_WARN, "dispatch.set_aside", LOG_SPAN("operation_id", d->claim.operation_id),
+                  LOG_OUTCOME(outcome), LOG_TEXT("detail", fence_error(s->lane)));
+    }
+    d->was_aside = true;
+    aside_add(&s->aside, d);
+}
+
+static void record(struct settler *s, enum ledger_verb verb, struct dispatch **items, size_t n)
+{
+    for (enum outcome told = OUTCOME_OK; n > 0;) {
+        enum outcome outcome =
+            items[0]->is_late ? converge_late(s, items, n) : call(s, verb, items, n);
+        if (outcome == OUTCOME_OK) {
+            if (items[0]->was_aside) { // offered alone
+                aside_worked(&s->aside);
+            }
+            n = keep_late(items, n);
+            continue;
+        }
+        bool refused = outcome == OUTCOME_ITEM_ERROR || outcome == OUTCOME_DB_BUG;
+        bool one = outcome == OUTCOME_DB_DRIFT || fence_may_be_one(s->lane, outcome);
+        if (one && !refused && n == 1 && !given_up(s)) {
+            set_aside(s, items[0], outcome);
+            return;
+        }
+        if (refused || ((one || outcome_class(outcome) == CLASS_BUG) && n > 1)) {
+            split(s, verb, items, n, fence_part(outcome, n));
+            return;
+        }
+        if (told != outcome) {
+            log_event(LOG_WARN, "dispatch.record_waits", LOG_INT("items", n), LOG_OUTCOME(outcome),
+                      LOG_TEXT("detail", fence_error(s->lane)));
+        }
+        if (given_up(s)) {
+            log_event(LOG_ERROR, "dispatch.record_given_up", LOG_INT("items", n),
+                      LOG_OUTCOME(outcome));
+            finish(items, n);
+            return;
+        }
+        told = outcome;
+        atomic_store(&s->outbox->can_record, false);
+        (void)!fence_again(s->lane, CONNECT_MS * CLOCK_MS);
+    }
+}
+
+// ---- the thread ----
+
+static void settle(struct settler *s, void *const *taken, size_t n)
+{
+    struct dispatch *groups[LEDGER_VERBS][SETTLE_MAX]; // sorted first: recording frees
+    size_t group_n[LEDGER_VERBS] = {0};
+    STOP_POINT("dispatch.after_response_before_record");
+    for (size_t i = 0; i < n; i++) {
+        struct dispatch *d = taken[i];
+        const struct config_tool *tool = d->tool == NULL ? NULL : d->tool->config;
+        d->evidence = mask_evidence(s->outbox->config, tool, d->evidence, d->arena);
+        d->kept = mask_result(s->outbox->config, tool, d->result, d->arena);
+        enum ledger_verb verb = verb_of(d->verdict);
+        groups[verb][group_n[verb]++] = d;
+    }
+    for (int verb = 0; verb < LEDGER_VERBS; verb++) {
+        if (group_n[verb] > 0) {
+            record(s, (enum ledger_verb)verb, groups[verb], group_n[verb]);
+        }
+    }
+    relay_notify(s->outbox->relay);
+    broker_producer_poll(s->outbox->producer, 0);
+}
+
+// The first answers, and with many more on their way those that come within a moment.
+static size_t gather(struct settler *s, void **taken)
+{
+    struct queue *queue = s->outbox->to_settle;
+    size_t n = queue_pop_many(queue, taken, SETTLE_MAX, WATCH_MS * CLOCK_MS);
+    int64_t until_us = clock_mono_us() + GATHER_MS * CLOCK_MS;
+    while (n > 0 && n < SETTLE_MAX && !queue_is_closed(queue) &&
+           (int64_t)atomic_load(&s->outbox->in_flight) >= (int64_t)n + GATHER_AT) {
+        int64_t left_us = until_us - clock_mono_us();
+        if (left_us <= 0) {
+            break;
+        }
+        n += queue_pop_many(queue, taken + n, SETTLE_MAX - n, left_us);
+    }
+    return n;
+}
+
+// Each alone: they are of any verb.
+static size_t settle_aside(struct settler *s)
+{
+    void *due[SETTLE_MAX];
+    size_t n = aside_due(&s->aside, due, COUNT_OF(due));
+    for (size_t i = 0; i < n; i++) {
+        struct dispatch *d = due[i];
+        record(s, verb_of(d->verdict), &d, 1);
+    }
+    if (n > 0) {
+        relay_notify(s->outbox->relay);
+    }
+    return n;
+}
+
+// Connects before the first call is claimed: PostgreSQL may have no free connection afterwards.
+static void watch_connection(struct settler *s)
+{
+    if (atomic_load(&s->outbox->stop_claiming)) {
+        return;
+    }
+    bool connected = fence_keep_connected(s->lane) == OUTCOME_OK;
+    atomic_store(&s->outbox->can_record, connected);
+    if (!connected && !s->disconnected) {
+        log_event(LOG_WARN, "dispatch.cannot_record", LOG_TEXT("detail", fence_error(s->lane)));
+    }
+    s->disconnected = !connected;
+}
+
+void *settle_thread(void *argument)
+{
+    struct settler s = {.outbox = argument, .call = arena_new(), .give_up_us = CLOCK_FOREVER};
+    CHECK(fence_open(s.outbox->config, "dispatch settle", 0, &s.lane) == OUTCOME_OK);
+    void *taken[SETTLE_MAX];
+    for (;;) {
+        watch_connection(&s);
+        size_t n = gather(&s, taken);
+        if (n > 0) {
+            settle(&s, taken, n);
+        }
+        if (given_up(&s)) {
+            aside_worked(&s.aside);
+        }
+        n += settle_aside(&s);
+        if (n == 0 && queue_is_closed(s.outbox->to_settle)) {
+            if (s.aside.n == 0) {
+                break;
+            }
+            (void)!fence_again(s.lane, aside_timeout_us(&s.aside));
+        }
+    }
+    fence_close(s.lane);
+    aside_free(&s.aside);
+    arena_free(s.call);
+    return NULL;
+}

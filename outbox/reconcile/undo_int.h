@@ -1,0 +1,25 @@
+// outbox/reconcile/undo_int.h: what cancelled runs want undone (on_cancel). Private to outbox.
+#ifndef HOLDFAST_OUTBOX_RECONCILE_UNDO_INT_H
+#define HOLDFAST_OUTBOX_RECONCILE_UNDO_INT_H
+
+#include "base/text.h"
+#include "outbox/dispatch/dispatch_int.h"
+
+struct undoing {
+    struct outbox *outbox;
+    struct fence *lane;
+    int64_t look_us; // not before
+    bool told;       // in this look: why something could not be registered
+    // Where the last look stopped, because there was more. Empty: the next one begins anew.
+    struct text after_tool, after_operation;
+};
+
+// Registers what is due, at most once a second. Thread: reconcile.
+void undo_look(struct undoing *u, struct arena *arena);
+void undo_end(struct undoing *u);
+
+// Can the declared requests of undoing tools be made at all? False: a sentence that names the tool
+// in ret_reason (static).
+MUST_CHECK bool undo_can_be_told(const struct config *config, const char **ret_reason);
+
+#endif

@@ -1,0 +1,255 @@
+// outbox/relay/relay_int.h: inside of the relay. Private to outbox.
+//
+// Each shard of the event rows is published by one pod at a time, under the service lease
+// shard:<n>, with a transactional producer of its own and its own partition of the relay topic. A
+// lane is a thread with a database connection; shard n belongs to lane n modulo lanes in every pod.
+#ifndef HOLDFAST_OUTBOX_RELAY_RELAY_INT_H
+#define HOLDFAST_OUTBOX_RELAY_RELAY_INT_H
+
+#include "base/arena.h"
+#include "base/lock.h"
+#include "fence/calls/ledger.h"
+#include "outbox/outbox_int.h"
+#include "outbox/relay/relay_mark_int.h"
+#include "schemas/messages/intent.h"
+
+enum { RELAY_SHARDS_MAX = 256 };
+
+enum shard_state {
+    SHARD_FREE,     // somebody else's, as far as is known
+    SHARD_STARTING, // held; what was published before is not known yet
+    SHARD_RUNNING,  // held; nothing is between Kafka's commit and the delete
+};
+
+// Of a start: is anything of this shard's earlier transactions left open in the result topic?
+struct relay_settling {
+    struct broker_ends ends; // of the topic, as of the first look
+    int64_t wait_ms;  // until what may be the shard's own is aborted, and again; 0: not begun
+    int64_t abort_us; // when that is
+    bool ended;       // it was done: what still hides the topic is somebody else's
+    bool done;
+};
+
+// Where the result topic is hidden by somebody else for good: the shard has committed behind it.
+struct relay_foreign {
+    bool known;
+    int32_t partition;
+    int64_t from;
+};
+
+// Somebody else's transaction at the end of a partition of the result topic.
+struct relay_hiding {
+    int64_t from; // where it began
+    int64_t since_us;
+    bool told;
+};
+
+struct shard {
+    int32_t number;
+    char name[24]; // of its lease
+    char transactional_id[OUTBOX_TOPIC_SIZE + 16];
+    enum shard_state state; // written under the lane's lock: the keeper reads it
+    int64_t epoch;          // of the lease; the same
+    int64_t again_us;       // no turn before (back-off)
+    struct broker_txn *txn;
+
+    int64_t batch; // number of the last batch published
+    char system_identifier[24];
+    int64_t timeline;        // the database's, as found at start
+    int64_t server_start_us; // the same
+    int64_t count_us;        // when they are counted next
+    int32_t held_back;       // rows too old to be published, as last counted
+    int64_t hidden_us;       // since when the end of the own partition is hidden; 0: it is not
+    struct relay_settling settling;
+    struct relay_foreign foreign;
+    int64_t failing_us;          // since when Kafka takes nothing of it; 0: it does
+    struct relay_search *search; // a recovery under way
+
+    // The last batch, in Kafka and not deleted yet: nothing more is published before.
+    int64_t *published_seqs;
+    struct uuid *published_ids;
+    size_t published_n;
+    int64_t published_open_xid, published_next_xid; // when it was read
+    int64_t published_us;                           // when Kafka answered that it is committed
+    bool published_ended;                           // and it has ended, wherever it wrote
+
+    int32_t limit; // rows a read; grows while batches stay small in bytes
+    struct relay_mark mark;
+    int64_t *omitted; // sequences whose body the broker refused
+    size_t omitted_n;
+};
+
+struct relay_lane {
+    struct relay *relay;
+    int index;
+    pthread_t thread;
+    struct fence *lane;
+    struct arena *arena;              // of one turn
+    struct broker_producer *producer; // at_least_once only
+    struct shard *shards;
+    size_t shards_n;
+    struct relay_batch *batches; // room for one of each shard
+    struct relay_hiding *hiding; // by partition of the result topic
+    size_t hiding_n;
+    _Atomic int64_t alive_us; // when the lane said so last, or until when it waits for work
+    struct lock lock;
+    struct condition told; // notify or stop
+    atomic_bool look;      // set under the lock
+    int64_t worked_us;     // when something was published last
+    int64_t took_us;       // how long that took
+    bool behind;           // the last read did not get all that waits
+    enum outcome read;     // how it ended, as logged
+    int64_t failing_us;    // since when Kafka takes nothing of any shard; 0: it does
+    int64_t idle_us;       // how long the next wait is
+};
+
+struct relay {
+    struct outbox *outbox;
+    char results_topic[OUTBOX_TOPIC_SIZE];
+    char relay_topic[OUTBOX_TOPIC_SIZE];
+    char source[OUTBOX_TOPIC_SIZE]; // ce_source
+    struct relay_lane *lanes;
+    size_t lanes_n;
+    pthread_t keeper;
+    struct lock keeper_lock;
+    struct condition keeper_told; // stop
+    atomic_bool stop;
+    atomic_int shards_held;
+    atomic_int shards_leaving; // of those held, to be given to another pod
+    atomic_int shards_starting;
+    atomic_int lanes_connected;
+    atomic_bool topic_checked;
+    atomic_int shards;          // of the installation
+    atomic_int share;           // shards that this pod should hold at most
+    atomic_bool failing;        // a shard could not be published for long, as the keeper is to say
+    _Atomic int64_t max_age_ms; // older rows are held back; 0: none is
+    _Atomic int64_t retention_us; // when the result topic's retention was looked at
+    atomic_bool strict; // by the configuration or the installation: a barrier before each batch
+};
+
+// What a turn of a shard came to.
+enum turn {
+    TURN_WORKED,  // published something, or moved on: come again at once
+    TURN_IDLE,    // nothing to do
+    TURN_LATER,   // something is in the way; again_us says when to look
+    TURN_RESTART, // Kafka's answer was not clear, or the database is another one: start procedure
+    TURN_LOST,    // another pod holds the shard
+};
+
+// Of one shard in one round.
+struct relay_batch {
+    struct shard *shard;
+    const struct ledger_event *rows;
+    size_t n;
+    enum turn turn;
+};
+
+bool relay_exactly_once(const struct relay *relay);
+struct db_int relay_max_age(const struct relay *relay);
+void shard_later(struct shard *s, int64_t ms);
+
+// relay_fail.c: Kafka took nothing of this shard, or all there was. A pod for which that stays so
+// leaves the shards to others.
+void shard_failed(struct relay_lane *lane, struct shard *s);
+void shard_works(struct relay_lane *lane, struct shard *s);
+// A right or a topic is missing. Nothing is wrong with the events: they wait as they are.
+void shard_barred(struct relay_lane *lane, struct shard *s, const struct broker_error *error);
+// What the relay rests on in Kafka is there and as it should be. Asked again after a failure.
+bool relay_topic_is_good(struct relay *relay);
+
+// relay_keep.c: the leases are renewed by a thread of their own, as long as their lane shows that
+// it moves.
+void *relay_keeper(void *relay);
+void lane_alive(struct relay_lane *lane);
+void lane_rests(struct relay_lane *lane, int64_t until_us); // no sign of life is due before
+
+// relay_age.c: rows older than the result topic's retention. Kafka no longer remembers whether they
+// were published: they are counted, told and left where they are. A person who raises the retention
+// above their age has them published.
+void relay_look_at_retention(struct relay *relay);
+void shard_count_held_back(struct relay_lane *lane, struct shard *s);
+
+// relay.c
+// The lease ran out (Kafka was slow). Taken again: TURN_WORKED when nobody held it in between,
+// which the epoch tells: then all that is known still holds. TURN_RESTART when somebody did.
+// TURN_LOST when somebody does.
+enum turn shard_regain(struct relay_lane *lane, struct shard *s);
+struct ledger_shard shard_holder(const struct relay_lane *lane, const struct shard *s);
+
+// relay_start.c: the ordinary and the recovery start.
+enum turn shard_start(struct relay_lane *lane, struct shard *s);
+enum turn shard_start_later(struct shard *s, const char *step, const char *detail);
+enum turn shard_start_failed(struct relay_lane *lane, struct shard *s, const char *step,
+                             const struct broker_error *error);
+// What the other pods must know, too, and the next start: the last identity alone does not tell
+// what was published. TURN_WORKED when it is in the database.
+enum turn shard_tell_doubt(struct relay_lane *lane, struct shard *s, bool doubted);
+// Of shards_delete(), for one.
+enum turn shard_delete(struct relay_lane *lane, struct shard *s, struct db_int batch,
+                       const int64_t *seqs, const struct uuid *event_ids, size_t n);
+
+// relay_recover.c: every row of a shard that is found in the result topic is deleted. What was read
+// is kept until it has come to its end or the shard is another pod's.
+enum turn shard_recover(struct relay_lane *lane, struct shard *s,
+                        const struct ledger_position *position);
+void shard_forget_search(struct shard *s);
+
+// relay_message.c: what is published.
+struct broker_message relay_message_of(struct relay_lane *lane, const struct shard *s,
+                                       const struct ledger_event *row);
+struct broker_message relay_identity_of(struct relay_lane *lane, const struct relay_batch *b);
+// Events whose body the broker refused, until their batch is out.
+bool shard_omits(const struct shard *s, int64_t seq);
+void shard_omit(struct shard *s, int64_t seq);
+void shard_forget_omitted(struct shard *s);
+
+// relay_ends.c: has Kafka ended the transactions that it says to have ended?
+// Before rows are deleted that were published: leaves TURN_WORKED where all of the batch has ended.
+void batches_await_ends(struct relay_lane *lane, struct relay_batch *batches, size_t n);
+// At a start, after the shard's transactional id was taken over: TURN_WORKED when nothing of its
+// earlier transactions is open in the result topic. `undeleted`: a batch is committed whose rows
+// are there, and may lose events by this; *ret_doubted is set then, and the database knows it.
+enum turn shard_settle(struct relay_lane *lane, struct shard *s, bool undeleted, bool *ret_doubted);
+// Whether what hides the end of that partition of the result topic has been there for longer than
+// any transaction may last.
+bool lane_outlasted(struct relay_lane *lane, int32_t partition, int64_t from);
+void shard_forget_settling(struct shard *s);
+void lane_forget_hiding(struct relay_lane *lane);
+
+// relay_batch.c: the batches of a round, each with rows to publish; sets what did not come to
+// TURN_WORKED.
+void batches_publish(struct relay_lane *lane, struct relay_batch *batches, size_t n);
+void batches_publish_plainly(struct relay_lane *lane, struct relay_batch *batches, size_t n);
+// Nobody knows what Kafka has of the last transaction: the start procedure finds out.
+enum turn shard_unclear(struct relay_lane *lane, struct shard *s, const char *step,
+                        enum broker_result result, const struct broker_error *error);
+
+// relay_round.c: reads, publishes and deletes the next batch of each of these shards; sets each
+// one's turn.
+void lane_publish(struct relay_lane *lane, struct relay_batch *batches, size_t n);
+
+// What is in Kafka, to be deleted. At most LEDGER_ROWS_MAX rows in a call.
+struct relay_gone {
+    struct shard *shard;
+    struct db_int batch; // NULL: what a recovery found
+    const int64_t *seqs;
+    const struct uuid *event_ids;
+    size_t n;
+    enum turn turn; // only TURN_WORKED is deleted; after it the same, TURN_LOST or TURN_RESTART
+    bool done;      // else TURN_LATER: somebody has locked a row, nothing of the shard was deleted
+};
+// Asks until it is answered, or the pod stops.
+void shards_delete(struct relay_lane *lane, struct relay_gone *gone, size_t n);
+
+// relay_seen.c: the rows of a shard, to be found again in the result topic.
+struct relay_seen;
+struct relay_seen *relay_seen_new(void);
+void relay_seen_free(struct relay_seen *seen);
+void relay_seen_add(struct relay_seen *seen, int64_t seq, struct uuid event_id);
+void relay_seen_mark(struct relay_seen *seen, struct uuid event_id); // it is in Kafka
+size_t relay_seen_count(const struct relay_seen *seen);
+// The next up to max marked rows from *at on; advances *at. 0: no more.
+size_t relay_seen_marked(const struct relay_seen *seen, size_t *at, size_t max, int64_t *ret_seqs,
+                         struct uuid *ret_event_ids);
+
+#endif
