@@ -1,6 +1,6 @@
 // A task's story for a person; the JSON is what the SQL function story() answers.
-#ifndef HOLDFAST_CLI_STORY_TEXT_H
-#define HOLDFAST_CLI_STORY_TEXT_H
+#ifndef HOLDFAST_CLI_COMMANDS_STORY_TEXT_H
+#define HOLDFAST_CLI_COMMANDS_STORY_TEXT_H
 
 #include "base/text.h"
 #include "schemas/codec/json.h"

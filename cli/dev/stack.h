@@ -1,8 +1,8 @@
 // The private PostgreSQL and Redis of `holdfast up`.
 //
 // Ownership: stack_stop ends what stack_start began, also half of it. Threads: main.
-#ifndef HOLDFAST_CLI_STACK_H
-#define HOLDFAST_CLI_STACK_H
+#ifndef HOLDFAST_CLI_DEV_STACK_H
+#define HOLDFAST_CLI_DEV_STACK_H
 
 #include <limits.h>
 

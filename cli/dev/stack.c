@@ -1,5 +1,5 @@
 // The private PostgreSQL and Redis of `holdfast up`.
-#include "cli/stack.h"
+#include "cli/dev/stack.h"
 
 #include <errno.h>
 #include <ftw.h>

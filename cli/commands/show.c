@@ -1,7 +1,7 @@
 // holdfast show: a task's or a run's story.
 #include "cli/commands.h"
+#include "cli/commands/story_text.h"
 #include "cli/session.h"
-#include "cli/story_text.h"
 
 int command_show(struct invocation *inv)
 {

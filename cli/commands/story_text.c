@@ -1,5 +1,5 @@
 // A task's story for a person.
-#include "cli/story_text.h"
+#include "cli/commands/story_text.h"
 
 #include <stdio.h>
 

@@ -2,8 +2,8 @@
 // run`, so that a person can stop, kill and replace them; the mock broker, if no Kafka is given,
 // lives in this process.
 #include "cli/commands.h"
+#include "cli/dev/stack.h"
 #include "cli/session.h"
-#include "cli/stack.h"
 
 #include <errno.h>
 #include <signal.h>
