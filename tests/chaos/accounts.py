@@ -38,21 +38,13 @@ def total(pages, metric, labels):
                    and all(has.get(label) in wanted for label, wanted in labels.items())))
 
 
-def address(pod):
-    with open(pod.log, "rb") as log:
-        for line in log:
-            if b'"console.listening"' in line:
-                return json.loads(line)["address"]
-    return None
-
-
 def found_published(pod):
     with open(pod.log, "rb") as log:
         return sum(json.loads(line)["events"] for line in log if b'"relay.deletes_last_batch"' in line)
 
 
 def scrape(pod):
-    with urllib.request.urlopen(f"http://{address(pod)}/metrics", timeout=10) as answer:
+    with urllib.request.urlopen(f"http://{pod.admin_address()}/metrics", timeout=10) as answer:
         return answer.read().decode()
 
 

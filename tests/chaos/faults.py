@@ -95,7 +95,7 @@ class Nemesis:
     # ---- pods ----
 
     async def fault_pod_kill(self, pod, seconds):
-        await pod.kill()
+        await pod.crash()
         await asyncio.sleep(seconds)
         await pod.start()
 
@@ -120,7 +120,7 @@ class Nemesis:
         await pod.term()
         await pod.start(clock=self.rng.choice((-86400, 86400)))
         await asyncio.sleep(3 + seconds)
-        await pod.kill()
+        await pod.crash()
         await pod.start()
 
     async def fault_rebalance_storm(self, seconds):
@@ -132,7 +132,7 @@ class Nemesis:
             await pod.start()
             await asyncio.sleep(self.rng.uniform(0.2, 1.0))
         for pod in extra:
-            await (pod.kill() if self.rng.random() < 0.3 else pod.term())
+            await (pod.crash() if self.rng.random() < 0.3 else pod.term())
             await asyncio.sleep(self.rng.uniform(0.1, 0.5))
 
     # ---- the network ----
@@ -295,9 +295,9 @@ class Nemesis:
     # ---- the remote ----
 
     async def remote(self, seconds, **plan):
-        await self.world.in_thread(self.world.remote.ask, "_weather", plan)
+        await self.world.in_thread(self.world.remote.ask, "/_weather", plan)
         await asyncio.sleep(seconds)
-        await self.world.in_thread(self.world.remote.ask, "_weather", {})
+        await self.world.in_thread(self.world.remote.ask, "/_weather", {})
 
     async def fault_remote_slow(self, seconds):
         await self.remote(seconds, delay_ms=self.rng.randint(200, 2500))

@@ -20,7 +20,7 @@ Cost = collections.namedtuple("Cost", "pod seconds loud cpu growth")
 
 def read(pod):
     """None when it is not there."""
-    if pod.process is None or pod.process.returncode is not None:
+    if pod.ending or not pod.alive():
         return None
     try:
         with open(f"/proc/{pod.process.pid}/stat", encoding="ascii") as stat:

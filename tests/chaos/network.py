@@ -3,16 +3,11 @@ tests/lib/remote.py), for what one interpreter does for all of them all wait for
 import asyncio
 import contextlib
 import ctypes
-import json
 import os
 import socket
 import subprocess
-import sys
-import urllib.request
 
 import stack
-
-REMOTE = os.path.join(os.path.dirname(os.path.abspath(stack.__file__)), "remote.py")
 
 
 def before_others():
@@ -30,22 +25,6 @@ async def program(*command):
     if not line:
         raise RuntimeError(f"{command[0]} did not start")
     return process, line
-
-
-class Remote:
-    """Everybody's remote: its ledger judges."""
-
-    def __init__(self):
-        self.process = self.port = None
-
-    async def start(self):
-        self.process, line = await program(sys.executable, REMOTE)
-        self.port = json.loads(line)["port"]
-
-    def ask(self, path, value=None):
-        body = None if value is None else json.dumps(value).encode()
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/{path}", body, timeout=60) as answer:
-            return json.load(answer)
 
 
 class Shut:

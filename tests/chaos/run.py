@@ -24,6 +24,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.path[:0] = [os.path.join(ROOT, "tests", "lib"), os.path.join(ROOT, "tests", "mutants"), os.path.join(ROOT, "tests", "sql"), HERE]
+sys.path.append(ROOT)
 import accounts  # noqa: E402
 import acts     # noqa: E402
 import judge    # noqa: E402
@@ -146,7 +147,7 @@ async def play(options, world):
     for watcher in watchers:
         watcher.cancel()
     world.say("all is over: it is judged")
-    world.effects.update((await world.in_thread(world.remote.ask, "_ledger"))["by_key"])
+    world.effects.update((await world.in_thread(world.remote.ledger))["by_key"])
     violations = await judge.Judge(world).all() + await steps.strays(world) + world.trouble
     violations += [f"while the database answered errors: {text}" for found in world.costs
                    for text in meter.too_much(found, calm_cpu)]

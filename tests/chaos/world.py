@@ -6,7 +6,6 @@ import contextlib
 import functools
 import os
 import random
-import shutil
 import signal
 import subprocess
 import sys
@@ -17,9 +16,11 @@ import psycopg
 import stack
 from load import Load
 from mutants import FUNCTIONS, MUTANTS
-from network import Network, Packets, Remote, Shut
+from network import Network, Packets, Shut, before_others
 from others import Others
 from steps import WITNESS
+from tests.lib.pod import Pod
+from tests.lib.remote_client import Remote
 from topics import read_all
 
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -36,10 +37,11 @@ class CannotRun(Exception):
     """Nothing is said about the product."""
 
 
-class Pod:
+class ChaosPod(Pod):
     def __init__(self, world, name, front):
-        self.world, self.name, self.front = world, name, front
-        self.process, self.lives, self.log = None, 0, None
+        super().__init__(name, None)
+        self.world, self.front, self.lives = world, front, 0
+        self.ending = False
 
     async def start(self, clock=0):
         if self.process is not None:
@@ -47,21 +49,11 @@ class Pod:
         self.lives += 1
         self.log = os.path.join(self.world.dir, f"{self.name}.{self.lives}.log")
         self.world.logs.append((self.log, clock))
-        environment = dict(os.environ)
-        if clock:
-            environment.update(LD_PRELOAD=self.world.clock, CLOCK_SHIFT_S=str(clock))
-        config = self.world.config(self.front)
-        with open(self.log, "ab") as log:
-            self.process = await asyncio.create_subprocess_exec(
-                self.world.binary, "run", "--config", config, "--name", self.name, stdin=asyncio.subprocess.DEVNULL,
-                stdout=log, stderr=log, cwd=self.world.dir, env=environment, preexec_fn=stack.die_with_parent)
+        environment = {"LD_PRELOAD": self.world.clock, "CLOCK_SHIFT_S": str(clock)} if clock else {}
+        self.launch([self.world.binary, "run", "--config", self.world.config(self.front), "--name", self.name], environment,
+                    cwd=self.world.dir, preexec_fn=stack.die_with_parent)
 
-    def signal(self, number):
-        if self.process and self.process.returncode is None:
-            with contextlib.suppress(ProcessLookupError):   # it has ended, and nobody has heard of it yet
-                self.process.send_signal(number)
-
-    async def kill(self):
+    async def crash(self):
         self.signal(signal.SIGKILL)
         await self.ended(signal.SIGKILL)
 
@@ -73,31 +65,26 @@ class Pod:
     async def ended(self, why, limit=20):
         if self.process is None:
             return
-        process, self.process = self.process, None
+        self.ending = True
         try:
-            done, _ = await asyncio.wait([ending := asyncio.ensure_future(process.wait())], timeout=limit - 4)
-            if not done:   # before it gives up by itself
-                await self.world.in_thread(self.tell_where, process.pid)
-            code = await asyncio.wait_for(ending, 8)
+            with contextlib.suppress(asyncio.TimeoutError):
+                await self.exited(limit - 4)
+            if self.alive():   # before it gives up by itself
+                await self.world.in_thread(self.dump_stacks)
+            code = await self.exited(8)
         except asyncio.TimeoutError:
             self.world.trouble.append(f"{self.name} did not end within {limit} s after {signal.Signals(why).name}; {self.log}")
-            process.kill()
-            await process.wait()
+            self.kill()
             return
+        finally:
+            self.process, self.ending = None, False
         unborn = code == -why and not os.path.getsize(self.log)   # it had not come to say that it is there
         if code != (-9 if why == signal.SIGKILL else 0) and not unborn:
             self.world.trouble.append(f"{self.name} ended with {code} after {signal.Signals(why).name}; log {self.log}")
 
-    def tell_where(self, pid):
-        """What it hangs in, for people."""
-        if shutil.which("gdb"):
-            with open(self.log + ".stacks", "wb") as out:
-                subprocess.run(["gdb", "-p", str(pid), "-batch", "-ex", "thread apply all bt"], stdin=subprocess.DEVNULL,
-                               stdout=out, stderr=out, timeout=60, check=False)
-
     def crashed(self):
         """It ended and nobody asked it to."""
-        return self.process is not None and self.process.returncode is not None
+        return self.process is not None and not self.ending and not self.alive()
 
 
 class World:
@@ -115,7 +102,7 @@ class World:
         self.stack = stack.Stack("pg", "redis", "kafka", folder=os.path.join(directory, "stack"),
                                  pg={"settings": {"max_connections": 400}}, kafka={"heap": "768m"})
         self.shut = Shut()
-        self.network, self.remote = Network(os.path.abspath(f"{options.programs}/front")), Remote()
+        self.network, self.remote = Network(os.path.abspath(f"{options.programs}/front")), None
         # Kafka tells whoever comes through the network to come back that way.
         self.kafka_behind = stack.free_port()
         for setting, more in (("listeners", f"FRONT://{stack.HOST}:{self.kafka_behind}"),
@@ -227,7 +214,7 @@ class World:
 
     def extra_pod(self):
         self.extras += 1
-        return Pod(self, f"extra{self.extras}", False)
+        return ChaosPod(self, f"extra{self.extras}", False)
 
     async def take_out(self, name):
         """A guard of tests/mutants/mutants.py out of the functions as they are installed."""
@@ -246,7 +233,7 @@ class World:
             await self.sql(text.replace("@schema@", "holdfast").replace("@iface@", "holdfast_v1"))
 
     async def set_up(self):
-        await self.remote.start()
+        self.remote = Remote(preexec_fn=before_others)
         await self.network.start({"pg": self.stack.pg.port, "kafka": self.kafka_behind, "http": self.remote.port})
         config = self.config(False)
         for command in (("migrate",), ("topics", "apply")):
@@ -266,7 +253,7 @@ class World:
         await self.sql(WITNESS)
         # Tokens are what the histories of leases are read from: keep them all.
         await self.sql(f"update holdfast.control set token_keep_ms = 86400000, control_grace_ms = {CONTROL_GRACE_S * 1000}")
-        self.pods = [Pod(self, f"p{n + 1}", front=n < PODS - 1) for n in range(PODS)]
+        self.pods = [ChaosPod(self, f"p{n + 1}", front=n < PODS - 1) for n in range(PODS)]
         for pod in self.pods:
             await pod.start()
         self.load = Load(self.stack.kafka.bootstrap, PREFIX, random.Random(self.options.seed + 1),
@@ -360,7 +347,4 @@ class World:
 
     async def close(self):
         for pod in self.pods:
-            pod.signal(signal.SIGCONT)
-            pod.signal(signal.SIGKILL)
-            if pod.process:
-                await pod.process.wait()
+            pod.kill()

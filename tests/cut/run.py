@@ -27,6 +27,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(os.path.dirname(HERE), "lib"))
+sys.path.append(os.path.dirname(os.path.dirname(HERE)))
 import proxy   # noqa: E402
 import remote  # noqa: E402
 import stack   # noqa: E402
@@ -34,6 +35,7 @@ import topics  # noqa: E402
 from options import Options   # noqa: E402
 from oracle import judge   # noqa: E402
 from run_errors import Broken, Wrong   # noqa: E402
+from tests.lib.pod import Pod   # noqa: E402
 
 HANDLER = os.path.join(os.path.dirname(HERE), "scenario", "handlers", "steps.py")
 PROTOCOLS = ("pg", "kafka", "redis", "http")
@@ -81,47 +83,28 @@ async def run_program(*command, within=120):
         raise Broken(f"{' '.join(command[:3])} ended with {process.returncode}: {out.decode()[-500:]}")
 
 
-class Pod:
+class CasePod(Pod):
     def __init__(self, case, name):
-        self.case, self.name = case, name
-        self.log = os.path.join(case.dir, f"{name}.log")
-        self.process = None
+        super().__init__(name, os.path.join(case.dir, f"{name}.log"))
+        self.case = case
         self.stopped = False
 
     async def start(self, sections):
         config = os.path.join(self.case.dir, f"{self.name}.conf")
         write_config(config, sections)
-        with open(self.log, "ab") as log:
-            self.process = await asyncio.create_subprocess_exec(
-                self.case.binary, "run", "--config", config, "--name", self.name, stdin=asyncio.subprocess.DEVNULL,
-                stdout=log, stderr=log, cwd=self.case.dir, preexec_fn=stack.die_with_parent)
-
-    def alive(self):
-        return self.process is not None and self.process.returncode is None
+        self.launch([self.case.binary, "run", "--config", config, "--name", self.name], cwd=self.case.dir,
+                    preexec_fn=stack.die_with_parent)
 
     def signal(self, number):
-        if self.alive():
-            self.process.send_signal(number)
-            self.stopped = number == signal.SIGSTOP
-
-    def said(self, event):
-        with open(self.log, "rb") as log:
-            for line in log:
-                if event.encode() in line:
-                    try:
-                        row = json.loads(line)
-                    except ValueError:
-                        continue
-                    if row.get("event") == event:
-                        return row
-        return None
+        super().signal(number)
+        self.stopped = number == signal.SIGSTOP
 
     async def ready(self):
         """Its console answers 200 to /readyz."""
-        row = self.said("console.listening")
-        if not row:
+        address = self.admin_address()
+        if not address:
             return False
-        host, port = row["address"].rsplit(":", 1)
+        host, port = address.rsplit(":", 1)
         try:
             reader, writer = await asyncio.wait_for(asyncio.open_connection(host, int(port)), 2)
             writer.write(b"GET /readyz HTTP/1.0\r\n\r\n")
@@ -130,22 +113,6 @@ class Pod:
         except (OSError, asyncio.TimeoutError):
             return False
         return b" 200" in line
-
-    async def dump_stacks(self):
-        """Where each thread of a pod waits that should have ended: evidence, where there is a gdb."""
-        if not shutil.which("gdb"):
-            return
-        with open(os.path.join(self.case.dir, f"{self.name}.stacks"), "wb") as out:
-            gdb = await asyncio.create_subprocess_exec(
-                "gdb", "-p", str(self.process.pid), "-batch", "-ex", "thread apply all bt",
-                stdin=asyncio.subprocess.DEVNULL, stdout=out, stderr=out)
-            await gdb.wait()
-
-    async def end(self):
-        if self.alive():
-            self.process.send_signal(signal.SIGCONT)
-            self.process.kill()
-            await self.process.wait()
 
 
 def write_config(path, sections):
@@ -239,7 +206,7 @@ class Case:
         write_config(config, sections)
         async with self.world.topics_at_once:   # many at once would only wait for each other in the broker
             await run_program(self.binary, "topics", "apply", "--config", config)
-        pod = Pod(self, "p1")
+        pod = CasePod(self, "p1")
         self.pods.append(pod)
         await pod.start(self.sections(direct=False))
         await self.until(pod.ready, CASE_LIMIT, "p1 is ready", Broken)
@@ -289,7 +256,7 @@ class Case:
         reached = self.fired.is_set()
         if self.action in ("kill", "stop", "blackhole") and reached:
             if self.action == "kill":
-                await asyncio.wait_for(self.pods[0].process.wait(), 10)
+                await self.pods[0].exited(10)
             elif self.action == "stop":   # once the answer has come; later it would never be continued
                 await self.until(self.is_stopped, CASE_LIMIT, "p1 is stopped")
             await self.next_pod()
@@ -314,7 +281,7 @@ class Case:
         return self.pods[0].stopped
 
     async def next_pod(self):
-        pod = Pod(self, f"p{len(self.pods) + 1}")
+        pod = CasePod(self, f"p{len(self.pods) + 1}")
         self.pods.append(pod)
         await pod.start(self.sections(direct=True))
         self.note(f"{pod.name} started")
@@ -327,16 +294,16 @@ class Case:
             if self.action == "kill" and pod is self.pods[0] and self.fired.is_set():
                 continue
             try:
-                code = await asyncio.wait_for(pod.process.wait(), GRACE_MS / 1000 + stack.END_S)
+                code = await pod.exited(GRACE_MS / 1000 + stack.END_S)
             except asyncio.TimeoutError:
-                await pod.dump_stacks()
-                raise Wrong(f"{pod.name} does not end after SIGTERM; {pod.name}.stacks has its threads") from None
-            if code != 0 and not (code == -signal.SIGTERM and not pod.said("pod.starting")):   # not yet a pod
+                await self.world.in_thread(pod.dump_stacks)
+                raise Wrong(f"{pod.name} does not end after SIGTERM; {pod.log}.stacks has its threads") from None
+            if code != 0 and not (code == -signal.SIGTERM and not pod.events("pod.starting")):   # not yet a pod
                 raise Wrong(f"{pod.name} ended with {code} after SIGTERM")
 
     async def take_down(self, keep):
         for pod in self.pods:
-            await pod.end()
+            await self.world.in_thread(pod.kill)
         for front in self.fronts.values():
             front.stop()
         if self.remote_server:

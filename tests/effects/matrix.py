@@ -13,12 +13,10 @@ import contextlib
 import json
 import os
 import shutil
-import signal
 import socket
 import subprocess
 import sys
 import tempfile
-import urllib.request
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, ROOT)
@@ -27,6 +25,8 @@ from confluent_kafka import Producer  # noqa: E402
 from psycopg.rows import namedtuple_row  # noqa: E402
 
 from tests.lib.options import Options  # noqa: E402
+from tests.lib.pod import Pod  # noqa: E402
+from tests.lib.remote_client import Remote  # noqa: E402
 from tests.lib.stack import Kafka, Postgres, StackError, free_port, wait_until  # noqa: E402
 
 CLAIM_TTL_MS = 25000
@@ -104,25 +104,6 @@ def path_of(cell):
     return f"{CAPABILITIES[cell[0]][0]}/{tool_name(cell)}"
 
 
-class Remote:
-    def __init__(self, port=0):
-        self.process = subprocess.Popen([sys.executable, os.path.join(ROOT, "tests", "lib", "remote.py"), "--port", str(port)],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.url = f"http://127.0.0.1:{json.loads(self.process.stdout.readline())['port']}"
-
-    def ask(self, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        with urllib.request.urlopen(urllib.request.Request(self.url + path, data=data), timeout=20) as answer:
-            return json.loads(answer.read())
-
-    def executions(self):
-        return self.ask("/_ledger")["by_key"]
-
-    def close(self):
-        self.process.kill()
-        self.process.wait(10)
-
-
 class BlackHole:
     """A port whose queue is full: a connection is neither made nor refused."""
 
@@ -144,34 +125,14 @@ class BlackHole:
             one.close()
 
 
-class Pod:
-    def __init__(self, house, name, text, stops=None, dispatches=True):
-        self.stops = os.path.join(house.folder, f"{name}.stops")
-        os.makedirs(self.stops)
-        for point in stops or ():
-            open(os.path.join(self.stops, f"{point}.hold"), "w", encoding="utf-8").close()
-        path = os.path.join(house.folder, f"{name}.conf")
-        with open(path, "w", encoding="utf-8") as out:
-            out.write(house.common.format(name=name, dispatches=str(dispatches).lower()) + text)
-        self.log = os.path.join(house.folder, f"{name}.log")
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen([house.binary, "run", "--config", path], stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, env=dict(os.environ, HOLDFAST_STOP_DIR=self.stops))
-
-    def reached(self, point):
-        return any(name.startswith(point) and name.endswith(".reached") for name in os.listdir(self.stops))
-
-    def let_go(self, point):
-        os.unlink(os.path.join(self.stops, f"{point}.hold"))
-
-    def kill(self):
-        if self.process.poll() is None:
-            self.process.send_signal(signal.SIGKILL)
-        self.process.wait(10)
-
-    def tail(self):
-        with open(self.log, encoding="utf-8", errors="replace") as log:
-            return "".join(log.readlines()[-15:])
+def start_pod(house, name, text, stops=(), dispatches=True):
+    path = os.path.join(house.folder, name)
+    pod = Pod(name, f"{path}.log", f"{path}.stops")
+    for point in stops:
+        pod.hold(point)
+    with open(f"{path}.conf", "w", encoding="utf-8") as out:
+        out.write(house.common.format(name=name, dispatches=str(dispatches).lower()) + text)
+    return pod.launch([house.binary, "run", "--config", f"{path}.conf"])
 
 
 class House:
@@ -285,11 +246,11 @@ def play(house, cells, closing):
     # One pod plans and sends nothing; the others send, each what its fault is made for.
     sender = "[pool]\nenabled = false\n[ingest]\nenabled = false\n"
     planner = "[relay]\nlanes = 2\n" + sections(cells)
-    pods = [Pod(house, "pod-plain", sender + sections(others)),
-            Pod(house, "pod-undo", sender + sections(undos)),
-            Pod(house, "pod-kill", sender + sections(kills), [point]),
-            Pod(house, "pod-late", sender + sections(lates), [point]),
-            Pod(house, "pod-plan", planner, dispatches=False)]
+    pods = [start_pod(house, "pod-plain", sender + sections(others)),
+            start_pod(house, "pod-undo", sender + sections(undos)),
+            start_pod(house, "pod-kill", sender + sections(kills), [point]),
+            start_pod(house, "pod-late", sender + sections(lates), [point]),
+            start_pod(house, "pod-plan", planner, dispatches=False)]
     for pod in pods:
         closing.callback(pod.kill)
     wait_until(lambda: all("pod.running" in open(pod.log, encoding="utf-8", errors="replace").read() for pod in pods), 60,
@@ -298,7 +259,7 @@ def play(house, cells, closing):
     wait_until(lambda: len(house.operations()) == len(cells), 60, "every operation is registered")
 
     def executed(chosen):
-        ids, counts = house.operations(), remote.executions()
+        ids, counts = house.operations(), remote.ledger()["by_key"]
         return all(counts.get(ids[tool_name(c)].operation_id) for c in chosen)
     wait_until(lambda: executed(undos), 60, "the effects that are compensated")
     house.cancel(undos)
@@ -311,7 +272,7 @@ def play(house, cells, closing):
     closing.callback(second.close)
     wait_until(lambda: executed(kills) and (pods[2].reached(point) or not kills), LIMIT_S, "the effects of the pod to be killed")
     pods[2].kill()
-    pods.append(Pod(house, "pod-after", sender + sections(kills)))
+    pods.append(start_pod(house, "pod-after", sender + sections(kills)))
     closing.callback(pods[-1].kill)
     wait_until(lambda: executed(lates) and (pods[3].reached(point) or not lates), LIMIT_S, "the effects of the pod that is late")
     expired = "SELECT count(DISTINCT operation_id) FROM holdfast.operation_evidence WHERE kind = 'expired' AND operation_id = ANY (%s)"
@@ -328,8 +289,8 @@ def play(house, cells, closing):
     # What must stay in doubt must still be so when everything that could move it had its time.
     until = house.db.execute("SELECT clock_timestamp() + interval '5 seconds'").fetchone()[0]
     wait_until(lambda: house.db.execute("SELECT clock_timestamp() > %s", [until]).fetchone()[0], 20, "five seconds more")
-    counts = remote.executions()
-    counts.update(second.executions())
+    counts = remote.ledger()["by_key"]
+    counts.update(second.ledger()["by_key"])
     effects = house.operations()
     for cell in undos:  # what is compensated has happened, once
         if (effects[tool_name(cell)].status, counts.get(effects[tool_name(cell)].operation_id, 0)) != DONE:

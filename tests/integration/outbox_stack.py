@@ -8,14 +8,15 @@ import signal
 import subprocess
 import sys
 import time
-import urllib.request
 import uuid
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import (AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, NewTopic,
                                    ResourceType)
 
-from tests.lib.stack import ROOT, freeze, wait_until
+from tests.lib.pod import Pod
+from tests.lib.remote_client import Remote
+from tests.lib.stack import ROOT, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "sql"))
 from database import Database, intent, item  # noqa: E402
@@ -36,49 +37,16 @@ level = debug
 """
 
 
-class Remote:
-    """tests/lib/remote.py: its ledger is the judge of what was executed."""
-
-    def __init__(self):
-        self.process = subprocess.Popen([sys.executable, os.path.join(ROOT, "tests", "lib", "remote.py")],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.url = f"http://127.0.0.1:{json.loads(self.process.stdout.readline())['port']}"
-
-    def ask(self, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        with urllib.request.urlopen(urllib.request.Request(self.url + path, data=data), timeout=20) as answer:
-            return json.loads(answer.read())
-
-    def ledger(self):
-        return self.ask("/_ledger")
-
-    def executions(self, key):
-        return self.ledger()["by_key"].get(key, 0)
-
-    def script(self, path, *faults):
-        self.ask("/_script", {"path": path, "faults": list(faults)})
-
-    def release(self):
-        self.ask("/_release", {})
-
-    def close(self):
-        self.process.stdin.close()
-        self.process.wait(10)
-        self.process.stdout.close()
-
-
-class Pod:
+class OutboxProbe(Pod):
     """A process of the outbox. Its log is JSON lines on standard error, kept in a file."""
 
     def __init__(self, build, folder, text, stops, name, environment):
         path = os.path.join(folder, f"{name}.conf")
         with open(path, "w", encoding="utf-8") as out:
             out.write(text)
-        self.log = os.path.join(folder, f"{name}.log")
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen([os.path.join(build, "tests", "outbox_probe"), path],
-                                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
-                                            env=dict(os.environ, HOLDFAST_STOP_DIR=stops, **environment), bufsize=0)
+        super().__init__(name, os.path.join(folder, f"{name}.log"), stops)
+        self.launch([os.path.join(build, "tests", "outbox_probe"), path], environment,
+                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         self.buffer = b""
         first = self.hear()
         assert first == {"started": True}, first
@@ -100,44 +68,6 @@ class Pod:
     def health(self):
         self.say("health")
         return self.hear()
-
-    def events(self, name=None):
-        """Lines of its log."""
-        with open(self.log, encoding="utf-8", errors="replace") as log:
-            lines = [json.loads(line) for line in log if line.startswith("{")]
-        return [line for line in lines if name in (None, line["event"])]
-
-    def await_events(self, name):
-        """The same, once there is one: a pod tells of a thing after it is done."""
-        return wait_until(lambda: self.events(name), 30, f"{name} in the log")
-
-    def tail(self):
-        with open(self.log, encoding="utf-8", errors="replace") as log:
-            return "".join(log.readlines()[-20:])
-
-    def signal(self, number):
-        self.process.send_signal(number)
-
-    def freeze(self):
-        freeze(self.process.pid)
-
-    def threads(self):
-        """Their names."""
-        names, folder = set(), f"/proc/{self.process.pid}/task"
-        for task in os.listdir(folder):
-            try:
-                with open(f"{folder}/{task}/comm", encoding="ascii") as comm:
-                    names.add(comm.read().strip())
-            except OSError:
-                pass  # it has ended
-        return names
-
-    def wait(self, timeout=60):
-        return self.process.wait(timeout)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait(10)
 
     def stop(self, grace_ms=2000):
         if self.process.poll() is None:
@@ -212,7 +142,7 @@ class Installation:
         """Starts one; sections are texts like "[relay]\\nlanes = 1"."""
         name = name or f"pod-{len(self.pods) + 1}"
         text = CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name=name)
-        pod = Pod(self.build, self.folder, text + "\n".join(sections) + "\n", self.stops, name, environment)
+        pod = OutboxProbe(self.build, self.folder, text + "\n".join(sections) + "\n", self.stops, name, environment)
         self.pods.append(pod)
         return pod
 
@@ -326,8 +256,7 @@ class Installation:
 
     def close(self):
         for pod in self.pods:
-            if pod.process.poll() is None:
-                pod.kill()
+            pod.kill()
         for remote in self.remotes:
             remote.close()
         self.db.close()
@@ -346,9 +275,8 @@ class FullPods(Installation):
     def full_pod(self, config, **environment):
         name = f"p{len(self.processes) + 1}"
         log = os.path.join(self.folder, f"{name}.log")
-        with open(log, "ab") as out:
-            process = subprocess.Popen([os.path.join(self.build, "cli", self.program), "run", "-c", config, "--name", name],
-                                       stdout=out, stderr=out, stdin=subprocess.DEVNULL, env=dict(os.environ, **environment))
+        command = [os.path.join(self.build, "cli", self.program), "run", "-c", config, "--name", name]
+        process = Pod(name, log).launch(command, environment).process
         process.log = log
         self.processes.append(process)
         return process

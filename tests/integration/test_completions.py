@@ -2,7 +2,6 @@
 import json
 import os
 import re
-import subprocess
 import urllib.error
 import urllib.request
 import uuid
@@ -11,6 +10,7 @@ import pytest
 from confluent_kafka.admin import NewTopic
 
 from tests.integration.outbox_stack import CONFIG, Installation
+from tests.lib.pod import Pod
 from tests.lib.stack import ROOT, free_port, wait_until
 
 SETTINGS = """\
@@ -25,7 +25,7 @@ replication_factor = 1
 """
 
 
-class Pod:
+class CallbackPod(Pod):
     """holdfast run."""
 
     def __init__(self, house, *sections, token="s3cret", interval_ms=50):
@@ -33,23 +33,17 @@ class Pod:
         self.url = f"http://127.0.0.1:{self.port}"
         admin = f"[admin]\nlisten = 127.0.0.1:{self.port}\n" + (f"token = {token}\n" if token else "")
         path = os.path.join(house.folder, f"whole-{self.port}.conf")
-        self.log = os.path.join(house.folder, f"whole-{self.port}.log")
+        super().__init__(f"whole-{self.port}", os.path.join(house.folder, f"whole-{self.port}.log"))
         text = CONFIG.format(dsn=house.pod_dsn, bootstrap=house.kafka.bootstrap, prefix=house.prefix, name=f"whole-{self.port}")
         with open(path, "w", encoding="utf-8") as out:
             out.write(text + SETTINGS.replace("interval_ms = 50", f"interval_ms = {interval_ms}") + admin + "\n".join(sections) + "\n")
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen([os.path.join(house.build, "cli", "holdfast-test"), "run", "--config", path],
-                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.launch([os.path.join(house.build, "cli", "holdfast-test"), "run", "--config", path])
         house.wholes.append(self)
         wait_until(self.is_up, 40, f"the pod runs: {self.tail()}")
 
-    def tail(self):
-        with open(self.log, encoding="utf-8", errors="replace") as log:
-            return "".join(log.readlines()[-10:])
-
     def is_up(self):
         assert self.process.poll() is None, self.tail()
-        return '"pod.running"' in open(self.log, encoding="utf-8", errors="replace").read()
+        return self.events("pod.running")
 
     def post(self, body, token="s3cret"):
         raw = body if isinstance(body, bytes) else json.dumps(body).encode()
@@ -80,11 +74,6 @@ class Pod:
             if line.startswith(name) and all(f'{key}="{value}"' in line for key, value in labels.items()):
                 return float(line.rsplit(" ", 1)[1])
         return 0
-
-    def kill(self):
-        if self.process.poll() is None:
-            self.process.kill()
-        self.process.wait(20)
 
 
 @pytest.fixture
@@ -122,7 +111,7 @@ def await_operation(house, task, status):
 def test_a_completion_by_http_from_end_to_end(house):
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 3)
-    pod = Pod(house, section("pay", remote.url + "/pay"))
+    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
     assert 'holdfast_key_conflicts_total{tool="pay"} 0' in pod.metrics(), "an alert sees the first one as a rise"
     submit(house, "t1", "pay")
     row = await_operation(house, "t1", "unknown")
@@ -161,7 +150,7 @@ def test_a_late_completion_of_an_old_run_moves_no_other(house):
     """The seed's experiment G: the task was cancelled and submitted anew; then the first run's callback arrives."""
     remote = house.remote()
     remote.script("/pay", "close_after", "close_after")
-    pod = Pod(house, section("pay", remote.url + "/pay"))
+    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
     submit(house, "t1", "pay")
     old = await_operation(house, "t1", "unknown")
     house.db.cancel(run_id=old.run_id)
@@ -182,7 +171,7 @@ def standing(house, *sections):
     """A pod, and what completes its operation: the database does not answer that before the test lets go of 4711."""
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 3)
-    pod = Pod(house, "[postgres]\ncall_timeout_ms = 120000", section("pay", remote.url + "/pay"), *sections)
+    pod = CallbackPod(house, "[postgres]\ncall_timeout_ms = 120000", section("pay", remote.url + "/pay"), *sections)
     submit(house, "t1", "pay")
     row = await_operation(house, "t1", "unknown")
     house.db.sql("""CREATE FUNCTION public.stand() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -217,7 +206,7 @@ def test_a_completion_waits_while_the_database_refuses_the_pod(house):
     """What is wrong with the installation is no fault of the record: the remote says it once."""
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 3)
-    pod = Pod(house, section("pay", remote.url + "/pay"))
+    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
     submit(house, "t1", "pay")
     row = await_operation(house, "t1", "unknown")
     house.db.sql("REVOKE EXECUTE ON FUNCTION @iface@.converge FROM holdfast_worker")
@@ -233,7 +222,7 @@ def test_one_that_the_schema_does_not_let_pass_holds_up_no_other(house):
     """A trigger of somebody's is broken for one task. What is said of that one waits, in its order."""
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 9)
-    pod = Pod(house, section("pay", remote.url + "/pay"))
+    pod = CallbackPod(house, section("pay", remote.url + "/pay"))
     said = {}
     for task in ("t1", "t2", "t3"):
         submit(house, task, "pay")
@@ -260,7 +249,7 @@ def test_new_intents_do_not_put_off_what_is_to_be_sent_again(house):
     remote = house.remote()
     remote.script("/idem/pay", "close_after")
     key = {"capability": "idempotency_key", "retention_ms": 3600000}
-    Pod(house, section("pay", remote.url + "/idem/pay", **key), section("busy", remote.url + "/busy"), interval_ms=2000)
+    CallbackPod(house, section("pay", remote.url + "/idem/pay", **key), section("busy", remote.url + "/busy"), interval_ms=2000)
     submit(house, "doubt", "pay")
     await_operation(house, "doubt", "unknown")
     number = iter(range(10 ** 6))
@@ -272,7 +261,7 @@ def test_new_intents_do_not_put_off_what_is_to_be_sent_again(house):
 
 
 def test_without_a_token_nobody_completes(house):
-    pod = Pod(house, token=None)
+    pod = CallbackPod(house, token=None)
     assert pod.post({}, None) == 403
 
 
@@ -302,7 +291,7 @@ def test_every_declared_option_is_stored_with_the_intent(house):
         out.write("s3cret")
     only_mcp = {"operation_argument", "honest_errors", "tool_errors"}
     assert declared - only_mcp <= set().union(*tools.values()), declared - only_mcp - set().union(*tools.values())
-    Pod(house, section("refund", remote.url + "/refund"), *(section(name, remote.url + "/" + name, **members) for name, members in tools.items()))
+    CallbackPod(house, section("refund", remote.url + "/refund"), *(section(name, remote.url + "/" + name, **members) for name, members in tools.items()))
     for name, members in tools.items():
         submit(house, name, name)
         wait_until(lambda: operation_of(house, name) is not None, 40, "it is registered")

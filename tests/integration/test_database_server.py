@@ -13,33 +13,11 @@ import threading
 import pytest
 
 from tests.lib import stack
+from tests.lib.replica import Standby
 
 NOTE = ("create schema probe; create table probe.notes(n bigint generated always as identity, x int);"
         "create function probe.note() returns table(n bigint) language sql as"
         " $$ insert into probe.notes(x) values (1) returning n $$;")
-
-
-class Standby(stack.Postgres):
-    """A streaming standby of that primary, by pg_basebackup."""
-
-    name = "standby"
-
-    def __init__(self, primary):
-        super().__init__()
-        self.primary = primary
-
-    def prepare(self):
-        self.data = os.path.join("/tmp", f"holdfast-standby-{self.port}")
-        run = subprocess.run(
-            [os.path.join(self.bindir(), "pg_basebackup"), "-D", self.data, "-R", "-c", "fast", "-d",
-             f"{self.primary.url('postgres')}?application_name=s1"],
-            capture_output=True, text=True, cwd="/", timeout=120, preexec_fn=self._before_exec, check=False)
-        assert run.returncode == 0, run.stderr
-        with open(os.path.join(self.data, "postgresql.auto.conf"), "a", encoding="utf-8") as conf:
-            conf.write(f"port = {self.port}\nsynchronous_standby_names = ''\n")
-
-    def ready(self):
-        return self.psql("select 1", check=False) == "1"
 
 
 class Pooler(stack.Server):
@@ -111,7 +89,7 @@ def primary():
 
 @pytest.fixture(scope="module")
 def standby(primary):
-    with Standby(primary) as server:
+    with Standby(primary, settings={"cluster_name": "s1", "synchronous_standby_names": ""}) as server:
         yield server
 
 

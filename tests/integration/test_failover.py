@@ -11,7 +11,8 @@ import psycopg
 import pytest
 
 from tests.integration.outbox_stack import CONFIG, Installation
-from tests.lib.replica import Copy, Link, Standby, dump
+from tests.lib.proxy import Wire
+from tests.lib.replica import Copy, Standby, dump
 from tests.lib.stack import HOST, Postgres, wait_until
 
 from database import Database, intent, item  # noqa: E402  (outbox_stack has put tests/sql on the path)
@@ -29,7 +30,7 @@ class Pair(Installation):
     def __init__(self, build, kafka, folder):
         self.primary = Postgres(settings={"log_connections": "on"})
         self.primary.start()
-        self.link = Link(self.primary.port)
+        self.link = Wire(self.primary.port)
         super().__init__(build, self.primary, kafka, folder)
         self.database = self.db.connection.info.dbname
         self.servers, self.looked_at = [self.primary], 0
@@ -451,7 +452,7 @@ def test_another_system_is_refused_until_a_person_has_confirmed_it(pair):
     other.psql(backup)
     pair.standby.kill()
     pair.primary.kill()
-    pair.link.behind = other.port
+    pair.link.target = other.port
     db = pair.at(other)
     assert (pair.counts(one), pair.gate()) == (("prepared", 0, 0), "other_system")
     fresh = pair.pod(DISPATCH, pair.tool(remote), name="fresh")

@@ -21,6 +21,7 @@ import contextlib
 import re
 import socket
 import struct
+import threading
 
 HOST = "127.0.0.1"
 CHUNK = 1 << 18
@@ -168,7 +169,12 @@ class HttpParser:
             yield Message("http", f"{method} {target.partition('?')[0]}", raw[:-1], raw[-1:])
 
 
-PARSERS = {"pg": PgParser, "kafka": KafkaParser, "redis": RespParser, "http": HttpParser}
+class RawParser:
+    def feed(self, data):
+        yield Message("raw", "bytes", data)
+
+
+PARSERS = {"raw": RawParser, "pg": PgParser, "kafka": KafkaParser, "redis": RespParser, "http": HttpParser}
 
 
 def reset(writer):
@@ -224,7 +230,7 @@ class Link:
 
     async def up(self):
         while data := await self.reader.read(CHUNK):
-            if self.dark:
+            if self.dark or not self.front.forwards_up:
                 continue
             for message in self.parser.feed(data):
                 if not self.pass_on(message):
@@ -273,7 +279,7 @@ class Link:
 
     async def down(self, reader):
         while data := await reader.read(CHUNK):
-            if self.dark:
+            if self.dark or not self.front.forwards_down:
                 continue
             if self.front.protocol == "kafka":
                 data = self.kafka_answers(data)
@@ -308,6 +314,7 @@ class Front:
     def __init__(self, protocol, target, watch=None):
         self.protocol, self.target, self.watch = protocol, target, watch
         self.links = set()
+        self.forwards_up = self.forwards_down = True   # up: towards the server
         self.listener = self.port = None
         self.theirs = self.ours = b""
 
@@ -331,3 +338,40 @@ class Front:
         self.listener.close()
         for link in list(self.links):
             link.cut()
+
+
+class Wire(Front):
+    """A proxy for any protocol, on its own thread, that can drop traffic without closing connections. Pausing a standby
+    would lose nothing: the kernel buffers the data, and a promotion reads it first."""
+
+    def __init__(self, target):
+        super().__init__("raw", target)
+        self.closed, listening = threading.Event(), threading.Event()
+        self.thread = threading.Thread(target=asyncio.run, args=(self._serve(listening),), daemon=True)
+        self.thread.start()
+        if not listening.wait(60):
+            raise TimeoutError("the proxy did not start")
+
+    async def _serve(self, listening):
+        await self.start()
+        listening.set()
+        while not self.closed.is_set():
+            await asyncio.sleep(0.1)
+        self.stop()
+
+    def cut(self):
+        self.forwards_up = self.forwards_down = False
+
+    def deafen(self):
+        """Drops only what clients send, such as a standby's acknowledgements."""
+        self.forwards_up = False
+
+    def close(self):
+        self.closed.set()
+        self.thread.join()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()

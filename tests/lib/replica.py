@@ -1,82 +1,19 @@
 """A standby of a test's PostgreSQL, and the wire between them: what an acknowledged commit of an asynchronous primary is
 worth is decided by what has passed that wire when the primary vanishes.
 
-    with Postgres() as primary, Link(primary.port) as link, Standby(primary, link.port) as standby:
+    with Postgres() as primary, Wire(primary.port) as link, Standby(primary, link.port) as standby:
         link.cut()          # from here on nothing passes, and nobody is told
         primary.kill()
         standby.promote()
 """
 import os
 import pwd
-import select
-import socket
 import subprocess
 import tempfile
-import threading
 import time
 
+from tests.lib.proxy import Wire
 from tests.lib.stack import HOST, Postgres, StackError, wait_until
-
-
-class Link:
-    """A TCP proxy in front of a server that can be cut like a wire: what was on its way is swallowed, and neither side
-    hears of it. (Stopping the receiver loses nothing: the sender's kernel holds it, and a promotion reads it first.)
-    Or only the server is deaf: its standby gets everything, and its acknowledgements are swallowed."""
-
-    def __init__(self, port):
-        self.behind = port
-        self.whole = threading.Event()
-        self.whole.set()
-        self.hears = threading.Event()
-        self.hears.set()
-        self.ended = threading.Event()
-        self.server = socket.create_server((HOST, 0))
-        self.port = self.server.getsockname()[1]
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        while not self.ended.is_set():
-            try:
-                near, _ = self.server.accept()
-            except OSError:
-                return
-            threading.Thread(target=self.carry, args=(near,), daemon=True).start()
-
-    def carry(self, near):
-        try:
-            far = socket.create_connection((HOST, self.behind), 10)
-        except OSError:
-            near.close()
-            return
-        with near, far:
-            other = {near: far, far: near}
-            while not self.ended.is_set():
-                ready, _, _ = select.select(list(other), [], [], 0.2)
-                for one in ready:
-                    try:
-                        data = one.recv(1 << 16)
-                        if data and self.whole.is_set() and (one is far or self.hears.is_set()):
-                            other[one].sendall(data)
-                    except OSError:
-                        return
-                    if not data:
-                        return
-
-    def cut(self):
-        self.whole.clear()
-
-    def deafen(self):
-        self.hears.clear()
-
-    def close(self):
-        self.ended.set()
-        self.server.close()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.close()
 
 
 class Copy(Postgres):
@@ -147,7 +84,7 @@ class Pair:
             if self.strict:  # nothing could be committed before there is a standby
                 self.old.settings["synchronous_commit"] = "local"
             self.old.start()
-            self.link = Link(self.old.port)
+            self.link = Wire(self.old.port)
             self.standby = self.started(Standby(self.old, self.link.port))
             self.standby.caught_up()
             self.declare()

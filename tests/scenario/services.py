@@ -1,15 +1,13 @@
 """The servers of the scenes: one PostgreSQL and one Kafka for all, a database, a topic prefix and a Redis per scene."""
-import json
 import os
 import re
 import socket
-import subprocess
-import sys
-import urllib.request
 
 import stack
 from clock import Clock
 from language import SceneError
+from tests.lib.proxy import Wire
+from tests.lib.remote_client import Remote
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 HANDLERS = os.path.join(HERE, "handlers")
@@ -19,45 +17,6 @@ LOGINS = "".join(
     f"do $$ begin if not exists (select from pg_roles where rolname = 'scene_{login}') then"
     f" create role scene_{login} login in role {groups}; end if; end $$;\n"
     for login, groups in (("pod", "holdfast_worker"), ("operator", "holdfast_operator"), ("viewer", "holdfast_viewer")))
-
-
-class Remote:
-    """tests/lib/remote.py as an actor: a service whose own ledger is the judge."""
-
-    def __init__(self, name):
-        self.name = name
-        self.process = subprocess.Popen([sys.executable, os.path.join(HERE, "..", "lib", "remote.py")],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.url = f"http://127.0.0.1:{json.loads(self.process.stdout.readline())['port']}"
-
-    def call(self, path, body=None):
-        data = None if body is None else json.dumps(body).encode()
-        with urllib.request.urlopen(urllib.request.Request(self.url + path, data=data), timeout=30) as answer:
-            return json.loads(answer.read() or b"{}")
-
-    def script(self, script):
-        self.call("/_script", script)
-
-    def release(self):
-        self.call("/_release", {})
-
-    def count(self, what, arguments):
-        ledger = self.call("/_ledger")
-        if what == "executed":
-            return ledger["by_key"].get(arguments[0], 0)
-        if what in ("requests", "connections", "resets", "behind"):
-            return ledger[what]
-        if what == "executions":
-            return len(ledger["executions"])
-        raise SceneError(f"remote {self.name} cannot count \"{what}\"")
-
-    def journal(self):
-        return [(e["at"], f"{e['method']} {e['path']} key={e['key']} run_id={e['headers'].get('run_id', e['headers'].get('holdfast-run-id', ''))}"
-                 f" connection={e['connection']}") for e in self.call("/_ledger")["executions"]]
-
-    def end(self):
-        self.process.stdin.close()
-        self.process.wait(10)
 
 
 class Services:
@@ -117,8 +76,8 @@ class Services:
 
     def standby(self, world):
         """Of the server all scenes share, with a wire between; pods know both, and go to the one that is writable."""
-        from replica import Link, Standby
-        world.link = Link(self.stack.pg.port)
+        from replica import Standby
+        world.link = Wire(self.stack.pg.port)
         world.standby = Standby(self.stack.pg, world.link.port)
         world.standbys.append(world.standby)
         world.standby.start()
@@ -133,7 +92,7 @@ class Services:
 
     def promote(self, world):
         """The primary vanishes, with what has not passed a wire that was cut; from here on the scene looks at the promoted server."""
-        if world.link.whole.is_set():
+        if world.link.forwards_down:
             world.standby.caught_up()
         self.stack.pg.kill()
         world.standby.promote()
@@ -177,7 +136,7 @@ class Services:
         world.set("postgres", "dsn", self.dsn_of(world, "pod"))
 
     def remote(self, world, name):
-        return Remote(name)
+        return Remote(name=name)
 
     def redis(self, world, what):
         server = self.redis_servers[world]

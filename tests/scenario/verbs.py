@@ -11,9 +11,8 @@ import time
 import urllib.request
 
 import order
-import stack
 from language import SceneError, holds, matches, seconds
-from world import Pod, SceneFailed, Session, log_time
+from world import ScenePod, SceneFailed, Session
 
 VERBS = {}
 DEFAULT_LIMIT = 30.0
@@ -92,7 +91,7 @@ def pod(world, words, limit):
     """pod POD start [SETTING …] || pod POD stop|cont|kill|term [within TIME] || pod POD ended OP CODE [within TIME]"""
     name, what = words[0].text, words[1].text
     if what == "start":
-        actor = world.pods.setdefault(name, None) or Pod(world, name)
+        actor = world.pods.setdefault(name, None) or ScenePod(world, name)
         world.pods[name] = actor
         actor.start([w.text for w in words[2:]])
         return
@@ -107,7 +106,7 @@ def pod(world, words, limit):
         raise SceneError(grammar("pod"))
     actor.signal(number)
     if what == "stop":
-        stack.freeze(actor.process.pid)
+        actor.freeze()
     if what == "kill":
         actor.process.wait(10)
 
@@ -121,21 +120,16 @@ def ready(world, words, limit):
         def is_ready(actor=actor):
             if actor.process.poll() is not None:
                 raise SceneFailed(f"{actor.name} ended with {actor.process.returncode} while starting")
-            return http(admin(actor) + "/readyz")[0] == 200
+            return http(actor, "/readyz")[0] == 200
         world.wait(f"{word.text} is not ready", is_ready, max(limit, 30.0))
 
 
-def admin(actor):
-    """Where the pod's console listens; it says so in its log."""
-    for line in actor.lines():
-        if line.get("event") == "console.listening":
-            return f"http://{line['address']}"
-    return "http://127.0.0.1:9"   # not yet: nobody listens there
-
-
-def http(url):
+def http(actor, path):
+    address = actor.admin_address()
+    if not address:
+        return 0, ""
     try:
-        with urllib.request.urlopen(url, timeout=2) as answer:
+        with urllib.request.urlopen(f"http://{address}{path}", timeout=2) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, ""
@@ -148,7 +142,7 @@ def http(url):
 @verb("hold")
 def hold(world, words, _limit):
     """hold POINT in POD"""
-    open(stop_file(world, words[2], words[0].text + ".hold"), "w", encoding="utf-8").close()
+    pod_of(world, words[2]).hold(words[0].text)
 
 
 @verb("die")
@@ -161,14 +155,13 @@ def die(world, words, _limit):
 def reached(world, words, limit):
     """reached POINT by POD [within TIME]"""
     actor, point = find(world.pods, words[2], "pod"), words[0].text
-    world.wait(f"{actor.name} did not come to {point}",
-               lambda: any(f.startswith(point + ".") and f.endswith(".reached") for f in os.listdir(actor.stops)), limit)
+    world.wait(f"{actor.name} did not come to {point}", lambda: actor.reached(point), limit)
 
 
 @verb("release")
 def release(world, words, _limit):
     """release POINT in POD"""
-    os.unlink(stop_file(world, words[2], words[0].text + ".hold"))
+    pod_of(world, words[2]).let_go(words[0].text)
 
 
 def stop_file(world, word, name):
@@ -178,7 +171,7 @@ def stop_file(world, word, name):
 def pod_of(world, word):
     """Also one that is not started yet."""
     world.pods.setdefault(word.text, None)
-    world.pods[word.text] = world.pods[word.text] or Pod(world, word.text)
+    world.pods[word.text] = world.pods[word.text] or ScenePod(world, word.text)
     return world.pods[word.text]
 
 
@@ -364,7 +357,7 @@ def expect_metric(world, words, limit):
     seen = []
 
     def fact():
-        value = metric(http(admin(actor) + "/metrics")[1], name)
+        value = metric(http(actor, "/metrics")[1], name)
         seen[:] = [int(value) if value.is_integer() else value]   # compared as it is written
         return holds(seen[0], words[2].text, words[3].text)
     world.wait(lambda: f"{actor.name} counts {name} {seen[0]}, wanted {words[2].text} {words[3].text}", fact, limit)
@@ -412,7 +405,8 @@ def expect_remote(world, words, limit):
     seen = []
 
     def fact():
-        seen[:] = [remote.count(words[1].text, [w.text for w in words[2:operator]])]
+        value = remote.executions(words[2].text) if words[1].text == "executed" else remote.ledger()[words[1].text]
+        seen[:] = [len(value) if isinstance(value, list) else value]
         return holds(seen[0], words[operator].text, words[operator + 1].text)
     world.wait(lambda: f"remote {remote.name} counts {seen[0]} {words[1].text}, wanted {words[operator].text} "
                f"{words[operator + 1].text}", fact, limit)
@@ -457,7 +451,7 @@ def remote(world, words, _limit):
     if what == "start":
         world.remotes[name] = world.services.remote(world, name)
     elif what == "answers":
-        find(world.remotes, words[0], "remote").script(as_json(words[2]))
+        find(world.remotes, words[0], "remote").ask("/_script", as_json(words[2]))
     elif what == "releases":
         find(world.remotes, words[0], "remote").release()
     else:

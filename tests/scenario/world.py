@@ -7,12 +7,13 @@ import datetime
 import json
 import os
 import re
-import signal
 import subprocess
 import threading
 import time
 
 from language import SceneError
+from tests.lib.pod import Pod
+from tests.lib.remote_client import Remote
 from topics import read_all
 
 POLL = 0.05
@@ -33,52 +34,25 @@ class Journal:
             self.entries.append((at if at is not None else time.time(), actor, text))
 
 
-class Pod:
+class ScenePod(Pod):
     """A process of the product. Its folder of stop points is its own."""
 
     def __init__(self, world, name):
-        self.world, self.name = world, name
-        self.dir = os.path.join(world.dir, name)
-        self.stops = os.path.join(self.dir, "stops")
-        os.makedirs(self.stops, exist_ok=True)
-        self.log = os.path.join(self.dir, "log.jsonl")
-        self.process, self.stopped, self.environment = None, False, {}
+        self.world, self.dir, self.environment = world, os.path.join(world.dir, name), {}
+        super().__init__(name, os.path.join(self.dir, "log.jsonl"), os.path.join(self.dir, "stops"))
 
     def start(self, settings):
-        if self.process and self.process.poll() is None:
+        if self.alive():
             raise SceneError(f"{self.name} runs already")
         command = [self.world.binary, "run", "--config", self.world.write_config(self.dir), "--name", self.name]
         for setting in settings:
             command += ["--set", setting]
-        environment = dict(os.environ, HOLDFAST_STOP_DIR=self.stops, **self.environment)
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
-                                            env=environment, cwd=self.dir)
+        self.launch(command, self.environment, cwd=self.dir)
 
     def signal(self, number):
-        if not self.process or self.process.poll() is not None:
+        if not self.alive():
             raise SceneFailed(f"{self.name} does not run any more (exit code {self.process and self.process.poll()})")
-        self.process.send_signal(number)
-
-    def end(self):
-        if self.process and self.process.poll() is None:
-            self.process.send_signal(signal.SIGCONT)
-            self.process.kill()
-            self.process.wait(10)
-
-    def lines(self):
-        """The log's JSON lines; what is not JSON (a sanitizer's report) comes as {"text": …}."""
-        if not os.path.exists(self.log):
-            return []
-        found = []
-        with open(self.log, "rb") as log:
-            for line in log.read().decode("utf-8", "replace").splitlines():
-                try:
-                    value = json.loads(line)
-                except ValueError:
-                    value = None
-                found.append(value if isinstance(value, dict) else {"text": line})
-        return found
+        super().signal(number)
 
 
 class Reader:
@@ -231,10 +205,11 @@ class World:
             time.sleep(POLL)
 
     def end(self):
-        for group in (self.pods, self.sessions, self.readers, self.remotes):
+        for group, end in ((self.pods, Pod.kill), (self.sessions, Session.end), (self.readers, Reader.end),
+                           (self.remotes, Remote.close)):
             for actor in group.values():
                 try:
-                    actor.end()
+                    end(actor)
                 except (OSError, subprocess.SubprocessError) as error:
                     self.journal.add("runner", f"ending {actor}: {error}")
         self.services.take_back(self)
@@ -250,7 +225,9 @@ class World:
         for topic, reader in self.readers.items():
             rows += [(r["at"], topic, r["value"]) for r in reader.all()]
         for remote in self.remotes.values():
-            rows += [(at, remote.name, text) for at, text in remote.journal()]
+            rows += [(e["at"], remote.name, f"{e['method']} {e['path']} key={e['key']} connection={e['connection']}"
+                      f" run_id={e['headers'].get('run_id', e['headers'].get('holdfast-run-id', ''))}")
+                     for e in remote.ledger()["executions"]]
         begin = min((at for at, *_ in self.journal.entries), default=0)
         for server in self.services.servers(self):
             with open(server.log, encoding="utf-8", errors="replace") as log:

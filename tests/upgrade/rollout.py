@@ -8,7 +8,7 @@ from pathlib import Path
 
 import psycopg
 from stack import free_port
-from world import Pod
+from world import ScenePod
 
 PATIENCE = 120
 HANDLER = f"{sys.executable} {Path(__file__).with_name('handler.py')}"
@@ -57,7 +57,7 @@ class Rollout:
 
     def start(self, name, binary, *settings):
         self.world.binary, self.ports[name] = binary, free_port()
-        pod = self.world.pods[name] = Pod(self.world, name)
+        pod = self.world.pods[name] = ScenePod(self.world, name)
         pod.start([f"admin.listen=127.0.0.1:{self.ports[name]}", f"handler.on_{name}.command={HANDLER}", *settings])
         self.wait(f"pod {name}", lambda: pod.process.poll() is not None
                   or any(line.get("event") == "pod.running" for line in pod.lines()))
@@ -155,7 +155,7 @@ class Rollout:
     def finish(self):
         self.stop("restarted")
         assert self.stop("new") == 0
-        self.world.pods["old"].end()
+        self.world.pods["old"].kill()
         (self.folder / "orphaned").touch()
         self.world.services.clock.set(SLEEP_S)  # ends the sleeps and the killed pod's leases
         self.start("last", self.new)

@@ -84,7 +84,7 @@ def test_every_run_ends_once_with_its_output(rollout):
 
 def test_no_effect_happens_twice(rollout):
     tasks = dict(rollout.sql("SELECT run_id::text, task_id FROM holdfast.agent_runs"))
-    keys = [execution["key"].split("/") for execution in rollout.bank.call("/_ledger")["executions"]]
+    keys = [execution["key"].split("/") for execution in rollout.bank.ledger()["executions"]]
     assert Counter((tasks[run], step) for _, run, step, _ in keys) == {
         (task, step): 1 for task in rollout.inputs for step in ("first", "second")
         if step == "first" or not task.endswith("cancelled")}

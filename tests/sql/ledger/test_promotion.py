@@ -1,41 +1,19 @@
 """A real standby: what the gate says before, at and after a promotion, in both modes."""
-import os
 import pathlib
-import pwd
 import subprocess
 import sys
-import tempfile
 import time
 
 import psycopg
 import pytest
 
 from database import Database
-from stack import HOST, Postgres
+from stack import Postgres
 from test_races import claim, planned, result
+from tests.lib.replica import Standby
 
 INSTALL = pathlib.Path(__file__).resolve().parents[3] / "tests" / "lib" / "install.py"
 LIMIT = 60
-
-
-class Standby(Postgres):
-    """A streaming standby of another server of this test."""
-
-    def __init__(self, primary):
-        super().__init__()
-        self.primary = primary
-
-    def prepare(self):
-        self.data = tempfile.mkdtemp(prefix="holdfast-pgdata-", dir="/tmp")
-        if self.user:
-            entry = pwd.getpwnam(self.user)
-            os.chown(self.data, entry.pw_uid, entry.pw_gid)
-        subprocess.run([os.path.join(self.bindir(), "pg_basebackup"), "-h", HOST, "-p", str(self.primary.port), "-U", "postgres",
-                        "-D", self.data, "-R", "-X", "stream", "-c", "fast"], check=True, capture_output=True, cwd="/",
-                       timeout=120, preexec_fn=self._before_exec)
-        with open(os.path.join(self.data, "postgresql.auto.conf"), "a", encoding="utf-8") as conf:
-            for key, value in self.settings.items():
-                conf.write(f"{key} = '{value}'\n")
 
 
 @pytest.fixture
