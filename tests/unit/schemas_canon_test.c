@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -37,14 +38,20 @@ static const struct json_value *parse(struct span text, struct arena *arena)
 static void public_vectors(void **state)
 {
     (void)state;
+    const char *folder = getenv("RFC8785_VECTORS");
+    if (!folder) {
+        folder = SOURCE_DIR "/../shared/vectors/rfc8785";
+        if (access(folder, F_OK) != 0)
+            skip();
+    }
     static const char *const names[] = {"arrays",  "french", "structures",
                                         "unicode", "values", "weird"};
     for (size_t i = 0; i < COUNT_OF(names); i++) {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
         char path[512];
-        snprintf(path, sizeof(path), SOURCE_DIR "/tests/canon/vectors/input/%s.json", names[i]);
+        snprintf(path, sizeof(path), "%s/input/%s.json", folder, names[i]);
         struct span canonical = canon_write(parse(read_file(path, arena), arena), arena);
-        snprintf(path, sizeof(path), SOURCE_DIR "/tests/canon/vectors/output/%s.json", names[i]);
+        snprintf(path, sizeof(path), "%s/output/%s.json", folder, names[i]);
         struct span wanted = read_file(path, arena);
         assert_int_equal(canonical.n, wanted.n);
         assert_memory_equal(canonical.p, wanted.p, wanted.n);
