@@ -24,7 +24,11 @@ static void a_wake_before_the_sleep_is_heard(void **state)
 static void a_sleep_that_nobody_ends_is_over_in_time(void **state)
 {
     (void)state;
-    pool_sleep_until(&pool, pool_wakes(&pool), clock_deadline_us(1));
+    uint64_t wakes = pool_wakes(&pool);
+    int64_t deadline_us = clock_deadline_us(20 * CLOCK_MS);
+    pool_sleep_until(&pool, wakes, deadline_us);
+    assert_in_range(clock_mono_us(), deadline_us, deadline_us + 15 * CLOCK_SECOND);
+    assert_int_equal(pool_wakes(&pool), wakes);
 }
 
 int main(void)
