@@ -22,6 +22,7 @@ sys.path.insert(0, os.path.join(ROOT, "tests", "sql"))
 from database import Database, intent, item  # noqa: E402
 
 SHARDS = 2
+# Private consumer groups: a killed pod of an earlier test would block a shared group until its session expired.
 CONFIG = """\
 [postgres]
 dsn = {dsn}
@@ -29,6 +30,10 @@ dsn = {dsn}
 bootstrap.servers = {bootstrap}
 [topics]
 prefix = {prefix}
+[ingest]
+group = {prefix}pods
+[dispatch]
+group = {prefix}dispatch
 [pod]
 name = {name}
 development = true

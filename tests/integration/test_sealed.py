@@ -26,7 +26,10 @@ development = true
 ttl_ms = 2000
 heartbeat_ms = 300
 heartbeat_timeout_ms = 500
+[ingest]
+group = {prefix}pods
 [dispatch]
+group = {prefix}dispatch
 interval_ms = 50
 retry_ms = 50
 [sweep]
