@@ -1,0 +1,143 @@
+"""Lints the files added since release 0.1.0. Exit status: 0 clean, 1 findings, 2 could not run."""
+
+import argparse
+import collections
+import json
+import os
+import re
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.lib.stack import DEPS, ROOT
+from tests.lint.exempt import exempt_files, git, project_files, untracked
+
+NODE_MODULES = Path(DEPS, "lint/node_modules")
+BUILD = "build/lint"
+RUFF = (sys.executable, "-m", "ruff")
+LANGUAGES = {".c": "c", ".h": "c", ".py": "python", ".pyi": "python", ".sh": "shell", ".bash": "shell"}
+LANGUAGES |= dict.fromkeys((".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx"), "js")
+
+
+def language(path):
+    if Path(path).suffix:
+        return LANGUAGES.get(Path(path).suffix)
+    with open(path, "rb") as file:
+        interpreter = re.match(rb"#!.*\b(python|bash|sh)3?\b", file.readline())
+    return interpreter and ("python" if interpreter[1] == b"python" else "shell")
+
+
+def sources(files):
+    """Leaves out tests and tool configuration, which need no type annotations."""
+    return [f for f in files if not re.search(r"(^|/)(tests?/|test_|conftest\.py)|[._]test\.|\.(spec|config)\.", f)]
+
+
+def grouped(files, key):
+    groups = collections.defaultdict(list)
+    for path in files:
+        groups[key(path)].append(path)
+    return groups
+
+
+def c_commands(files, everything):
+    yield ["clang-format", "--dry-run", "--Werror", *files]
+    subprocess.run(["cmake", "--preset", "lint"], capture_output=True, text=True, check=True)
+    # A header is checked through a source file that includes it; the filter hides findings in exempt files.
+    texts = {path: Path(path).read_text() for path in [*files, *sorted(everything)] if path.endswith(".c")}
+    units = {next((unit for unit, text in texts.items() if f'#include "{path}"' in text), path) for path in files}
+    only = json.dumps([{"name": f"/{path}"} for path in files])
+    for unit in sorted(units):
+        if not unit.endswith(".tbl.h"):
+            yield ["clang-tidy", "--quiet", "-p", BUILD, f"--line-filter={only}", unit]
+
+
+def python_commands(files, exempt):
+    def import_root(path):
+        return next(folder for folder in Path(path).parents if not (folder / "__init__.py").exists())
+
+    yield [*RUFF, "check", "--quiet", "--output-format=concise", *files]
+    yield [*RUFF, "format", "--check", "--output-format=concise", *files]
+    untyped = {"tests"} | {Path(path).stem for path in exempt if path.endswith(".py")}
+    allowed = [f"--untyped-calls-exclude={module}" for module in sorted(untyped)]
+    # One run per folder, because scripts in different folders may share a module name.
+    for folder, group in grouped(sources(files), import_root).items():
+        yield [sys.executable, "-m", "mypy", f"--cache-dir={BUILD}/mypy/{folder}", *allowed, *group]
+
+
+def js_commands(files):
+    def project(path):
+        return next((folder for folder in Path(path).parents if (folder / "tsconfig.json").exists()), None)
+
+    yield [NODE_MODULES / ".bin/eslint", "--max-warnings=0", *files]
+    tsc = [NODE_MODULES / ".bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--typeRoots", NODE_MODULES / "@types"]
+    for folder, group in grouped(sources(files), project).items():
+        standalone = ["--allowJs", "--checkJs", "--target", "es2022", "--module", "nodenext", "--types", "node", *group]
+        yield tsc + (["--project", folder] if folder else standalone)
+
+
+def fix(files):
+    for kind, command in (
+        ("c", ["clang-format", "-i"]),
+        ("python", [*RUFF, "check", "--fix-only"]),
+        ("python", [*RUFF, "format"]),
+        ("js", [NODE_MODULES / ".bin/eslint", "--fix"]),
+    ):
+        if files[kind]:  # whatever remains is reported by the checks that follow
+            subprocess.run([*command, *files[kind]], capture_output=True, check=False)
+
+
+def passes(command):
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    if done.returncode:
+        print(done.stdout.rstrip() or f"{command[0]} exited with {done.returncode}", flush=True)
+    return done.returncode == 0
+
+
+def lint(options):
+    everything, exempt = project_files(ROOT), exempt_files(ROOT)
+    chosen = everything - exempt
+    if options.since:
+        chosen &= {*git(ROOT, "diff", "-z", "--name-only", "--merge-base", options.since), *untracked(ROOT)}
+    if options.paths:
+        paths = [path.resolve(strict=True) for path in options.paths]
+        chosen = {file for file in chosen if any(Path(file).resolve().is_relative_to(path) for path in paths)}
+    chosen = sorted(filter(language, chosen))
+    if options.list:
+        print(*chosen, sep="\n")
+        return 0
+    files = grouped(chosen, language)
+    if options.fix:
+        fix(files)
+    commands = [["shellcheck", "--external-sources", *files["shell"]]] if files["shell"] else []
+    if files["python"]:
+        commands += python_commands(files["python"], exempt)
+    if files["js"]:
+        commands += js_commands(files["js"])
+    if files["c"]:
+        commands += c_commands(files["c"], everything)
+    with ThreadPoolExecutor(os.cpu_count()) as pool:
+        results = list(pool.map(passes, commands))
+    print(f"lint: {len(chosen)} files, {results.count(False)} of {len(results)} commands failed")
+    return 0 if all(results) else 1
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="scripts/lint", description=__doc__)
+    parser.add_argument("paths", nargs="*", type=Path, help="files or folders, relative to the repository root")
+    parser.add_argument("--since", metavar="BRANCH", help="only files changed since this branch forked from BRANCH")
+    parser.add_argument("--fix", action="store_true", help="format and apply automatic fixes first")
+    parser.add_argument("--list", action="store_true", help="print the files instead of checking them")
+    try:
+        return lint(parser.parse_args())
+    except subprocess.CalledProcessError as error:
+        print(f"lint: {error.cmd[0]}: {error.stderr.strip()}", file=sys.stderr)
+        if "ls-tree" in error.cmd:
+            print("lint needs the history since 0.1.0; in a shallow clone, run git fetch --unshallow", file=sys.stderr)
+    except FileNotFoundError as error:
+        print(f"lint: {error.filename} not found; scripts/deps --tests installs the linters", file=sys.stderr)
+    return 2
+
+
+if __name__ == "__main__":
+    sys.exit(main())
