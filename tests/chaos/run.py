@@ -1,7 +1,7 @@
 """Random overlapping faults under load, then quiet, a full drain, and independent judges.
 
     run.py --binary HOLDFAST --programs DIR [--minutes N] [--seed S] [--rate R] [--write]
-    run.py --binary HOLDFAST --programs DIR --check     the volume of every check, its seed taken from the commit
+    run.py --binary HOLDFAST --programs DIR --check     the volume of scripts/check --full, its seed taken from the commit
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
 Red is also a run in which a kind of fault was not injected, a refusal or a step of the ledger was never seen, or fewer
@@ -225,7 +225,7 @@ def main():
     parser.add_argument("--minutes", type=float)
     parser.add_argument("--seed", type=int)
     parser.add_argument("--rate", type=float, help="submissions a second")
-    parser.add_argument("--check", action="store_true", help="the volume of every check, its seed taken from the commit")
+    parser.add_argument("--check", action="store_true", help="the volume of scripts/check --full, its seed taken from the commit")
     parser.add_argument("--mutant", help="without this guard of tests/mutants/mutants.py, which must be found")
     parser.add_argument("--write", action="store_true", help="append the run to docs/FAULTS.md")
     parser.add_argument("--keep", action="store_true", help="leave the logs")

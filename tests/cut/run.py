@@ -5,7 +5,7 @@ between submission and published end. Then every one of them is a point, and eve
 side by side on one stack, each with a database, topics, a remote with a ledger and pods of its own. Each must end in a
 correct state, which is judged by SQL, by the remote's ledger and by a read_committed consumer, never by the pods' word.
 
-    run.py --binary HOLDFAST [--limit N] [--side-by-side N] [--only TEXT] [--repeat N] [--keep]
+    run.py --binary HOLDFAST [--limit N] [--seed TEXT] [--side-by-side N] [--only TEXT] [--repeat N] [--keep]
 
 A point is named by its kind and its number within the run (pg commit 2: the second commit). A run whose timing moved so
 that the point did not come is played again, up to twice, the last time at a message of that kind that did come (counted as
@@ -463,6 +463,10 @@ async def everything(options, world):
         todo = [c for c in todo if options.only in f"{c[0].flow} {c[0].protocol} {c[0].kind} {c[0].number} {c[1]}"]
     todo *= options.repeat
     total = len(todo)
+    if options.seed:   # the limit then takes a random sample that still has every action
+        print(f"seed {options.seed}")
+        random.Random(options.seed).shuffle(todo)
+        todo.sort(key=lambda case: (case[1], case[0].protocol))
     if options.limit and options.limit < total:   # spread over all points and actions
         step = total / options.limit
         todo = [todo[int(n * step)] for n in range(options.limit)]
@@ -504,6 +508,7 @@ def main():
     parser = Options(answer, __doc__)
     parser.add_argument("--binary", required=True)
     parser.add_argument("--limit", type=int, help="play so many cases, spread over all")
+    parser.add_argument("--seed", help="any text; selects the cases that --limit keeps")
     parser.add_argument("--side-by-side", type=int, default=16)
     parser.add_argument("--only", help="cases whose name contains this text")
     parser.add_argument("--repeat", type=int, default=1, help="play each so often: for one that goes wrong now and then")

@@ -4,8 +4,10 @@ A stage that fails shows the end of its log; the others go on. Counted are singl
 so, else the stage itself. The last line is `N passed, N failed`.
 """
 import argparse
+import functools
 import json
 import os
+import pathlib
 import re
 import resource
 import signal
@@ -17,7 +19,9 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 LOGS = os.path.join(ROOT, "build", "logs")
 PYTHON = os.path.join(ROOT, ".venv", "bin", "python")
 CORES = os.cpu_count() or 2
-SLOTS = 3  # stages side by side that have servers and time-outs: each waits more than it computes
+SLOTS = 5  # test processes that run at once; each waits more than it computes
+WORKERS = 3  # of the integration stage, each with its own servers
+QUICK = ("unit asan", "sql")
 TAIL = 60
 # Whole pods under the thread sanitizer: every thread of a pod has work in these.
 THREADS = ("B_old_owner_resumes G_retry_isolation J_two_relays F_cancel_in_flight L_two_results_at_one_instant graceful_shutdown continue "
@@ -83,10 +87,7 @@ def count_mutants(text, code):
     return passed, failed or int(code != 0 or not passed)
 
 
-CUTS = 300   # what every check must reach; some messages do not come each time
-
-
-def count_cases(text, code):
+def count_cases(text, code, least):
     """A cut that ended in a correct state is a test passed; the last line is the JSON of scripts/cut-points."""
     try:
         counts = json.loads(text.splitlines()[-1])
@@ -94,7 +95,7 @@ def count_cases(text, code):
         passed = counts["cases"] - failed
     except (IndexError, KeyError, ValueError):
         passed = failed = 0
-    return passed, failed or int(code != 0 or passed < CUTS)
+    return passed, failed or int(code != 0 or passed < least)
 
 
 def count_searches(text, code):
@@ -119,22 +120,37 @@ def count_faults(text, code):
     return passed, failed or int(code != 0 or not passed)
 
 
+def durations(log, file):
+    """(seconds, test) pairs from pytest's --durations-file, or else from the log of ctest or the scenario runner."""
+    if file.exists():
+        return [(float(s), test) for s, test in (line.split(" ", 1) for line in file.read_text().splitlines())]
+    scenes = re.findall(r"^(?:PASS|FAIL) (\S+) \(([\d.]+) s\)", log, re.M)
+    units = re.findall(r"Test +#\d+: (\S+) .* ([\d.]+) sec$", log, re.M)
+    return [(float(s), f"scenario/{name}.scn") for name, s in scenes] + [(float(s), f"unit/{name}") for name, s in units]
+
+
 class Stage:
-    def __init__(self, name, command, after=(), count=count_stage, limit=600, fills=False, alone=False, environment=None):
+    def __init__(self, name, command, after=(), count=count_stage, limit=600, fills=False, alone=False, environment=None,
+                 slots=1, full=False):
         self.name, self.command, self.after, self.count = name, command, tuple(after), count
-        self.limit = limit
+        self.limit, self.slots = limit, slots
+        self.full = full  # runs only with --full or --only
         self.fills = fills  # only computes: beside the others, one at a time, with what they leave of the processors
         self.alone = alone  # judges how much is done in a time: after all others
         self.environment = {**os.environ, **(environment or {})}
         self.log = os.path.join(LOGS, name.replace(" ", "-") + ".log")
+        self.durations = pathlib.Path(self.log).with_suffix(".durations")
+        self.environment["DURATIONS"] = str(self.durations)
+        self.timed = []  # (seconds, test)
         self.state = "waits"  # runs, passed, failed
         self.process = self.began = None
-        self.cpu = 0.0
+        self.cpu = self.seconds = 0.0
         self.passed = self.failed = 0
 
     def start(self):
         say(f"== {self.name}")
         self.state, self.began = "runs", time.monotonic()
+        self.durations.unlink(missing_ok=True)
         with open(self.log, "w", encoding="utf-8") as log:
             self.process = subprocess.Popen(
                 self.command, shell=True, executable="/bin/bash", cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log,
@@ -171,7 +187,8 @@ class Stage:
             text = log.read()
         self.passed, self.failed = self.count(text, code)
         self.state = "failed" if self.failed else "passed"
-        seconds = time.monotonic() - self.began
+        seconds = self.seconds = time.monotonic() - self.began
+        self.timed = durations(text, self.durations)
         say(f"== {self.name}: {self.passed} passed, {self.failed} failed in {seconds:.1f} s, {self.cpu:.0f} s of CPU")
         for line in text.splitlines()[-TAIL:]:
             if re.match(r'(faults|refusals): |\{"', line):   # what some runners sum up
@@ -194,50 +211,48 @@ def unit(build_folder):
     return f"{PYTHON} tests/unit/run.py build/{build_folder} -V -j {4 * CORES} --timeout 600"
 
 
-def stages():
+def stages(full):
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
             "HOLDFAST_TEST_BINARY": os.path.join(ROOT, "build", "asan", "cli", "holdfast-test"),
             "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1"}
-    pytest = f"{PYTHON} -m pytest -q -p no:cacheprovider"
-    # tests/integration in four stages side by side: what is in none of these is in the first one.
-    apart = {"tools": ("adapters", "mcp", "cancelled", "completions", "together", "sealed"),
-             "relay": ("relay", "relay_ends", "relay_hindered", "relay_recovery", "relay_shard", "failover"), "drill": ("drill",)}
-    files = {stage: [f"tests/integration/test_{name}.py" for name in names] for stage, names in apart.items()}
-    others = " ".join(f"--ignore={file}" for stage in files.values() for file in stage)
-    all_stages = [
+    selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
+    pytest = f"{PYTHON} -m pytest -q {selection}"
+    drill = "tests/integration/test_drill.py"
+    # Fewer cuts are required than requested, because some messages do not occur in every run.
+    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 36 --side-by-side 12 --seed "$(git rev-parse HEAD)"', 24)
+    return [
         # What takes longest begins first.
         Stage("build asan", build("asan"), limit=900),
-        Stage("sql", f"{PYTHON} tests/sql/run.py", count=count_summary, limit=1800),
-        Stage("build tsan", build("tsan"), limit=2400, fills=True),
-        Stage("integration", f"{pytest} tests/integration tests/chaos tests/lib {others}", ["build asan"], count_summary, 2400,
+        Stage("sql", f"{PYTHON} tests/sql/run.py -- {selection}", count=count_summary, limit=1800),
+        Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
+        Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
+              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
+        Stage("scenes", f"{PYTHON} tests/scenario/run.py {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan),
-        *(Stage(stage, f"{pytest} {' '.join(files[stage])}", ["build asan"], count_summary, 2400, environment=asan) for stage in files),
-        Stage("scenes", f"{PYTHON} tests/scenario/run.py", ["build asan"], count_summary, 2400, environment=asan),
+        Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
-        Stage("unit tsan", unit("tsan"), ["build tsan"], count_cmocka, 1200),
+        Stage("unit tsan", unit("tsan"), ["build tsan"], count_cmocka, 1200, full=True),
         Stage("threads", f"{PYTHON} tests/scenario/run.py --binary build/tsan/cli/holdfast-test {THREADS}", ["build tsan"],
-              count_summary, 1200, environment={"HOLDFAST_BUILD": os.path.join(ROOT, "build", "tsan")}),
-        Stage("mutants", f"{PYTHON} tests/mutants/run.py --pick 2", ["sql"], count_mutants, 900),
+              count_summary, 1200, environment={"HOLDFAST_BUILD": os.path.join(ROOT, "build", "tsan")}, full=True),
+        Stage("mutants", f"{PYTHON} tests/mutants/run.py --pick 2", ["sql"], count_mutants, 900, slots=2, full=True),
         Stage("build release", build("release") + " && DESTDIR=build/install cmake --install build/release",
               limit=2400, fills=True),
+        Stage("lint", "scripts/lint", limit=2400, fills=True),
         Stage("demo", "scripts/demo", ["build release"], limit=600),
-        Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast --limit 320 --side-by-side 20",
-              ["build release"], count_cases, 1200),
-        Stage("build clang", build("clang"), limit=2400, fills=True),
-        Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True),
+        Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",
+              ["build release"], functools.partial(count_cases, least=least), 1200, slots=3 if full else 2),
+        Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
+        Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
         Stage("random faults", "scripts/chaos --check --binary build/release/cli/holdfast", ["build release"], count_faults, 900,
-              alone=True),
+              alone=True, full=True),
     ]
-    scripts = {"sql": "tests/sql/run.py", "scenes": "tests/scenario/run.py"}
-    return [stage for stage in all_stages
-            if stage.name not in scripts or os.path.exists(os.path.join(ROOT, scripts[stage.name]))]
 
 
 def has_room(running, todo, stage):
     if stage.alone:
         return not running and todo == [stage]
-    return sum(other.fills == stage.fills for other in running) < (1 if stage.fills else SLOTS)
+    return stage.slots + sum(other.slots for other in running if other.fills == stage.fills) <= (1 if stage.fills else SLOTS)
 
 
 def run(todo):
@@ -262,16 +277,19 @@ def run(todo):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", nargs="+", metavar="STAGE", help="these stages, and what they need")
+    parser.add_argument("--full", action="store_true", help="include the full-only stages and tests")
+    subset = parser.add_mutually_exclusive_group()
+    subset.add_argument("--quick", dest="only", action="store_const", const=QUICK, help="only the unit and SQL tests")
+    subset.add_argument("--only", nargs="+", metavar="STAGE", help="these stages, and what they need")
     parser.add_argument("--list", action="store_true", help="the names of the stages")
     arguments = parser.parse_args()
     os.makedirs(LOGS, exist_ok=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    ALL.update({stage.name: stage for stage in stages()})
+    ALL.update({stage.name: stage for stage in stages(arguments.full)})
     if arguments.list:
         print("\n".join(ALL))
         return 0
-    chosen = set(arguments.only or ALL)
+    chosen = set(arguments.only or (name for name, stage in ALL.items() if arguments.full or not stage.full))
     if chosen - set(ALL):
         print(f"check: no stage {', '.join(sorted(chosen - set(ALL)))}; known: {', '.join(ALL)}", file=sys.stderr)
         print("0 passed, 1 failed")
@@ -280,9 +298,11 @@ def main():
         chosen.update(ALL[name].after)
     picked = [stage for stage in ALL.values() if stage.name in chosen]
     run(list(picked))
-    print(f"\n{'stage':16} {'passed':>7} {'failed':>7}")
+    print(f"\n{'stage':16} {'passed':>7} {'failed':>7} {'seconds':>8} {'CPU':>6}")
     for stage in picked:
-        print(f"{stage.name:16} {stage.passed:7} {stage.failed:7}")
+        print(f"{stage.name:16} {stage.passed:7} {stage.failed:7} {stage.seconds:8.0f} {stage.cpu:6.0f}")
+    timed = sorted(((seconds, stage.name, test) for stage in picked for seconds, test in stage.timed), reverse=True)
+    pathlib.Path(LOGS, "durations.txt").write_text("".join(f"{seconds:7.2f}  {name:12} {test}\n" for seconds, name, test in timed))
     passed, failed = sum(s.passed for s in picked), sum(s.failed for s in picked)
     say(f"logs: {os.path.relpath(LOGS, ROOT)}")
     print(f"{passed} passed, {failed} failed", flush=True)
