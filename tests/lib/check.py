@@ -19,7 +19,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 LOGS = os.path.join(ROOT, "build", "logs")
 PYTHON = os.path.join(ROOT, ".venv", "bin", "python")
 CORES = os.cpu_count() or 2
-SLOTS = 5  # test processes that run at once; each waits more than it computes
+SLOTS = 6  # test processes that run at once; each waits more than it computes
 WORKERS = 3  # of the integration stage, each with its own servers
 QUICK = ("unit asan", "sql")
 TAIL = 60
@@ -227,8 +227,8 @@ def stages(full):
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
         Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
-        Stage("scenes", f"{PYTHON} tests/scenario/run.py {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
-              environment=asan),
+        Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
+              environment=asan, slots=2),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
@@ -241,7 +241,7 @@ def stages(full):
         Stage("lint", "scripts/lint", limit=2400, fills=True),
         Stage("demo", "scripts/demo", ["build release"], limit=600),
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",
-              ["build release"], functools.partial(count_cases, least=least), 1200, slots=3 if full else 2),
+              ["build release"], functools.partial(count_cases, least=least), 1200, slots=4 if full else 3),
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
         Stage("random faults", "scripts/chaos --check --binary build/release/cli/holdfast", ["build release"], count_faults, 900,

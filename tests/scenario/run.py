@@ -9,6 +9,9 @@
 Exit: 0 all passed, 1 some failed, 2 could not run. On failure the logs of all actors follow, interleaved by time.
 """
 import argparse
+import contextlib
+import io
+import multiprocessing
 import os
 import shutil
 import sys
@@ -49,20 +52,53 @@ def main():
         print("run.py: --binary must name holdfast-test; build it with: cmake --build build/debug", file=sys.stderr)
         return 2
     arguments.binary = os.path.abspath(arguments.binary)  # pods run in folders of their own
-    import services
     directory = tempfile.mkdtemp(prefix="holdfast-scenes-")
     os.chmod(directory, 0o755)   # PostgreSQL runs as another user when we are root
     failed = 0 if arguments.scenes else test_language()
     played = len(read) + (not arguments.scenes)
-    with services.Services(directory, arguments.binary) as shared:
-        for path, (limit, statements) in read:
-            failed += not play(shared, path, limit, statements, directory, arguments)
+    failed += len(read) - play_all(read, directory, arguments)
     if arguments.keep or failed:
         print(f"logs: {directory}")
     else:
         shutil.rmtree(directory, ignore_errors=True)
     print(f"{played - failed} passed, {failed} failed")
     return 1 if failed else 0
+
+
+def play_all(scenes, directory, arguments):
+    """Returns how many passed. Each job has its own servers, because scenarios pause and kill them."""
+    import services
+    import stack
+    context = multiprocessing.get_context("fork")
+    taken, passed = context.Value("i", 0), context.Value("i", 0)
+
+    def increment(counter):
+        with counter.get_lock():
+            counter.value += 1
+            return counter.value
+
+    def work(job):
+        if job:
+            stack.die_with_parent()
+        with services.Services(os.path.join(directory, f"job{job}"), arguments.binary) as shared:
+            while (number := increment(taken)) <= len(scenes):
+                path, (limit, statements) = scenes[number - 1]
+                # Buffered, so that the failure reports of two jobs do not interleave.
+                output = io.StringIO()
+                try:
+                    with contextlib.redirect_stdout(sys.stdout if arguments.verbose else output):
+                        if play(shared, path, limit, statements, directory, arguments):
+                            increment(passed)
+                finally:
+                    print(output.getvalue(), end="", flush=True)
+
+    others = [context.Process(target=work, args=(job,)) for job in range(1, min(arguments.jobs, len(scenes)))]
+    for process in others:
+        process.start()
+    work(0)
+    for process in others:
+        process.join()
+    return passed.value
 
 
 def test_language():
@@ -78,6 +114,7 @@ def options():
     parser.add_argument("scenes", nargs="*", help="names or files (default: all)")
     parser.add_argument("--binary", default=os.environ.get("HOLDFAST_TEST_BINARY"))
     parser.add_argument("--skip-full", action="store_true", help="skip the scenarios in tests/full-only.txt")
+    parser.add_argument("--jobs", "-j", type=int, default=1, metavar="N", help="run N scenarios at once")
     parser.add_argument("--parse", action="store_true")
     parser.add_argument("--verbs", action="store_true")
     parser.add_argument("--keep", action="store_true", help="keep the logs also when all is well")
