@@ -1,4 +1,5 @@
 """Logs each step it receives to FOLDER/received, then acts on the input. A second argument makes it exit after one step."""
+
 import json
 import os
 import pathlib

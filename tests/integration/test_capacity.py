@@ -1,4 +1,5 @@
 """A pod leases only what its handlers can start, and a run that never reached a handler is not charged."""
+
 import collections
 import pathlib
 import sys
@@ -17,9 +18,11 @@ class Cluster(FullPods):
     def start(self, options="", before="", argument=""):
         command = f"{before} exec {sys.executable} -S {HANDLER} $D {argument}"
         path = pathlib.Path(self.folder, "pod.conf")
-        path.write_text(f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
-                        f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
-                        f"[handler.other]\nenv = D\ncommand = {command}\n[handler.work]\nenv = D\ncommand = {command}\n{options}\n")
+        path.write_text(
+            f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
+            f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
+            f"[handler.other]\nenv = D\ncommand = {command}\n[handler.work]\nenv = D\ncommand = {command}\n{options}\n"
+        )
         return self.full_pod(str(path), D=self.folder)
 
     def enqueue(self, name, count, **fields):
@@ -36,7 +39,9 @@ class Cluster(FullPods):
         wait_until(lambda: len(self.received()) >= count, 60, f"{count} steps reached a handler")
 
     def count(self, condition):
-        return self.db.one(f"SELECT count(*) FROM @schema@.agent_runs JOIN @schema@.worker_leases USING (run_id) WHERE {condition}")
+        return self.db.one(
+            f"SELECT count(*) FROM @schema@.agent_runs JOIN @schema@.worker_leases USING (run_id) WHERE {condition}"
+        )
 
     def await_count(self, condition, count):
         wait_until(lambda: self.count(condition) == count, 60, f"{count} runs with {condition}")
@@ -93,7 +98,11 @@ def test_prefetched_runs_are_released_when_a_step_turns_out_slow(cluster):
     cluster.enqueue("slow", 20, input={"wait": "go"})
     cluster.start("processes = 1\nprefetch_ms = 200")
     cluster.await_received(61)
-    wait_until(lambda: cluster.count("status = 'running' AND owner IS NULL AND attempts = 0"), 60, "a prefetched run is released")
+    wait_until(
+        lambda: cluster.count("status = 'running' AND owner IS NULL AND attempts = 0"),
+        60,
+        "a prefetched run is released",
+    )
     cluster.await_count("owner IS NOT NULL", 1)
     cluster.touch("go")
     cluster.await_count("status = 'succeeded'", 80)

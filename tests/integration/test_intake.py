@@ -1,4 +1,5 @@
 """Whole pods on real Kafka: recreated topics, records removed unread, and the metrics for autoscalers."""
+
 import json
 import signal
 import subprocess
@@ -22,7 +23,8 @@ class Intake(FullPods):
         self.config.write_text(
             CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="pod")
             + f"[ingest]\ngroup = {self.prefix}pods\n[dispatch]\ngroup = {self.prefix}dispatch\n"
-            + f"[admin]\nlisten = 127.0.0.1:{self.port}\n{more}")
+            + f"[admin]\nlisten = 127.0.0.1:{self.port}\n{more}"
+        )
         return self.full_pod(self.config)
 
     def send(self, name, count, topic="tasks", producer=None):
@@ -34,9 +36,14 @@ class Intake(FullPods):
         assert producer.flush(60) == 0
 
     def await_offset(self, offset, topic="tasks", group="pods"):
-        with closing(Consumer({"bootstrap.servers": self.kafka.bootstrap, "group.id": self.prefix + group})) as consumer:
-            wait_until(lambda: consumer.committed([TopicPartition(self.topic(topic), 0)], 10)[0].offset == offset,
-                       60, f"offset {offset} is committed")
+        with closing(
+            Consumer({"bootstrap.servers": self.kafka.bootstrap, "group.id": self.prefix + group})
+        ) as consumer:
+            wait_until(
+                lambda: consumer.committed([TopicPartition(self.topic(topic), 0)], 10)[0].offset == offset,
+                60,
+                f"offset {offset} is committed",
+            )
 
     def runs(self):
         return self.db.one("SELECT count(*) FROM @schema@.agent_runs")
@@ -61,8 +68,12 @@ class Intake(FullPods):
         return [json.loads(line) for line in self.logs().splitlines() if f'"{name}"' in line]
 
     def doctor(self, *arguments):
-        done = subprocess.run([Path(self.build, "cli", self.program), "doctor", "--json", "-c", self.config, *arguments],
-                              capture_output=True, timeout=120, check=False)
+        done = subprocess.run(
+            [Path(self.build, "cli", self.program), "doctor", "--json", "-c", self.config, *arguments],
+            capture_output=True,
+            timeout=120,
+            check=False,
+        )
         return next(c for c in json.loads(done.stdout)["checks"] if c["check"] == f"offsets {self.topic('tasks')}")
 
 
@@ -77,8 +88,18 @@ def intake(build, postgres, kafka, tmp_path):
         made.close()
 
 
-@pytest.mark.parametrize(("state", "count"), [("paused", 300), ("paused", 101), ("paused", 20), ("running", 300),
-                                              ("stopped", 300), ("terminating", 300), ("noticed", 20)])
+@pytest.mark.parametrize(
+    ("state", "count"),
+    [
+        ("paused", 300),
+        ("paused", 101),
+        ("paused", 20),
+        ("running", 300),
+        ("stopped", 300),
+        ("terminating", 300),
+        ("noticed", 20),
+    ],
+)
 def test_every_task_of_a_recreated_topic_becomes_one_run(intake, state, count):
     pod = intake.start()
     intake.send("old", 101)
@@ -136,7 +157,9 @@ def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
     intake.await_offset(25)
     assert intake.runs() == 25 - removed
     assert intake.metric("kafka_records_lost_total") == removed
-    assert [(e["level"], e["offset"], e["count"]) for e in intake.events("kafka.records_lost")] == [("error", 5, removed)]
+    assert [(e["level"], e["offset"], e["count"]) for e in intake.events("kafka.records_lost")] == [
+        ("error", 5, removed)
+    ]
 
 
 def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
@@ -170,7 +193,9 @@ def test_transaction_gaps_are_not_lost_records(intake):
 
 def test_ready_runs_and_oldest_wait_are_exported_per_handler(intake):
     def backlog(handler):
-        return tuple(intake.metric(name, handler=handler) for name in ("handler_ready_runs", "handler_oldest_wait_seconds"))
+        return tuple(
+            intake.metric(name, handler=handler) for name in ("handler_ready_runs", "handler_oldest_wait_seconds")
+        )
 
     runs = [intake.db.submit(task=f"t{n}", handler="unserved")[0].run_id for n in range(3)]
     intake.db.sql("UPDATE @schema@.ready SET since = since - interval '1 hour' WHERE run_id = %s RETURNING 1", runs[1])

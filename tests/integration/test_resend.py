@@ -1,4 +1,5 @@
 """Retries, resent tasks and early signals, through the CLI and a whole pod."""
+
 import json
 import sys
 from pathlib import Path
@@ -50,15 +51,21 @@ class Shop(Sealed):
             self.key(key)
         more += CONFIG.format(folder=self.folder, python=sys.executable)
         self.operator = self.config("operator", self.keys, key, self.boss_dsn, more)
-        self.full_pod(self.config("pod", self.keys, key, more=more), HOLDFAST_LEASE_TTL_MS="30000",
-                      HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="10000")
+        self.full_pod(
+            self.config("pod", self.keys, key, more=more),
+            HOLDFAST_LEASE_TTL_MS="30000",
+            HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="10000",
+        )
 
     def cli(self, *arguments, code=0):
         return self.command(self.operator, *arguments, code=code)
 
     def ended(self, task, status, runs=1):
-        wait_until(lambda: self.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = %s", task) == runs,
-                   60, f"{task} has {runs} runs")
+        wait_until(
+            lambda: self.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = %s", task) == runs,
+            60,
+            f"{task} has {runs} runs",
+        )
         self.await_run(task, status)
         return json.loads(self.cli("show", task, "--json"))["runs"][0]
 
@@ -131,15 +138,21 @@ def test_early_signals(shop):
     cases = {
         "kept": ("keeping", [sleep, call, wait, wait, sleep], [everything] * 4 + [[0, 2], [0]]),
         "legacy": ("default", [call, wait], [everything, [], []]),
-        "listed": ("default", [sleep | {"consume": []}, sleep | {"consume": ["listed-1"]}],
-                   [everything, everything, [0, 2]]),
+        "listed": (
+            "default",
+            [sleep | {"consume": []}, sleep | {"consume": ["listed-1"]}],
+            [everything, everything, [0, 2]],
+        ),
         "override": ("keeping", [wait, sleep | {"consume": ["override-0"]}], [everything, everything, [1, 2]]),
     }
     shop.start()
     for task, (handler, decisions, _) in cases.items():
         for n, name in enumerate(("other", "approved", "approved")):
-            shop.produce("tasks", task, {"type": "signal", "task_id": task, "signal_id": f"{task}-{n}", "name": name,
-                                         "payload": n})
+            shop.produce(
+                "tasks",
+                task,
+                {"type": "signal", "task_id": task, "signal_id": f"{task}-{n}", "name": name, "payload": n},
+            )
         shop.submit(task, handler, decisions=decisions)
     for task, (_, _, seen) in cases.items():
         assert shop.ended(task, "succeeded")["output"] == seen, task

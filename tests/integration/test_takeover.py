@@ -230,7 +230,9 @@ def test_a_pod_takes_only_work_that_it_can_record(cluster):
 
 def test_doctor_reports_the_connections_of_a_pod(cluster):
     pod = cluster.start(extra=section("pay", cluster.remote().url))
-    done = subprocess.run([pod.args[0], "doctor", "-c", pod.config], capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(
+        [pod.args[0], "doctor", "-c", pod.config], capture_output=True, text=True, timeout=120, check=False
+    )
     assert "a pod uses up to 13 connections" in done.stdout
     used = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND right(application_name, 3) = ' p1'"
     assert 9 <= len(cluster.db.sql(used)) <= 13

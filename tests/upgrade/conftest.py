@@ -1,4 +1,5 @@
 """The upgrade test runs on the services and pods of the scenario tests."""
+
 import sys
 from pathlib import Path
 

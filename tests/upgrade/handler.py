@@ -1,4 +1,5 @@
 """An exec handler written for 0.1.0: pays, waits as its input says, and pays again. Do not adapt it to newer releases."""
+
 import json
 import os
 import sys
@@ -6,8 +7,12 @@ import time
 
 
 def pay(step, tool="pay"):
-    return {"decision": "plan", "checkpoint": {"after": step}, "wait": "all",
-            "intents": [{"id": step, "tool": tool, "request": {"cents": 5}}]}
+    return {
+        "decision": "plan",
+        "checkpoint": {"after": step},
+        "wait": "all",
+        "intents": [{"id": step, "tool": tool, "request": {"cents": 5}}],
+    }
 
 
 def decide(context):

@@ -1,4 +1,5 @@
 """Builds the released holdfast from git history and caches the binary under .deps/releases."""
+
 import fcntl
 import os
 import shutil
@@ -14,14 +15,19 @@ COMMIT = "d87e2cc2bba63514b82b722675c31c01e4939502"  # 0.1.0
 def build(binary: Path) -> None:
     archive = subprocess.run(["git", "-C", ROOT, "archive", COMMIT], capture_output=True, check=False)
     if archive.returncode:
-        raise RuntimeError(f"the upgrade test needs commit {COMMIT}; in a shallow clone, run git fetch --unshallow: "
-                           + archive.stderr.decode(errors="replace"))
+        raise RuntimeError(
+            f"the upgrade test needs commit {COMMIT}; in a shallow clone, run git fetch --unshallow: "
+            + archive.stderr.decode(errors="replace")
+        )
     with tempfile.TemporaryDirectory(prefix="holdfast-release-") as source:
         subprocess.run(["tar", "-xm"], input=archive.stdout, cwd=source, check=True)
         Path(source, ".deps").symlink_to(Path(DEPS).resolve())
         subprocess.run(["cmake", "--preset", "debug", "-DHOLDFAST_TESTS=OFF"], cwd=source, check=True)
-        subprocess.run(["cmake", "--build", "--preset", "debug", "--target", "holdfast", "-j", str(os.cpu_count() or 2)],
-                       cwd=source, check=True)
+        subprocess.run(
+            ["cmake", "--build", "--preset", "debug", "--target", "holdfast", "-j", str(os.cpu_count() or 2)],
+            cwd=source,
+            check=True,
+        )
         partial = binary.with_suffix(".partial")
         shutil.copy(Path(source, "build/debug/cli/holdfast"), partial)
         partial.rename(binary)

@@ -1,4 +1,5 @@
 """A rolling upgrade from the released binary to this tree's, recording what test_upgrade.py compares."""
+
 import json
 import os
 import signal
@@ -15,8 +16,18 @@ HANDLER = f"{sys.executable} {Path(__file__).with_name('handler.py')}"
 SLEEP_S = 3600
 WAIT = {"decision": "wait_signal", "name": "go"}
 KINDS = ("plain", "encrypted")
-TABLES = ("agent_tasks", "agent_runs", "run_data", "tool_operations", "operation_evidence", "run_history", "requests",
-          "signals", "timers", "outbox_events")
+TABLES = (
+    "agent_tasks",
+    "agent_runs",
+    "run_data",
+    "tool_operations",
+    "operation_evidence",
+    "run_history",
+    "requests",
+    "signals",
+    "timers",
+    "outbox_events",
+)
 SQL_INTERFACE = """
     SELECT p.oid::regproc::text, a.mode::text, a.name, a.type::regtype::text
       FROM pg_proc p, unnest(p.proargmodes, p.proargnames, coalesce(p.proallargtypes, p.proargtypes)) a(mode, name, type)
@@ -59,8 +70,10 @@ class Rollout:
         self.world.binary, self.ports[name] = binary, free_port()
         pod = self.world.pods[name] = ScenePod(self.world, name)
         pod.start([f"admin.listen=127.0.0.1:{self.ports[name]}", f"handler.on_{name}.command={HANDLER}", *settings])
-        self.wait(f"pod {name}", lambda: pod.process.poll() is not None
-                  or any(line.get("event") == "pod.running" for line in pod.lines()))
+        self.wait(
+            f"pod {name}",
+            lambda: pod.process.poll() is not None or any(line.get("event") == "pod.running" for line in pod.lines()),
+        )
         assert pod.process.poll() is None, pod.lines()[-5:]
 
     def stop(self, name):
@@ -73,24 +86,35 @@ class Rollout:
         self.world.produce("tasks", task, json.dumps(record))
 
     def await_run(self, task, condition="status = 'succeeded'"):
-        self.wait(f"{task}: {condition}",
-                  lambda: self.sql(f"SELECT FROM holdfast.agent_runs WHERE task_id = %s AND {condition}", task))
+        self.wait(
+            f"{task}: {condition}",
+            lambda: self.sql(f"SELECT FROM holdfast.agent_runs WHERE task_id = %s AND {condition}", task),
+        )
 
     def await_published(self):
         self.wait("the relay", lambda: not self.sql("SELECT FROM holdfast.outbox_events"))
 
     def unknown_operations(self):
-        return self.sql("SELECT operation_id, revision FROM holdfast.tool_operations WHERE status = 'unknown' ORDER BY 1")
+        return self.sql(
+            "SELECT operation_id, revision FROM holdfast.tool_operations WHERE status = 'unknown' ORDER BY 1"
+        )
 
     def rows(self):
-        return {table: [row for row, in self.sql(f"SELECT to_jsonb(t) FROM holdfast.{table} t")] for table in TABLES}
+        return {table: [row for (row,) in self.sql(f"SELECT to_jsonb(t) FROM holdfast.{table} t")] for table in TABLES}
 
     def snapshot(self, binary):
-        commands = [("show", task) for task in self.inputs] + [("op", "show", op) for op, _ in self.unknown_operations()]
+        commands = [("show", task) for task in self.inputs] + [
+            ("op", "show", op) for op, _ in self.unknown_operations()
+        ]
         commands += [("op", "list"), ("gate", "status"), ("topics", "check"), ("doctor",)]
-        return {"rows": self.rows(), "sql": set(self.sql(SQL_INTERFACE)),
-                "json": {words: list(map(json.loads, self.cli(binary, *words, "--json", check=False).stdout.splitlines()))
-                         for words in commands}}
+        return {
+            "rows": self.rows(),
+            "sql": set(self.sql(SQL_INTERFACE)),
+            "json": {
+                words: list(map(json.loads, self.cli(binary, *words, "--json", check=False).stdout.splitlines()))
+                for words in commands
+            },
+        }
 
     def metric_types(self, name):
         with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[name]}/metrics", timeout=PATIENCE) as response:
@@ -103,7 +127,10 @@ class Rollout:
             "cancelled": ({"wait": WAIT}, "wait_signal = 'go'"),
             "waiting": ({"wait": WAIT}, "wait_signal = 'go'"),
             "sleeping": ({"wait": {"decision": "sleep", "ms": SLEEP_S * 1000}}, "wait_until IS NOT NULL"),
-            "unknown": ({"tool": "silent"}, "run_id IN (SELECT run_id FROM holdfast.tool_operations WHERE status = 'unknown')"),
+            "unknown": (
+                {"tool": "silent"},
+                "run_id IN (SELECT run_id FROM holdfast.tool_operations WHERE status = 'unknown')",
+            ),
         }
         for state, (value, _) in states.items():
             self.submit(f"{kind}-{state}", **value)
@@ -141,12 +168,27 @@ class Rollout:
             self.submit(f"mixed-{n}", handler)
         (self.folder / "running").touch()
         (self.folder / "fixed").touch()
-        for kind, binary, (operation, revision) in zip(KINDS, (self.old, self.new), self.unknown_operations(), strict=True):
+        for kind, binary, (operation, revision) in zip(
+            KINDS, (self.old, self.new), self.unknown_operations(), strict=True
+        ):
             self.submit(f"{kind}-succeeded")  # a resend, under a request_id that the release stored
             self.cli(binary, "signal", f"{kind}-waiting", "go", "--payload", "{}")
             self.cli(binary, "retry", f"{kind}-failed")
-            self.cli(binary, "op", "resolve", operation, "--succeeded", "--revision", str(revision), "--result", "{}",
-                     "--evidence", "statement", "--reason", "checked")
+            self.cli(
+                binary,
+                "op",
+                "resolve",
+                operation,
+                "--succeeded",
+                "--revision",
+                str(revision),
+                "--result",
+                "{}",
+                "--evidence",
+                "statement",
+                "--reason",
+                "checked",
+            )
         for task in self.inputs:
             if not task.endswith(("sleeping", "cancelled", "orphaned")):
                 self.await_run(task)

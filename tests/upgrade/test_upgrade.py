@@ -1,4 +1,5 @@
 """Data, pods, configuration and scripts of the last release keep working. HOLDFAST_TEST_BINARY is the new binary."""
+
 import json
 import os
 import re
@@ -35,7 +36,11 @@ def rollout(old, tmp_path_factory):
         except Exception:
             print(f"logs: {folder}")
             for pod in world.pods.values():
-                print(pod.name, *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:], sep="\n")
+                print(
+                    pod.name,
+                    *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:],
+                    sep="\n",
+                )
             raise
         finally:
             world.end()
@@ -77,8 +82,10 @@ def test_every_run_ends_once_with_its_output(rollout):
         event = json.loads(record["value"])
         if event["type"] in ("run.succeeded", "run.failed", "run.cancelled"):
             ends.setdefault(event["task_id"], []).append(event.get("output") or event["type"])
-    assert ends == {task: {"cancelled": ["run.cancelled"], "failed": ["run.failed", value]}.get(task.split("-")[-1], [value])
-                    for task, value in rollout.inputs.items()}
+    assert ends == {
+        task: {"cancelled": ["run.cancelled"], "failed": ["run.failed", value]}.get(task.split("-")[-1], [value])
+        for task, value in rollout.inputs.items()
+    }
     always(rollout.world)
 
 
@@ -86,8 +93,11 @@ def test_no_effect_happens_twice(rollout):
     tasks = dict(rollout.sql("SELECT run_id::text, task_id FROM holdfast.agent_runs"))
     keys = [execution["key"].split("/") for execution in rollout.bank.ledger()["executions"]]
     assert Counter((tasks[run], step) for _, run, step, _ in keys) == {
-        (task, step): 1 for task in rollout.inputs for step in ("first", "second")
-        if step == "first" or not task.endswith("cancelled")}
+        (task, step): 1
+        for task in rollout.inputs
+        for step in ("first", "second")
+        if step == "first" or not task.endswith("cancelled")
+    }
 
 
 def test_a_running_step_restarts_only_when_its_pod_dies(rollout):
@@ -108,7 +118,11 @@ def test_encrypted_values_stay_encrypted(rollout):
 
 def test_json_fields_keep_their_names_and_types(rollout):
     def fields(document):
-        return {(path, float if type(value) is int else type(value)) for path, value in leaves(document) if value is not None}
+        return {
+            (path, float if type(value) is int else type(value))
+            for path, value in leaves(document)
+            if value is not None
+        }
 
     for command, document in rollout.before["json"].items():
         assert document, command
@@ -126,15 +140,32 @@ def test_every_command_and_flag_remains(old):
     commands = re.findall(r"^## holdfast((?: [a-z]+\b)+)", output(old, "docs"), re.MULTILINE)
     assert len(commands) > 25
     for command in commands:
-        before, after = ({flag for pair in re.findall(r"^ +(?:(-\w), )?(--[\w-]+)", output(binary, *command.split(), "--help"),
-                                                      re.MULTILINE) for flag in pair if flag} for binary in (old, NEW))
+        before, after = (
+            {
+                flag
+                for pair in re.findall(
+                    r"^ +(?:(-\w), )?(--[\w-]+)", output(binary, *command.split(), "--help"), re.MULTILINE
+                )
+                for flag in pair
+                if flag
+            }
+            for binary in (old, NEW)
+        )
         assert before and before <= after, command
 
 
 def test_a_file_with_every_released_option_loads(old, tmp_path):
     path = tmp_path / "holdfast.conf"
-    path.write_text(output(old, "config", "print", "--set", "handler.h.command=true", "--set", "tool.t.url=https://t.example"))
-    before, after = ({re.sub(r"\s+[;#].*", "", line) for line in output(binary, "config", "print", "-c", path).splitlines()
-                      if re.match(r"[\w.]+ =", line)} for binary in (old, NEW))
+    path.write_text(
+        output(old, "config", "print", "--set", "handler.h.command=true", "--set", "tool.t.url=https://t.example")
+    )
+    before, after = (
+        {
+            re.sub(r"\s+[;#].*", "", line)
+            for line in output(binary, "config", "print", "-c", path).splitlines()
+            if re.match(r"[\w.]+ =", line)
+        }
+        for binary in (old, NEW)
+    )
     assert len(before) > 50
     assert before - after == set()

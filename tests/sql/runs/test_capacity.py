@@ -1,4 +1,5 @@
 """acquire and claim lease only what fits a pod's free capacity, and count only attempts that can start."""
+
 import random
 import uuid
 
@@ -10,10 +11,17 @@ from database import lease
 def take(db, capacity, names=None, limit=100, suspects=1):
     """capacity maps a handler to (slots, prefetch). Returns the acquired rows."""
     which = {"p_run_ids": (names, "uuid[]")} if names else {"p_limit": (limit, "integer")}
-    rows = db.call("acquire" if names else "claim", p_owner=("pod/1", "text"), p_token=(uuid.uuid4(), "uuid"),
-                   p_ttl_ms=(60000, "bigint"), p_handlers=(list(capacity), "text[]"), p_suspects=(suspects, "integer"),
-                   p_slots=([slots for slots, _ in capacity.values()], "bigint[]"),
-                   p_prefetch=([prefetch for _, prefetch in capacity.values()], "bigint[]"), **which)
+    rows = db.call(
+        "acquire" if names else "claim",
+        p_owner=("pod/1", "text"),
+        p_token=(uuid.uuid4(), "uuid"),
+        p_ttl_ms=(60000, "bigint"),
+        p_handlers=(list(capacity), "text[]"),
+        p_suspects=(suspects, "integer"),
+        p_slots=([slots for slots, _ in capacity.values()], "bigint[]"),
+        p_prefetch=([prefetch for _, prefetch in capacity.values()], "bigint[]"),
+        **which,
+    )
     return [row for row in rows if row.outcome == "acquired"]
 
 
@@ -34,15 +42,22 @@ def crash(db, rows):
 @pytest.mark.parametrize("seed", range(6))
 def test_each_handler_gets_the_front_of_its_queue(db, seed, by_name):
     rng = random.Random(seed)
-    tasks = [{"task": f"t{n}", "handler": rng.choice("abc"), "priority": rng.choice([0, 0, 5]),
-              "max_attempts": rng.choice([1, 3, 3, 3])} for n in range(24)]
+    tasks = [
+        {
+            "task": f"t{n}",
+            "handler": rng.choice("abc"),
+            "priority": rng.choice([0, 0, 5]),
+            "max_attempts": rng.choice([1, 3, 3, 3]),
+        }
+        for n in range(24)
+    ]
     names = [db.submit(task)[0].run_id for task in tasks]
     capacity = {handler: (rng.randrange(4), rng.randrange(5)) for handler in "abc"}
     expected = {}
     for handler, (slots, prefetch) in capacity.items():
         queue = sorted((task for task in tasks if task["handler"] == handler), key=lambda task: -task["priority"])
         expected |= {task["task"]: 1 for task in queue[:slots]}
-        for task in queue[slots:slots + prefetch]:
+        for task in queue[slots : slots + prefetch]:
             if task["max_attempts"] == 1:
                 break
             expected[task["task"]] = 0

@@ -1,4 +1,5 @@
 """Deduplication of submissions by task_id."""
+
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest

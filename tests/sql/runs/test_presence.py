@@ -27,7 +27,9 @@ class Pod:
 
     def disconnect(self):
         self.session.close()
-        wait_until(lambda: not self.db.sql("SELECT pid FROM pg_locks WHERE pid = %s", self.pid), 30, "the backend exits")
+        wait_until(
+            lambda: not self.db.sql("SELECT pid FROM pg_locks WHERE pid = %s", self.pid), 30, "the backend exits"
+        )
 
     def renew(self):
         return self.db.renew(lease(self.held, self.owner))[0].outcome

@@ -1,4 +1,5 @@
 """A retry does not repeat an effect with a changed request, and can resume from the previous checkpoint."""
+
 import pytest
 from database import intent
 from test_commit import retried, settle
