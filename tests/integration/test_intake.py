@@ -22,7 +22,6 @@ class Intake(FullPods):
         self.port, self.config = free_port(), Path(self.folder, "pod.conf")
         self.config.write_text(
             CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="pod")
-            + f"[ingest]\ngroup = {self.prefix}pods\n[dispatch]\ngroup = {self.prefix}dispatch\n"
             + f"[admin]\nlisten = 127.0.0.1:{self.port}\n{more}"
         )
         return self.full_pod(self.config)
