@@ -15,9 +15,9 @@
 
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/line_stream.h"
 #include "base/memory.h"
 #include "base/metric.h"
-#include "base/text.h"
 #include "outbox/adapters/adapter.h"
 
 enum {
@@ -30,7 +30,7 @@ struct program {
     struct dispatch *d;
     const struct config_tool *tool;
     struct child child;
-    struct text output;
+    struct line_stream output;
     size_t written; // of the body
     int64_t started_us, deadline_us;
     bool ended; // its output has
@@ -56,7 +56,7 @@ static void finish(struct program *p, const struct program_end *end)
                        (double)end->took_us / 1e6);
     }
     CHECK(queue_force_push(p->d->outbox->to_settle, p->d));
-    text_free(&p->output);
+    line_stream_free(&p->output);
     free(p);
 }
 
@@ -101,36 +101,14 @@ static void start(struct programs *all, struct dispatch *d)
 
 static void feed(struct program *p)
 {
-    while (p->child.in >= 0 && p->written < p->d->body.n) {
-        ssize_t n = write(p->child.in, p->d->body.p + p->written, p->d->body.n - p->written);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0 && errno == EAGAIN) {
-            return;
-        }
-        if (n < 0) { // it does not read: its own business
-            break;
-        }
-        p->written += (size_t)n;
+    if (stream_write(p->child.in, p->d->body, &p->written) != STREAM_FULL) {
+        child_close_in(&p->child); // also if it does not read: its own business
     }
-    child_close_in(&p->child);
 }
 
 static void drink(struct program *p)
 {
-    char piece[16384];
-    while (p->output.n <= (size_t)p->tool->max_response_bytes) {
-        ssize_t n = read(p->child.out, piece, sizeof piece);
-        if (n > 0) {
-            text_add(&p->output, piece, (size_t)n);
-        } else if (n == 0 || (errno != EINTR && errno != EAGAIN)) {
-            p->ended = true;
-            return;
-        } else if (errno == EAGAIN) {
-            return;
-        }
-    }
+    p->ended = !line_stream_read(&p->output, p->child.out, (size_t)p->tool->max_response_bytes);
 }
 
 // Looks without taking its pipes away: what it wrote last is still to be read.
@@ -152,7 +130,8 @@ static bool over(struct program *p, bool give_up)
         }
         reaped = child_reap(&p->child, REAP_US, &status);
     }
-    bool too_large = p->output.n > (size_t)p->tool->max_response_bytes;
+    struct span output = line_stream_pending(&p->output);
+    bool too_large = output.n > (size_t)p->tool->max_response_bytes;
     bool late = !reaped && (give_up || clock_mono_us() >= p->deadline_us);
     if (!reaped && !too_large && !late) {
         return false;
@@ -169,8 +148,7 @@ static bool over(struct program *p, bool give_up)
         .too_large = too_large,
         .exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : -1,
         .took_us = clock_mono_us() - p->started_us,
-        .output = {.p = p->output.p,
-                   .n = too_large ? (size_t)p->tool->max_response_bytes : p->output.n},
+        .output = {.p = output.p, .n = too_large ? (size_t)p->tool->max_response_bytes : output.n},
         .detail = late ? "it was still running at its deadline" : "",
     };
     finish(p, &end);

@@ -18,7 +18,7 @@
 #define DRAIN_GRACE_US CLOCK_SECOND
 #define LEAVE_US (10 * CLOCK_SECOND)
 #define RECEIPT_POLL_US (50 * CLOCK_MS)
-enum { READ_BYTES = 65536, ERR_LINE_BYTES = 4096 };
+enum { ERR_LINE_BYTES = 4096 };
 /* The end of a killed process is looked for after 1, 2, 4 … ms. */
 enum { DYING_FIRST_US = 1000, DYING_LAST_US = DYING_FIRST_US << 12 };
 
@@ -56,9 +56,9 @@ static void forget_process(struct exec_child *c)
     if (c->gone >= 0)
         (void)epoll_ctl(c->epoll, EPOLL_CTL_DEL, c->gone, NULL);
     close_fd(&c->gone);
-    text_reset(&c->in);
+    line_stream_discard(&c->in);
     text_reset(&c->out);
-    text_reset(&c->err_text);
+    line_stream_discard(&c->err_text);
     c->out_at = 0;
 }
 
@@ -70,9 +70,9 @@ void child_fini(struct exec_child *c, int64_t grace_us)
     else
         child_end(&c->child, grace_us);
     forget_process(c);
-    text_free(&c->in);
+    line_stream_free(&c->in);
     text_free(&c->out);
-    text_free(&c->err_text);
+    line_stream_free(&c->err_text);
     arena_free(c->line);
 }
 
@@ -279,22 +279,11 @@ static void restart_clock(struct exec_child *c)
 
 static void flush(struct exec_child *c)
 {
-    while (c->out_at < c->out.n && c->child.in >= 0) {
-        ssize_t n = write(c->child.in, c->out.p + c->out_at, c->out.n - c->out_at);
-        if (n > 0)
-            c->out_at += (size_t)n;
-        else if (n < 0 && errno == EINTR)
-            continue;
-        else
-            break; /* full: epoll tells; or closed: the end of its output tells */
-    }
-    bool more = c->out_at < c->out.n;
-    if (!more) {
-        text_reset(&c->out);
-        c->out_at = 0;
-    }
-    if (c->child.in >= 0)
-        watch(c, c->child.in, CHILD_IN, more ? EPOLLOUT : 0, EPOLL_CTL_MOD);
+    if (c->child.in < 0)
+        return;
+    /* full: epoll tells; or closed: the end of its output tells */
+    bool more = stream_flush(c->child.in, &c->out, &c->out_at) != STREAM_DONE;
+    watch(c, c->child.in, CHILD_IN, more ? EPOLLOUT : 0, EPOLL_CTL_MOD);
 }
 
 static void say_revision(struct exec_child *c)
@@ -467,39 +456,17 @@ static void take_line(struct exec_child *c, struct span line)
 
 static void take_lines(struct exec_child *c)
 {
-    size_t at = 0;
-    while (child_is_running(c) && (c->session == NULL || !c->session->saving)) {
-        const char *end = c->in.n > at ? memchr(c->in.p + at, '\n', c->in.n - at) : NULL;
-        if (end == NULL)
-            break;
-        struct span line = {c->in.p + at, (size_t)(end - (c->in.p + at))};
-        at += line.n + 1;
+    struct span line;
+    while (child_is_running(c) && (c->session == NULL || !c->session->saving) &&
+           line_stream_next(&c->in, &line))
         take_line(c, line);
-    }
-    if (!child_is_running(c))
-        return; /* killed: nothing of it counts */
-    memmove(c->in.p, c->in.p + at, c->in.n - at);
-    c->in.n -= at;
-    if (c->in.n > LINE_MAX_BYTES)
+    if (child_is_running(c) && line_stream_pending(&c->in).n > LINE_MAX_BYTES)
         kill_and_fail(c, "output_refused", SPAN_LIT("a line of more than 2 MiB"));
 }
 
 static void read_out(struct exec_child *c)
 {
-    bool end = false;
-    for (;;) {
-        char *to = text_reserve(&c->in, READ_BYTES);
-        ssize_t n = read(c->child.out, to, READ_BYTES);
-        if (n > 0)
-            c->in.n += (size_t)n;
-        if (n < 0 && errno == EINTR)
-            continue;
-        end = n == 0 || (n < 0 && errno != EAGAIN);
-        if (n < READ_BYTES)
-            break;
-        if (c->in.n > LINE_MAX_BYTES)
-            break;
-    }
+    bool end = !line_stream_read(&c->in, c->child.out, LINE_MAX_BYTES);
     take_lines(c);
     if (end && child_is_running(c))
         end_by_itself(c);
@@ -518,26 +485,22 @@ static void log_line(struct exec_child *c, struct span line)
                   LOG_INT("pid", c->child.pid), LOG_SPAN("text", line));
 }
 
+static void log_in_pieces(struct exec_child *c, struct span line)
+{
+    for (; line.n > ERR_LINE_BYTES; line.p += ERR_LINE_BYTES, line.n -= ERR_LINE_BYTES)
+        log_line(c, (struct span){line.p, ERR_LINE_BYTES});
+    log_line(c, line);
+}
+
 static void read_err(struct exec_child *c)
 {
-    char *to = text_reserve(&c->err_text, ERR_LINE_BYTES);
-    ssize_t n = read(c->err, to, ERR_LINE_BYTES);
-    if (n <= 0)
-        return;
-    c->err_text.n += (size_t)n;
-    size_t at = 0;
-    const char *end;
-    while ((end = memchr(c->err_text.p + at, '\n', c->err_text.n - at)) != NULL) {
-        struct span line = {c->err_text.p + at, (size_t)(end - (c->err_text.p + at))};
-        at += line.n + 1;
-        log_line(c, line);
+    (void)!line_stream_read(&c->err_text, c->err, 0);
+    for (struct span line; line_stream_next(&c->err_text, &line);)
+        log_in_pieces(c, line);
+    if (line_stream_pending(&c->err_text).n >= ERR_LINE_BYTES) {
+        log_in_pieces(c, line_stream_pending(&c->err_text));
+        line_stream_discard(&c->err_text);
     }
-    if (c->err_text.n - at >= ERR_LINE_BYTES) {
-        log_line(c, (struct span){c->err_text.p + at, c->err_text.n - at});
-        at = c->err_text.n;
-    }
-    memmove(c->err_text.p, c->err_text.p + at, c->err_text.n - at);
-    c->err_text.n -= at;
 }
 
 void child_serve(struct exec_child *c, enum child_end_of end, uint32_t events)

@@ -6,7 +6,7 @@
 #include "pool/handlers/exec_int.h"
 
 #include "base/child.h"
-#include "base/text.h"
+#include "base/line_stream.h"
 
 /* What epoll speaks of: a pipe, or the end of the process. */
 enum child_end_of { CHILD_OUT, CHILD_IN, CHILD_ERR, CHILD_GONE, CHILD_ENDS };
@@ -20,7 +20,8 @@ struct exec_child {
     int err;                       /* we read its standard error here; -1: none */
     int gone;                      /* can be read once it has ended; -1: none */
     int err_far;                   /* its end, kept open as long as the child lives; -1: none */
-    struct text in, err_text, out; /* read and not yet a line; to be written */
+    struct line_stream in, err_text;
+    struct text out; /* to be written */
     size_t out_at;
     struct session *session; /* NULL: idle */
     bool told;               /* to stop */

@@ -8,6 +8,7 @@
 #define HOLDFAST_OUTBOX_ADAPTERS_MCP_MCP_INT_H
 
 #include "base/child.h"
+#include "base/line_stream.h"
 #include "net/http_client.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_message_int.h"
@@ -68,7 +69,7 @@ void mcp_http_delete(struct mcp_server *server, struct http_client *http);
 
 struct mcp_stdio {
     struct child child;
-    struct text in;                    // not yet a whole line
+    struct line_stream in;             // not yet a whole line
     struct text answers;               // ours, to requests of the server
     size_t answered;                   // bytes of them that are written
     struct mcp_exchange *first, *last; // to be written, in order

@@ -2,12 +2,10 @@
 // JSON text a line, answers in any order. What the first byte of was written may have been
 // executed; the rest was not sent. A child that floods, writes a line without end, or takes no more
 // input in the middle of a line is killed.
-#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "outbox/adapters/exec_int.h"
@@ -95,7 +93,7 @@ void mcp_stdio_end(struct mcp_server *server, const char *fault, const char *det
             child_end(&s.child, 0);
         }
     }
-    text_free(&s.in);
+    line_stream_free(&s.in);
     text_free(&s.answers);
     mcp_late_free(&s);
     while (s.flying != NULL) {
@@ -124,46 +122,17 @@ void mcp_stdio_send(struct mcp_exchange *x)
     s->last = x;
 }
 
-// -1: the pipe is broken; 0: it is full.
-static ssize_t write_some(struct mcp_stdio *s, const char *p, size_t n)
+static enum stream_status write_first(struct mcp_stdio *s, struct mcp_exchange *x)
 {
-    for (;;) {
-        ssize_t done = write(s->child.in, p, n);
-        if (done >= 0 || errno == EAGAIN) {
-            return done < 0 ? 0 : done;
-        }
-        if (errno != EINTR) {
-            return -1;
-        }
+    size_t newline = 0;
+    enum stream_status status = stream_write(s->child.in, x->text, &x->written);
+    if (status == STREAM_DONE) {
+        status = stream_write(s->child.in, SPAN_LIT("\n"), &newline);
     }
-}
-
-// 1: go on, 0: full, -1: broken.
-static int write_answers(struct mcp_stdio *s)
-{
-    while (s->answered < s->answers.n) {
-        ssize_t n = write_some(s, s->answers.p + s->answered, s->answers.n - s->answered);
-        if (n <= 0) {
-            return (int)n;
-        }
-        s->answered += (size_t)n;
+    if (status != STREAM_DONE) {
+        return status;
     }
-    text_reset(&s->answers);
-    s->answered = 0;
-    return 1;
-}
-
-static int write_first(struct mcp_stdio *s, struct mcp_exchange *x)
-{
-    while (x->written <= x->text.n) {
-        bool newline = x->written == x->text.n;
-        ssize_t n = newline ? write_some(s, "\n", 1)
-                            : write_some(s, x->text.p + x->written, x->text.n - x->written);
-        if (n <= 0) {
-            return (int)n;
-        }
-        x->written += (size_t)n;
-    }
+    x->written += newline;
     x->written_us = clock_mono_us();
     (void)take_first(s);
     if (x->id == 0) {
@@ -172,7 +141,7 @@ static int write_first(struct mcp_stdio *s, struct mcp_exchange *x)
         x->next = s->flying;
         s->flying = x;
     }
-    return 1;
+    return STREAM_DONE;
 }
 
 // False: the pipe is broken.
@@ -181,9 +150,9 @@ static bool feed(struct mcp_stdio *s)
     for (;;) {
         struct mcp_exchange *x = s->first;
         if (x == NULL || x->written == 0) {
-            int said = write_answers(s);
-            if (said <= 0 || x == NULL) {
-                return said >= 0;
+            enum stream_status said = stream_flush(s->child.in, &s->answers, &s->answered);
+            if (said != STREAM_DONE || x == NULL) {
+                return said != STREAM_CLOSED;
             }
             if (clock_mono_us() >= x->send_before_us) {
                 (void)take_first(s);
@@ -191,9 +160,9 @@ static bool feed(struct mcp_stdio *s)
                 continue;
             }
         }
-        int wrote = write_first(s, x);
-        if (wrote <= 0) {
-            return wrote == 0;
+        enum stream_status wrote = write_first(s, x);
+        if (wrote != STREAM_DONE) {
+            return wrote == STREAM_FULL;
         }
     }
 }
@@ -213,6 +182,7 @@ static void answer_request(struct mcp_stdio *s, const struct json_value *request
 static void take_line(struct mcp_stdio *s, struct span line)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
+    line = arena_dup(arena, line); // a callback may end the server and free the stream
     const struct json_limits any_number = {.any_number = true};
     const struct json_value *message = NULL;
     struct json_error error;
@@ -258,31 +228,24 @@ static size_t longest_line(const struct mcp_server *server)
 static const char *drink(struct mcp_server *server)
 {
     struct mcp_stdio *s = &server->stdio;
-    char piece[READ_BYTES];
-    ssize_t n = read(s->child.out, piece, sizeof piece);
-    if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
+    size_t before = line_stream_pending(&s->in).n;
+    if (!line_stream_read(&s->in, s->child.out, 0)) {
         return "closed";
     }
-    const char *at = piece, *end = piece + (n > 0 ? n : 0);
-    s->unanswered_bytes += (size_t)(end - at);
-    while (at < end) {
-        const char *lf = memchr(at, '\n', (size_t)(end - at));
-        text_add(&s->in, at, (size_t)((lf == NULL ? end : lf) - at));
-        if (s->in.n > longest_line(server)) {
+    s->unanswered_bytes += line_stream_pending(&s->in).n - before;
+    for (struct span line; line_stream_next(&s->in, &line);) {
+        if (line.n > longest_line(server)) {
             return "too_large";
-        }
-        if (lf == NULL) {
-            break;
         }
         s->heard_us = clock_mono_us();
         s->suspect_us = 0;
-        struct text line CLEANUP(text_free) = s->in;
-        s->in = TEXT_EMPTY;
-        take_line(s, text_span(&line));
+        take_line(s, line);
         if (server->stdio.child.pid <= 0) { // what was answered has ended it
             return NULL;
         }
-        at = lf + 1;
+    }
+    if (line_stream_pending(&s->in).n > longest_line(server)) {
+        return "too_large";
     }
     return s->unanswered_bytes > FLOOD_BYTES ? "flood" : NULL;
 }

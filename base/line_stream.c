@@ -1,0 +1,74 @@
+#include "base/line_stream.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+enum { READ_BYTES = 65536 };
+
+bool line_stream_read(struct line_stream *s, int fd, size_t limit)
+{
+    if (s->consumed > 0) {
+        s->buffer.n -= s->consumed;
+        memmove(s->buffer.p, s->buffer.p + s->consumed, s->buffer.n);
+        s->consumed = 0;
+    }
+    for (;;) {
+        ssize_t n = read(fd, text_reserve(&s->buffer, READ_BYTES), READ_BYTES);
+        if (n < 0 && errno == EINTR)
+            continue;
+        if (n <= 0)
+            return n < 0 && errno == EAGAIN;
+        s->buffer.n += (size_t)n;
+        if (n < READ_BYTES || s->buffer.n > limit)
+            return true;
+    }
+}
+
+struct span line_stream_pending(const struct line_stream *s)
+{
+    return (struct span){text_span(&s->buffer).p + s->consumed, s->buffer.n - s->consumed};
+}
+
+bool line_stream_next(struct line_stream *s, struct span *ret_line)
+{
+    struct span pending = line_stream_pending(s);
+    const char *end = memchr(pending.p, '\n', pending.n);
+    if (end == NULL)
+        return false;
+    *ret_line = (struct span){pending.p, (size_t)(end - pending.p)};
+    s->consumed += ret_line->n + 1;
+    return true;
+}
+
+void line_stream_discard(struct line_stream *s)
+{
+    s->consumed = s->buffer.n;
+}
+
+void line_stream_free(struct line_stream *s)
+{
+    text_free(&s->buffer);
+    s->consumed = 0;
+}
+
+enum stream_status stream_write(int fd, struct span data, size_t *written)
+{
+    while (*written < data.n) {
+        ssize_t n = write(fd, data.p + *written, data.n - *written);
+        if (n >= 0)
+            *written += (size_t)n;
+        else if (errno != EINTR)
+            return errno == EAGAIN ? STREAM_FULL : STREAM_CLOSED;
+    }
+    return STREAM_DONE;
+}
+
+enum stream_status stream_flush(int fd, struct text *data, size_t *written)
+{
+    enum stream_status status = stream_write(fd, text_span(data), written);
+    if (status == STREAM_DONE) {
+        text_reset(data);
+        *written = 0;
+    }
+    return status;
+}
