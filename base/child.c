@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
 #include <poll.h>
 #include <signal.h>
 #include <stddef.h>
@@ -10,20 +11,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/child_int.h"
 #include "base/clock.h"
 
 enum { TO_CHILD, FROM_CHILD, LIFE, PIPES };
 /* Who is killed is gone by then, or sleeps where no signal reaches it. */
 #define KILLED_US (5 * CLOCK_SECOND)
-
-/* A process that is to be started. */
-struct start {
-    const char *const *argv;
-    const char *const *environment; /* NULL: ours */
-    pid_t group;                    /* 0: leads one of its own */
-    const int *standard;            /* what becomes its descriptors 0, 1, 2 */
-    bool deaf;                      /* to the signals that ask it to end */
-};
 
 static void close_pair(int pair[2])
 {
@@ -49,11 +42,14 @@ static void set_signals(bool deaf)
 __attribute__((noreturn)) static void become(const struct start *start, int failed, pid_t parent)
 {
     setpgid(0, start->group);
-    if (!start->deaf)
+    const struct passwd *user = start->user;
+    bool ready = user == NULL || (setgroups(1, &user->pw_gid) == 0 && setgid(user->pw_gid) == 0 &&
+                                  setuid(user->pw_uid) == 0 && chdir("/") == 0);
+    if (!start->deaf) /* after setuid, which clears it */
         prctl(PR_SET_PDEATHSIG, SIGKILL);
     set_signals(start->deaf);
     /* A parent that died before prctl would not be noticed. */
-    bool ready = getppid() == parent;
+    ready = ready && getppid() == parent;
     for (int i = 0; i < 3 && ready; i++)
         ready = start->standard[i] == i || dup2(start->standard[i], i) >= 0;
     if (ready) {
@@ -87,8 +83,7 @@ static void reap_now(pid_t pid)
         ;
 }
 
-/* 0 with errno: not started. */
-static pid_t start_process(const struct start *start)
+pid_t start_process(const struct start *start)
 {
     int failed[2];
     if (pipe2(failed, O_CLOEXEC) != 0)
@@ -121,7 +116,7 @@ static pid_t start_guard(const int life[2])
     static const char *const argv[] = {"/bin/sh", "-c", "read -r _; kill -s KILL 0", NULL};
     static const char *const environment[] = {NULL};
     const int standard[] = {life[0], STDOUT_FILENO, STDERR_FILENO};
-    const struct start start = {argv, environment, 0, standard, true};
+    const struct start start = {argv, environment, 0, standard, true, NULL};
     return start_process(&start);
 }
 
@@ -156,7 +151,7 @@ bool child_spawn_with(const char *const argv[], const char *const environment[],
     struct child c = {.guard = open ? start_guard(pipes[LIFE]) : 0};
     if (c.guard > 0) {
         const int standard[] = {pipes[TO_CHILD][0], pipes[FROM_CHILD][1], err};
-        const struct start start = {argv, environment, c.guard, standard, false};
+        const struct start start = {argv, environment, c.guard, standard, false, NULL};
         c.pid = start_process(&start);
     }
     int error = errno;
@@ -174,12 +169,6 @@ bool child_spawn_with(const char *const argv[], const char *const environment[],
         close_pair(pipes[i]);
     errno = error;
     return c.pid > 0;
-}
-
-bool child_spawn_shell(const char *command, struct child *ret)
-{
-    const char *const argv[] = {"/bin/sh", "-c", command, NULL};
-    return child_spawn(argv, ret);
 }
 
 void child_close_in(struct child *c)

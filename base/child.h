@@ -33,8 +33,6 @@ MUST_CHECK bool child_spawn(const char *const argv[], struct child *ret);
  * file as its standard error. */
 MUST_CHECK bool child_spawn_with(const char *const argv[], const char *const environment[], int err,
                                  struct child *ret);
-/* The command line as /bin/sh -c understands it. */
-MUST_CHECK bool child_spawn_shell(const char *command, struct child *ret);
 
 void child_close_in(struct child *c); /* the child reads end of file */
 /* The whole group; nothing when there is none. */

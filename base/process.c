@@ -4,43 +4,20 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <grp.h>
 #include <netinet/in.h>
 #include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/child_int.h"
 #include "base/clock.h"
 
 enum { LOOK_US = 20 * 1000, ANSWER_TIMEOUT_S = 2 };
-
-// In the child: nothing here may allocate or return. What fails is written to the log.
-__attribute__((noreturn)) static void become(const char *const argv[], const struct passwd *user,
-                                             int log)
-{
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    signal(SIGPIPE, SIG_DFL);
-    int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    if (null < 0 || dup2(null, STDIN_FILENO) < 0 || dup2(log, STDOUT_FILENO) < 0 ||
-        dup2(log, STDERR_FILENO) < 0)
-        _exit(126);
-    setpgid(0, 0);
-    if (user != NULL && (setgroups(1, &user->pw_gid) != 0 || setgid(user->pw_gid) != 0 ||
-                         setuid(user->pw_uid) != 0 || chdir("/") != 0))
-        _exit(126);
-    prctl(PR_SET_PDEATHSIG, SIGKILL); // after setuid, which clears it
-    execvp(argv[0], (char *const *)(uintptr_t)argv);
-    dprintf(STDERR_FILENO, "%s: %s\n", argv[0], strerror(errno));
-    _exit(127);
-}
 
 bool process_start(struct process *p, const char *const argv[], const char *user, const char *log)
 {
@@ -55,15 +32,16 @@ bool process_start(struct process *p, const char *const argv[], const char *user
     int file = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     if (file < 0)
         return false;
-    pid_t pid = fork();
-    if (pid == 0)
-        become(argv, entry, file);
-    close(file);
-    if (pid < 0)
-        return false;
-    p->pid = pid;
+    const int standard[] = {open("/dev/null", O_RDONLY | O_CLOEXEC), file, file};
+    p->pid = start_process(&(struct start){.argv = argv, .standard = standard, .user = entry});
     p->status = 0;
-    return true;
+    int error = errno;
+    if (p->pid == 0)
+        dprintf(file, "%s: %s\n", argv[0], strerror(error));
+    close(standard[0]);
+    close(file);
+    errno = error;
+    return p->pid > 0;
 }
 
 bool process_run(const char *const argv[], const char *user, const char *log)

@@ -18,6 +18,7 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/stop_point.h"
+#include "tests/lib/shell.h"
 
 static const int64_t limit_us = 20 * CLOCK_SECOND;
 

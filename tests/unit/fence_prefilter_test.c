@@ -15,6 +15,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "fence/prefilter.h"
+#include "tests/lib/shell.h"
 
 #define LIMIT_US (20 * CLOCK_SECOND)
 
