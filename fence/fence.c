@@ -131,9 +131,12 @@ bool fence_may_be_one(const struct fence *f, enum outcome o)
             (strcmp(e->sqlstate, "55P03") == 0 || strcmp(e->sqlstate, "57014") == 0));
 }
 
-size_t fence_part(enum outcome o, size_t n)
+bool fence_split(enum outcome o, size_t n, struct fence_part *part)
 {
-    return o == OUTCOME_DB_RETRY ? 1 : (n + 1) / 2;
+    size_t size = o == OUTCOME_DB_RETRY ? 1 : (n + 1) / 2;
+    part->at += part->n;
+    part->n = size < n - part->at ? size : n - part->at;
+    return part->n > 0;
 }
 
 bool fence_is_careful(const struct fence *f)

@@ -74,9 +74,13 @@ void fence_set_deadline(struct fence *f, int64_t deadline_us);
 /* The call just answered so, and perhaps for some of its items only: one that the data or the
  * schema does not let pass, or one whose row somebody has locked. */
 bool fence_may_be_one(const struct fence *f, enum outcome o);
-/* How many of those n to offer together after that answer: halves find the one; but a locked row is
- * waited for each time, so that each is offered by itself. */
-size_t fence_part(enum outcome o, size_t n);
+/* Iterates over the parts in which to retry n > 1 items after outcome `o`, in order. Halves isolate
+ * a bad item. After a lock timeout each item goes alone, so the lock is waited for only once more.
+ * Start with a zeroed part; returns false after the last one. */
+struct fence_part {
+    size_t at, n;
+};
+MUST_CHECK bool fence_split(enum outcome o, size_t n, struct fence_part *part);
 /* That has happened lately: calls that choose what they work on then pass over what stands in their
  * way (p_careful in SQL), which takes them longer. */
 bool fence_is_careful(const struct fence *f);

@@ -250,23 +250,6 @@ static bool given_up(struct settler *s)
     return clock_mono_us() >= s->give_up_us;
 }
 
-static void record(struct settler *s, enum ledger_verb verb, struct dispatch **items, size_t n);
-
-// Divides the batch down to the item that breaks it, so that it does not fail its neighbours.
-static void split(struct settler *s, enum ledger_verb verb, struct dispatch **items, size_t n,
-                  size_t some)
-{
-    if (n > 1) {
-        for (size_t at = 0; at < n; at += some) {
-            record(s, verb, items + at, some < n - at ? some : n - at);
-        }
-    } else if (give_way(s, items[0])) {
-        record(s, verb_of(items[0]->verdict), items, 1);
-    } else {
-        finish(items, 1);
-    }
-}
-
 static void set_aside(struct settler *s, struct dispatch *d, enum outcome outcome)
 {
     if (!d->was_aside && s->aside.n < ASIDE_NAMED) {
@@ -295,8 +278,18 @@ static void record(struct settler *s, enum ledger_verb verb, struct dispatch **i
             set_aside(s, items[0], outcome);
             return;
         }
-        if (refused || ((one || outcome_class(outcome) == CLASS_BUG) && n > 1)) {
-            split(s, verb, items, n, fence_part(outcome, n));
+        if (n > 1 && (refused || one || outcome_class(outcome) == CLASS_BUG)) {
+            for (struct fence_part part = {0}; fence_split(outcome, n, &part);) {
+                record(s, verb, items + part.at, part.n);
+            }
+            return;
+        }
+        if (refused) {
+            if (give_way(s, items[0])) {
+                record(s, verb_of(items[0]->verdict), items, 1);
+            } else {
+                finish(items, 1);
+            }
             return;
         }
         if (told != outcome) {

@@ -167,8 +167,8 @@ static bool offer(struct completer *c, struct given **chosen, size_t n)
             return true;
         }
         bool answered = true;
-        for (size_t at = 0, some = fence_part(outcome, n); at < n && answered; at += some) {
-            answered = offer(c, chosen + at, some < n - at ? some : n - at);
+        for (struct fence_part part = {0}; answered && fence_split(outcome, n, &part);) {
+            answered = offer(c, chosen + part.at, part.n);
         }
         return answered;
     }

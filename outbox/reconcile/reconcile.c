@@ -324,8 +324,8 @@ static void record(struct reconciler *r, record_fn *fn, struct question *const *
         bool hopeless = outcome == OUTCOME_ITEM_ERROR || outcome == OUTCOME_DB_BUG;
         bool one = hopeless || fence_may_be_one(r->lane, outcome);
         if (one && n > 1) {
-            for (size_t at = 0, some = fence_part(outcome, n); at < n; at += some) {
-                record(r, fn, items + at, some < n - at ? some : n - at);
+            for (struct fence_part part = {0}; fence_split(outcome, n, &part);) {
+                record(r, fn, items + part.at, part.n);
             }
             return;
         }

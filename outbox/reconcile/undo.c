@@ -133,9 +133,8 @@ static size_t enrol(struct undoing *u, const struct ledger_undo_act *acts, size_
     enum outcome outcome =
         n == 0 ? OUTCOME_OK : ledger_compensate(u->lane, acts, n, arena, &rows, &rows_n);
     if (fence_may_be_one(u->lane, outcome) && n > 1) { // it fails no others
-        for (size_t at = 0, some = fence_part(outcome, n); at < n; at += some) {
-            refused_n +=
-                enrol(u, acts + at, some < n - at ? some : n - at, refused + refused_n, arena);
+        for (struct fence_part part = {0}; fence_split(outcome, n, &part);) {
+            refused_n += enrol(u, acts + part.at, part.n, refused + refused_n, arena);
         }
         return refused_n;
     }

@@ -352,8 +352,8 @@ static void offer_all(struct submit *s, const struct verb *verb, struct task_rec
             reject_poison(s, records[0]);
             return;
         }
-        for (size_t at = 0, some = fence_part(o, n); at < n; at += some)
-            offer_all(s, verb, records + at, some < n - at ? some : n - at);
+        for (struct fence_part part = {0}; fence_split(o, n, &part);)
+            offer_all(s, verb, records + part.at, part.n);
         return;
     }
 }

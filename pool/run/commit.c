@@ -217,8 +217,8 @@ static void offer(struct commit_lane *lane, struct commit_request **requests, si
                 answer_all(lane, requests, 1, o);
                 return;
             }
-            for (size_t at = 0, some = fence_part(o, n); at < n; at += some)
-                offer(lane, requests + at, some < n - at ? some : n - at);
+            for (struct fence_part part = {0}; fence_split(o, n, &part);)
+                offer(lane, requests + part.at, part.n);
             return;
         }
     }

@@ -189,8 +189,9 @@ static void renew_some(struct beat *b, const struct fence_lease *leases, const b
     bool one = fence_may_be_one(p->heart_fence, o) && b->alone < ALONE_MAX;
     b->alone += n == 1 && o != OUTCOME_OK ? 1 : 0;
     if (n > 1 && one) {
-        renew_some(b, leases, prefiltered, n / 2);
-        renew_some(b, leases + n / 2, prefiltered + n / 2, n - n / 2);
+        /* always halves: one call per lease could outlast the leases */
+        for (struct fence_part part = {0}; fence_split(OUTCOME_ITEM_ERROR, n, &part);)
+            renew_some(b, leases + part.at, prefiltered + part.at, part.n);
         return;
     }
     b->unconfirmed = o != OUTCOME_OK && !one;
