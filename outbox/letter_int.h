@@ -6,6 +6,9 @@
 #include "outbox/outbox_int.h"
 #include "schemas/messages/dead_letter.h"
 
+// Call it once the producer is open.
+void letters_open(struct outbox *outbox);
+
 // Takes the record. Its offset passes once Kafka has acknowledged the letter: a pod that ends
 // before reads the record again. Thread: any.
 void letter_send(struct outbox *outbox, struct broker_record *record, enum dead_reason reason,
@@ -13,9 +16,6 @@ void letter_send(struct outbox *outbox, struct broker_record *record, enum dead_
 
 // Offers again, once a second, what Kafka did not take. Thread: any.
 void letters_again(struct outbox *outbox);
-
-// Their records come again. Nothing may be on its way any more.
-void letters_free(struct outbox *outbox);
 
 // A consumer gets no more records while so many of its own are not done: pauses or resumes it.
 // *paused is what it was told last.

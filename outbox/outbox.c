@@ -97,7 +97,7 @@ static void outbox_free(struct outbox *outbox)
     }
     tools_close(outbox);
     broker_producer_close(outbox->producer);
-    letters_free(outbox);
+    dead_sender_close(&outbox->letters);
     free(outbox);
 }
 
@@ -117,7 +117,6 @@ enum outcome outbox_start(const struct config *config, struct broker *broker, bo
     struct outbox *outbox = memory_new(1, sizeof *outbox);
     outbox->config = config;
     outbox->broker = broker;
-    outbox->letters = queue_new(1);
     name_things(outbox);
     if (embedded_broker && config->relay.enabled && config->relay.mode == RELAY_EXACTLY_ONCE) {
         return refuse(outbox, ret_reason,
@@ -131,6 +130,7 @@ enum outcome outbox_start(const struct config *config, struct broker *broker, bo
     if (broker_producer_open(broker, &outbox->producer, &error) != BROKER_OK) {
         return refuse(outbox, ret_reason, error.text);
     }
+    letters_open(outbox);
     if (config->relay.enabled && relay_start(outbox, &outbox->relay, ret_reason) != OUTCOME_OK) {
         outbox_stop(outbox, 0);
         return OUTCOME_INVALID;

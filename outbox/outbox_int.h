@@ -11,6 +11,7 @@
 #include "base/queue.h"
 #include "base/span.h"
 #include "broker/broker.h"
+#include "broker/dead_sender.h"
 #include "config/config.h"
 #include "net/http_client.h"
 #include "outbox/outbox.h"
@@ -29,7 +30,7 @@ struct outbox {
     const struct config *config;
     struct broker *broker;
     struct broker_producer *producer; // hints, claims of capability none, dead letters. Thread: any
-    struct queue *letters;            // dead letters that Kafka did not take (letter.c)
+    struct dead_sender letters;       // see letter.c
     _Atomic int64_t letters_us;       // not offered again before
     struct span session;              // of this pod's outbox: name and a random token
     char session_text[128];

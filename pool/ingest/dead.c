@@ -7,12 +7,9 @@
 #include "base/lock.h"
 #include "base/log.h"
 #include "base/memory.h"
-#include "base/metric.h"
 #include "pool/ingest/record_int.h"
 #include "schemas/messages/dead_letter.h"
 
-/* What stands for a value that Kafka refuses even alone. */
-enum { REFERENCE_ONLY_BYTES = 1 };
 /* So many letters of one place may be on their way. */
 enum { PLACE_MAX = 1000 };
 
@@ -27,21 +24,20 @@ struct letter_place {
 };
 
 struct dead_letters {
-    char *topic;
-    struct broker_producer *producer;
-    size_t max_bytes;                 /* of all letters that wait */
-    struct lock lock;                 /* all below */
-    size_t bytes;                     /* of all places */
-    struct task_record *again, *last; /* not taken, in order */
-    struct task_record *sent;         /* controls that the database is still to be told of */
+    struct dead_sender sender; /* first, so that on_event() finds the rest */
+    size_t max_bytes;          /* of all letters that wait */
+    struct lock lock;          /* all below */
+    size_t bytes;              /* of all places */
+    struct task_record *sent;  /* controls that the database is still to be told of */
     struct letter_place *places;
 };
+
+static void on_event(struct dead_sender *sender, void *opaque, enum dead_event event);
 
 struct dead_letters *dead_new(const char *topic, struct broker_producer *producer, size_t max_bytes)
 {
     struct dead_letters *d = memory_new(1, sizeof(*d));
-    d->topic = memory_copy_text(topic);
-    d->producer = producer;
+    d->sender = (struct dead_sender){producer, topic, 0, on_event, queue_new(1)};
     d->max_bytes = max_bytes;
     lock_init(&d->lock);
     return d;
@@ -60,7 +56,7 @@ void dead_free(struct dead_letters *d)
 {
     if (d == NULL)
         return;
-    free_all(d->again);
+    dead_sender_close(&d->sender);
     free_all(d->sent);
     while (d->places != NULL) {
         struct letter_place *place = d->places;
@@ -69,7 +65,6 @@ void dead_free(struct dead_letters *d)
         free(place);
     }
     lock_destroy(&d->lock);
-    free(d->topic);
     free(d);
 }
 
@@ -148,34 +143,8 @@ size_t dead_in_vain(struct dead_letters *d)
 
 /* ---- letters ---- */
 
-/* Not taken. What Kafka refused goes in another form the next time, and only then counts as offered
- * in vain. */
-static void put_back(struct dead_letters *d, struct task_record *r, enum broker_result result,
-                     const char *text)
-{
-    bool other_form = result == BROKER_REFUSED && !r->refused;
-    r->refused = result == BROKER_REFUSED;
-    if (!r->in_vain)
-        log_event(LOG_WARN, "dead_letter.not_taken", LOG_TEXT("result", broker_result_word(result)),
-                  LOG_TEXT("detail", text), LOG_SPAN("topic", r->origin.topic),
-                  LOG_INT("partition", r->origin.partition), LOG_INT("offset", r->origin.offset),
-                  LOG_INT("tried", r->tried));
-    LOCK_SCOPE(&d->lock);
-    if (!other_form && !r->in_vain) {
-        r->in_vain = true;
-        r->place->in_vain++;
-    }
-    r->next = NULL;
-    if (d->again == NULL)
-        d->again = r;
-    else
-        d->last->next = r;
-    d->last = r;
-}
-
 static void settle(struct dead_letters *d, struct task_record *r)
 {
-    metric_add(METRIC_DEAD_LETTERS, LABELS(dead_reason_word(r->dead_reason)), 1);
     struct letter_place *place = r->place;
     size_t size = r->size;
     bool of_database = r->raw == NULL, in_vain = r->in_vain;
@@ -192,58 +161,19 @@ static void settle(struct dead_letters *d, struct task_record *r)
     }
 }
 
-struct delivery {
-    struct dead_letters *letters;
-    struct task_record *record;
-};
-
-static void delivered(void *opaque, enum broker_result result, int32_t partition, int64_t offset,
-                      const char *text)
+static void on_event(struct dead_sender *sender, void *opaque, enum dead_event event)
 {
-    (void)partition;
-    (void)offset;
-    struct delivery *delivery = opaque;
-    struct dead_letters *d = delivery->letters;
-    struct task_record *r = delivery->record;
-    free(delivery);
-    if (result == BROKER_OK) {
+    struct dead_letters *d = (struct dead_letters *)sender;
+    struct task_record *r = opaque;
+    if (event == LETTER_DELIVERED) {
         settle(d, r);
-        return;
+    } else if (event == LETTER_DROPPED) {
+        record_free(r);
+    } else {
+        LOCK_SCOPE(&d->lock);
+        r->in_vain = true;
+        r->place->in_vain++;
     }
-    put_back(d, r, result, text);
-}
-
-static void offer(struct dead_letters *d, struct task_record *r)
-{
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct dead_letter letter;
-    /* A refusal may be for its size: the next letter carries a reference to the record instead of
-     * its value. */
-    size_t max_bytes = r->refused ? REFERENCE_ONLY_BYTES : 0;
-    r->tried++;
-    dead_letter_encode(&r->origin, r->dead_reason, r->dead_detail, r->tried, max_bytes, arena,
-                       &letter);
-    struct broker_header *headers = arena_array(arena, letter.n_headers + 1, sizeof(*headers));
-    for (size_t i = 0; i < letter.n_headers; i++)
-        headers[i] = (struct broker_header){letter.headers[i].name, letter.headers[i].value};
-    struct broker_message message = {
-        .topic = d->topic,
-        .partition = BROKER_BY_KEY,
-        .key = letter.key,
-        .value = letter.value,
-        .headers = headers,
-        .header_count = letter.n_headers,
-    };
-    struct delivery *delivery = memory_new(1, sizeof(*delivery));
-    *delivery = (struct delivery){d, r};
-    struct broker_error error;
-    enum broker_result result = broker_produce(d->producer, &message, delivered, delivery, &error);
-    if (result == BROKER_OK)
-        return;
-    free(delivery);
-    if (result == BROKER_RETRY)
-        r->tried--;
-    put_back(d, r, result, error.text);
 }
 
 static void send(struct dead_letters *d, struct task_record *r)
@@ -260,7 +190,7 @@ static void send(struct dead_letters *d, struct task_record *r)
         r->place->bytes += r->size;
         d->bytes += r->size;
     }
-    offer(d, r);
+    dead_sender_send(&d->sender, &r->origin, r->dead_reason, r->dead_detail, r);
 }
 
 void dead_send(struct dead_letters *d, struct task_record *r, enum dead_reason reason,
@@ -318,15 +248,5 @@ struct task_record *dead_sent_controls(struct dead_letters *d)
 
 void dead_retry(struct dead_letters *d)
 {
-    struct task_record *list;
-    {
-        LOCK_SCOPE(&d->lock);
-        list = d->again;
-        d->again = d->last = NULL;
-    }
-    while (list != NULL) {
-        struct task_record *next = list->next;
-        offer(d, list);
-        list = next;
-    }
+    dead_sender_retry(&d->sender);
 }

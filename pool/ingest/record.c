@@ -47,25 +47,6 @@ void record_done(struct task_record *r)
     record_free(r);
 }
 
-struct raw_record record_raw(const struct broker_record *raw, struct span cluster,
-                             struct arena *arena)
-{
-    struct raw_header *headers = arena_array(arena, raw->header_count + 1, sizeof(*headers));
-    for (size_t i = 0; i < raw->header_count; i++)
-        headers[i] = (struct raw_header){raw->headers[i].name, raw->headers[i].value};
-    return (struct raw_record){
-        .cluster = cluster,
-        .topic = span_of(raw->topic),
-        .partition = raw->partition,
-        .offset = raw->offset,
-        .timestamp_ms = raw->timestamp_ms,
-        .key = raw->key,
-        .value = raw->value,
-        .headers = headers,
-        .n_headers = raw->header_count,
-    };
-}
-
 void record_reject(struct task_record *r, enum reject_reason reason, struct span place,
                    struct span detail)
 {

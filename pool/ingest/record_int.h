@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 
 #include "base/aside.h"
-#include "broker/broker.h"
+#include "broker/dead_sender.h"
 #include "fence/fence.h"
 #include "schemas/messages/dead_letter.h"
 #include "schemas/messages/message.h"
@@ -29,9 +29,7 @@ struct task_record {
     bool was_aside;             /* see struct submit */
     struct fence_letter letter; /* of a control out of the database: what acknowledges it there */
     struct letter_place *place; /* of the letter */
-    int tried;                  /* how often the letter was offered to Kafka */
-    bool refused;               /* Kafka does not take it as it is */
-    bool in_vain;               /* nor in any other form, or it is away */
+    bool in_vain;               /* Kafka takes its letter in no form, or is away */
     struct task_record *next;
 };
 
@@ -42,8 +40,6 @@ void record_free(struct task_record *r);
 void record_count(struct task_record *r, _Atomic size_t *bytes);
 /* Applied or dead-lettered: the offset may pass. Frees it. */
 void record_done(struct task_record *r);
-struct raw_record record_raw(const struct broker_record *raw, struct span cluster,
-                             struct arena *arena);
 /* Found invalid after decoding. */
 void record_reject(struct task_record *r, enum reject_reason reason, struct span place,
                    struct span detail);

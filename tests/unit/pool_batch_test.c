@@ -230,7 +230,7 @@ static void a_long_backlog_drains_in_order(void **state)
     for (int i = 0; i < RECORDS; i++) {
         records[i] =
             record(arena_printf(arena, "task%d", i * 7 % TASKS), arena_printf(arena, "%d", i));
-        records[i]->tried = i;
+        records[i]->origin.timestamp_ms = i;
     }
     for (int t = 0; t < TASKS; t++)
         next[t] = -1;
@@ -239,9 +239,9 @@ static void a_long_backlog_drains_in_order(void **state)
         size_t n = round_pick(records, left, &nothing, &some, arena);
         assert_in_range(n, 1, 25);
         for (size_t i = 0; i < n; i++) {
-            int task = records[i]->tried * 7 % TASKS;
-            assert_true(records[i]->tried > next[task]);
-            next[task] = records[i]->tried;
+            int task = (int)records[i]->origin.timestamp_ms * 7 % TASKS;
+            assert_true((int)records[i]->origin.timestamp_ms > next[task]);
+            next[task] = (int)records[i]->origin.timestamp_ms;
         }
         left -= n;
         memmove(records, records + n, left * sizeof(*records));
