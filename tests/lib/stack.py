@@ -375,6 +375,8 @@ class Kafka(Server):
 
     name = "kafka"
     start_timeout = 120
+    home = os.path.realpath(os.environ.get("HOLDFAST_KAFKA", os.path.join(DEPS, "kafka")))
+    class_archive = f"-XX:SharedArchiveFile={home}/classes.jsa"   # Java ignores a missing or outdated archive
     cluster = "aG9sZGZhc3QtdGVzdHMwMQ"
 
     def __init__(self, folder=None, settings=None, heap="512m"):
@@ -404,13 +406,13 @@ class Kafka(Server):
         self.log_start = 0
 
     def _java(self, heap, *arguments):
-        libs = os.path.join(os.environ.get("HOLDFAST_KAFKA", os.path.join(DEPS, "kafka")), "libs")
+        libs = os.path.join(self.home, "libs")
         if not glob.glob(os.path.join(libs, "kafka_*.jar")):
             raise StackError("Kafka's jars are missing: run scripts/deps --tests")
         java = shutil.which("java")
         if not java:
             raise StackError("java is missing: run scripts/deps --tests")
-        return [java, "-Xms64m", f"-Xmx{heap}", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+        return [java, "-Xms64m", f"-Xmx{heap}", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", self.class_archive,
                 "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dorg.slf4j.simpleLogger.showDateTime=true",
                 "-Dorg.slf4j.simpleLogger.dateTimeFormat=yyyy-MM-dd HH:mm:ss.SSS",
                 "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info",
@@ -439,6 +441,18 @@ class Kafka(Server):
         with open(self.log, "rb") as log:
             log.seek(self.log_start)
             return b"Kafka Server started" in log.read()
+
+    @classmethod
+    def archive_classes(cls):
+        """Saves the classes that a broker loads, which nearly halves the CPU time of every later start."""
+        server = cls()
+        server.prepare()
+        server.prepared = True
+        server.class_archive = f"-XX:ArchiveClassesAtExit={cls.home}/classes.part"
+        with server:
+            server.stop(patience=120)
+        with contextlib.suppress(FileNotFoundError):   # not every Java build can write one
+            os.rename(f"{cls.home}/classes.part", f"{cls.home}/classes.jsa")
 
     @property
     def bootstrap(self):
