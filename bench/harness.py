@@ -207,7 +207,17 @@ class Takeover:
         return takeover.measure(HOLDFAST, repetitions)
 
 
-BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls, "takeover": Takeover}
+class ScaleOut:
+    """400 tasks of 0.5 s reach one pod and up to seven more join, against the ideal time."""
+
+    @staticmethod
+    def measure(repetitions):
+        import scale_out
+        return scale_out.measure(HOLDFAST, repetitions)
+
+
+BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls, "takeover": Takeover,
+           "scale-out": ScaleOut}
 
 
 def table(rows):
