@@ -16,7 +16,7 @@ target_compile_options(holdfast_flags INTERFACE $<$<C_COMPILER_ID:Clang>:-Wno-gn
 target_link_options(holdfast_flags INTERFACE -Wl,-z,relro,-z,now,-z,noexecstack)
 set(THREADS_PREFER_PTHREAD_FLAG ON)
 find_package(Threads REQUIRED)
-target_link_libraries(holdfast_flags INTERFACE Threads::Threads)
+target_link_libraries(holdfast_flags INTERFACE Threads::Threads ${CMAKE_DL_LIBS})
 
 if(SANITIZE)
     target_compile_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE} -fno-sanitize-recover=all -g)

@@ -98,4 +98,10 @@ void config_check_tools(struct loading *l); /* tool_rules.c */
 /* The known name nearest to a wrong one, NULL when none is near. "lease.tl_ms" -> "lease.ttl_ms" */
 const char *config_nearest(struct loading *l, const char *section, const char *name);
 
+/* What one of the options `<what>_env` and `<what>_file` names, "" without either. */
+const char *load_secret(struct loading *l, const char *section, const char *what, const char *env,
+                        const char *file);
+/* Validates the options that depend on the handler's kind, and loads its secret. */
+void config_apply_handler_kind(struct loading *l, struct config_handler *h);
+
 #endif

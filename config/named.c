@@ -100,11 +100,9 @@ const char *config_variable(const struct loading *l, const char *name)
     return NULL;
 }
 
-/* What one of the options `<what>_env` and `<what>_file` names, "" without either. */
-static const char *load_secret(struct loading *l, const struct config_tool *tool, const char *what,
-                               const char *env, const char *file)
+const char *load_secret(struct loading *l, const char *section, const char *what, const char *env,
+                        const char *file)
 {
-    const char *section = arena_printf(l->arena, "tool.%s", tool->name);
     bool from_env = env[0] != '\0', from_file = file[0] != '\0';
     if (!from_env && !from_file)
         return "";
@@ -124,14 +122,15 @@ static const char *load_secret(struct loading *l, const struct config_tool *tool
 
 static void load_secrets(struct loading *l, struct config_tool *tool)
 {
+    const char *section = arena_printf(l->arena, "tool.%s", tool->name);
     /* A file cannot hold a value that ends with a blank. */
     size_t n = strlen(tool->credential_prefix);
     if (n > 0 && isalnum((unsigned char)tool->credential_prefix[n - 1]))
         tool->credential_prefix = arena_printf(l->arena, "%s ", tool->credential_prefix);
     tool->credential =
-        load_secret(l, tool, "credential", tool->credential_env, tool->credential_file);
+        load_secret(l, section, "credential", tool->credential_env, tool->credential_file);
     tool->key_secret =
-        load_secret(l, tool, "key_secret", tool->key_secret_env, tool->key_secret_file);
+        load_secret(l, section, "key_secret", tool->key_secret_env, tool->key_secret_file);
 }
 
 static void apply_tools(struct loading *l, const char **names)
@@ -160,6 +159,7 @@ static void apply_handlers(struct loading *l, const char **names)
         apply(l, "handler", names[i], &handlers[i]);
         if (is_plan && config_setting(l->cfg, "handler.plan", "kind") == NULL)
             handlers[i].kind = HANDLER_PLAN;
+        config_apply_handler_kind(l, &handlers[i]);
         has_plan |= is_plan;
     }
     if (!has_plan) {

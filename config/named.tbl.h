@@ -108,15 +108,24 @@ NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DEC
 NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28", 0,
       "kind = mcp: the protocol revision that is spoken. auto: the newest that the server speaks, too")
 
-NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin", 0, "What executes a step. http and plugin are refused: not there yet")
+NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command", 0, "What executes a step; see HANDLERS.md")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
 NAMED(handler, processes, INT, "4", 1, 1000, "", 0, "Child processes; each works on one step at a time")
+NAMED(handler, url, TEXT, "", 0, 0, "", 0, "kind = http: where the step context is posted")
+NAMED(handler, secret_env, TEXT, "", 0, 0, "", 0, "kind = http: environment variable that holds the signing secret, at least 24 bytes in base64")
+NAMED(handler, secret_file, TEXT, "", 0, 0, "", 0, "kind = http: file that holds the signing secret")
+NAMED(handler, ca_file, TEXT, "", 0, 0, "", 0, "kind = http: CA certificates that verify the service. Empty: those of the system")
+NAMED(handler, allow_private, BOOL, "true", 0, 0, "", 0, "kind = http: the address may be loopback, link-local or private")
+NAMED(handler, max_in_flight, INT, "500", 1, 100000, "", 0, "kind = http: concurrent requests per pod, also limited by pool.max_running")
+NAMED(handler, library, TEXT, "", 0, 0, "", 0, "kind = plugin: path of the shared object")
+NAMED(handler, argument, TEXT, "", 0, 0, "", 0, "kind = plugin: text passed to the plugin's open function")
+NAMED(handler, threads, INT, "16", 1, 1000, "", 0, "kind = plugin: concurrent steps per pod")
 NAMED(handler, max_steps, INT, "0", 0, 1000000000, "", 0, "Replace a child process after it has executed this many steps. 0: never")
 NAMED(handler, prefetch_ms, INT, "50", 0, 1000, "ms", 0,
       "If steps are shorter than this, lease this much work per process in advance. 0: lease a run only when a process is free")
-NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long a step may take before the child is ended")
+NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long a step may take before the attempt fails")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
       "First back-off after a failed attempt; doubles with every failure")
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")

@@ -88,19 +88,10 @@ static void check_admin(struct loading *l)
         config_error(l, "admin", "listening on %s, beyond this machine, needs admin.token", listen);
 }
 
-static void not_supported(struct loading *l, const char *section, const char *what)
-{
-    config_error(l, section, "%s is not supported in this version", what);
-}
-
 static void check_handler(struct loading *l, const struct config_handler *h)
 {
     const char *section = arena_printf(l->arena, "handler.%s", h->name);
     bool is_plan = strcmp(h->name, "plan") == 0;
-    if (h->kind == HANDLER_HTTP)
-        not_supported(l, section, "kind = http");
-    if (h->kind == HANDLER_PLUGIN)
-        not_supported(l, section, "kind = plugin");
     if (is_plan != (h->kind == HANDLER_PLAN))
         config_error(l, section,
                      "the handler plan is built in: this name and kind = plan belong together");

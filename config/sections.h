@@ -249,7 +249,7 @@ struct config_tool {
 };
 
 /* [handler.NAME] */
-enum config_handler_kind { HANDLER_PLAN, HANDLER_EXEC, HANDLER_HTTP, HANDLER_PLUGIN };
+enum config_handler_kind { HANDLER_PLAN, HANDLER_EXEC, HANDLER_HTTP, HANDLER_PLUGIN, HANDLER_COMMAND };
 enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
 struct config_handler {
     const char *name;
@@ -258,6 +258,17 @@ struct config_handler {
     const char *command;
     const char *env; /* names of variables */
     int64_t processes;
+    bool kind_is_default; /* the configuration names no kind */
+    const char *url;
+    const char *secret_env;
+    const char *secret_file;
+    const char *secret; /* the signing key in base64; NULL unless kind = http. Secret */
+    const char *ca_file;
+    bool allow_private;
+    int64_t max_in_flight;
+    const char *library;
+    const char *argument;
+    int64_t threads;
     int64_t max_steps;
     int64_t prefetch_ms;
     int64_t timeout_ms;

@@ -242,6 +242,17 @@ void http_client_cancel(struct http_client *client)
     end_those(client, false, HTTP_FAULT_CANCELLED);
 }
 
+void http_client_cancel_if(struct http_client *client, bool (*selects)(void *opaque))
+{
+    for (struct http_exchange *x = client->active, *next; x != NULL; x = next) {
+        next = x->next;
+        if (selects(x->opaque)) {
+            x->fault = HTTP_FAULT_CANCELLED;
+            finish(client, x, CURLE_ABORTED_BY_CALLBACK);
+        }
+    }
+}
+
 // ---- the loop ----
 
 int http_client_fd(const struct http_client *client)

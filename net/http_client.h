@@ -125,6 +125,9 @@ void http_client_stop_sending(struct http_client *client);
 // Ends every request now; what the hook had let through is reported as such.
 void http_client_cancel(struct http_client *client);
 
+// The same for the requests whose `opaque` the predicate selects.
+void http_client_cancel_if(struct http_client *client, bool (*selects)(void *opaque));
+
 // Requests started and not answered yet. Thread: the client's.
 size_t http_client_in_flight(const struct http_client *client);
 

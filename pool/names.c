@@ -36,6 +36,8 @@ static const char *handler_kind_word(enum config_handler_kind kind)
         return "plan";
     case HANDLER_EXEC:
         return "exec";
+    case HANDLER_COMMAND:
+        return "command";
     case HANDLER_HTTP:
         return "http";
     case HANDLER_PLUGIN:

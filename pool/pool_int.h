@@ -41,6 +41,9 @@ struct pool {
     struct commit_lane *commits[COMMIT_LANES];
     struct capacity *capacity;
     struct exec *exec;
+    struct runner *commands; /* these three arrays are parallel to the configured handlers */
+    struct http_handler *http_handlers;
+    struct plugin *plugins;
     struct dead_letters *dead;
     _Atomic size_t record_bytes; /* memory of records between Kafka and their durable end */
 

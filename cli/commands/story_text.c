@@ -46,6 +46,42 @@ static void add_json(struct text *t, const char *label, const struct json_value 
     text_add_char(t, '\n');
 }
 
+// Quotes and backslashes stay as they are; control characters are escaped.
+static void add_block(struct text *t, struct span label, struct span lines)
+{
+    text_add_str(t, "  ");
+    add_text(t, label);
+    text_add_char(t, '\n');
+    for (size_t i = 0; i < lines.n; i++) {
+        char c = lines.p[i];
+        if (i == 0 || lines.p[i - 1] == '\n')
+            text_add_str(t, "    | ");
+        if ((unsigned char)c < 0x20 && c != '\n' && c != '\t')
+            add_text(t, (struct span){&c, 1});
+        else
+            text_add_char(t, c);
+    }
+    if (lines.p[lines.n - 1] != '\n')
+        text_add_char(t, '\n');
+}
+
+// Multi-line fields, such as a traceback, are printed as blocks below the rest.
+static void add_failure(struct text *t, const struct json_value *failure, struct arena *arena)
+{
+    struct text blocks CLEANUP(text_free) = TEXT_EMPTY;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *rest = json_new_object(b);
+    for (struct json_iter it = json_iter(failure); json_is(failure, JSON_OBJECT) && json_next(&it);) {
+        struct span text = json_text(it.value);
+        if (text.n > 0 && memchr(text.p, '\n', text.n) != NULL)
+            add_block(&blocks, it.key, text);
+        else
+            json_put(b, rest, it.key, json_new_copy(b, it.value));
+    }
+    add_json(t, "failure", blocks.n > 0 ? json_seal(b, rest) : failure, arena);
+    text_add_span(t, text_span(&blocks));
+}
+
 static void add_history(struct text *t, const struct json_value *run, struct arena *arena)
 {
     struct json_iter it = json_iter(json_get(run, "history"));
@@ -175,7 +211,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     if (!span_eq_text(text_of(run, "condition"), "ended"))
         add_condition(t, run, arena);
     add_json(t, "output", json_get(run, "output"), arena);
-    add_json(t, "failure", json_get(run, "failure"), arena);
+    add_failure(t, json_get(run, "failure"), arena);
     add_json(t, "checkpoint", json_get(run, "checkpoint"), arena);
     add_history(t, run, arena);
     add_operations(t, run, arena);

@@ -1,26 +1,29 @@
 #include "pool/handlers/exec_child_int.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/environment.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "pool/handlers/runner_int.h"
 
 #define LINE_MAX_BYTES ((size_t)2 << 20)
 #define STOP_GRACE_US (5 * CLOCK_SECOND)
 #define DRAIN_GRACE_US CLOCK_SECOND
 #define LEAVE_US (10 * CLOCK_SECOND)
 #define RECEIPT_POLL_US (50 * CLOCK_MS)
-enum { ERR_LINE_BYTES = 4096 };
 /* The end of a killed process is looked for after 1, 2, 4 … ms. */
 enum { DYING_FIRST_US = 1000, DYING_LAST_US = DYING_FIRST_US << 12 };
+
+static const char timeout_detail[] =
+    "no line within the handler's timeout_ms. Write the decision as one line of JSON and flush "
+    "standard output. Read one line at a time: standard input stays open between steps. For a "
+    "program that reads to the end of its input, set kind = command";
 
 /* ---- life of the process ---- */
 
@@ -33,8 +36,7 @@ void child_init(struct exec_child *c, struct pool *p, const struct config_handle
         .epoll = epoll,
         .tag = tag,
         .child = CHILD_NONE,
-        .err = -1,
-        .err_far = -1,
+        .err = STDERR_PIPE_NONE,
         .gone = -1,
         .deadline_us = CLOCK_FOREVER,
         .line = arena_new(),
@@ -50,15 +52,13 @@ static void close_fd(int *fd)
 
 static void forget_process(struct exec_child *c)
 {
-    close_fd(&c->err);
-    close_fd(&c->err_far);
+    stderr_pipe_close(&c->err);
     /* A process that is being forked just now may have a copy, which would go on telling. */
     if (c->gone >= 0)
         (void)epoll_ctl(c->epoll, EPOLL_CTL_DEL, c->gone, NULL);
     close_fd(&c->gone);
     line_stream_discard(&c->in);
     text_reset(&c->out);
-    line_stream_discard(&c->err_text);
     c->out_at = 0;
 }
 
@@ -72,7 +72,8 @@ void child_fini(struct exec_child *c, int64_t grace_us)
     forget_process(c);
     line_stream_free(&c->in);
     text_free(&c->out);
-    line_stream_free(&c->err_text);
+    text_free(&c->err.tail);
+    text_free(&c->stray.text);
     arena_free(c->line);
 }
 
@@ -83,24 +84,17 @@ static void watch(struct exec_child *c, int fd, enum child_end_of end, uint32_t 
     CHECK(epoll_ctl(c->epoll, operation, fd, &event) == 0);
 }
 
-/* Our end of its standard error does not block; its own does. The far end stays open, so that a
- * program that closes its own does not make ours ready for ever. */
-static bool open_err(struct exec_child *c)
+static void read_err(struct exec_child *c, bool flush)
 {
-    int pair[2];
-    if (pipe2(pair, O_CLOEXEC) != 0)
-        return false;
-    c->err = pair[0];
-    c->err_far = pair[1];
-    return fcntl(c->err, F_SETFL, O_NONBLOCK) == 0;
+    stderr_pipe_read(&c->err, c->handler, c->child.pid, c->session, flush);
 }
 
 static bool spawn(struct exec_child *c)
 {
     const char *const argv[] = {"/bin/sh", "-c", c->handler->command, NULL};
-    return open_err(c) &&
+    return stderr_pipe_open(&c->err) &&
            child_spawn_with(argv, environment_inherited(c->handler->env, 0, c->line, NULL),
-                            c->err_far, &c->child);
+                            c->err.child_fd, &c->child);
 }
 
 bool child_ready(struct exec_child *c, struct arena *arena, struct span *ret_why)
@@ -115,9 +109,10 @@ bool child_ready(struct exec_child *c, struct arena *arena, struct span *ret_why
         return false;
     }
     c->steps = 0;
+    c->spoke = false;
     watch(c, c->child.out, CHILD_OUT, EPOLLIN, EPOLL_CTL_ADD);
     watch(c, c->child.in, CHILD_IN, 0, EPOLL_CTL_ADD);
-    watch(c, c->err, CHILD_ERR, EPOLLIN, EPOLL_CTL_ADD);
+    watch(c, c->err.fd, CHILD_ERR, EPOLLIN, EPOLL_CTL_ADD);
     c->gone = child_open_end(&c->child);
     if (c->gone >= 0)
         watch(c, c->gone, CHILD_GONE, EPOLLIN, EPOLL_CTL_ADD);
@@ -147,7 +142,11 @@ static void fail(struct exec_child *c, const char *reason, struct span detail)
 {
     bool was_told = c->told;
     struct session *s = take_session(c);
-    s->answer = decision_failure(session_step(s), reason, detail);
+    const struct failure failure = {.reason = reason,
+                                    .detail = detail,
+                                    .stderr_text = text_span(&c->err.tail),
+                                    .stdout_text = text_span(&c->stray.text)};
+    s->answer = failure_json(s, &failure, session_step(s));
     s->phase = was_told ? SESSION_START : SESSION_FAILED;
     step_push(c->pool, s);
 }
@@ -155,12 +154,8 @@ static void fail(struct exec_child *c, const char *reason, struct span detail)
 /* No process can be had here: that is no failure of the handler's, and another pod may have one. */
 void child_cannot_start(struct session *s, struct span why)
 {
-    struct pool *p = s->pool;
-    if (left_add(p->left, s->run_id, LEAVE_US, why))
-        log_event(LOG_ERROR, "handler.cannot_start", LOG_TEXT("handler", s->config->name),
-                  LOG_UUID("run_id", s->run_id), LOG_SPAN("detail", why));
-    s->phase = SESSION_REPEAT;
-    step_push(p, s);
+    runner_set_unavailable(s, LEAVE_US, why);
+    step_push(s->pool, s);
 }
 
 /* The process has not received its step while the whole context is still in the pipe or in our
@@ -176,10 +171,23 @@ static void check_receipt(struct exec_child *c)
 }
 
 /* The process ended during a step. The attempt counts only if the step reached it. A new process
- * that exits with status 0 may have done its work without reading, so that counts too. */
+ * that exits with status 0 may have done its work without reading, so that counts too, and
+ * unless the configuration says kind = exec, it was an ordinary script that succeeded. */
 static void process_ended(struct exec_child *c, int status, const char *how)
 {
-    if (c->unread_bytes == 0 || c->told || (c->steps == 0 && status == 0)) {
+    bool like_script = status == 0 && !c->spoke && !c->told;
+    if (like_script && c->unread_bytes > 0 && c->handler->kind_is_default) {
+        struct session *s = take_session(c);
+        log_event(LOG_WARN, "handler.ran_as_command", LOG_TEXT("handler", c->handler->name),
+                  LOG_UUID("run_id", s->run_id),
+                  LOG_TEXT("detail", "exit status 0 without reading the step counts as success; "
+                                     "set kind = command, or kind = exec to make it a failure"));
+        command_set_success(s, &c->stray);
+        step_push(c->pool, s);
+    } else if (like_script) {
+        const char *hint = "and no decision; for an ordinary program, set kind = command";
+        fail(c, "process_ended", span_of(arena_printf(c->line, "%s %s", how, hint)));
+    } else if (c->unread_bytes == 0 || c->told) {
         fail(c, "process_ended", span_of(how));
     } else if (c->steps > 0) {
         step_push(c->pool, take_session(c));
@@ -187,7 +195,8 @@ static void process_ended(struct exec_child *c, int status, const char *how)
         c->failed_to_start = true;
         const char *why = arena_printf(c->line,
                                        "%s before reading its first step; check handler.%s.command "
-                                       "and the handler.stderr log events",
+                                       "and the handler.stderr log events. For an ordinary "
+                                       "program, set kind = command",
                                        how, c->handler->name);
         child_cannot_start(take_session(c), span_of(why));
     }
@@ -213,10 +222,7 @@ static void look_for_end(struct exec_child *c)
     pid_t pid = c->child.pid;
     bool was_lost = child_is_lost(c);
     if (child_reap(&c->child, 0, &status)) {
-        const char *how =
-            WIFSIGNALED(status)
-                ? arena_printf(c->line, "the process was ended by signal %d", WTERMSIG(status))
-                : arena_printf(c->line, "the process ended with status %d", WEXITSTATUS(status));
+        const char *how = describe_exit(status, c->line);
         log_event(LOG_INFO, "handler.ended", LOG_TEXT("handler", c->handler->name),
                   LOG_INT("pid", pid), LOG_TEXT("detail", how));
         if (has_step(c))
@@ -240,6 +246,7 @@ static void look_for_end(struct exec_child *c)
 static void begin_end(struct exec_child *c)
 {
     child_kill(&c->child, SIGKILL);
+    read_err(c, true);
     check_receipt(c);
     c->retiring = false;
     child_close_in(&c->child);
@@ -315,6 +322,12 @@ static void say_conflict(struct exec_child *c)
 
 void child_begin(struct exec_child *c, struct session *s)
 {
+    if (c->steps > 0) { /* output of the previous run must not end up in this run's failure */
+        read_err(c, true);
+        text_reset(&c->err.tail);
+    }
+    text_reset(&c->stray.text);
+    c->stray.total = 0;
     c->session = s;
     s->child = c;
     size_t before = c->out.n;
@@ -419,17 +432,42 @@ static void retire(struct exec_child *c)
     c->deadline_us = clock_deadline_us(DRAIN_GRACE_US);
 }
 
+static bool contains(struct span line, const char *text)
+{
+    return memmem(line.p, line.n, text, strlen(text)) != NULL;
+}
+
+/* `v` is NULL for invalid JSON. A malformed protocol line must fail at once, because the handler
+ * would otherwise wait until its timeout. */
+static bool is_protocol(struct span line, const struct json_value *v)
+{
+    if (v == NULL)
+        return (span_starts_with(line, SPAN_LIT("{")) && contains(line, "\"decision\"")) ||
+               span_starts_with(line, SPAN_LIT("{\"save\"")) ||
+               span_starts_with(line, SPAN_LIT("{\"progress\""));
+    return json_get(v, "decision") != NULL || json_is(json_get(v, "save"), JSON_OBJECT) ||
+           (json_count(v) == 1 && (json_get(v, "progress") != NULL || json_get(v, "save") != NULL));
+}
+
 static void take_line(struct exec_child *c, struct span line)
 {
     struct session *s = c->session;
     const struct json_value *v, *part;
     struct json_error error;
     arena_reset(c->line);
+    bool valid = json_parse(line, NULL, c->line, &v, &error);
+    if (!is_protocol(line, valid ? v : NULL)) {
+        handler_log_line("handler.stdout", c->handler, c->child.pid, s, line);
+        command_output_add(&c->stray, line);
+        command_output_add(&c->stray, SPAN_LIT("\n"));
+        return;
+    }
+    c->spoke = true;
     c->unread_bytes = 0;
     if (s == NULL) {
         kill_and_fail(c, "output_without_step",
                       SPAN_LIT("a line on standard output while no step was under way"));
-    } else if (!json_parse(line, NULL, c->line, &v, &error)) {
+    } else if (!valid) {
         kill_and_fail(c, "output_refused", error.detail);
     } else if (json_get(v, "decision") != NULL) {
         struct arena *arena = session_step(s);
@@ -464,43 +502,24 @@ static void take_lines(struct exec_child *c)
         kill_and_fail(c, "output_refused", SPAN_LIT("a line of more than 2 MiB"));
 }
 
-static void read_out(struct exec_child *c)
+static void read_out(struct exec_child *c, bool exited)
 {
-    bool end = !line_stream_read(&c->in, c->child.out, LINE_MAX_BYTES);
+    bool end = !line_stream_read(&c->in, c->child.out, LINE_MAX_BYTES) || exited;
+    struct span pending = line_stream_pending(&c->in);
+    if (end && pending.n > 0 && pending.p[pending.n - 1] != '\n')
+        text_add_char(&c->in.buffer, '\n');
     take_lines(c);
-    if (end && child_is_running(c))
+    if (!end || !child_is_running(c))
+        return;
+    if (exited || !has_step(c)) {
         end_by_itself(c);
-}
-
-static void log_line(struct exec_child *c, struct span line)
-{
-    const struct session *s = c->session;
-    if (s != NULL)
-        log_event(LOG_INFO, "handler.stderr", LOG_TEXT("handler", c->handler->name),
-                  LOG_INT("pid", c->child.pid), LOG_UUID("run_id", s->run_id),
-                  LOG_INT("epoch", s->epoch), LOG_SPAN("text", line),
-                  LOG_SPAN("trace_id", s->trace_id));
-    else
-        log_event(LOG_INFO, "handler.stderr", LOG_TEXT("handler", c->handler->name),
-                  LOG_INT("pid", c->child.pid), LOG_SPAN("text", line));
-}
-
-static void log_in_pieces(struct exec_child *c, struct span line)
-{
-    for (; line.n > ERR_LINE_BYTES; line.p += ERR_LINE_BYTES, line.n -= ERR_LINE_BYTES)
-        log_line(c, (struct span){line.p, ERR_LINE_BYTES});
-    log_line(c, line);
-}
-
-static void read_err(struct exec_child *c)
-{
-    (void)!line_stream_read(&c->err_text, c->err, 0);
-    for (struct span line; line_stream_next(&c->err_text, &line);)
-        log_in_pieces(c, line);
-    if (line_stream_pending(&c->err_text).n >= ERR_LINE_BYTES) {
-        log_in_pieces(c, line_stream_pending(&c->err_text));
-        line_stream_discard(&c->err_text);
+        return;
     }
+    /* Killing it now would lose its exit status and the end of its traceback. */
+    watch(c, c->child.out, CHILD_OUT, 0, EPOLL_CTL_DEL);
+    c->retiring = true;
+    if (c->gone < 0 || c->spoke) /* a script that redirected its output gets the full timeout */
+        c->deadline_us = clock_deadline_us(DRAIN_GRACE_US);
 }
 
 void child_serve(struct exec_child *c, enum child_end_of end, uint32_t events)
@@ -510,7 +529,7 @@ void child_serve(struct exec_child *c, enum child_end_of end, uint32_t events)
     switch (end) {
     case CHILD_OUT:
         if (c->session == NULL || !c->session->saving)
-            read_out(c);
+            read_out(c, false);
         else
             end_by_itself(c); /* only a hang-up is told while its lines wait */
         return;
@@ -522,11 +541,11 @@ void child_serve(struct exec_child *c, enum child_end_of end, uint32_t events)
             flush(c);
         return;
     case CHILD_ERR:
-        read_err(c);
+        read_err(c, false);
         return;
     case CHILD_GONE: /* what it has started may still have its output, which then does not end */
         if (c->session == NULL || !c->session->saving)
-            read_out(c);
+            read_out(c, true);
         if (child_is_running(c))
             end_by_itself(c);
         return;
@@ -565,5 +584,5 @@ void child_look(struct exec_child *c, int64_t now_us)
     if (now_us >= c->deadline_us)
         kill_and_fail(c, c->told ? "stopped" : "timeout",
                       c->told ? SPAN_LIT("told to stop, it did not end its step")
-                              : SPAN_LIT("no line within the handler's timeout_ms"));
+                              : span_of(timeout_detail));
 }

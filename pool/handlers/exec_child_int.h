@@ -7,6 +7,8 @@
 
 #include "base/child.h"
 #include "base/line_stream.h"
+#include "pool/handlers/command_int.h"
+#include "pool/handlers/failure_int.h"
 
 /* What epoll speaks of: a pipe, or the end of the process. */
 enum child_end_of { CHILD_OUT, CHILD_IN, CHILD_ERR, CHILD_GONE, CHILD_ENDS };
@@ -17,10 +19,10 @@ struct exec_child {
     int epoll;
     uint64_t tag;                  /* epoll data of its pipes: tag + enum child_end_of */
     struct child child;            /* pid 0: not running */
-    int err;                       /* we read its standard error here; -1: none */
     int gone;                      /* can be read once it has ended; -1: none */
-    int err_far;                   /* its end, kept open as long as the child lives; -1: none */
-    struct line_stream in, err_text;
+    struct stderr_pipe err;
+    struct line_stream in;
+    struct command_output stray; /* standard output of this step that is not protocol */
     struct text out; /* to be written */
     size_t out_at;
     struct session *session; /* NULL: idle */
@@ -30,7 +32,8 @@ struct exec_child {
     int64_t steps;    /* answered by this process */
     int64_t began_us; /* when the session was assigned */
     size_t unread_bytes;  /* size of the context; 0 once the process is known to have read any */
-    bool retiring;        /* it reached max_steps, and its input is closed */
+    bool spoke;           /* this process has written a protocol line */
+    bool retiring;        /* it reached max_steps or closed its output, and should exit */
     bool failed_to_start; /* it exited before reading its first step; the owner resets this */
     struct arena *line;   /* scratch */
 };

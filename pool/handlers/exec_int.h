@@ -5,7 +5,7 @@
  * {"revision":n},
  * {"conflict":{"revision":n,"checkpoint":…}} or {"stop":"lease_lost|cancelled|deadline"}, the last
  * also unasked. From the child: any number of {"progress":…} and {"save":{checkpoint}}, then one
- * {"decision":…}. Anything else on standard output fails the attempt, as does its exit. Standard
+ * {"decision":…}. Its exit fails the attempt. Anything else on standard output and standard
  * error goes to the log, a line an event. After a stop the child ends the step by any decision,
  * which is offered once, or by exiting; else it is killed. */
 #ifndef HOLDFAST_POOL_HANDLERS_EXEC_INT_H

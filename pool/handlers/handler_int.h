@@ -22,6 +22,7 @@ struct handler_kind {
 };
 
 extern const struct handler_kind plan_handler_kind, exec_handler_kind;
+extern const struct handler_kind command_handler_kind, http_handler_kind, plugin_handler_kind;
 
 const struct handler_kind *handler_kind_of(const struct config_handler *config);
 

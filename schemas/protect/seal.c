@@ -139,7 +139,7 @@ struct span to_base64(struct span data, struct arena *arena)
     return (struct span){(const char *)text, (size_t)n};
 }
 
-static bool from_base64(struct span text, struct arena *arena, struct span *ret)
+bool from_base64(struct span text, struct arena *arena, struct span *ret)
 {
     if (text.n == 0 || text.n % 4 != 0 || text.n >= INT32_MAX)
         return false;

@@ -87,5 +87,7 @@ MUST_CHECK enum seal_result seal_document(const struct seal *seal, enum seal_act
 
 /* Padded base64 (RFC 4648), NUL-terminated, in the arena. */
 struct span to_base64(struct span data, struct arena *arena);
+/* The reverse. False if the text is empty or malformed. */
+MUST_CHECK bool from_base64(struct span text, struct arena *arena, struct span *ret);
 
 #endif

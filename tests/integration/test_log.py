@@ -36,11 +36,11 @@ for line in sys.stdin:
         continue
     open(mark, "w").close()
     if asked["how"] == "line":
-        print("CANARY-LINE", flush=True)
+        print('{"decision": CANARY-LINE}', flush=True)
     elif asked["how"] == "json":
-        print('{"CANARY-TWICE": 1, "CANARY-TWICE": 2}', flush=True)
+        print('{"decision": "succeed", "CANARY-TWICE": 1, "CANARY-TWICE": 2}', flush=True)
     elif asked["how"] == "other":
-        print('{"CANARY-OTHER": 1}', flush=True)
+        print('{"save": "CANARY-OTHER"}', flush=True)
     else:
         print(json.dumps(said[asked["how"]]), flush=True)
 """

@@ -200,13 +200,18 @@ static void options_must_fit_together(void **state)
         "claim\n");
 }
 
-static void what_is_not_honoured_is_refused(void **state)
+static void each_handler_kind_needs_its_options(void **state)
 {
     (void)state;
     refused("[handler.h]\nkind = http\n",
-            "handler.h: kind = http is not supported in this version\n");
-    refused("[handler.h]\nkind = plugin\n",
-            "handler.h: kind = plugin is not supported in this version\n");
+            "handler.h: kind = http needs a url that starts with http:// or https://\n"
+            "handler.h: kind = http needs secret_env or secret_file with at least 24 bytes in "
+            "base64; create a secret with: openssl rand -base64 32\n");
+    refused("[handler.h]\nkind = plugin\n", "handler.h: kind = plugin needs a library\n");
+    refused("[handler.h]\nkind = command\n", "handler.h: kind = command needs a command\n");
+    refused("[handler.h]\ncommand = x\nurl = y\n", "handler.h: url needs kind = http\n");
+    refused("[handler.h]\nkind = plugin\nlibrary = x\ncommand = y\n",
+            "handler.h: kind = plugin runs no command\n");
 }
 
 static void tools_are_read_whole(void **state)
@@ -568,7 +573,7 @@ int main(void)
         cmocka_unit_test(other_programs_variables_are_left_alone),
         cmocka_unit_test(bad_values_say_what_is_good),
         cmocka_unit_test(options_must_fit_together),
-        cmocka_unit_test(what_is_not_honoured_is_refused),
+        cmocka_unit_test(each_handler_kind_needs_its_options),
         cmocka_unit_test(tools_are_read_whole),
         cmocka_unit_test(incomplete_tools_are_refused),
         cmocka_unit_test(misdeclared_tools_are_refused),

@@ -34,8 +34,8 @@ static const char script[] =
     "    *'\"mode\":\"pid\"'*) echo \"{\\\"decision\\\":\\\"succeed\\\",\\\"output\\\":$$}\";;\n"
     "    *'\"mode\":\"exit\"'*) exit 3;;\n"
     "    *'\"mode\":\"leaves\"'*) sleep 60 & exit 4;;\n"
-    "    *'\"mode\":\"chatty\"'*) echo hello; sleep 60;;\n"
-    "    *'\"mode\":\"other\"'*) echo '{\"note\":1}'; sleep 60;;\n"
+    "    *'\"mode\":\"chatty\"'*) echo '{\"decision\":hello}'; sleep 60;;\n"
+    "    *'\"mode\":\"other\"'*) echo '{\"save\":1}'; sleep 60;;\n"
     "    *'\"mode\":\"hang\"'*) echo waiting >&2; touch \"$DIR/hangs\"; read -r line\n"
     "      echo \"{\\\"decision\\\":\\\"succeed\\\",\\\"output\\\":$line}\";;\n"
     "    *'\"mode\":\"deaf\"'*) touch \"$DIR/deaf\"; sleep 60;;\n"
@@ -269,7 +269,7 @@ static void an_exit_fails_the_attempt_and_the_next_step_gets_a_fresh_child(void 
     end(s);
 }
 
-static void anything_else_on_standard_output_fails_the_attempt(void **state)
+static void a_malformed_protocol_line_fails_the_attempt(void **state)
 {
     (void)state;
     struct session *s = begin("sh", "{\"mode\":\"chatty\"}");
@@ -415,7 +415,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(the_context_is_whole),
         cmocka_unit_test(children_live_on),
         cmocka_unit_test(an_exit_fails_the_attempt_and_the_next_step_gets_a_fresh_child),
-        cmocka_unit_test(anything_else_on_standard_output_fails_the_attempt),
+        cmocka_unit_test(a_malformed_protocol_line_fails_the_attempt),
         cmocka_unit_test(a_step_has_its_time),
         cmocka_unit_test(a_command_that_is_not_there_releases_the_run),
         cmocka_unit_test(a_lost_lease_is_told_unasked_and_the_decision_still_comes),

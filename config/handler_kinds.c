@@ -1,0 +1,54 @@
+/* Options of the handler kinds command, http and plugin. */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "config/config_int.h"
+
+enum { SECRET_MIN_CHARACTERS = 32 }; /* 24 bytes */
+
+static bool is_signing_key(const char *text)
+{
+    size_t n = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/");
+    size_t padding = strspn(text + n, "=");
+    return n >= SECRET_MIN_CHARACTERS && padding <= 2 && (n + padding) % 4 == 0 &&
+           text[n + padding] == '\0';
+}
+
+static void apply_http(struct loading *l, const char *section, struct config_handler *h)
+{
+    const struct span prefix = SPAN_LIT("whsec_");
+    if (strncmp(h->url, "http://", 7) != 0 && strncmp(h->url, "https://", 8) != 0)
+        config_error(l, section, "kind = http needs a url that starts with http:// or https://");
+    if (h->ca_file[0] != '\0' && access(h->ca_file, R_OK) != 0)
+        config_error(l, section, "cannot read %s (ca_file): %s", h->ca_file, strerror(errno));
+    h->secret = load_secret(l, section, "secret", h->secret_env, h->secret_file);
+    if (span_starts_with(span_of(h->secret), prefix))
+        h->secret += prefix.n;
+    if (!is_signing_key(h->secret))
+        config_error(l, section,
+                     "kind = http needs secret_env or secret_file with at least 24 bytes in "
+                     "base64; create a secret with: openssl rand -base64 32");
+}
+
+void config_apply_handler_kind(struct loading *l, struct config_handler *h)
+{
+    const char *section = arena_printf(l->arena, "handler.%s", h->name);
+    bool is_command = h->kind == HANDLER_COMMAND;
+    bool is_http = h->kind == HANDLER_HTTP;
+    bool is_plugin = h->kind == HANDLER_PLUGIN;
+    h->kind_is_default = config_setting(l->cfg, section, "kind") == NULL;
+    if (is_command || is_http || is_plugin)
+        h->prefetch_ms = 0; /* they have no queue from which a run could be released in time */
+    if (is_http)
+        apply_http(l, section, h);
+    else if (h->url[0] != '\0')
+        config_error(l, section, "url needs kind = http");
+    if (is_plugin != (h->library[0] != '\0'))
+        config_error(l, section, "%s",
+                     is_plugin ? "kind = plugin needs a library" : "library needs kind = plugin");
+    if (is_command && h->command[0] == '\0')
+        config_error(l, section, "kind = command needs a command");
+    if ((is_http || is_plugin) && h->command[0] != '\0')
+        config_error(l, section, "kind = %s runs no command", is_http ? "http" : "plugin");
+}

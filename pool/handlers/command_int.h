@@ -1,0 +1,17 @@
+/* Turns the standard output of an ordinary program into the output of a run. */
+#ifndef HOLDFAST_POOL_HANDLERS_COMMAND_INT_H
+#define HOLDFAST_POOL_HANDLERS_COMMAND_INT_H
+
+#include "base/text.h"
+#include "pool/pool_int.h"
+
+struct command_output {
+    struct text text; /* everything up to 512 KiB, after that only the end; the owner frees it */
+    size_t total;     /* bytes added */
+};
+
+void command_output_add(struct command_output *output, struct span bytes);
+/* Sets the session's decision to succeed with that output. */
+void command_set_success(struct session *s, const struct command_output *output);
+
+#endif

@@ -1,0 +1,38 @@
+/* Shared by the handler kinds that execute a step as one call: command, http and plugin. */
+#ifndef HOLDFAST_POOL_HANDLERS_RUNNER_INT_H
+#define HOLDFAST_POOL_HANDLERS_RUNNER_INT_H
+
+#include "pool/pool_int.h"
+
+#define DECISION_MAX_BYTES ((size_t)2 << 20)
+/* How often a running step is checked with runner_must_stop(). */
+#define STOP_POLL_US (100 * CLOCK_MS)
+
+/* If false, pass the session to step_push() unchanged. */
+bool runner_may_start(const struct session *s);
+/* An unconfirmed renewal interrupts a step only once the lease has expired locally, because these
+ * kinds cannot resume in the middle. */
+bool runner_must_stop(const struct session *s);
+/* Copies the JSON decision to the session. Resets the step arena. */
+void runner_set_decision(struct session *s, struct span decision);
+/* Marks the run for release without using an attempt. This pod skips it for `skip_us`. */
+void runner_set_unavailable(struct session *s, int64_t skip_us, struct span why);
+
+/* Threads for one handler whose steps block, so that they cannot starve the pool's workers. */
+struct runner {
+    /* Sets the session's phase; leaving it unchanged means that the step was interrupted. */
+    void (*run)(void *opaque, struct session *s);
+    void *opaque;
+    struct queue *sessions;
+    pthread_t *threads;
+    size_t thread_n;
+};
+
+/* Set `run` and `opaque` first. Logs the error and returns false if a thread cannot be created. */
+MUST_CHECK bool runner_open(struct runner *r, const char *thread_name, size_t threads);
+/* Takes the session and later passes it to step_push(). Thread: any. */
+void runner_push(struct runner *r, struct session *s);
+/* Joins the threads. Accepts a zeroed or partly opened runner. */
+void runner_close(struct runner *r);
+
+#endif
