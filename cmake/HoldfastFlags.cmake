@@ -22,8 +22,10 @@ if(SANITIZE)
     target_compile_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE} -fno-sanitize-recover=all -g)
     target_link_options(holdfast_flags INTERFACE -fsanitize=${SANITIZE})
 elseif(CMAKE_BUILD_TYPE STREQUAL "Release")
-    target_compile_options(holdfast_flags INTERFACE -O2 -g -D_FORTIFY_SOURCE=2
-        -fstack-clash-protection $<$<C_COMPILER_ID:GNU>:-fcf-protection>)
+    include(CheckCCompilerFlag)
+    check_c_compiler_flag(-fcf-protection HAVE_CF_PROTECTION) # x86 only
+    target_compile_options(holdfast_flags INTERFACE -O2 -g -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
+        -fstack-clash-protection $<$<BOOL:${HAVE_CF_PROTECTION}>:-fcf-protection>)
     string(REPLACE "-O3" "" CMAKE_C_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
     string(REPLACE "-DNDEBUG" "" CMAKE_C_FLAGS_RELEASE "${CMAKE_C_FLAGS_RELEASE}")
 endif()
