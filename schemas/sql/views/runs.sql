@@ -1,10 +1,8 @@
 -- Views for people and for checks. They only inform: nothing may be decided by them. Inputs, checkpoints and request
--- bodies are not part of any. Dropped first, so that a migration may change their columns.
-DROP VIEW IF EXISTS @schema@.stranded, @schema@.orphans, @schema@.runs_view, @schema@.operations_view,
-    @schema@.leases_view, @schema@.backlog, @schema@.unknown_operations, @schema@.failed_undos;
+-- bodies are not part of any. They are replaced in place, which keeps users' grants and dependent views: add new columns last.
 
 -- Runs that are not terminal and not in exactly one condition: held, ready, parked. Empty at every moment (I9).
-CREATE VIEW @schema@.stranded AS
+CREATE OR REPLACE VIEW @schema@.stranded AS
 SELECT r.run_id, r.tenant_id, r.task_id, r.status, x.held, x.ready, x.parked, m.at AS timer_at, r.updated_at
 FROM @schema@.agent_runs r
 LEFT JOIN @schema@.worker_leases l ON l.run_id = r.run_id
@@ -19,7 +17,7 @@ WHERE r.status IN ('pending', 'running')
 
 -- Rows that belong to nothing any more. Empty at every moment, but for the leases of cancelled runs until the next sweep,
 -- which are not shown.
-CREATE VIEW @schema@.orphans AS
+CREATE OR REPLACE VIEW @schema@.orphans AS
 SELECT 'operation' AS kind, o.operation_id AS id, r.run_id, 'not sent, and its run has ended' AS why
 FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id
 WHERE r.status NOT IN ('pending', 'running') AND NOT o.detached
@@ -37,7 +35,7 @@ SELECT 'task', k.tenant_id || '/' || k.task_id, k.active_run_id, 'its active run
 FROM @schema@.agent_tasks k LEFT JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id
 WHERE r.run_id IS NULL;
 
-CREATE VIEW @schema@.runs_view AS
+CREATE OR REPLACE VIEW @schema@.runs_view AS
 SELECT r.tenant_id, r.task_id, r.run_id, k.active_run_id = r.run_id AS is_last, r.status,
        CASE WHEN r.status NOT IN ('pending', 'running') THEN 'ended'
             WHEN l.owner IS NOT NULL AND l.expires_at > clock_timestamp() THEN 'held'
@@ -53,7 +51,7 @@ LEFT JOIN @schema@.worker_leases l ON l.run_id = r.run_id
 LEFT JOIN @schema@.ready y ON y.run_id = r.run_id
 LEFT JOIN @schema@.timers m ON m.run_id = r.run_id;
 
-CREATE VIEW @schema@.operations_view AS
+CREATE OR REPLACE VIEW @schema@.operations_view AS
 SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, r.status AS run_status, o.step_id, o.effect_version, o.tool_name,
        o.capability, o.status, o.status = 'unknown' AND o.attempts = o.attempts_not_sent AS unsent,
        o.attempts <> o.attempts_not_sent AS may_have_been_sent, o.attempts, o.attempts_not_sent, o.first_sent_at,
@@ -62,20 +60,20 @@ SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, r.status AS run_status,
 FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id;
 
 -- Leases that have an owner.
-CREATE VIEW @schema@.leases_view AS
+CREATE OR REPLACE VIEW @schema@.leases_view AS
 SELECT l.run_id, r.tenant_id, r.task_id, r.handler, r.status, l.owner, l.epoch, l.expires_at,
        l.expires_at - clock_timestamp() AS remaining, l.expires_at <= clock_timestamp() AS ran_out, r.attempts, l.updated_at
 FROM @schema@.worker_leases l JOIN @schema@.agent_runs r ON r.run_id = l.run_id
 WHERE l.owner IS NOT NULL;
 
 -- What waits to be done, by handler.
-CREATE VIEW @schema@.backlog AS
+CREATE OR REPLACE VIEW @schema@.backlog AS
 SELECT y.handler, count(*) AS ready, min(y.since) AS oldest_since, clock_timestamp() - min(y.since) AS oldest_age,
        max(y.priority) AS highest_priority
 FROM @schema@.ready y GROUP BY y.handler;
 
 -- Operations that may have been sent and whose outcome nobody knows, oldest first; what a person must look at.
-CREATE VIEW @schema@.unknown_operations AS
+CREATE OR REPLACE VIEW @schema@.unknown_operations AS
 SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, r.status AS run_status, o.step_id, o.tool_name, o.capability,
        o.attempts, o.attempts_not_sent, o.first_sent_at, clock_timestamp() - o.first_sent_at AS age, o.not_before,
        o.dispatch_owner, o.dispatch_until, o.remote_id, o.external_key, o.revision, o.updated_at,
@@ -90,7 +88,7 @@ ORDER BY o.first_sent_at;
 -- cancelled: a person took it back; accepted: the remote accepted to cancel the effect, which succeeded. due: for a minute
 -- already: no pod at work declares the tool that does it, or a later run counts on the effect. One in doubt is in
 -- unknown_operations.
-CREATE VIEW @schema@.failed_undos AS
+CREATE OR REPLACE VIEW @schema@.failed_undos AS
 SELECT o.operation_id, r.tenant_id, r.task_id, o.run_id, o.tool_name, o.undo, o.undo_state AS state,
        NULL::text AS undone_by, o.revision, o.updated_at
 FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_id
