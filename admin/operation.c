@@ -241,7 +241,7 @@ struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, str
     struct ledger_undo_act item = {.operation_id = asked.operation_id,
                                    .kind = span_of(cancel ? "remote_cancel" : "compensate"),
                                    .tool = asked.tool,
-                                   .digest = digest_span(body, a->arena),
+                                   .digest = digest_canonical(body, a->arena),
                                    .capability = asked.capability,
                                    .declaration = asked.declaration,
                                    .by = asked.who};

@@ -381,9 +381,12 @@ static void observe_lock_wait(struct db_int us)
 enum outcome fence_submit(struct fence *f, const struct fence_submit_item *items, size_t n,
                           struct arena *arena, struct fence_submit_result **ret_results)
 {
-    struct db_group group = {sealed_submit(f->seal, items, n, arena), n};
-    void *rows;
-    enum outcome o = call_items(f, &call_submit, NULL, &group, n, arena, &rows);
+    struct fence_submit_item *sealed = sealed_submit(f->seal, items, n, arena);
+    struct db_group group = {sealed, n};
+    void *rows = NULL;
+    enum outcome o = legacy_match_records(f, &sealed->of, sizeof(*sealed), n, arena);
+    if (o == OUTCOME_OK)
+        o = call_items(f, &call_submit, NULL, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
         *ret_results = rows;
     return o;
@@ -403,9 +406,12 @@ enum outcome fence_cancel(struct fence *f, const struct fence_cancel_item *items
 enum outcome fence_signal(struct fence *f, const struct fence_signal_item *items, size_t n,
                           struct arena *arena, struct fence_signal_result **ret_results)
 {
-    struct db_group group = {sealed_signal(f->seal, items, n, arena), n};
-    void *rows;
-    enum outcome o = call_items(f, &call_signal, NULL, &group, n, arena, &rows);
+    struct fence_signal_item *sealed = sealed_signal(f->seal, items, n, arena);
+    struct db_group group = {sealed, n};
+    void *rows = NULL;
+    enum outcome o = legacy_match_records(f, &sealed->of, sizeof(*sealed), n, arena);
+    if (o == OUTCOME_OK)
+        o = call_items(f, &call_signal, NULL, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
         *ret_results = rows;
     return o;
@@ -498,7 +504,11 @@ enum outcome fence_release(struct fence *f, const struct fence_lease *leases, si
 enum outcome fence_commit(struct fence *f, const struct fence_commit_batch *batch,
                           struct arena *arena, struct fence_commit_result **ret_results)
 {
-    struct fence_commit_batch sealed = sealed_commit(f->seal, batch, arena);
+    struct fence_commit_batch matched = *batch;
+    enum outcome lookup = legacy_match_intents(f, &matched, arena);
+    if (lookup != OUTCOME_OK)
+        return lookup;
+    struct fence_commit_batch sealed = sealed_commit(f->seal, &matched, arena);
     struct db_group groups[COMMIT_GROUPS] = {
         [COMMIT_ITEMS] = {sealed.items, batch->item_n},
         [COMMIT_INTENTS] = {sealed.intents, batch->intent_n},

@@ -119,6 +119,7 @@ struct fence_record {
     struct span key;          /* request key */
     bool own_key;             /* the producer's own request_id, not the record's position */
     struct span digest, source, by;
+    struct span legacy_digest; /* see struct message */
 };
 /* Of a decoded record; its memory. */
 MUST_CHECK struct fence_record fence_record_of(const struct message *m);

@@ -70,15 +70,15 @@ extern const struct db_call call_submit, call_cancel, call_signal, call_retry, c
     call_service_release, call_sweep, call_letters_sent, call_register, call_known, call_backlog;
 
 /* sealed.c: copies with sealed values, and answers with opened ones. Arena. */
-const struct fence_submit_item *sealed_submit(const struct seal *seal,
-                                              const struct fence_submit_item *items, size_t n,
-                                              struct arena *arena);
+struct fence_submit_item *sealed_submit(const struct seal *seal,
+                                        const struct fence_submit_item *items, size_t n,
+                                        struct arena *arena);
 const struct fence_cancel_item *sealed_cancel(const struct seal *seal,
                                               const struct fence_cancel_item *items, size_t n,
                                               struct arena *arena);
-const struct fence_signal_item *sealed_signal(const struct seal *seal,
-                                              const struct fence_signal_item *items, size_t n,
-                                              struct arena *arena);
+struct fence_signal_item *sealed_signal(const struct seal *seal,
+                                        const struct fence_signal_item *items, size_t n,
+                                        struct arena *arena);
 struct fence_commit_batch
 sealed_commit(const struct seal *seal, const struct fence_commit_batch *batch, struct arena *arena);
 void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, size_t n,
@@ -86,6 +86,14 @@ void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, 
 void sealed_open_committed(const struct seal *seal, const struct fence_commit_batch *batch,
                            struct fence_commit_result *rows, struct arena *arena);
 void sealed_open_missing(const struct seal *seal, struct fence_sweep *row, struct arena *arena);
+
+/* calls/legacy_digests.c: gives replays the digest under which release 0.1.0 stored them. The
+ * records are `stride` bytes apart and change in place; the batch gets a copy of its intents. */
+extern const struct db_call call_legacy_digests;
+MUST_CHECK enum outcome legacy_match_records(struct fence *f, struct fence_record *first,
+                                             size_t stride, size_t count, struct arena *arena);
+MUST_CHECK enum outcome legacy_match_intents(struct fence *f, struct fence_commit_batch *batch,
+                                             struct arena *arena);
 
 /* All of them. */
 extern const struct db_call *const fence_calls[];

@@ -9,6 +9,7 @@ struct fence_record fence_record_of(const struct message *m)
         .key = m->request_key,
         .own_key = m->own_key,
         .digest = m->digest,
+        .legacy_digest = m->legacy_digest,
         .source = m->source,
         .by = m->by,
     };

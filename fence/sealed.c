@@ -13,9 +13,9 @@ static struct span sealed_run(const struct seal *seal, struct span value, struct
                : seal_value(seal, value, seal_run_place(run, what, arena), arena);
 }
 
-const struct fence_submit_item *sealed_submit(const struct seal *seal,
-                                              const struct fence_submit_item *items, size_t n,
-                                              struct arena *arena)
+struct fence_submit_item *sealed_submit(const struct seal *seal,
+                                        const struct fence_submit_item *items, size_t n,
+                                        struct arena *arena)
 {
     struct fence_submit_item *made = arena_array(arena, n + 1, sizeof(*made));
     for (size_t i = 0; i < n; i++) {
@@ -50,9 +50,9 @@ const struct fence_cancel_item *sealed_cancel(const struct seal *seal,
     return made;
 }
 
-const struct fence_signal_item *sealed_signal(const struct seal *seal,
-                                              const struct fence_signal_item *items, size_t n,
-                                              struct arena *arena)
+struct fence_signal_item *sealed_signal(const struct seal *seal,
+                                        const struct fence_signal_item *items, size_t n,
+                                        struct arena *arena)
 {
     struct fence_signal_item *made = arena_array(arena, n + 1, sizeof(*made));
     for (size_t i = 0; i < n; i++) {

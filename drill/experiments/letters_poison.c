@@ -13,7 +13,7 @@ static bool put_poison(struct letter *l, const char *key)
         "this is no JSON",
         "{\"task_id\":\"nul\",\"handler\":\"plan\",\"input\":{\"a\":\"\\u0000\"}}",
         "{\"task_id\":\"typo\",\"handler\":\"plan\",\"inptu\":{}}",
-        "{\"task_id\":\"big\",\"handler\":\"plan\",\"input\":{\"n\":9007199254740993}}",
+        "{\"task_id\":\"big\",\"handler\":\"plan\",\"input\":{\"n\":1e999}}",
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++)
         if (!record_put(l, "tasks", key, span_of(texts[i])))

@@ -196,6 +196,7 @@ static const struct db_param backlog_params[] = {DB_SCALAR(struct fence_backlog_
 const struct db_call call_backlog = DB_CALL("backlog", backlog_params, backlog_columns, DB_READ);
 
 const struct db_call *const fence_calls[] = {
+    &call_legacy_digests,
     &call_submit,        &call_cancel,          &call_signal,       &call_retry,
     &call_acquire,       &call_claim,           &call_renew,        &call_release,
     &call_commit,        &call_sweep,           &call_register,     &call_service_acquire,

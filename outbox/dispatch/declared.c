@@ -48,7 +48,7 @@ bool declared_body(struct dispatch *d, const struct config_tool *tool, const cha
         return false;
     }
     d->body = canon_write(request, d->arena);
-    struct digest digest = digest_bytes(d->body);
+    struct digest digest = digest_bytes(canon_by_value(d->body, d->arena));
     if (!span_eq_text(d->claim.request_digest, digest.text)) {
         return false;
     }

@@ -76,7 +76,8 @@ static bool contains(const struct json_value *have, const struct json_value *wan
         }
         return true;
     }
-    return span_eq(canon_write(have, arena), canon_write(want, arena));
+    return span_eq(canon_by_value(canon_write(have, arena), arena),
+                   canon_by_value(canon_write(want, arena), arena));
 }
 
 static bool is_text(const struct json_value *found, const char *pointer, struct span want)

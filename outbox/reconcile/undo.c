@@ -101,7 +101,7 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
         return false;
     }
     ret->body.text = body;
-    ret->digest = digest_span(body, arena);
+    ret->digest = digest_canonical(body, arena);
     ret->capability = config_capability_word(by->config->capability);
     ret->declaration.text = tool_declaration(by->config, arena);
     return true;

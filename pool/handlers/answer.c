@@ -187,7 +187,7 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
         .step = arena_dup(r->arena, step),
         .version = (int32_t)version,
         .tool = tool->name,
-        .digest = digest_span(body, r->arena),
+        .digest = digest_canonical(body, r->arena),
         .body = {body},
         .capability = tool->capability,
         .declaration = {tool->declaration},

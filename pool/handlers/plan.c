@@ -198,7 +198,7 @@ static bool add_intent(struct evaluation *e, size_t index)
         .operation_id = operation_id,
         .step = step->id,
         .tool = step->tool,
-        .digest = digest_span(body, e->arena),
+        .digest = digest_canonical(body, e->arena),
         .body = body,
         .capability = tool->capability,
         .declaration = tool->declaration,

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "schemas/codec/canon_int.h"
+#include "schemas/codec/decimal.h"
 #include "schemas/codec/json_int.h"
 
 /* ---- output ---- */
@@ -65,72 +66,83 @@ void canon_text(struct canon_out *out, struct span s)
     canon_bytes(out, "\"", 1);
 }
 
-/* ---- 3.2.2.3: numbers as ECMAScript prints them ---- */
-
-struct decimal {
-    char digits[24]; /* no leading or trailing zeros */
-    int count;
-    int point; /* the value is 0.DIGITS times ten to this power */
-};
-
-/* Reads the spelling of the JSON library's writer, which finds the shortest digits. */
-static struct decimal decimal_of(double v)
-{
-    char text[64];
-    size_t n = json_shortest_double(v, text, sizeof(text));
-    struct decimal d = {.count = 0, .point = 0};
-    bool seen_point = false;
-    size_t i = 0;
-    for (; i < n && text[i] != 'e' && text[i] != 'E'; i++) {
-        if (text[i] == '.') {
-            seen_point = true;
-            continue;
-        }
-        bool leading_zero = text[i] == '0' && d.count == 0;
-        if (!leading_zero) {
-            CHECK(d.count < (int)sizeof(d.digits));
-            d.digits[d.count++] = text[i];
-        }
-        if (!seen_point && !leading_zero)
-            d.point++;
-        else if (seen_point && leading_zero)
-            d.point--;
-    }
-    if (i < n)
-        d.point += (int)strtol(text + i + 1, NULL, 10);
-    while (d.count > 1 && d.digits[d.count - 1] == '0')
-        d.count--;
-    return d;
-}
-
-static int write_decimal(const struct decimal *d, char *out, size_t size)
-{
-    int k = d->count, n = d->point;
-    if (k <= n && n <= 21) /* 12300 */
-        return snprintf(out, size, "%.*s%.*s", k, d->digits, n - k, "000000000000000000000");
-    if (0 < n && n <= 21) /* 1.23 */
-        return snprintf(out, size, "%.*s.%.*s", n, d->digits, k - n, d->digits + n);
-    if (-6 < n && n <= 0) /* 0.00123 */
-        return snprintf(out, size, "0.%.*s%.*s", -n, "00000", k, d->digits);
-    int e = n - 1;
-    char sign = e < 0 ? '-' : '+';
-    if (k == 1)
-        return snprintf(out, size, "%ce%c%d", d->digits[0], sign, abs(e));
-    return snprintf(out, size, "%c.%.*se%c%d", d->digits[0], k - 1, d->digits + 1, sign, abs(e));
-}
+/* ---- numbers ---- */
 
 size_t canon_number(double v, char ret[CANON_NUMBER_SIZE])
 {
-    CHECK(isfinite(v));
-    int64_t whole;
-    if (json_whole(v, &whole)) /* also turns -0 into 0 */
-        return (size_t)snprintf(ret, CANON_NUMBER_SIZE, "%lld", (long long)whole);
-    struct decimal d = decimal_of(fabs(v));
-    size_t sign = v < 0 ? 1 : 0;
-    ret[0] = '-';
-    int n = write_decimal(&d, ret + sign, CANON_NUMBER_SIZE - sign);
-    CHECK(n > 0 && (size_t)n < CANON_NUMBER_SIZE - sign);
-    return sign + (size_t)n;
+    struct decimal d;
+    char text[DECIMAL_TEXT_SIZE];
+    decimal_from_double(v, &d);
+    size_t n = decimal_format_value(&d, text);
+    CHECK(n < CANON_NUMBER_SIZE);
+    memcpy(ret, text, n + 1);
+    return n;
+}
+
+static void write_number(struct canon_out *out, const struct json_value *v)
+{
+    char buf[JSON_NUMBER_SIZE], text[DECIMAL_TEXT_SIZE];
+    struct span number = json_number_text(v, buf);
+    struct decimal d;
+    if (!decimal_parse(number, &d))
+        canon_bytes(out, number.p, number.n);
+    else if (d.point <= -6) /* 1e-7, as 0.1.0 sent it: a repeated call must have the same bytes */
+        canon_bytes(out, text, decimal_format_value(&d, text));
+    else
+        canon_bytes(out, text, decimal_format_plain(&d, text));
+}
+
+/* The next number of a JSON text at or after *at, which moves past it; empty at the end. */
+static struct span next_number(struct span json, size_t *at)
+{
+    size_t i = *at;
+    for (; i < json.n && json.p[i] != '-' && (json.p[i] < '0' || json.p[i] > '9'); i++)
+        if (json.p[i] == '"')
+            for (i++; i < json.n && json.p[i] != '"'; i++)
+                i += json.p[i] == '\\';
+    if (i >= json.n)
+        return SPAN_NULL;
+    for (*at = i; *at < json.n && memchr("0123456789.-+eE", json.p[*at], 15) != NULL;)
+        ++*at;
+    return (struct span){json.p + i, *at - i};
+}
+
+/* Returns `json` itself, without allocating, if no number changes. */
+static struct span respell_numbers(struct span json, bool round, struct arena *arena)
+{
+    struct canon_out out = {.arena = arena};
+    size_t at = 0, copied = 0;
+    for (struct span number; (number = next_number(json, &at)).n > 0;) {
+        struct decimal d;
+        char text[DECIMAL_TEXT_SIZE];
+        if (!decimal_parse(number, &d))
+            continue;
+        size_t n = decimal_format_value(&d, text);
+        double nearest = round ? json_nearest_double(text) : 0;
+        if (round && fabs(nearest) <= (double)JSON_SAFE_INTEGER) /* 0.1.0 refused larger ones */
+            n = canon_number(nearest, text);
+        if (span_eq(number, (struct span){text, n}))
+            continue;
+        canon_bytes(&out, json.p + copied, at - number.n - copied);
+        canon_bytes(&out, text, n);
+        copied = at;
+    }
+    if (copied == 0)
+        return json;
+    canon_bytes(&out, json.p + copied, json.n - copied);
+    return canon_end(&out);
+}
+
+struct span canon_by_value(struct span canonical, struct arena *arena)
+{
+    return respell_numbers(canonical, false, arena);
+}
+
+struct span canon_rounded(struct span canonical, struct arena *arena)
+{
+    struct span exact = canon_by_value(canonical, arena);
+    struct span rounded = respell_numbers(exact, true, arena);
+    return rounded.p == exact.p ? SPAN_NULL : rounded;
 }
 
 /* ---- 3.2.3: members in the order of their keys' UTF-16 code units ---- */
@@ -203,7 +215,6 @@ static void write_array(struct canon_out *out, const struct json_value *v)
 
 static void write_value(struct canon_out *out, const struct json_value *v)
 {
-    char number[CANON_NUMBER_SIZE];
     switch (json_kind(v)) {
     case JSON_NULL:
         canon_bytes(out, "null", 4);
@@ -212,7 +223,7 @@ static void write_value(struct canon_out *out, const struct json_value *v)
         canon_bytes(out, json_bool(v) ? "true" : "false", json_bool(v) ? 4 : 5);
         return;
     case JSON_NUMBER:
-        canon_bytes(out, number, canon_number(json_number(v), number));
+        write_number(out, v);
         return;
     case JSON_STRING:
         canon_text(out, json_text(v));
@@ -262,7 +273,12 @@ struct digest digest_bytes(struct span bytes)
 
 struct digest digest_json(const struct json_value *v, struct arena *arena)
 {
-    return digest_bytes(canon_write(v, arena));
+    return digest_bytes(canon_by_value(canon_write(v, arena), arena));
+}
+
+struct span digest_canonical(struct span canonical, struct arena *arena)
+{
+    return digest_span(canon_by_value(canonical, arena), arena);
 }
 
 struct span digest_span(struct span bytes, struct arena *arena)

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <yyjson.h>
 
+#include "schemas/codec/decimal.h"
 #include "schemas/codec/json_int.h"
 
 /* struct json_value is yyjson_val and struct json_node is yyjson_mut_val under another name: no
@@ -91,6 +92,7 @@ struct checker {
     struct json_error *error;
     int max_depth;
     bool any_number;
+    size_t *growth; /* bytes that numbers gain when written without an exponent */
 };
 
 static bool refuse(const struct checker *c, enum reject_reason reason, const struct json_place *at,
@@ -101,27 +103,28 @@ static bool refuse(const struct checker *c, enum reject_reason reason, const str
                        SPAN_ARG(place), what);
 }
 
+/* jsonb would return 1e3 as the integer 1000, so such a float is respelled 1000.0 here. It also
+ * expands every exponent on output, which must not turn a small document into a huge one. */
 static bool check_number(const struct checker *c, yyjson_val *v, const struct json_place *at)
 {
-    bool fits = true;
-    if (yyjson_is_uint(v))
-        fits = yyjson_get_uint(v) <= (uint64_t)JSON_SAFE_INTEGER;
-    else if (yyjson_is_sint(v))
-        fits = yyjson_get_sint(v) >= -JSON_SAFE_INTEGER && yyjson_get_sint(v) <= JSON_SAFE_INTEGER;
-    else if (yyjson_is_real(v)) {
-        double d = yyjson_get_real(v);
-        if (!isfinite(d))
-            return refuse(c, REJECT_BAD_NUMBER, at,
-                          "NaN and infinities are not JSON; send null or a text");
-        fits = fabs(d) <= (double)JSON_SAFE_INTEGER;
-    } else
-        fits = false; /* kept raw by the reader: larger than a double */
-    if (fits || c->any_number)
+    enum { USUAL_LENGTH = 32, MAX_GROWTH = 1 << 20 };
+    struct span text = {yyjson_get_raw(v), yyjson_get_len(v)};
+    if (text.p == NULL || (text.n <= DECIMAL_MAX_DIGITS && strpbrk(text.p, "eE") == NULL))
         return true;
-    return refuse(
-        c, REJECT_BAD_NUMBER, at,
-        "the number is beyond +-9007199254740991 (2^53 - 1), which not every reader keeps exactly; "
-        "send it as a text");
+    struct decimal d;
+    if (!decimal_parse(text, &d))
+        return c->any_number || refuse(c, REJECT_BAD_NUMBER, at,
+                                       "the number has more than 400 digits when written without "
+                                       "an exponent; send it as a string");
+    char plain[DECIMAL_TEXT_SIZE];
+    size_t n = decimal_format_plain(&d, plain);
+    if (n > text.n + USUAL_LENGTH && (*c->growth += n - text.n) > MAX_GROWTH)
+        return c->any_number || refuse(c, REJECT_BAD_NUMBER, at,
+                                       "writing out the exponents would add more than 1 MiB to "
+                                       "the document; send these numbers as strings");
+    if (d.count <= d.point)
+        yyjson_set_raw(v, arena_dup_text(c->arena, (struct span){plain, n}), n);
+    return true;
 }
 
 static bool check_text(const struct checker *c, struct span text, const struct json_place *at)
@@ -215,8 +218,9 @@ static bool check_value(const struct checker *c, yyjson_val *v, const struct jso
 bool json_check(const struct json_value *v, const struct json_limits *limits, struct arena *arena,
                 struct json_error *ret_error)
 {
+    size_t growth = 0;
     struct checker c = {arena, ret_error, json_depth_limit(limits),
-                        limits != NULL && limits->any_number};
+                        limits != NULL && limits->any_number, &growth};
     return check_value(&c, val(v), NULL, 0);
 }
 
@@ -231,6 +235,18 @@ bool json_size_ok(struct span text, const struct json_limits *limits, struct are
                        "%zu bytes are more than the allowed %zu", text.n, limits->max_bytes);
 }
 
+/* Python's json module writes these by default. */
+static const char *non_finite_advice(struct span text, size_t at)
+{
+    at += at < text.n && text.p[at] == '-';
+    struct span rest = at < text.n ? (struct span){text.p + at, text.n - at} : SPAN_NULL;
+    if (span_starts_with(rest, SPAN_LIT("NaN")))
+        return "NaN is not a JSON number; send null or a string";
+    if (span_starts_with(rest, SPAN_LIT("Infinity")))
+        return "Infinity is not a JSON number; send null or a string";
+    return NULL;
+}
+
 static bool refuse_syntax(const yyjson_read_err *err, struct span text, size_t skipped,
                           struct arena *arena, struct json_error *ret_error)
 {
@@ -240,12 +256,13 @@ static bool refuse_syntax(const yyjson_read_err *err, struct span text, size_t s
         line += newline ? 1 : 0;
         column = newline ? 1 : column + 1;
     }
+    const char *advice = non_finite_advice(text, at);
     char *place = arena_printf(arena, "byte %zu", at);
     enum reject_reason reason =
         err->code == YYJSON_READ_ERROR_INVALID_STRING ? REJECT_BAD_TEXT : REJECT_NOT_JSON;
     return json_refuse(ret_error, arena, reason, span_of(place),
                        "not valid JSON at byte %zu (line %zu, column %zu): %s", at, line, column,
-                       err->msg);
+                       advice != NULL ? advice : err->msg);
 }
 
 bool json_parse(struct span text, const struct json_limits *limits, struct arena *arena,
@@ -262,10 +279,9 @@ bool json_parse(struct span text, const struct json_limits *limits, struct arena
         return json_refuse(ret_error, arena, REJECT_NOT_JSON, SPAN_LIT("byte 0"),
                            "there is no JSON in an empty text");
 
-    bool any_number = limits != NULL && limits->any_number;
     yyjson_alc alc = alc_of(arena);
     yyjson_read_err err;
-    yyjson_read_flag flags = any_number ? YYJSON_READ_NOFLAG : YYJSON_READ_BIGNUM_AS_RAW;
+    yyjson_read_flag flags = YYJSON_READ_NUMBER_AS_RAW;
     /* The reader writes only into its own copy unless told otherwise; the cast is its interface's.
      */
     yyjson_doc *doc = yyjson_read_opts((char *)(uintptr_t)body.p, body.n, flags, &alc, &err);
@@ -318,16 +334,34 @@ struct span json_text(const struct json_value *v)
     return yyjson_is_str(val(v)) ? span_of_val(val(v)) : SPAN_NULL;
 }
 
+double json_nearest_double(const char *number)
+{
+    yyjson_val v;
+    if (yyjson_read_number(number, &v, YYJSON_READ_ALLOW_INF_AND_NAN, NULL, NULL) == NULL)
+        return NAN;
+    return yyjson_get_num(&v);
+}
+
 double json_number(const struct json_value *v)
 {
-    return yyjson_get_num(val(v));
+    const char *raw = yyjson_get_raw(val(v));
+    return raw != NULL ? json_nearest_double(raw) : yyjson_get_num(val(v));
+}
+
+struct span json_number_text(const struct json_value *v, char buf[JSON_NUMBER_SIZE])
+{
+    if (yyjson_is_raw(val(v)))
+        return (struct span){yyjson_get_raw(val(v)), yyjson_get_len(val(v))};
+    if (yyjson_is_real(val(v)))
+        json_shortest_double(yyjson_get_real(val(v)), buf, JSON_NUMBER_SIZE);
+    else
+        snprintf(buf, JSON_NUMBER_SIZE, "%lld", (long long)yyjson_get_sint(val(v)));
+    return span_of(buf);
 }
 
 bool json_integer(const struct json_value *v, int64_t *ret)
 {
-    if (!yyjson_is_num(val(v)))
-        return false;
-    return json_whole(yyjson_get_num(val(v)), ret);
+    return json_is(v, JSON_NUMBER) && json_whole(json_number(v), ret);
 }
 
 size_t json_count(const struct json_value *v)

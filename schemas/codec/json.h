@@ -32,8 +32,7 @@ enum json_kind { JSON_NULL, JSON_BOOL, JSON_NUMBER, JSON_STRING, JSON_ARRAY, JSO
 struct json_limits {
     size_t max_bytes; /* of the text; 0: no limit */
     int max_depth;    /* nested arrays and objects, at most JSON_MAX_DEPTH; 0: JSON_MAX_DEPTH */
-    bool any_number;  /* also numbers beyond +-(2^53 - 1): only for texts that are never stored or
-                         digested */
+    bool any_number;  /* also numbers of more than 400 digits, for texts that are only read */
 };
 
 /* Why a text was refused. Both spans end in NUL, so that .p prints. */
@@ -45,8 +44,9 @@ struct json_error {
 
 /*
  * Parses one JSON text (RFC 8259, UTF-8; blanks around it and a byte-order mark before it are
- * fine). Refuses what jsonb or I-JSON cannot hold: a key twice in one object, numbers beyond
- * +-(2^53 - 1) however they are spelled, NaN and infinities, U+0000, lone surrogates, bad UTF-8,
+ * fine). Numbers keep every digit and their integer or float type, also through jsonb if what is
+ * stored is json_write() of the value. Refuses a key twice in one object, numbers of more than 400
+ * digits, NaN and infinities, U+0000, lone surrogates, bad UTF-8,
  * too deep, too large. limits NULL: the strict defaults without a size limit. False: *ret_error is
  * set and *ret is the value that was refused where the text could at least be read (so that an
  * identity in it can be shown), else NULL.
@@ -68,7 +68,7 @@ bool json_is(const struct json_value *v,
 bool json_bool(const struct json_value *v); /* false unless true */
 struct span
 json_text(const struct json_value *v);          /* of a string; the null span for any other kind */
-double json_number(const struct json_value *v); /* 0 for any other kind */
+double json_number(const struct json_value *v); /* the nearest double; 0 for any other kind */
 /* True and *ret set if v is a number with an integral value of at most 2^53 - 1 (also spelled 3.0
  * or 3e0). */
 MUST_CHECK bool json_integer(const struct json_value *v, int64_t *ret);
@@ -119,8 +119,7 @@ struct json_node *json_new_object(struct json_builder *b);
 struct json_node *json_new_array(struct json_builder *b);
 struct json_node *json_new_null(struct json_builder *b);
 struct json_node *json_new_bool(struct json_builder *b, bool v);
-struct json_node *json_new_integer(struct json_builder *b,
-                                   int64_t v); /* beyond 2^53 - 1: write it as text */
+struct json_node *json_new_integer(struct json_builder *b, int64_t v);
 struct json_node *json_new_number(struct json_builder *b, double v); /* finite: CHECKed */
 struct json_node *json_new_text(struct json_builder *b,
                                 struct span v); /* UTF-8; the null span makes null */

@@ -37,5 +37,11 @@ static inline bool json_whole(double d, int64_t *ret)
 
 /* The shortest decimal that reads back as d, in some JSON spelling; returns its length. */
 size_t json_shortest_double(double d, char *buf, size_t size);
+/* The double nearest to a NUL-terminated JSON number; infinite if out of range. */
+double json_nearest_double(const char *number);
+
+enum { JSON_NUMBER_SIZE = 40 };
+/* The exact spelling of a number, NUL-terminated, borrowed from v or written to buf. */
+struct span json_number_text(const struct json_value *v, char buf[JSON_NUMBER_SIZE]);
 
 #endif

@@ -2,7 +2,11 @@
 
 bool json_is_ref(const struct json_value *v)
 {
-    return json_is(v, JSON_OBJECT) && json_get(v, "$ref") != NULL;
+    struct span target = json_text(json_get(v, "$ref"));
+    /* The last two are likely typing mistakes, which must be reported and not sent. */
+    return span_starts_with(target, SPAN_LIT("/")) ||
+           span_starts_with(target, SPAN_LIT("steps/")) ||
+           span_starts_with(target, SPAN_LIT("#/steps/"));
 }
 
 struct span json_ref_pointer(const struct json_value *v)

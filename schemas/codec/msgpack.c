@@ -1,10 +1,16 @@
 #include "schemas/codec/msgpack.h"
 
-#include <math.h>
+#include <errno.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/text.h"
+#include "base/memory.h"
+#include "schemas/codec/decimal.h"
 #include "schemas/codec/json_int.h"
+#include "schemas/codec/rfc3339.h"
 
 /* msgpack-c's parser is instantiated here with our own callbacks and our own depth: its ready-made
  * one builds objects that would only be copied again, and stops at a depth of 32. */
@@ -83,13 +89,16 @@ static bool scan_header(struct scan *s, struct item *ret)
         *ret = (struct item){ITEM_SCALAR, (size_t)1 << (c - 0xcc)};
     else if (c >= 0xd0 && c <= 0xd3)
         *ret = (struct item){ITEM_SCALAR, (size_t)1 << (c - 0xd0)};
-    else if ((c >= 0xc7 && c <= 0xc9) || (c >= 0xd4 && c <= 0xd8))
-        *ret = (struct item){ITEM_EXT, 0};
+    else if (c >= 0xd4 && c <= 0xd8)
+        *ret = (struct item){ITEM_EXT, (size_t)1 << (c - 0xd4)};
     else if (c == 0xc1)
         *ret = (struct item){ITEM_INVALID, 0};
     else if (c >= 0xc4 && c <= 0xc6) {
         ret->kind = ITEM_BIN;
         return big_endian(s, (size_t)1 << (c - 0xc4), &ret->length);
+    } else if (c >= 0xc7 && c <= 0xc9) {
+        ret->kind = ITEM_EXT;
+        return big_endian(s, (size_t)1 << (c - 0xc7), &ret->length);
     } else if (c >= 0xd9 && c <= 0xdb) {
         ret->kind = ITEM_TEXT;
         return big_endian(s, (size_t)1 << (c - 0xd9), &ret->length);
@@ -133,6 +142,53 @@ static bool scan_scalar(struct scan *s, const struct item *item, const struct js
     return true;
 }
 
+enum { TIMESTAMP_SIZE = RFC3339_SIZE + 3 };
+
+static uint64_t read_unsigned(const char *p, size_t n)
+{
+    uint64_t v = 0;
+    for (size_t i = 0; i < n; i++)
+        v = v << 8 | (unsigned char)p[i];
+    return v;
+}
+
+/* `ext` starts with the type byte. False: not a timestamp of the years 1 to 9999. */
+static bool format_timestamp(struct span ext, char ret[TIMESTAMP_SIZE])
+{
+    if ((ext.n != 5 && ext.n != 9 && ext.n != 13) || ext.p[0] != '\xff')
+        return false;
+    uint64_t head = read_unsigned(ext.p + 1, ext.n == 9 ? 8 : 4);
+    uint64_t ns = ext.n == 13 ? head : head >> 34;
+    int64_t seconds = (int64_t)(ext.n == 13 ? read_unsigned(ext.p + 5, 8) : head & 0x3ffffffff);
+    if (ns > 999999999 || seconds < RFC3339_MIN_US / 1000000 || seconds > RFC3339_MAX_US / 1000000)
+        return false;
+    rfc3339_format(seconds * 1000000 + (int64_t)(ns / 1000), ret);
+    if (ns % 1000 != 0)
+        snprintf(ret + RFC3339_SIZE - 2, 5, "%03uZ", (unsigned)(ns % 1000));
+    return true;
+}
+
+/* How msgpackr writes JavaScript's undefined. */
+static bool is_undefined(struct span ext)
+{
+    return span_eq(ext, SPAN_LIT("\0\0"));
+}
+
+static bool scan_binary(struct scan *s, const struct item *item, const struct json_place *place)
+{
+    bool is_ext = item->kind == ITEM_EXT;
+    struct span data = {(const char *)s->bytes + s->at, item->length + is_ext};
+    char time[TIMESTAMP_SIZE];
+    if (s->n - s->at < data.n)
+        return refuse(s, REJECT_NOT_MSGPACK, place, "the MessagePack ends inside binary data");
+    if (is_ext && !is_undefined(data) && !format_timestamp(data, time))
+        return refuse(s, REJECT_NOT_MSGPACK, place,
+                      "the only MessagePack extension supported is a timestamp of the years 1 to "
+                      "9999; send a string");
+    s->at += data.n;
+    return true;
+}
+
 static bool scan_value(struct scan *s, const struct json_place *place, int depth);
 
 static bool scan_key(struct scan *s, const struct json_place *object, struct span *ret)
@@ -141,7 +197,8 @@ static bool scan_key(struct scan *s, const struct json_place *object, struct spa
     if (!scan_header(s, &item))
         return refuse(s, REJECT_NOT_MSGPACK, object, "the MessagePack ends in the middle of a map");
     if (item.kind != ITEM_TEXT)
-        return refuse(s, REJECT_NOT_MSGPACK, object, "a key of this map is not a text");
+        return refuse(s, REJECT_NOT_MSGPACK, object,
+                      "a key of this map is not a text; convert the keys to strings");
     return scan_text(s, item.length, object, ret);
 }
 
@@ -180,12 +237,8 @@ static bool scan_value(struct scan *s, const struct json_place *place, int depth
     case ITEM_MAP:
         return scan_items(s, &item, place, depth);
     case ITEM_BIN:
-        return refuse(s, REJECT_NOT_MSGPACK, place,
-                      "binary data has no place here; send it as a base64 text");
     case ITEM_EXT:
-        return refuse(
-            s, REJECT_NOT_MSGPACK, place,
-            "MessagePack extension types (timestamps too) are not supported; send a text");
+        return scan_binary(s, &item, place);
     case ITEM_INVALID:
         break;
     }
@@ -196,8 +249,13 @@ static bool scan_value(struct scan *s, const struct json_place *place, int depth
 
 struct part {
     struct span text; /* of a text: keys need it */
-    struct json_node *node;
+    struct json_node *node; /* NULL: undefined */
 };
+
+static struct json_node *node_or_null(struct json_builder *b, struct part part)
+{
+    return part.node != NULL ? part.node : json_new_null(b);
+}
 
 #define msgpack_unpack_struct(name) struct unpack##name
 #define msgpack_unpack_func(ret, name) static ret unpack##name
@@ -228,15 +286,17 @@ INTEGER_CALLBACK(int64, int64_t)
 
 static int unpack_on_uint64(struct json_builder **b, uint64_t v, struct part *o)
 {
-    /* What does not fit int64 is out of bounds either way; json_check says so with its place. */
-    *o = (struct part){SPAN_NULL, v <= INT64_MAX ? json_new_integer(*b, (int64_t)v)
-                                                 : json_new_number(*b, (double)v)};
+    char text[JSON_NUMBER_SIZE];
+    snprintf(text, sizeof(text), "%llu", (unsigned long long)v);
+    *o = (struct part){SPAN_NULL, json_new_raw(*b, span_of(text))};
     return 0;
 }
 
 static int unpack_on_double(struct json_builder **b, double v, struct part *o)
 {
-    *o = (struct part){SPAN_NULL, json_new_number(*b, v)};
+    char text[JSON_NUMBER_SIZE];
+    json_shortest_double(v, text, sizeof(text));
+    *o = (struct part){SPAN_NULL, json_new_raw(*b, span_of(text))};
     return 0;
 }
 
@@ -272,7 +332,7 @@ static int unpack_on_array(struct json_builder **b, unsigned int n, struct part 
 
 static int unpack_on_array_item(struct json_builder **b, struct part *array, struct part item)
 {
-    json_push(*b, array->node, item.node);
+    json_push(*b, array->node, node_or_null(*b, item));
     return 0;
 }
 
@@ -286,7 +346,8 @@ static int unpack_on_map(struct json_builder **b, unsigned int n, struct part *o
 static int unpack_on_map_item(struct json_builder **b, struct part *map, struct part key,
                               struct part item)
 {
-    json_put(*b, map->node, key.text, item.node);
+    if (item.node != NULL)
+        json_put(*b, map->node, key.text, item.node);
     return 0;
 }
 
@@ -302,14 +363,22 @@ static int unpack_on_str(struct json_builder **b, const char *base, const char *
 static int unpack_on_bin(struct json_builder **b, const char *base, const char *p, unsigned int n,
                          struct part *o)
 {
-    (void)b, (void)base, (void)p, (void)n, (void)o;
-    return -1;
+    (void)base;
+    unsigned char *base64 = memory_new((size_t)n / 3 + 2, 4);
+    EVP_EncodeBlock(base64, (const unsigned char *)p, (int)n);
+    *o = (struct part){SPAN_NULL, json_new_text(*b, span_of((const char *)base64))};
+    free(base64);
+    return 0;
 }
 
 static int unpack_on_ext(struct json_builder **b, const char *base, const char *p, unsigned int n,
                          struct part *o)
 {
-    return unpack_on_bin(b, base, p, n, o);
+    (void)base;
+    char time[TIMESTAMP_SIZE];
+    bool is_time = format_timestamp((struct span){p, n}, time);
+    *o = (struct part){SPAN_NULL, is_time ? json_new_text(*b, span_of(time)) : NULL};
+    return 0;
 }
 
 #include <msgpack/unpack_template.h>
@@ -333,7 +402,7 @@ bool msgpack_parse(struct span bytes, const struct json_limits *limits, struct a
     size_t at = 0;
     int done = unpack_execute(&context, bytes.p, bytes.n, &at);
     CHECK(done == 1 && at == bytes.n); /* the scan and the parser must agree */
-    *ret = json_seal(b, unpack_data(&context).node);
+    *ret = json_seal(b, node_or_null(b, unpack_data(&context)));
     return json_check(*ret, limits, arena, ret_error);
 }
 
@@ -347,9 +416,36 @@ bool msgpack_is_map(struct span bytes)
 
 /* ---- write ---- */
 
+static bool pack_integer(msgpack_packer *pk, const char *text)
+{
+    errno = 0;
+    if (text[0] == '-') {
+        int64_t v = strtoll(text, NULL, 10);
+        return errno == 0 && msgpack_pack_int64(pk, v) == 0;
+    }
+    uint64_t v = strtoull(text, NULL, 10);
+    return errno == 0 && msgpack_pack_uint64(pk, v) == 0;
+}
+
+static void pack_number(msgpack_packer *pk, const struct json_value *v)
+{
+    char buf[JSON_NUMBER_SIZE];
+    struct span text = json_number_text(v, buf);
+    struct decimal d;
+    double real;
+    bool parsed = decimal_parse(text, &d);
+    if (parsed && d.scale == 0 && pack_integer(pk, text.p))
+        return;
+    if (parsed && d.scale > 0 && decimal_to_double(&d, &real)) {
+        msgpack_pack_double(pk, real);
+        return;
+    }
+    msgpack_pack_str(pk, text.n);
+    msgpack_pack_str_body(pk, text.p, text.n);
+}
+
 static void pack_value(msgpack_packer *pk, const struct json_value *v)
 {
-    int64_t integer;
     struct span text = json_text(v);
     struct json_iter it = json_iter(v);
     switch (json_kind(v)) {
@@ -360,10 +456,7 @@ static void pack_value(msgpack_packer *pk, const struct json_value *v)
         json_bool(v) ? msgpack_pack_true(pk) : msgpack_pack_false(pk);
         return;
     case JSON_NUMBER:
-        if (json_integer(v, &integer))
-            msgpack_pack_int64(pk, integer);
-        else
-            msgpack_pack_double(pk, json_number(v));
+        pack_number(pk, v);
         return;
     case JSON_STRING:
         msgpack_pack_str(pk, text.n);

@@ -358,7 +358,10 @@ static bool decode(const struct raw_record *record, const struct message_limits 
     read_trace(record, arena, m);
     if (m->type != MESSAGE_SUBMIT)
         m->record = message_record(m, arena);
-    m->digest = digest_span(message_canonical(m, true, arena), arena);
+    struct span content = canon_by_value(message_canonical(m, true, arena), arena);
+    struct span rounded = canon_rounded(content, arena);
+    m->digest = digest_span(content, arena);
+    m->legacy_digest = span_is_null(rounded) ? SPAN_NULL : digest_span(rounded, arena);
     return true;
 }
 

@@ -76,6 +76,7 @@ struct message {
     bool own_key;            /* request_key is the producer's */
     struct span digest;      /* over the canonical record, defaults filled in; see below */
     struct span source;      /* "<topic>/<partition>/<offset>/<timestamp ms>" */
+    struct span legacy_digest; /* as release 0.1.0 computed it; the null span: the same */
     struct span by;
     struct span record; /* of a cancel, retry or signal: message_record(), kept while it waits */
     struct span

@@ -16,7 +16,7 @@ DECLARE
         "service_acquire": "w", "service_renew": "w", "service_release": "w",
         "presence_join": "w", "presence_leave": "w", "presence_check": "w",
         "events_read": "w", "events_delete": "w", "relay_position": "wov", "relay_checked": "w",
-        "relay_doubt": "w",
+        "relay_doubt": "w", "legacy_digests": "wo",
         "relay_share": "w", "barrier": "w",
 
         "gate_status": "wov", "gate_close": "wo", "gate_open": "o",

@@ -39,8 +39,15 @@ static inline void fuzz_value(const struct json_value *v, struct arena *arena)
     CHECK(span_eq(canon_write(again, arena), canonical));
     CHECK(json_parse(json_write(v, arena), NULL, arena, &again, &error));
     CHECK(span_eq(canon_write(again, arena), canonical));
-    CHECK(msgpack_parse(msgpack_write(v, arena), NULL, arena, &again, &error));
-    CHECK(span_eq(canon_write(again, arena), canonical));
+    /* MessagePack has no long decimals, so only a second pass through it must change nothing. */
+    const struct json_limits any = {.any_number = true};
+    struct span packed = msgpack_write(v, arena);
+    CHECK(msgpack_parse(packed, &any, arena, &again, &error));
+    CHECK(span_eq(msgpack_write(again, arena), packed));
+    struct span by_value = canon_by_value(canonical, arena);
+    CHECK(json_parse(by_value, &any, arena, &again, &error));
+    CHECK(span_eq(canon_by_value(canon_write(again, arena), arena), by_value));
+    (void)canon_rounded(canonical, arena);
     struct json_builder *b = json_builder_new(arena);
     CHECK(span_eq(canon_write(json_seal(b, json_new_copy(b, v)), arena), canonical));
 }

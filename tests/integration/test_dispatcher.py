@@ -232,8 +232,7 @@ def test_an_empty_success_and_one_that_jsonb_cannot_hold(house, remote):
     assert house.await_status(first, "succeeded").result is None
     [second] = house.register(house.run_of("t2"), ["a"])
     row = house.await_status(second, "succeeded")
-    assert row.result is None and row.remote_id == "12345678901234567890"
-    assert "12345678901234567890" in house.evidence(second)[-1].detail["evidence"]["body"]
+    assert row.result == {"id": 12345678901234567890} and row.remote_id == "12345678901234567890"
     pod.stop()
 
 

@@ -30,17 +30,15 @@ static void refusals_name_reason_and_place(void **state)
         {"{\"a\":\n tru}", "not_json", "byte 7", "line 2, column 2"},
         {"{} {}", "not_json", "byte 3", ""},
         {"[01]", "not_json", "byte 1", ""},
-        {"[NaN]", "not_json", "byte 1", ""},
-        {"[Infinity]", "not_json", "byte 1", ""},
+        {"[NaN]", "not_json", "byte 1", "NaN is not"},
+        {"[Infinity]", "not_json", "byte 1", "Infinity is not"},
+        {"[-Infinity]", "not_json", NULL, "Infinity is not"},
         {"// no\n{}", "not_json", "byte 0", ""},
         {"{\"a\":1,\"a\":2}", "duplicate_key", "/a", "twice"},
         {"{\"x\":[{\"k/~\":1,\"b\":2,\"k/~\":1}]}", "duplicate_key", "/x/0/k~1~0", ""},
         {"{\"a\":1,\"\\u0061\":2}", "duplicate_key", "/a", ""},
-        {"{\"x\":9007199254740992}", "bad_number", "/x", "2^53"},
-        {"{\"x\":-9007199254740992}", "bad_number", "/x", ""},
-        {"{\"x\":[0,9007199254740992.0]}", "bad_number", "/x/1", ""},
-        {"{\"x\":1e16}", "bad_number", "/x", "as a text"},
-        {"18446744073709551616", "bad_number", "", "the whole value"},
+        {"{\"x\":[0,1e-400]}", "bad_number", "/x/1", "400 digits"},
+        {"1e99999999999999999999999", "bad_number", "", "the whole value"},
         {"{\"x\":1e999}", "bad_number", "/x", ""},
         {"{\"x\":\"a\\u0000b\"}", "bad_text", "/x", "U+0000"},
         {"{\"a\\u0000\":1}", "bad_text", NULL, "U+0000"},
@@ -143,7 +141,7 @@ static void a_refused_value_can_still_be_shown(void **state)
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     const struct json_value *v;
     struct json_error error;
-    assert_false(json_parse(SPAN_LIT("{\"task_id\":\"t1\",\"n\":1e300}"), NULL, arena, &v, &error));
+    assert_false(json_parse(SPAN_LIT("{\"task_id\":\"t1\",\"n\":1e999}"), NULL, arena, &v, &error));
     assert_true(span_eq_text(json_text(json_get(v, "task_id")), "t1"));
     assert_false(json_parse(SPAN_LIT("{\"task_id\":"), NULL, arena, &v, &error));
     assert_null(v);
@@ -272,7 +270,7 @@ static void check_finds_what_was_built_wrong(void **state)
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
     json_put_integer(b, o, "a", 1);
-    json_put_integer(b, o, "big", INT64_C(9007199254740993));
+    json_put_raw(b, o, "big", SPAN_LIT("1e999"));
     struct json_error error;
     assert_false(json_check(json_seal(b, o), NULL, arena, &error));
     assert_string_equal(error.place.p, "/big");

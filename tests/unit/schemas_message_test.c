@@ -157,7 +157,7 @@ static void fields_are_carried(void **state)
         "\"on_active\":\"cancel_previous\",\"allow_unsettled\":true,\"labels\":{\"k\":\"v\"},"
         "\"by\":\"me\"}",
         arena);
-    assert_string_equal(m.input.p, "{\"a\":[2],\"b\":1}");
+    assert_string_equal(m.input.p, "{\"a\":[2],\"b\":1.0}");
     assert_string_equal(m.request_key.p, "r:r");
     assert_true(m.own_key && m.cancel_previous && m.allow_unsettled);
     assert_int_equal(m.priority, -7);
@@ -320,7 +320,7 @@ static void refused_records_keep_what_can_be_read(void **state)
         {"{\"task_id\":\"t1\",\"request_id\":\"bad one\"}", "t1", "default",
          "kafka:c1/holdfast.tasks/3/41/1796117400123"},
         {"{\"type\":\"signal\",\"task_id\":\"t1\",\"signal_id\":\"s\"}", "t1", "default", "r:s"},
-        {"{\"task_id\":\"t1\",\"handler\":\"plan\",\"input\":{\"n\":1e99}}", "t1", "default", NULL},
+        {"{\"task_id\":\"t1\",\"handler\":\"plan\",\"input\":{\"n\":1e999}}", "t1", "default", NULL},
         {"{\"task_id\":\"t1\",\"type\":\"nonsense\"}", "t1", "default", NULL},
         {"{\"task_id\":\"t1\",\"tenant_id\":\"a/b\"}", NULL, NULL, NULL},
         {"{\"task_id\":\"t1\",\"task_id\":\"t2\",\"handler\":\"plan\"}", NULL, NULL, NULL},

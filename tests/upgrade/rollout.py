@@ -50,6 +50,7 @@ class Rollout:
             "lease": {},  # the defaults: a slow machine must not cause a takeover
             "key.k1": {"file": self.folder / "key"},
             "handler.agent": {"command": HANDLER, "processes": 4},
+            "handler.decimals": {"command": f"sh {Path(__file__).with_name('decimals.sh')} {HANDLER}", "processes": 1},
             "tool.pay": {"url": f"{self.bank.url}/pay", "allow_private": "true"},
             "tool.silent": {"url": f"{self.bank.url}/pay?fault=close_after", "allow_private": "true"},
         }
@@ -83,7 +84,23 @@ class Rollout:
     def submit(self, task, handler="agent", **value):
         self.inputs[task] = value | {"note": f"note of {task}"}
         record = {"task_id": task, "request_id": task, "handler": handler, "input": self.inputs[task]}
-        self.world.produce("tasks", task, json.dumps(record))
+        self.world.produce("tasks", task, json.dumps(record).replace("0.1,", "0.10000000000000001,"))
+
+    def submit_decimals(self):
+        self.submit("decimals-failed", "decimals", fail_until=str(self.folder / "fixed"), long=0.1, whole=1.0)
+
+    def signal_decimals(self, binary):
+        flags = ("--signal-id", "decimals", "--payload", "1.123456789012345678", "--json")
+        return json.loads(self.cli(binary, "signal", "decimals-failed", "go", *flags, check=False).stdout)["outcome"]
+
+    def replay_decimals(self):
+        """Only new pods run: they must recognise the digests that the release computed from rounded numbers."""
+        self.submit_decimals()
+        resend = "SELECT outcome FROM holdfast.requests WHERE task_id = 'decimals-failed' AND request_key ~ '^d:'"
+        self.wait("the resend", lambda: self.sql(resend))
+        self.replayed = [self.sql(resend)[0][0], self.signal_decimals(self.new)]
+        self.cli(self.new, "retry", "decimals-failed")
+        self.await_run("decimals-failed")
 
     def await_run(self, task, condition="status = 'succeeded'"):
         self.wait(
@@ -147,7 +164,10 @@ class Rollout:
         self.stop("first")
         self.world.set("encryption", "write_key", "k1")
         self.start("old", self.old, "relay.enabled=false")
+        self.submit_decimals()
         self.create_runs("encrypted")
+        self.await_run("decimals-failed", "status = 'failed'")
+        self.signal_decimals(self.old)
         for task in ("running", "orphaned"):
             self.submit(task, run_until=str(self.folder / task))
             self.wait(task, (self.folder / f"{task}.starts").exists)
@@ -190,7 +210,7 @@ class Rollout:
                 "checked",
             )
         for task in self.inputs:
-            if not task.endswith(("sleeping", "cancelled", "orphaned")):
+            if not task.endswith(("sleeping", "cancelled", "orphaned", "decimals-failed")):
                 self.await_run(task)
         self.wait("ingest", lambda: self.world.services.lag(self.world, "tasks") == 0)
 
@@ -203,6 +223,7 @@ class Rollout:
         self.start("last", self.new)
         for task in ("orphaned", "plain-sleeping", "encrypted-sleeping"):
             self.await_run(task)
+        self.replay_decimals()
         self.await_published()
         self.new_metrics = self.metric_types("last")
         assert self.stop("last") == 0

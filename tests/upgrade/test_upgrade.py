@@ -100,6 +100,10 @@ def test_no_effect_happens_twice(rollout):
     }
 
 
+def test_replays_of_rounded_numbers_are_duplicates(rollout):
+    assert rollout.replayed == ["duplicate", "duplicate"]
+
+
 def test_a_running_step_restarts_only_when_its_pod_dies(rollout):
     assert (rollout.folder / "running.starts").read_text().split() == ["first"]
     assert (rollout.folder / "orphaned.starts").read_text().split() == ["first", "save"]

@@ -60,7 +60,7 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 ELSEWHERE = {
     "barrier": "writes no row", "events_delete": "ledger/test_races.py: a shard's takeover", "events_read": "reads",
     "gate_status": "reads", "known": "reads", "register": "no run's rows", "operation_story": "reads",
-    "record_query": "gives back a query's claim, which only its holder has",
+    "record_query": "gives back a query's claim, which only its holder has", "legacy_digests": "reads",
     "relay_position": "reads", "server_facts": "reads", "service_acquire": "ledger/test_races.py: a shard's takeover",
     "service_release": "ledger/services.sql", "service_renew": "ledger/services.sql", "stats": "reads", "backlog": "reads",
     "handler_backlog": "reads",
