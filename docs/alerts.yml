@@ -1,4 +1,4 @@
-# Alert rules for Prometheus about side effects, the gate and waiting work. Thresholds are starting points.
+# Prometheus alert rules. Thresholds are starting points. docs/TROUBLESHOOTING.md explains each alert.
 groups:
   - name: holdfast-effects
     rules:
@@ -13,43 +13,43 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} operations of {{ $labels.tool }} are unknown: its remote may be down"
+          summary: "{{ $value }} operations of {{ $labels.tool }} are unknown: the service may be down"
       - alert: HoldfastEscalated
         expr: increase(holdfast_operations_escalated_total[1h]) > 0
         labels: {severity: page}
         annotations:
-          summary: "Operations are unknown for longer than their tools declare, or an undoing was refused: holdfast op list"
+          summary: "An operation stayed unknown past its tool's limit, or a compensation was refused: holdfast op list"
       - alert: HoldfastUndoRefused
         expr: sum by (kind) (increase(holdfast_undo_total{outcome="refused"}[1h])) > 0
         labels: {severity: page}
         annotations:
-          summary: "What a cancelled run wants undone cannot be registered ({{ $labels.kind }}): holdfast op list"
+          summary: "A {{ $labels.kind }} operation for a cancelled run could not be registered: holdfast op list"
       - alert: HoldfastGateClosed
         expr: min(holdfast_gate_open) == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "Nothing is claimed until an operator has looked: holdfast gate status"
+          summary: "The failover gate is closed, so no run or tool call starts: holdfast gate status"
       - alert: HoldfastContradiction
         expr: max by (tool) (holdfast_operations_contradicted) > 0
         labels: {severity: page}
         annotations:
-          summary: "What is settled was denied ({{ $labels.tool }}): holdfast op show, event operation.contradiction"
+          summary: "A report contradicts a settled operation of {{ $labels.tool }}: see the operation.contradiction event and holdfast op show"
       - alert: HoldfastKeyConflict
         expr: sum by (tool) (increase(holdfast_key_conflicts_total[1h])) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.tool }} knows one of our keys with other parameters"
+          summary: "{{ $labels.tool }} has seen an idempotency key with different parameters: holdfast op list"
       - alert: HoldfastForeignResource
         expr: sum by (tool) (increase(holdfast_queries_total{outcome="foreign"}[1h])) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.tool }} has a resource of our name that is not ours"
+          summary: "{{ $labels.tool }} has a resource that uses an operation's ID but does not match it: holdfast op list"
       - alert: HoldfastCompletionsRefused
         expr: sum(increase(holdfast_completions_total{outcome=~"invalid|missing|digest_mismatch"}[15m])) > 10
         labels: {severity: ticket}
         annotations:
-          summary: "Completions that cannot be right: forged, old, or a remote that mixes up requests"
+          summary: "Completions are malformed or match no operation: check the sender's operation_id, run_id and request_digest"
   - name: holdfast-intake
     rules:
       # The second term covers a pod that found the loss before its first scrape.

@@ -5,8 +5,8 @@
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
 Red is also a run in which a kind of fault was not injected, a refusal or a step of the ledger was never seen, or fewer
-runs ended than half of the calm rate: a test that never reached the dangerous state has failed. --write appends the run
-to docs/FAULTS.md. The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
+runs ended than half of the calm rate: a test that never reached the dangerous state has failed. --write replaces the result
+in docs/TESTING.md. The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
 import collections
@@ -188,7 +188,6 @@ async def play(options, world):
         print(f"VIOLATION: {text}" + (f" ({count} times)" if count > 1 else ""))
     for text in hollow:
         print(f"HOLLOW: {text}")
-    options.by_kind = ", ".join(f"{kind} {number}" for kind, number in sorted(nemesis.injected.items()))
     return {"faults": faults, "kinds": len(nemesis.injected), "runs": runs,
             "operations": int(operations), "violations": len(violations), "seed": options.seed,
             "commit": options.commit, "hollow": len(hollow), "refused": int(sum(n for _, _, n in refusals)),
@@ -204,17 +203,17 @@ def seed_of(text):
     return int(hashlib.sha256(text.encode()).hexdigest()[:6], 16)
 
 
-def write(answer, minutes, by_kind):
-    """One line more in the ledger of runs."""
-    row = (f"| {time.strftime('%Y-%m-%d')} | {answer['commit']} | {answer['seed']} | {minutes:g} | {answer['faults']} | "
+def write(answer, minutes):
+    """Replaces the published result."""
+    row = (f"| {answer['commit']} | {answer['seed']} | {minutes:g} | {answer['faults']} | "
            f"{answer['kinds']} | {answer['runs']} | {answer['operations']} | {answer['refused']} | {answer['violations']}"
-           f"{' (hollow)' if answer['hollow'] else ''} | {by_kind} |\n")
-    path = os.path.join(ROOT, "docs", "FAULTS.md")
+           f"{' (inconclusive)' if answer['hollow'] else ''} |\n")
+    path = os.path.join(ROOT, "docs", "TESTING.md")
     with open(path, encoding="utf-8") as text:
         lines = text.readlines()
-    last = max(n for n, line in enumerate(lines) if line.startswith("| 20"))
+    lines[lines.index("<!-- chaos -->\n") + 3] = row
     with open(path, "w", encoding="utf-8") as out:
-        out.writelines(lines[:last + 1] + [row] + lines[last + 1:])
+        out.writelines(lines)
 
 
 def main():
@@ -227,7 +226,7 @@ def main():
     parser.add_argument("--rate", type=float, help="submissions a second")
     parser.add_argument("--check", action="store_true", help="the volume of scripts/check --full, its seed taken from the commit")
     parser.add_argument("--mutant", help="without this guard of tests/mutants/mutants.py, which must be found")
-    parser.add_argument("--write", action="store_true", help="append the run to docs/FAULTS.md")
+    parser.add_argument("--write", action="store_true", help="replace the result in docs/TESTING.md")
     parser.add_argument("--keep", action="store_true", help="leave the logs")
     options = parser.parse_args()
     options.commit = commit()
@@ -262,7 +261,7 @@ def main():
             answer = asyncio.run(whole())
             code = 1 if answer["violations"] or answer["hollow"] else 0
             if options.write:
-                write(answer, options.minutes, options.by_kind)
+                write(answer, options.minutes)
     except Exception as error:  # whatever it is: the caller wants its line
         answer["error"] = f"{type(error).__name__}: {error}"
     if code == 0 and not options.keep:

@@ -57,10 +57,10 @@ def test_configuration_that_is_shown_can_be_read(page, tmp_path):
 
 
 def test_every_scene_named_in_the_documents_exists():
-    with open(os.path.join(ROOT, "docs", "PROTOCOL.md"), encoding="utf-8") as file:
+    with open(os.path.join(ROOT, "docs", "GUARANTEES.md"), encoding="utf-8") as file:
         text = file.read()
     scenes = set()
-    for group in re.findall(r"scenes? ((?:`\w+`(?:, )?)+)", text):
+    for group in re.findall(r"scenarios? ((?:`\w+`(?:, )?)+)", text):
         scenes.update(re.findall(r"`(\w+)`", group))
     there = {f.removesuffix(".scn") for f in os.listdir(os.path.join(ROOT, "tests", "scenario")) if f.endswith(".scn")}
     assert scenes and scenes <= there, scenes - there

@@ -4,7 +4,7 @@
  *
  * Each SQL function is one indivisible step, as its row locks make it (tests/sql shows that they do). What time brings
  * about (a lease or a claim that runs out, a back-off that is over) may happen at any moment: no clock is trusted.
- * docs/MODEL.md says which SQL function each step stands for, and what is left out.
+ * tests/model/README.md says which SQL function each step stands for, and what is left out.
  *
  * Size, by -D:      WORKERS, CLAIMS, MAXREV, MAXTRIES
  * Parts, by -D:     LEDGER, GHOST (late copies and second writers), TOKENS (lost answers of claims), FAILOVER, VERSIONS,

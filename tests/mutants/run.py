@@ -5,7 +5,7 @@
     scripts/mutants --only NAME …          by name
     scripts/mutants --pick N --seed TEXT   N of them, chosen by the text (a commit)
     scripts/mutants --ref COMMIT           of a commit; default: the working tree as it is
-    scripts/mutants --write                also writes docs/MUTANTS.md, row by row; what was not tried now stays as it was found
+    scripts/mutants --write                also writes tests/mutants/README.md, row by row; what was not tried now stays as it was found
     scripts/mutants --list
 
 The named tests are run without any change as well, and must pass. Two mutants are tried at a time, each on a bench of its own: a
@@ -388,7 +388,7 @@ def matrix(results):
 
 
 def row(mutant):
-    """What docs/MUTANTS.md says of a mutant, whatever became of it."""
+    """What tests/mutants/README.md says of a mutant, whatever became of it."""
     where = ", ".join(dict.fromkeys(f"`{name}`" for name, *_ in mutant.edits))
     return f"| {mutant.guard} | `{mutant.name}` | {mutant.harm} | {where} |".replace("[", "\\[")
 
@@ -396,7 +396,7 @@ def row(mutant):
 def page(results):
     """Writes what was found into the table of the page, and leaves the rest of it. A mutant that reads otherwise now than on the
     page was not tried."""
-    path = ROOT / "docs" / "MUTANTS.md"
+    path = ROOT / "tests" / "mutants" / "README.md"
     before, _, rest = path.read_text(encoding="utf-8").partition(PAGE_BEGIN)
     table, _, after = rest.partition(PAGE_END)
     found = {r["mutant"].name: f"{r['verdict']} | {', '.join(map(code, r['red'])) or '–'} |" for r in results}
@@ -440,7 +440,7 @@ def options():
     parser.add_argument("--pick", type=int, metavar="N")
     parser.add_argument("--seed", default="", help="for --pick; default: HEAD")
     parser.add_argument("--ref", help="a commit; default: the working tree")
-    parser.add_argument("--write", action="store_true", help="write docs/MUTANTS.md")
+    parser.add_argument("--write", action="store_true", help="write tests/mutants/README.md")
     parser.add_argument("--list", action="store_true")
     arguments = parser.parse_args()
     if arguments.pick and not arguments.seed:

@@ -4,7 +4,7 @@ import re
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MODEL = (ROOT / "tests" / "model" / "holdfast.pml").read_text(encoding="utf-8")
-PAGE = (ROOT / "docs" / "MODEL.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "tests" / "model" / "README.md").read_text(encoding="utf-8")
 
 
 def steps():

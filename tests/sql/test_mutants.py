@@ -8,7 +8,7 @@ sys.path[:0] = [str(ROOT / "tests" / "mutants")]
 from mutants import MUTANTS  # noqa: E402
 from run import row  # noqa: E402
 
-PAGE = (ROOT / "docs" / "MUTANTS.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "tests" / "mutants" / "README.md").read_text(encoding="utf-8")
 
 
 def test_they_can_be_made():
@@ -37,7 +37,7 @@ def test_each_experiment_has_a_guard_that_it_must_notice():
 
 
 def test_the_page_is_of_these_mutants():
-    """docs/MUTANTS.md is written by scripts/mutants --write: its rows are these, and none says survived or broken."""
+    """tests/mutants/README.md is written by scripts/mutants --write: its rows are these, and none says survived or broken."""
     rows = [line for line in PAGE.splitlines() if line.startswith("| ") and not line.startswith("| guard |") and " | `" in line]
     said = {line.split("`")[1]: line for line in rows if line.count("|") >= 6}
     assert set(said) == {mutant.name for mutant in MUTANTS}, "scripts/mutants --write"
