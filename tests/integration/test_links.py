@@ -1,0 +1,72 @@
+"""Links, anchors and the names that readers look up in the manual must exist."""
+
+import pathlib
+import re
+import subprocess
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+
+def tracked(*patterns):
+    names = subprocess.check_output(["git", "ls-files", "-z", "--", *patterns], cwd=ROOT, text=True)
+    return [ROOT / name for name in names.split("\0") if (ROOT / name).is_file()]
+
+
+def read(path):
+    return (ROOT / path).read_text(encoding="utf-8")
+
+
+def prose(page):
+    return re.sub(r"^ *```.*?^ *```", "", read(page), flags=re.S | re.M)
+
+
+def anchors(page):
+    """The anchors that GitHub generates for the headings."""
+    slugs = [
+        re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in re.findall(r"^#+ (.+)", prose(page), re.M)
+    ]
+    return {f"{slug}-{n}" if n else slug for slug in slugs for n in range(slugs.count(slug))}
+
+
+def broken_links(page):
+    for link in re.findall(r"\]\(([^):\s]+)\)", re.sub(r"`[^`\n]*`", "", prose(page))):
+        name, _, anchor = link.partition("#")
+        target = page.parent / name if name else page
+        if not target.exists() or (anchor and target.suffix == ".md" and anchor not in anchors(target)):
+            yield link
+
+
+def test_broken_links_are_detected(tmp_path):
+    page = tmp_path / "a.md"
+    page.write_text(
+        "# The `x.y` option\n```sh\n# comment\n```\n"
+        "[ok](a.md#the-xy-option) [ok](https://example.com) `f[0](x)` [bad](b.md) [bad](#comment)\n"
+    )
+    assert list(broken_links(page)) == ["b.md", "#comment"]
+
+
+def test_links_and_anchors_resolve():
+    pages = tracked("*.md")
+    assert ROOT / "README.md" in pages
+    assert [f"{page.relative_to(ROOT)}: {link}" for page in pages for link in broken_links(page)] == []
+
+
+def test_pages_named_in_source_files_exist():
+    files = tracked("*.c", "*.h", "*.md", "*.yml", "scripts")
+    named = {name for path in files for name in re.findall(r"\bdocs/[A-Z-]+\.md", read(path))}
+    assert named
+    assert [name for name in named if not (ROOT / name).exists()] == []
+
+
+def test_troubleshooting_covers_every_alert():
+    alerts = set(re.findall(r"- alert: (\w+)", read("docs/alerts.yml")))
+    assert alerts
+    assert set(re.findall(r"`(Holdfast\w+)`", read("docs/TROUBLESHOOTING.md"))) == alerts
+
+
+def test_troubleshooting_lists_real_log_events_and_metrics():
+    source = "".join(read(path) for path in tracked("*.c", "*.h", ":!tests", ":!drill"))
+    first_cells = " ".join(re.findall(r"^\| ([^|]+)", read("docs/TROUBLESHOOTING.md"), re.M))
+    names = re.findall(r"`([a-z_]+\.[a-z_]+|(?:holdfast|protected|workflow)_\w+)`", first_cells)
+    assert names
+    assert [name for name in names if f'"{name}"' not in source] == []
