@@ -17,7 +17,7 @@ struct rekey {
 };
 
 static const char *const parts[] = {"input",  "output",   "failure", "checkpoint", "request",
-                                    "result", "evidence", "signal",  "event"};
+                                    "result", "evidence", "signal",  "event",      "journal"};
 
 static bool is_document(const char *part)
 {

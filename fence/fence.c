@@ -434,6 +434,7 @@ static struct fence_session_in session_in(const struct fence_session *s)
         .owner = s->owner,
         .token = s->token,
         .ttl_ms = s->ttl_ms,
+        .defer = true,
         .handlers = {s->handlers, s->handler_n, false},
         .slots = {s->slots, s->handler_n, s->slots == NULL},
         .prefetch = {s->prefetch, s->handler_n, s->slots == NULL},

@@ -232,6 +232,8 @@ struct fence_acquired {
     struct json_span checkpoint, input;
     struct span woke_reason;
     struct json_span operations, signals, earlier;
+    bool history_deferred; /* operations, earlier and journal come from fence_history() */
+    struct json_span journal;
     struct db_time deadline;
     struct uuid first_run_id;
     struct uuid_opt prev_run_id;
@@ -299,6 +301,7 @@ struct fence_commit_item {
     struct uuid commit_id;       /* of this attempted write, the same when it is repeated */
     struct span digest;          /* of its whole content */
     struct json_span checkpoint; /* NULL: unchanged */
+    struct json_span journal;    /* entries to append; NULL: none */
     struct span finish;          /* NULL, "succeeded", "failed" */
     struct json_span output;     /* output, or failure */
     bool release;

@@ -16,6 +16,7 @@ struct fence_session_in {
     struct db_ints slots, prefetch;
     struct db_int32 suspects;
     struct db_uuids run_ids, except;
+    bool defer;
     bool careful;
 };
 struct fence_renew_in {
@@ -83,6 +84,7 @@ struct fence_commit_batch
 sealed_commit(const struct seal *seal, const struct fence_commit_batch *batch, struct arena *arena);
 void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, size_t n,
                           struct arena *arena);
+void sealed_open_history(const struct seal *seal, struct fence_acquired *row, struct arena *arena);
 void sealed_open_committed(const struct seal *seal, const struct fence_commit_batch *batch,
                            struct fence_commit_result *rows, struct arena *arena);
 void sealed_open_missing(const struct seal *seal, struct fence_sweep *row, struct arena *arena);

@@ -81,6 +81,7 @@ struct fence_commit_batch sealed_commit(const struct seal *seal,
         items[i] = batch->items[i];
         items[i].checkpoint.text =
             sealed_run(seal, items[i].checkpoint.text, run, "checkpoint", arena);
+        items[i].journal.text = sealed_run(seal, items[i].journal.text, run, "journal", arena);
         items[i].output.text = sealed_run(seal, items[i].output.text, run, "output", arena);
     }
     for (size_t i = 0; i < batch->intent_n; i++) {
@@ -161,6 +162,13 @@ void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, 
                    open_list(seal, row, &row->signals, arena) &&
                    open_list(seal, row, &row->earlier, arena));
     }
+}
+
+void sealed_open_history(const struct seal *seal, struct fence_acquired *row, struct arena *arena)
+{
+    (void)(open_list(seal, row, &row->operations, arena) &&
+           open_list(seal, row, &row->journal, arena) &&
+           open_list(seal, row, &row->earlier, arena));
 }
 
 void sealed_open_committed(const struct seal *seal, const struct fence_commit_batch *batch,

@@ -96,6 +96,7 @@ static void make_shared(struct pool *p)
     p->hints = hints_new(max_running);
     p->capacity = capacity_new(p);
     p->left = left_new();
+    p->histories = history_cache_new();
     p->sessions = sessions_new(max_running);
     /* Half: below it a full intake opens again, whatever becomes of the letters. */
     p->dead = dead_new(p->dead_topic, p->producer, (size_t)cfg->ingest.max_bytes / 2);
@@ -242,6 +243,7 @@ static void free_shared(struct pool *p)
     hints_free(p->hints);
     capacity_free(p->capacity);
     left_free(p->left);
+    history_cache_free(p->histories);
     sessions_free(p->sessions);
     queue_free(p->records);
     queue_free(p->steps);

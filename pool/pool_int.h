@@ -37,6 +37,7 @@ struct pool {
     struct queue *steps;   /* to workers: struct session */
     struct hints *hints;   /* to acquire */
     struct left_runs *left;
+    struct history_cache *histories;
     struct sessions *sessions;
     struct commit_lane *commits[COMMIT_LANES];
     struct capacity *capacity;

@@ -6,12 +6,12 @@
 #define SESSION(member) DB_SCALAR(struct fence_session_in, member)
 static const struct db_param acquire_params[] = {
     SESSION(owner), SESSION(token), SESSION(run_ids), SESSION(ttl_ms), SESSION(handlers),
-    SESSION(slots), SESSION(prefetch), SESSION(suspects),
+    SESSION(slots), SESSION(prefetch), SESSION(suspects), SESSION(defer),
 };
 static const struct db_param claim_params[] = {
     SESSION(owner),    SESSION(token),  SESSION(limit),   SESSION(ttl_ms),
     SESSION(handlers), SESSION(except), SESSION(careful),
-    SESSION(slots), SESSION(prefetch), SESSION(suspects),
+    SESSION(slots), SESSION(prefetch), SESSION(suspects), SESSION(defer),
 };
 #define ACQUIRED(member) DB_COLUMN(struct fence_acquired, member)
 #define ACQUIRED_COLUMNS                                                                           \
@@ -20,7 +20,8 @@ static const struct db_param claim_params[] = {
         ACQUIRED(failures), ACQUIRED(takeover), ACQUIRED(takeover_ms), ACQUIRED(started),          \
         ACQUIRED(checkpoint), ACQUIRED(input), ACQUIRED(woke_reason), ACQUIRED(operations),        \
         ACQUIRED(signals), ACQUIRED(earlier), ACQUIRED(deadline), ACQUIRED(first_run_id),          \
-        ACQUIRED(prev_run_id), ACQUIRED(traceparent), ACQUIRED(tracestate)
+        ACQUIRED(prev_run_id), ACQUIRED(traceparent), ACQUIRED(tracestate),  \
+        ACQUIRED(history_deferred)
 static const struct db_column acquire_columns[] = {ACQUIRED_COLUMNS, ACQUIRED(lock_wait_us)};
 static const struct db_column claim_columns[] = {ACQUIRED_COLUMNS};
 const struct db_call call_acquire = DB_CALL("acquire", acquire_params, acquire_columns, 0);
@@ -78,6 +79,7 @@ static const struct db_param commit_params[] = {
     COMMIT("commit_ids", commit_id),
     COMMIT("digests", digest),
     COMMIT("checkpoints", checkpoint),
+    COMMIT("journals", journal),
     COMMIT("finish", finish),
     COMMIT("outputs", output),
     COMMIT("release", release),

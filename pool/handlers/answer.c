@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "base/nearest.h"
+#include "base/text.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/signals_int.h"
 #include "schemas/codec/canon.h"
@@ -12,7 +13,7 @@
 
 /* The longest a run may sleep: a year. */
 #define SLEEP_MAX_MS (INT64_C(366) * 24 * 3600 * 1000)
-enum { INTENTS_MAX = 1000, EVENTS_MAX = 100 };
+enum { INTENTS_MAX = 1000, EVENTS_MAX = 100, SIGNALS_MAX = 100 };
 
 struct reading {
     const struct pool *pool;
@@ -46,11 +47,36 @@ static bool known_fields(struct reading *r, const struct json_value *object, con
                   SPAN_ARG(near));
 }
 
+/* Many serializers write an unset field as null. */
+static const struct json_value *optional(const struct json_value *object, const char *name)
+{
+    const struct json_value *v = json_get(object, name);
+    return json_is(v, JSON_NULL) ? NULL : v;
+}
+
+static bool read_flag(struct reading *r, const struct json_value *object, const char *name,
+                      bool *ret)
+{
+    const struct json_value *v = optional(object, name);
+    *ret = json_bool(v);
+    return v == NULL || json_is(v, JSON_BOOL) || refuse(r, "\"%s\" must be true or false", name);
+}
+
 /* ---- parts that every decision may have ---- */
+
+static bool read_journal(struct reading *r)
+{
+    const struct json_value *v = optional(r->line, "journal");
+    if (v != NULL && !json_is(v, JSON_ARRAY))
+        return refuse(r, "\"journal\" must be an array, not %s", json_kind_name(json_kind(v)));
+    if (json_count(v) > 0)
+        r->d->journal.text = json_write(v, r->arena);
+    return true;
+}
 
 static bool read_checkpoint(struct reading *r)
 {
-    const struct json_value *v = json_get(r->line, "checkpoint");
+    const struct json_value *v = optional(r->line, "checkpoint");
     if (v == NULL)
         return true;
     if (!json_is(v, JSON_OBJECT))
@@ -62,7 +88,7 @@ static bool read_checkpoint(struct reading *r)
 static bool read_events(struct reading *r)
 {
     static const struct span fields[] = {{"type", 4}, {"body", 4}};
-    const struct json_value *events = json_get(r->line, "events");
+    const struct json_value *events = optional(r->line, "events");
     if (events == NULL)
         return true;
     if (!json_is(events, JSON_ARRAY) || json_count(events) > EVENTS_MAX)
@@ -89,7 +115,7 @@ static bool read_events(struct reading *r)
 
 static bool read_texts(struct reading *r, const char *member, struct span **ret, size_t *ret_n)
 {
-    const struct json_value *list = json_get(r->line, member);
+    const struct json_value *list = optional(r->line, member);
     if (list == NULL)
         return true;
     if (!json_is(list, JSON_ARRAY) || json_count(list) > INTENTS_MAX)
@@ -112,7 +138,7 @@ static bool read_texts(struct reading *r, const char *member, struct span **ret,
  * says whether there was one. */
 static bool read_until(struct reading *r, bool *ret_given)
 {
-    const struct json_value *ms = json_get(r->line, "ms"), *until = json_get(r->line, "until");
+    const struct json_value *ms = optional(r->line, "ms"), *until = optional(r->line, "until");
     *ret_given = ms != NULL || until != NULL;
     int64_t value;
     if (ms != NULL && until != NULL)
@@ -162,7 +188,7 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
                                          {"after_settled", 13},
                                          {"compensates", 11}};
     struct span step = json_text(json_get(v, "id")), name = json_text(json_get(v, "tool"));
-    const struct json_value *version_value = json_get(v, "effect_version"),
+    const struct json_value *version_value = optional(v, "effect_version"),
                             *request = json_get(v, "request");
     int64_t version = 1;
     if (!known_fields(r, v, "intent", fields, COUNT_OF(fields)))
@@ -203,7 +229,7 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
 
 static bool read_intents(struct reading *r)
 {
-    const struct json_value *intents = json_get(r->line, "intents");
+    const struct json_value *intents = optional(r->line, "intents");
     if (intents == NULL)
         return true;
     if (!json_is(intents, JSON_ARRAY) || json_count(intents) > INTENTS_MAX)
@@ -227,6 +253,36 @@ static bool decide_continue(struct reading *r)
     return true;
 }
 
+static bool decide_reload(struct reading *r)
+{
+    const struct history *history = r->session->history;
+    if (history == NULL || history->since_epoch == 0)
+        return refuse(r, "\"reload\" needs a context with \"since_epoch\"; this one is complete");
+    r->d->word = "reload";
+    r->d->reload = true;
+    return true;
+}
+
+/* The database stores the names separated by spaces. */
+static bool read_signal_names(struct reading *r)
+{
+    const struct json_value *names = optional(r->line, "signals");
+    if (names != NULL && (!json_is(names, JSON_ARRAY) || json_count(names) > SIGNALS_MAX))
+        return refuse(r, "\"signals\" must be an array of at most %d names", SIGNALS_MAX);
+    struct text joined CLEANUP(text_free) = TEXT_EMPTY;
+    struct json_iter it = json_iter(names);
+    while (json_next(&it)) {
+        struct span name = json_text(it.value);
+        if (span_is_null(name) || !identifier_valid(name, MESSAGE_MAX_SIGNAL_NAME))
+            return refuse(r, "signal %zu must be 1 to %d characters of A-Z a-z 0-9 _ . : -",
+                          it.index, MESSAGE_MAX_SIGNAL_NAME);
+        text_addf(&joined, "%s%.*s", it.index > 0 ? " " : "", SPAN_ARG(name));
+    }
+    if (json_count(names) > 0)
+        r->d->wait_signal = arena_dup(r->arena, text_span(&joined));
+    return true;
+}
+
 /* Registers intents and waits for them and for the named operations, `all` of them unless `any` or
  * `none` is said. */
 static bool decide_plan(struct reading *r)
@@ -235,17 +291,22 @@ static bool decide_plan(struct reading *r)
     d->word = "plan";
     bool timed;
     if (!read_intents(r) || !read_texts(r, "operations", &d->wait_for, &d->wait_n) ||
-        !read_until(r, &timed))
+        !read_until(r, &timed) || !read_signal_names(r))
         return false;
-    const struct json_value *wait = json_get(r->line, "wait");
+    const struct json_value *wait = optional(r->line, "wait");
     struct span mode = wait == NULL ? SPAN_LIT("all") : json_text(wait);
     bool none = span_eq_text(mode, "none");
     if (!none && !span_eq_text(mode, "all") && !span_eq_text(mode, "any"))
         return refuse(r, "\"wait\" must be \"all\", \"any\" or \"none\"");
-    if (none && (d->wait_n > 0 || timed))
-        return refuse(r, "\"wait\": \"none\" waits for no operations and no time");
+    if (none && d->wait_n > 0)
+        return refuse(r, "\"wait\": \"none\" waits for no operations");
+    if ((timed || !span_is_null(d->wait_signal)) && (none || d->wait_n + d->intent_n == 0)) {
+        d->wait_mode = SPAN_LIT("none");
+        d->release = true;
+        return true;
+    }
     if (none && d->intent_n == 0 && span_is_null(d->checkpoint.text) && d->event_n == 0 &&
-        d->detach_n == 0)
+        d->detach_n == 0 && span_is_null(d->journal.text))
         return refuse(r,
                       "\"plan\" without anything in it would be asked for again at once, for ever");
     d->release = true;
@@ -287,7 +348,7 @@ static bool decide_succeed(struct reading *r)
 static bool decide_fail(struct reading *r)
 {
     const struct json_value *failure = json_get(r->line, "failure"),
-                            *after = json_get(r->line, "retry_after_ms");
+                            *after = optional(r->line, "retry_after_ms");
     int64_t ms = 0;
     r->d->word = "fail";
     r->d->output.text = failure != NULL ? json_write(failure, r->arena)
@@ -327,24 +388,26 @@ static bool decide_wait_signal(struct reading *r)
 #define FIELDS_MAX 8
 static const struct kind {
     struct span word;
-    struct span fields[FIELDS_MAX]; /* besides decision, checkpoint, events, detach, consume */
+    struct span fields[FIELDS_MAX]; /* besides those that fields_fit() lists */
     bool (*decide)(struct reading *r);
 } kinds[] = {
     {{"continue", 8}, {{0}}, decide_continue},
     {{"plan", 4},
-     {{"intents", 7}, {"operations", 10}, {"wait", 4}, {"ms", 2}, {"until", 5}},
+     {{"intents", 7}, {"operations", 10}, {"wait", 4}, {"ms", 2}, {"until", 5}, {"signals", 7}},
      decide_plan},
     {{"sleep", 5}, {{"ms", 2}, {"until", 5}}, decide_sleep},
     {{"wait_signal", 11}, {{"name", 4}, {"ms", 2}, {"until", 5}}, decide_wait_signal},
     {{"succeed", 7}, {{"output", 6}}, decide_succeed},
     {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}}, decide_fail},
+    {{"reload", 6}, {{0}}, decide_reload},
 };
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 5] = {
-        {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7}};
-    size_t n = 5;
+    struct span names[FIELDS_MAX + 7] = {
+        {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7},
+        {"journal", 7}, {"keep", 4}};
+    size_t n = 7;
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
     return known_fields(r, r->line, kind->word.p, names, n);
@@ -359,9 +422,10 @@ static bool read_decision(struct reading *r)
         words[i] = kind->word;
         if (!span_eq(word, kind->word))
             continue;
-        return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) &&
+        return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
+               read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
-               signals_consume(r->session, json_get(r->line, "consume"), r->arena, r->d, &r->why);
+               signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));
     if (span_is_null(near))

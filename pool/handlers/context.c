@@ -16,16 +16,18 @@ static void put_run(struct json_builder *b, struct json_node *o, const char *key
     json_put_text(b, o, key, span_of(uuid_format(run, text)));
 }
 
-static void put_deadline(struct json_builder *b, struct json_node *o, const struct session *s)
+static void put_times(struct json_builder *b, struct json_node *o, const struct session *s)
 {
     const struct pool *p = s->pool;
-    if (s->deadline.is_null)
-        return;
     char text[RFC3339_SIZE];
-    rfc3339_format(s->deadline.us, text);
-    json_put_text(b, o, "deadline", span_of(text));
     /* by the database's clock, as last seen */
     int64_t now_us = clock_wall_us() + (p != NULL ? atomic_load(&p->clock_offset_us) : 0);
+    rfc3339_format(now_us, text);
+    json_put_text(b, o, "now", span_of(text));
+    if (s->deadline.is_null)
+        return;
+    rfc3339_format(s->deadline.us, text);
+    json_put_text(b, o, "deadline", span_of(text));
     json_put_integer(b, o, "time_left_ms", (s->deadline.us - now_us) / CLOCK_MS);
 }
 
@@ -51,13 +53,17 @@ void context_write(const struct session *s, struct text *t)
     put_json(b, c, "operations", s->operations, "[]");
     put_json(b, c, "signals", s->signals, "[]");
     put_json(b, c, "earlier", s->earlier, "[]");
+    if (!span_is_null(s->journal))
+        json_put_raw(b, c, "journal", s->journal);
+    if (s->history != NULL && s->history->since_epoch != 0)
+        json_put_integer(b, c, "since_epoch", s->history->since_epoch);
     /* This step will consume the signal, so it must not be told of a timeout: the signal may have
      * arrived just after one, or the timer may be the back-off of a failed attempt. */
     if (!span_is_null(signals_awaited(s, arena)))
         json_put_text(b, c, "woke_reason", SPAN_LIT("signal"));
     else if (!span_is_null(s->woke_reason))
         json_put_text(b, c, "woke_reason", s->woke_reason);
-    put_deadline(b, c, s);
+    put_times(b, c, s);
     if (!span_is_null(s->traceparent))
         json_put_text(b, c, "traceparent", s->traceparent);
     if (!span_is_null(s->tracestate))

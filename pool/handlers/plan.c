@@ -46,7 +46,8 @@ static bool read_operations(struct evaluation *e, struct json_error *ret_error)
      * reference uses it. */
     struct json_limits limits = {.any_number = true};
     const struct json_value *operations;
-    if (!json_parse(e->run->operations, &limits, e->arena, &operations, ret_error))
+    struct arena *arena = e->run->memo != NULL ? e->run->memo->arena : e->arena;
+    if (!json_parse(e->run->operations, &limits, arena, &operations, ret_error))
         return false;
     struct json_iter it = json_iter(operations);
     while (json_next(&it)) {
@@ -325,7 +326,12 @@ void plan_evaluate(const struct plan_run *run, const struct plan_tool *tools, si
         fail_plan(&e, "plan_invalid", fault.place, fault.what);
         return;
     }
-    e.now = arena_array(arena, e.graph.n + 1, sizeof(*e.now));
+    struct plan_memo *memo = run->memo;
+    if (memo != NULL && memo->arena == NULL) {
+        memo->arena = arena_new();
+        memo->steps = arena_array(memo->arena, e.graph.n + 1, sizeof(*e.now));
+    }
+    e.now = memo != NULL ? memo->steps : arena_array(arena, e.graph.n + 1, sizeof(*e.now));
     if (!read_operations(&e, &error)) {
         fail_plan(&e, "ledger_unreadable", error.place, error.detail);
         return;

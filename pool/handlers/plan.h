@@ -50,11 +50,18 @@ struct plan_tool {
     bool submission_key;     /* key_scope = submission: the remote sees the chain's key */
 };
 
+/* Operations seen by earlier evaluations of a run. Starts zeroed; the owner frees `arena`. */
+struct plan_memo {
+    struct arena *arena;
+    struct step_now *steps;
+};
+
 struct plan_run {
     struct span tenant;
     struct uuid run_id, first_run_id;
     struct span input;
     struct span operations; /* JSON array as acquire answers it; NULL: none */
+    struct plan_memo *memo; /* optional; with it, `operations` may hold only the changes */
 };
 
 struct plan_intent {

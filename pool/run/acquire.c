@@ -58,12 +58,13 @@ static struct term new_term(struct acquire *a, bool by_name)
 /* ---- acquired ---- */
 
 static void begin(struct acquire *a, const struct term *term, const struct fence_acquired *row,
-                  bool prefiltered)
+                  struct history *history, bool prefiltered)
 {
     struct pool *p = a->pool;
     struct session *s = session_new(row, term->session.owner, term->first_asked_us,
                                     p->cfg->lease.ttl_ms * CLOCK_MS);
     s->pool = p;
+    s->history = history;
     s->prefiltered = prefiltered;
     s->config = config_handler(p->cfg, s->handler.p);
     s->prefetched = row->attempt == 0;
@@ -129,13 +130,15 @@ static void leave_sealed(struct acquire *a, const struct term *term,
 
 /* True: acquired. */
 static bool take_answer(struct acquire *a, const struct term *term,
-                        const struct fence_acquired *row, bool prefiltered)
+                        const struct fence_acquired *row, struct history *history, bool prefiltered)
 {
     metric_add(METRIC_LEASE_ACQUIRE, LABELS(outcome_word(row->outcome)), 1);
-    if (row->outcome == OUTCOME_ACQUIRED && row->sealed == SEAL_NO_KEY)
+    if (row->outcome == OUTCOME_ACQUIRED && row->sealed == SEAL_NO_KEY) {
+        history_free(history);
         return false; /* leave_sealed() has given it back */
+    }
     if (row->outcome == OUTCOME_ACQUIRED) {
-        begin(a, term, row, prefiltered);
+        begin(a, term, row, history, prefiltered);
         return true;
     }
     if (row->outcome == OUTCOME_GATE_CLOSED) {
@@ -251,16 +254,17 @@ static void acquire_named(struct acquire *a, struct hint *hints, size_t n)
     } while (o != OUTCOME_OK && ask_again(a, &term, o));
     if (o != OUTCOME_OK)
         return;
+    struct history **histories = history_load(a->pool->histories, a->fence, rows, n, a->arena);
     leave_sealed(a, &term, rows, n);
     capacity_observe(a->pool->capacity, &term.session, rows, n, false);
     /* Runs that were given a slot start before prefetched ones. */
     bool *taken = arena_array(a->arena, n, sizeof(*taken));
     for (size_t i = 0; i < n; i++)
-        taken[i] = rows[i].attempt > 0 && take_answer(a, &term, &rows[i], true);
+        taken[i] = rows[i].attempt > 0 && take_answer(a, &term, &rows[i], histories[i], true);
     size_t vain = 0;
     for (size_t i = 0; i < n; i++) {
         if (rows[i].attempt == 0)
-            taken[i] = take_answer(a, &term, &rows[i], true);
+            taken[i] = take_answer(a, &term, &rows[i], histories[i], true);
         if (!taken[i])
             keys[vain++] = keys[i];
         if (rows[i].outcome == OUTCOME_NOT_READY)
@@ -296,10 +300,11 @@ static void claim(struct acquire *a, size_t room)
         o = fence_claim(a->fence, &term.session, (int32_t)limit, a->arena, &rows, &n);
     } while (o != OUTCOME_OK && ask_again(a, &term, o));
     a->gate_closed = false;
+    struct history **histories = history_load(a->pool->histories, a->fence, rows, n, a->arena);
     if (o == OUTCOME_OK)
         leave_sealed(a, &term, rows, n);
     for (size_t i = 0; o == OUTCOME_OK && i < n; i++)
-        (void)take_answer(a, &term, &rows[i], false);
+        (void)take_answer(a, &term, &rows[i], histories[i], false);
     if (n > 0)
         pool_tell_events(a->pool);
     if (a->gate_told && !a->gate_closed && o == OUTCOME_OK) {

@@ -52,6 +52,7 @@ void commit_prepare(struct commit_request *request)
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     add_number(&t, false, request->revision);
     add_field(&t, d->checkpoint.text);
+    add_field(&t, d->journal.text);
     add_field(&t, d->finish);
     add_field(&t, d->output.text);
     add_number(&t, false, d->release);
@@ -81,7 +82,7 @@ void commit_prepare(struct commit_request *request)
 static size_t size_of(const struct commit_request *r)
 {
     const struct decision *d = &r->decision;
-    size_t n = 512 + d->checkpoint.text.n + d->output.text.n;
+    size_t n = 512 + d->checkpoint.text.n + d->journal.text.n + d->output.text.n;
     for (size_t i = 0; i < d->intent_n; i++)
         n += 512 + d->intents[i].body.text.n + d->intents[i].declaration.text.n;
     for (size_t i = 0; i < d->event_n; i++)
@@ -144,6 +145,7 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .commit_id = r->commit_id,
         .digest = span_of(r->digest.text),
         .checkpoint = d->checkpoint,
+        .journal = d->journal,
         .finish = d->finish,
         .output = d->output,
         .release = d->release,

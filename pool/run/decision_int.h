@@ -11,9 +11,12 @@ struct decision {
     const char *word; /* for log and metric: "continue", "plan", "succeed", … */
     bool by_pool;     /* not a handler's: if it is refused, nothing else is offered instead */
     struct json_span checkpoint; /* NULL: unchanged */
+    struct json_span journal;    /* array of entries to append; NULL: none */
     struct span finish;          /* NULL, "succeeded", "failed" */
     struct json_span output;     /* output, or failure */
     bool release;
+    bool keep;   /* the handler keeps the run's history, so its next context may be a delta */
+    bool reload; /* write nothing: the handler needs a full context */
     struct span wait_mode, wait_signal;
     struct db_time wait_until;
     struct db_int wait_ms; /* in place of wait_until */

@@ -66,6 +66,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
         row->operations.text,
         row->signals.text,
         row->earlier.text,
+        row->journal.text,
         row->woke_reason,
         row->checkpoint.text,
     };
@@ -84,6 +85,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->operations = pack(&p, row->operations.text);
     s->signals = pack(&p, row->signals.text);
     s->earlier = pack(&p, row->earlier.text);
+    s->journal = pack(&p, row->journal.text);
     s->woke_reason = pack(&p, row->woke_reason);
     s->checkpoint = pack(&p, row->checkpoint.text);
     s->trace_id = trace_id_of(s->traceparent);
@@ -107,6 +109,7 @@ void session_free(struct session *s)
     if (s == NULL)
         return;
     arena_free(s->step);
+    history_free(s->history);
     free(s->checkpoint_own);
     free(s);
 }

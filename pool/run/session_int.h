@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 
 #include "base/queue.h"
+#include "pool/run/history_int.h"
 
 enum session_phase {
     SESSION_START,    /* the next step may begin */
@@ -42,7 +43,7 @@ struct session {
     struct span owner, tenant, task, handler, trace_id, traceparent, tracestate;
     /* JSON but for the last; NULL: none. Of the acquisition, for one step: a decision that is
      * committed makes them old */
-    struct span input, operations, signals, earlier, woke_reason;
+    struct span input, operations, signals, earlier, journal, woke_reason;
     struct db_time deadline;
     int32_t attempt, failures;
     bool takeover, prefiltered;
@@ -61,6 +62,7 @@ struct session {
     int64_t handler_us; /* how long it occupied a slot; 0 until it has left one */
     bool reserved;      /* counted against the capacity of its handler */
     struct commit_request commit;
+    struct history *history; /* NULL unless the history was loaded separately */
     void *pool;             /* for callbacks */
     void *child;            /* the exec handler's process, while it has this session */
     bool saving;            /* its intermediate checkpoint is at the commit lane */

@@ -271,6 +271,14 @@ static void answered(struct commit_request *r)
 void step_decide(struct pool *p, struct session *s, const struct decision *d)
 {
     STOP_POINT("step.decided");
+    if (d->reload) {
+        step_release(p, s);
+        return;
+    }
+    if (d->keep && span_is_null(d->finish)) {
+        history_keep(p->histories, s->history);
+        s->history = NULL;
+    }
     step_commit(p, s, d, answered);
 }
 
@@ -358,8 +366,27 @@ static void work(struct pool *p, struct session *s)
     }
 }
 
+static void end_without_history(struct pool *p, struct session *s)
+{
+    if (s->history->outcome != OUTCOME_CONTEXT_TOO_LARGE) {
+        (void)left_add(p->left, s->run_id, CLOCK_SECOND, SPAN_LIT("history"));
+        step_release(p, s);
+        return;
+    }
+    struct decision d = decision_fail(decision_failure(
+        session_step(s), "context_too_large",
+        SPAN_LIT("the run's results and journal exceed 48 MB; store large values elsewhere")));
+    d.by_pool = true;
+    s->step_started_us = clock_mono_us();
+    step_commit(p, s, &d, answered);
+}
+
 void step_start(struct pool *p, struct session *s)
 {
+    if (s->history != NULL && s->history->outcome != OUTCOME_OK) {
+        end_without_history(p, s);
+        return;
+    }
     /* Workers would reorder the runs, and a prefetched one could take the slot of another. */
     if (handler_kind_of(s->config)->runs_on_worker)
         step_push(p, s);

@@ -8,6 +8,8 @@ DECLARE
         "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w", "commit": "w",
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
 
+        "step_history": "w",
+
         "claim_operations": "w", "claim_unknown": "w", "claim_queries": "w", "record_query": "w",
         "record_result": "w", "record_not_sent": "w", "record_unknown": "w", "expire_claims": "w",
         "converge": "wo", "compensate": "wo", "undo_due": "wo", "undo_refused": "w",

@@ -16,6 +16,7 @@ SCHEMA = "holdfast"
 
 # The commit's arrays: member of an item → (parameter, SQL type, value when absent).
 COMMIT_ITEM = {
+    "journal": ("p_journals", "jsonb"),
     "run_id": ("p_run_ids", "uuid"), "owner": ("p_owners", "text"), "epoch": ("p_epochs", "bigint"),
     "revision": ("p_revisions", "bigint"), "commit_id": ("p_commit_ids", "uuid"), "digest": ("p_digests", "text"),
     "checkpoint": ("p_checkpoints", "jsonb"), "finish": ("p_finish", "text"), "output": ("p_outputs", "jsonb"),

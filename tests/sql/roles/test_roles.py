@@ -13,7 +13,8 @@ import pytest
 
 from database import intent, item
 
-TABLES = ["agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers",
+TABLES = ["run_journal",
+          "agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers",
           "signals", "claims", "operation_evidence", "run_history", "refusals", "outbox_events", "relay_positions", "relay_pods", "pod_presence",
           "service_leases", "tool_limits", "schedules", "registry", "control", "gate_log", "gauges", "run_transition", "operation_transition"]
 WORKER = {"submit", "legacy_digests", "acquire", "claim", "renew", "release", "commit", "cancel", "retry", "signal", "sweep", "claim_operations",
@@ -25,6 +26,7 @@ OPERATOR = {"submit", "legacy_digests", "cancel", "retry", "signal", "converge",
             "cancel_operation", "raise_capability", "close_undo", "operation_story", "relay_position", "gate_status", "gate_close", "gate_open", "audit_runs", "audit_operations", "audit_pods", "audit_adopt", "known",
             "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys", "sealed_values", "sealed_replace"}
 VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys"}
+WORKER |= {"step_history"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 WRITES = [

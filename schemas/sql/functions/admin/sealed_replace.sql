@@ -77,6 +77,12 @@ BEGIN
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = split_part(u.id, '/', 2)
               AND s.signal_id = split_part(u.id, '/', 3) AND md5(s.payload::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
+    WHEN 'journal' THEN
+        WITH done AS (
+            UPDATE @schema@.run_journal j SET entries = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
+            WHERE j.run_id = split_part(u.id, '/', 1)::uuid AND j.revision = split_part(u.id, '/', 2)::bigint
+              AND md5(j.entries::text) = u.mark RETURNING u.id)
+        SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'event' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.outbox_events v
              ON v.shard = split_part(u.id, '/', 1)::integer AND v.seq = split_part(u.id, '/', 2)::bigint

@@ -8,6 +8,7 @@
 --   p_handlers  that this pod serves (NULL: all); a run of another one is not_ready here
 --   p_slots, p_prefetch, p_suspects  optional: the free capacity of the pod (admit_runs). A run that does not fit is not_ready.
 --               A prefetched run has attempt 0.
+--   p_defer     the caller uses step_history() for rows with history_deferred
 --
 -- Outcomes: acquired, busy (held; or the answer is full: context_limits()), missing, terminal, not_ready (parked),
 --           token_used (asked again: not held any more), attempts_exhausted, deadline_exceeded, context_too_large (these
@@ -20,12 +21,12 @@
 --         run_history.
 DROP FUNCTION IF EXISTS @iface@.acquire(text, uuid, uuid[], bigint, text[]);
 CREATE OR REPLACE FUNCTION @iface@.acquire(p_owner text, p_token uuid, p_run_ids uuid[], p_ttl_ms bigint, p_handlers text[],
-    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL)
+    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL, p_defer boolean DEFAULT false)
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
     deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text,
-    lock_wait_us bigint)
+    history_deferred boolean, lock_wait_us bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -50,7 +51,7 @@ BEGIN
     END IF;
 
     IF EXISTS (SELECT 1 FROM @schema@.claims c WHERE c.token = p_token) THEN
-        RETURN QUERY SELECT a.*, NULL::bigint FROM @schema@.take_again(p_owner, p_token, p_run_ids) a;
+        RETURN QUERY SELECT a.*, NULL::bigint FROM @schema@.take_again(p_owner, p_token, p_run_ids, p_defer) a;
         RETURN;
     END IF;
     IF NOT @schema@.gate_open() THEN
@@ -67,7 +68,7 @@ BEGIN
     PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;
     t := clock_timestamp();
     -- Decide and write.
-    k := @schema@.take_runs(t, p_owner, p_token, p_run_ids, p_ttl_ms, p_handlers, false, p_slots, p_prefetch, p_suspects);
+    k := @schema@.take_runs(t, p_owner, p_token, p_run_ids, p_ttl_ms, p_handlers, false, p_slots, p_prefetch, p_suspects, p_defer);
     RETURN QUERY SELECT c.*, v_wait FROM @schema@.step_contexts(@schema@.ordinals(v_n), p_run_ids, k.o_outcomes, k.o_takeovers,
-                                                        k.o_takeover_ms, k.o_started) c;
+                                                        k.o_takeover_ms, k.o_started, p_defer) c;
 END $$;

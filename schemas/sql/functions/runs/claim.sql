@@ -6,6 +6,7 @@
 --   p_except  runs that are left to others: this pod has no key for what they hold (may be left out)
 --   p_careful a claim has failed: runs that cannot be taken are passed over (possible())
 --   p_slots, p_prefetch, p_suspects  as for acquire. With them, handlers share p_limit evenly among runs of equal priority.
+--   p_defer     the caller uses step_history() for rows with history_deferred
 --
 -- Outcomes: acquired, attempts_exhausted, deadline_exceeded, context_too_large; asked again: acquired, token_used or busy (its rows
 --           are locked: ask once more, or let it run out) for what the first call took; gate_closed (one row). No row: nothing was ready.
@@ -16,11 +17,11 @@ DROP FUNCTION IF EXISTS @iface@.claim(text, uuid, integer, bigint, text[], uuid[
 DROP FUNCTION IF EXISTS @iface@.claim(text, uuid, integer, bigint, text[], uuid[], boolean);
 CREATE OR REPLACE FUNCTION @iface@.claim(p_owner text, p_token uuid, p_limit integer, p_ttl_ms bigint, p_handlers text[],
                                          p_except uuid[] DEFAULT NULL, p_careful boolean DEFAULT false,
-    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL)
+    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL, p_defer boolean DEFAULT false)
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
-    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text)
+    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text, history_deferred boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -48,7 +49,7 @@ BEGIN
     END IF;
 
     IF EXISTS (SELECT 1 FROM @schema@.claims c WHERE c.token = p_token) THEN
-        RETURN QUERY SELECT a.* FROM @schema@.take_again(p_owner, p_token, NULL) a;
+        RETURN QUERY SELECT a.* FROM @schema@.take_again(p_owner, p_token, NULL, p_defer) a;
         RETURN;
     END IF;
     IF NOT @schema@.gate_open() THEN
@@ -104,9 +105,9 @@ BEGIN
     END IF;
 
     -- Decide and write. What somebody else took between the look and the lock is dropped.
-    k := @schema@.take_runs(t, p_owner, p_token, v_ids, p_ttl_ms, p_handlers, true, p_slots, p_prefetch, p_suspects);
+    k := @schema@.take_runs(t, p_owner, p_token, v_ids, p_ttl_ms, p_handlers, true, p_slots, p_prefetch, p_suspects, p_defer);
     RETURN QUERY
     SELECT c.* FROM @schema@.step_contexts(@schema@.ordinals(cardinality(v_ids)), v_ids, k.o_outcomes, k.o_takeovers,
-                                           k.o_takeover_ms, k.o_started) c
+                                           k.o_takeover_ms, k.o_started, p_defer) c
     WHERE c.outcome IN ('acquired', 'attempts_exhausted', 'deadline_exceeded', 'context_too_large');
 END $$;

@@ -4,6 +4,7 @@
 --   p_run_ids, p_owners, p_epochs, p_revisions   who writes, and the revision the write expects
 --   p_commit_ids, p_digests   of this attempted write, the same when it is repeated; digest of its whole content
 --   p_checkpoints             NULL: unchanged
+--   p_journals                appended to the run's journal; NULL: nothing
 --   p_finish, p_outputs       NULL, succeeded, failed; its output or failure
 --   p_release                 gives the lease back; without a wait the run is ready at once
 --   p_wait_mode, p_wait_signal, p_wait_until, p_wait_ms
@@ -41,7 +42,7 @@ CREATE OR REPLACE FUNCTION @iface@.commit(
     p_e_item integer[], p_e_type text[], p_e_body jsonb[],
     p_d_item integer[], p_d_operation_id text[],
     p_s_item integer[], p_s_signal_id text[],
-    p_wait_ms bigint[] DEFAULT NULL)
+    p_wait_ms bigint[] DEFAULT NULL, p_journals jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -60,7 +61,7 @@ DECLARE
         cardinality(p_epochs), cardinality(p_revisions), cardinality(p_commit_ids), cardinality(p_digests),
         cardinality(p_checkpoints), cardinality(p_finish), cardinality(p_outputs), cardinality(p_release),
         cardinality(p_wait_mode), cardinality(p_wait_signal), cardinality(p_wait_until), cardinality(p_retry_ms),
-        coalesce(cardinality(p_wait_ms), cardinality(p_run_ids))]);
+        coalesce(cardinality(p_wait_ms), cardinality(p_run_ids)), coalesce(cardinality(p_journals), cardinality(p_run_ids))]);
     c           @schema@.control%ROWTYPE;
     t           timestamptz;
     v_wait      bigint;
@@ -256,6 +257,8 @@ BEGIN
                                  AND p_wait_ms[g.n] IS NULL THEN 'a wait for nothing'
                             WHEN pg_column_size(p_checkpoints[g.n]) > c.max_body_bytes
                                 THEN 'the checkpoint is larger than ' || c.max_body_bytes || ' bytes'
+                            WHEN pg_column_size(p_journals[g.n]) > c.max_body_bytes
+                                THEN 'the journal entries are larger than ' || c.max_body_bytes || ' bytes'
                             WHEN pg_column_size(p_outputs[g.n]) > c.max_output_bytes
                                 THEN 'the output is larger than ' || c.max_output_bytes || ' bytes'
                        END AS why,
@@ -293,6 +296,10 @@ BEGIN
         commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
         commit_digest = p_digests[k.n], updated_at = t
     FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n];
+    IF num_nonnulls(VARIADIC p_journals) > 0 THEN
+        INSERT INTO @schema@.run_journal (run_id, revision, entries)
+        SELECT p_run_ids[k.n], v_revision[k.n] + 1, p_journals[k.n] FROM unnest(v_ok) AS k(n) WHERE p_journals[k.n] IS NOT NULL;
+    END IF;
     IF v_left IS NOT NULL THEN
         UPDATE @schema@.worker_leases l SET owner = NULL, expires_at = t, updated_at = t
         FROM unnest(v_left) AS k(n) WHERE l.run_id = p_run_ids[k.n];
@@ -305,14 +312,14 @@ BEGIN
         WHERE v_write[array_position(p_run_ids, o.run_id)];
         INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest,
             request_body, status, remote_id, result, capability, declaration, retention_ms, external_key,
-            after_operation, compensates, adopted_from, created_at, updated_at, priority)
+            after_operation, compensates, adopted_from, created_at, updated_at, run_revision, priority)
         SELECT p_i_operation_id[g.n], p_run_ids[p_i_item[g.n]], p_i_step[g.n], p_i_version[g.n], p_i_tool[g.n],
                p_i_digest[g.n], p_i_body[g.n], CASE WHEN a.operation_id IS NULL THEN 'prepared' ELSE 'succeeded' END,
                a.remote_id, a.result, coalesce(p_i_capability[g.n], 'none'), coalesce(p_i_declaration[g.n], '{}'),
                -- Cut to what can be added to a time: a sum out of range would stop every sweep.
                CASE WHEN jsonb_typeof(p_i_declaration[g.n] -> 'retention_ms') = 'number'
                     THEN trunc(least(greatest((p_i_declaration[g.n] ->> 'retention_ms')::numeric, 0), v_ever))::bigint END,
-               i.o_key[g.n], i.o_after[g.n], p_i_compensates[g.n], a.operation_id, t, t,
+               i.o_key[g.n], i.o_after[g.n], p_i_compensates[g.n], a.operation_id, t, t, v_revision[p_i_item[g.n]] + 1,
                (SELECT r.priority FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[p_i_item[g.n]])
         FROM generate_series(1, cardinality(p_i_item)) AS g(n)
         LEFT JOIN @schema@.tool_operations a ON a.operation_id = i.o_adopted[g.n]

@@ -3,7 +3,7 @@
 --
 -- One answer holds 48 MB of bodies, as text; so does the context of one run. PostgreSQL makes no jsonb array larger than
 -- 256 MB, which may be four times as large as its text; and one run's context must not keep others from being acquired.
-CREATE OR REPLACE FUNCTION @schema@.context_limits(p_run_ids uuid[]) RETURNS text[]
+CREATE OR REPLACE FUNCTION @schema@.context_limits(p_run_ids uuid[], p_defer boolean DEFAULT false) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_max    constant bigint := 48 * 1024 * 1024;
@@ -15,11 +15,11 @@ BEGIN
     FOR x IN
         SELECT (SELECT coalesce(@schema@.body_bytes(r.checkpoint), 0) + coalesce(@schema@.body_bytes(d.input), 0)
                        + coalesce((SELECT sum(@schema@.body_bytes(o.result)) FROM @schema@.tool_operations o
-                                   WHERE o.run_id = r.run_id), 0)
+                                   WHERE o.run_id = r.run_id AND NOT f.deferred), 0)
                        + coalesce((SELECT sum(@schema@.body_bytes(s.payload)) FROM @schema@.signals s
                                    WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL
                                      AND coalesce(s.run_id, r.run_id) = r.run_id), 0)
-                       + CASE WHEN r.prev_run_id IS NULL THEN 0 ELSE coalesce((
+                       + CASE WHEN r.prev_run_id IS NULL OR f.deferred THEN 0 ELSE coalesce((
                              SELECT sum(coalesce(@schema@.body_bytes(e.output), 0) + coalesce((
                                         SELECT sum(@schema@.body_bytes(o.result)) FROM @schema@.tool_operations o
                                         WHERE o.run_id = h.run_id), 0))
@@ -27,6 +27,8 @@ BEGIN
                              JOIN @schema@.run_data e ON e.run_id = h.run_id
                              WHERE h.run_id <> r.run_id), 0) END
                 FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
+                CROSS JOIN LATERAL (SELECT p_defer AND @schema@.defers_history(r.revision, r.first_run_id, r.prev_run_id)
+                                    OFFSET 0) AS f(deferred)
                 WHERE r.run_id = u.run_id) AS bytes
         FROM unnest(p_run_ids) AS u(run_id)
     LOOP

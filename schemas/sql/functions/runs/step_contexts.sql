@@ -1,11 +1,11 @@
 -- step_contexts: the whole step context of acquired runs, read in the transaction that acquired them. Internal.
 -- Parallel arrays in, one row an item out; what was not acquired gets its outcome and the current epoch, no more.
 CREATE OR REPLACE FUNCTION @schema@.step_contexts(p_items integer[], p_run_ids uuid[], p_outcomes text[],
-    p_takeovers boolean[], p_takeover_ms bigint[], p_started boolean[])
+    p_takeovers boolean[], p_takeover_ms bigint[], p_started boolean[], p_defer boolean DEFAULT false)
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
-    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text)
+    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text, history_deferred boolean)
 LANGUAGE plpgsql VOLATILE AS $$
 #variable_conflict use_column
 BEGIN
@@ -15,32 +15,43 @@ BEGIN
            CASE WHEN u.takeover THEN u.takeover_ms END, coalesce(u.started, false),
            r.checkpoint, d.input, r.woke_reason,
            (SELECT jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version)
-            FROM @schema@.tool_operations o WHERE o.run_id = r.run_id),
+            FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND NOT x.deferred),
            (SELECT jsonb_agg(jsonb_build_object('signal_id', s.signal_id, 'name', s.name, 'payload', s.payload,
                                                 'at', s.created_at)
-                             || CASE WHEN s.name = coalesce(r.wait_signal, r.awaited_signal) AND s.nth = 1
+                             || CASE WHEN s.name = ANY (string_to_array(coalesce(r.wait_signal, r.awaited_signal), ' ')) AND s.nth = 1
                                      THEN jsonb '{"awaited": true}' ELSE '{}' END ORDER BY s.created_at, s.signal_id)
             FROM (SELECT s.*, row_number() OVER (PARTITION BY s.name ORDER BY s.created_at, s.signal_id) AS nth
                   FROM @schema@.signals s
                   WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL
                     AND coalesce(s.run_id, r.run_id) = r.run_id) s),
-           CASE WHEN r.prev_run_id IS NOT NULL THEN
-               (SELECT jsonb_agg(jsonb_build_object('run_id', c.run_id, 'status', c.status,
-                           'output', cd.output, 'failure', cd.failure,
-                           'operations', coalesce((
-                               SELECT jsonb_agg(@schema@.operation_context(o) || @schema@.said_of_effect(o)
-                                                ORDER BY o.created_at, o.step_id, o.effect_version)
-                               FROM @schema@.tool_operations o WHERE o.run_id = c.run_id), '[]')) ORDER BY c.created_at)
-                FROM @schema@.chain_of(r.first_run_id) AS h(run_id)
-                JOIN @schema@.agent_runs c ON c.run_id = h.run_id
-                LEFT JOIN @schema@.run_data cd ON cd.run_id = h.run_id
-                WHERE c.run_id <> r.run_id) END,
-           r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate
+           CASE WHEN r.prev_run_id IS NULL THEN NULL
+                -- The IDs are needed to decrypt a resumed checkpoint.
+                WHEN x.deferred THEN (SELECT jsonb_agg(jsonb_build_object('run_id', h.run_id))
+                                      FROM @schema@.chain_of(r.first_run_id) AS h(run_id))
+                ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
+           r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate, x.deferred
     FROM unnest(p_items, p_run_ids, p_outcomes, p_takeovers, p_takeover_ms, p_started)
          AS u(item, run_id, outcome, takeover, takeover_ms, started)
     LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id
     LEFT JOIN @schema@.agent_runs r ON r.run_id = u.run_id AND u.outcome = 'acquired'
-    LEFT JOIN @schema@.run_data d ON d.run_id = u.run_id AND u.outcome = 'acquired';
+    LEFT JOIN @schema@.run_data d ON d.run_id = u.run_id AND u.outcome = 'acquired'
+    CROSS JOIN LATERAL (SELECT p_defer AND @schema@.defers_history(r.revision, r.first_run_id, r.prev_run_id) OFFSET 0) AS x(deferred);
+END $$;
+
+-- The other runs of a retry chain, as a step context shows them.
+CREATE OR REPLACE FUNCTION @schema@.earlier_runs(p_run_id uuid, p_first_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_agg(jsonb_build_object('run_id', c.run_id, 'status', c.status,
+                       'output', cd.output, 'failure', cd.failure,
+                       'operations', coalesce((
+                           SELECT jsonb_agg(@schema@.operation_context(o) || @schema@.said_of_effect(o)
+                                            ORDER BY o.created_at, o.step_id, o.effect_version)
+                           FROM @schema@.tool_operations o WHERE o.run_id = c.run_id), '[]')) ORDER BY c.created_at)
+            FROM @schema@.chain_of(p_first_run_id) AS h(run_id)
+            JOIN @schema@.agent_runs c ON c.run_id = h.run_id
+            LEFT JOIN @schema@.run_data cd ON cd.run_id = h.run_id
+            WHERE c.run_id <> p_run_id);
 END $$;
 
 -- An operation as a step context shows it. (A body in quotes: one that is parsed now would keep a later migration from

@@ -3,11 +3,11 @@
 -- for the rows, claim never does: what somebody else has locked is busy.
 -- Outcomes: acquired; token_used (it ran out, was released, is another owner's, or this token never had it); terminal; busy.
 -- Locks: leases, runs; of claim: SKIP LOCKED.
-CREATE OR REPLACE FUNCTION @schema@.take_again(p_owner text, p_token uuid, p_run_ids uuid[])
+CREATE OR REPLACE FUNCTION @schema@.take_again(p_owner text, p_token uuid, p_run_ids uuid[], p_defer boolean)
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
-    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text)
+    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text, history_deferred boolean)
 LANGUAGE plpgsql VOLATILE AS $$
 #variable_conflict use_column
 DECLARE
@@ -43,5 +43,5 @@ BEGIN
     LEFT JOIN @schema@.worker_leases l ON l.run_id = i.run_id
     LEFT JOIN @schema@.agent_runs r ON r.run_id = i.run_id;
     RETURN QUERY SELECT c.* FROM @schema@.step_contexts(@schema@.ordinals(cardinality(v_ids)), v_ids, v_outcomes,
-                                                        NULL, NULL, NULL) c;
+                                                        NULL, NULL, NULL, p_defer) c;
 END $$;

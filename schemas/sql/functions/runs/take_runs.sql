@@ -10,7 +10,7 @@
 DROP FUNCTION IF EXISTS @schema@.take_runs(timestamptz, text, uuid, uuid[], bigint, text[], boolean);
 CREATE OR REPLACE FUNCTION @schema@.take_runs(p_t timestamptz, p_owner text, p_token uuid, p_run_ids uuid[],
     p_ttl_ms bigint, p_handlers text[], p_skip boolean,
-    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL,
+    p_slots bigint[] DEFAULT NULL, p_prefetch bigint[] DEFAULT NULL, p_suspects integer DEFAULT NULL, p_defer boolean DEFAULT false,
     OUT o_outcomes text[], OUT o_takeovers boolean[], OUT o_takeover_ms bigint[], OUT o_started boolean[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -43,7 +43,7 @@ BEGIN
                       WHEN r.deadline <= p_t THEN 'deadline_exceeded'
                       WHEN r.attempts >= r.max_attempts THEN 'attempts_exhausted'
                       ELSE coalesce(i.too_much, 'acquired') END AS outcome
-          FROM unnest(p_run_ids, @schema@.context_limits(p_run_ids)) WITH ORDINALITY AS i(run_id, too_much, ord)
+          FROM unnest(p_run_ids, @schema@.context_limits(p_run_ids, p_defer)) WITH ORDINALITY AS i(run_id, too_much, ord)
           LEFT JOIN @schema@.worker_leases l ON l.run_id = i.run_id
           LEFT JOIN @schema@.agent_runs r ON r.run_id = i.run_id
           LEFT JOIN @schema@.ready y ON y.run_id = i.run_id

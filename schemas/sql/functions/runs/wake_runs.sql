@@ -3,7 +3,7 @@
 -- What a caller must hold: the lock of each run. p_t: the caller's one clock reading, made after its last lock.
 -- Returns the run ids it woke (only these deserve a hint). A run that is not parked, or woke already, is left alone.
 --   operations  all / any of the named ones are settled
---   signal      one of that name has come for the task (or this run) and nobody has consumed it
+--   signal      one of the names (separated by spaces) has come for the task (or this run) and nobody has consumed it
 --   timeout     wait_until was reached        deadline  the run's deadline was reached
 CREATE OR REPLACE FUNCTION @schema@.wake_runs(p_run_ids uuid[], p_t timestamptz) RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
@@ -28,7 +28,7 @@ BEGIN
                   WHERE o.status IN ('succeeded', 'failed_final', 'cancelled')) THEN 'operations'
               WHEN r.wait_signal IS NOT NULL AND EXISTS (
                   SELECT 1 FROM @schema@.signals s
-                  WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.name = r.wait_signal
+                  WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.name = ANY (string_to_array(r.wait_signal, ' '))
                     AND s.consumed_by IS NULL AND coalesce(s.run_id, r.run_id) = r.run_id) THEN 'signal'
               WHEN r.wait_until <= p_t THEN 'timeout'
               WHEN r.deadline <= p_t THEN 'deadline'

@@ -1,0 +1,150 @@
+#include "pool/run/history_int.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/lock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "fence/calls/history.h"
+
+#define IDLE_US (600 * CLOCK_SECOND)
+enum {
+    MAX_RUNS = 4096,
+    MAX_CACHE_BYTES = 256 << 20,
+    MAX_HISTORY_BYTES = 48 << 20, /* step_history() */
+    MIN_REVISION = 16,            /* defers_history() */
+    FAILOVER_EPOCHS = 500000,     /* half of what gate_open() adds after writes were lost */
+};
+
+struct entry {
+    struct history *history;
+    size_t bytes;
+    int64_t expires_us;
+};
+
+struct history_cache {
+    struct lock lock;
+    size_t n, bytes;
+    struct entry entries[MAX_RUNS]; /* least recently used first */
+};
+
+void history_free(struct history *h)
+{
+    if (h == NULL)
+        return;
+    arena_free(h->arena);
+    arena_free(h->plan.arena);
+    free(h);
+}
+
+struct history_cache *history_cache_new(void)
+{
+    struct history_cache *cache = memory_new(1, sizeof(*cache));
+    lock_init(&cache->lock);
+    return cache;
+}
+
+void history_cache_free(struct history_cache *cache)
+{
+    for (size_t i = 0; i < cache->n; i++)
+        history_free(cache->entries[i].history);
+    lock_destroy(&cache->lock);
+    free(cache);
+}
+
+static struct history *remove_at(struct history_cache *cache, size_t i)
+{
+    struct entry entry = cache->entries[i];
+    cache->bytes -= entry.bytes;
+    cache->n--;
+    memmove(cache->entries + i, cache->entries + i + 1, (cache->n - i) * sizeof(entry));
+    return entry.history;
+}
+
+static struct history *take(struct history_cache *cache, struct uuid run_id)
+{
+    LOCK_SCOPE(&cache->lock);
+    for (size_t i = cache->n; i-- > 0;)
+        if (uuid_eq(cache->entries[i].history->run_id, run_id))
+            return remove_at(cache, i);
+    return NULL;
+}
+
+static void evict(struct history_cache *cache)
+{
+    int64_t now_us = clock_mono_us();
+    while (cache->n > 0 && (cache->n == MAX_RUNS || cache->bytes > MAX_CACHE_BYTES ||
+                            cache->entries[0].expires_us < now_us))
+        history_free(remove_at(cache, 0));
+}
+
+void history_keep(struct history_cache *cache, struct history *h)
+{
+    /* An oversized run must fail at its next step, not only once it moves to another pod. */
+    if (h == NULL || h->revision < MIN_REVISION || h->bytes > MAX_HISTORY_BYTES) {
+        history_free(h);
+        return;
+    }
+    size_t bytes = arena_size(h->arena) + (h->plan.arena != NULL ? arena_size(h->plan.arena) : 0);
+    LOCK_SCOPE(&cache->lock);
+    cache->entries[cache->n++] = (struct entry){h, bytes, clock_deadline_us(IDLE_US)};
+    cache->bytes += bytes;
+    evict(cache);
+}
+
+static struct history *history_of(struct history_cache *cache, const struct fence_acquired *row)
+{
+    struct history *h = row->revision >= MIN_REVISION ? take(cache, row->run_id) : NULL;
+    if (h != NULL && h->revision <= row->revision && h->epoch < row->epoch &&
+        row->epoch - h->epoch < FAILOVER_EPOCHS)
+        return h;
+    history_free(h);
+    h = memory_new(1, sizeof(*h));
+    h->run_id = row->run_id;
+    h->arena = arena_new();
+    return h;
+}
+
+static void advance(struct history *h, const struct fence_history *loaded)
+{
+    arena_reset(h->arena);
+    struct span *open = arena_array(h->arena, loaded->open.n + 1, sizeof(*open));
+    for (size_t i = 0; i < loaded->open.n; i++)
+        open[i] = arena_dup(h->arena, loaded->open.v[i]);
+    h->open = (struct db_texts){open, loaded->open.n, false};
+    h->outcome = loaded->outcome;
+    h->since_epoch = h->epoch;
+    h->epoch = loaded->row->epoch;
+    h->revision = loaded->row->revision;
+    h->bytes += loaded->bytes;
+}
+
+struct history **history_load(struct history_cache *cache, struct fence *f,
+                              struct fence_acquired *rows, size_t n, struct arena *arena)
+{
+    struct history **all = (struct history **)arena_array(arena, n + 1, sizeof(struct history *));
+    struct fence_history *items = arena_array(arena, n + 1, sizeof(*items));
+    size_t item_n = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (!rows[i].history_deferred || rows[i].sealed != SEAL_OPENED)
+            continue;
+        all[i] = history_of(cache, &rows[i]);
+        items[item_n++] = (struct fence_history){
+            .row = &rows[i], .since = {all[i]->revision, all[i]->epoch == 0}, .open = all[i]->open};
+    }
+    enum outcome o = fence_history(f, items, item_n, arena);
+    if (o != OUTCOME_OK)
+        log_event(LOG_WARN, "acquire.failed", LOG_OUTCOME(o), LOG_TEXT("detail", fence_error(f)));
+    for (size_t i = 0; i < item_n; i++) {
+        struct history *h = all[items[i].row - rows];
+        if (o == OUTCOME_OK)
+            advance(h, &items[i]);
+        else
+            h->outcome = o;
+    }
+    LOCK_SCOPE(&cache->lock);
+    evict(cache);
+    return all;
+}

@@ -1,0 +1,34 @@
+/* Remembers how much of a long run's history its handler still has, so that the next step loads
+ * only the changes. Losing an entry costs one full load. Threads: any. */
+#ifndef HOLDFAST_POOL_RUN_HISTORY_INT_H
+#define HOLDFAST_POOL_RUN_HISTORY_INT_H
+
+#include "fence/fence.h"
+#include "pool/handlers/plan.h"
+
+/* Owned by a session during a step, and by the cache between steps. */
+struct history {
+    struct uuid run_id;
+    enum outcome outcome;    /* of the last load: ok, context_too_large or a database error */
+    int64_t epoch, revision; /* of the last load */
+    int64_t since_epoch;     /* the last load holds the changes since this epoch; 0: everything */
+    int64_t bytes;           /* of all payloads loaded so far */
+    struct db_texts open;    /* unsettled operations, in `arena` */
+    struct arena *arena;
+    struct plan_memo plan;
+};
+void history_free(struct history *h); /* NULL is allowed */
+
+struct history_cache;
+MUST_CHECK struct history_cache *history_cache_new(void);
+void history_cache_free(struct history_cache *cache);
+
+/* Completes the rows with history_deferred. Returns an array in `arena`, parallel to `rows`, whose
+ * non-NULL entries the caller owns. */
+MUST_CHECK struct history **history_load(struct history_cache *cache, struct fence *f,
+                                         struct fence_acquired *rows, size_t n,
+                                         struct arena *arena);
+/* Takes ownership of `h`, which may be NULL. */
+void history_keep(struct history_cache *cache, struct history *h);
+
+#endif
