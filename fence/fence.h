@@ -136,6 +136,8 @@ struct fence_submit_item {
     bool cancel_previous, allow_unsettled;
     bool dedup; /* a task that already has a run gets no new one */
     struct json_span labels;
+    struct span concurrency_key;
+    int32_t concurrency_limit; /* ignored without a key */
     struct span traceparent, tracestate, reason;
 };
 struct fence_submit_result {
@@ -364,6 +366,7 @@ struct fence_commit_result {
     struct span woke_reason;
     struct span detail;
     struct db_texts adopted; /* operations answered from an earlier run: not to be sent */
+    bool followups;          /* the batch queued work for fence_followups() */
     struct db_int lock_wait_us;
 };
 /* At most one item per run. */

@@ -25,6 +25,8 @@ static const struct db_param submit_params[] = {
     SUBMIT(tracestate),
     SUBMIT(reason),
     SUBMIT(dedup),
+    SUBMIT(concurrency_key),
+    SUBMIT(concurrency_limit),
 };
 #define SUBMITTED(member) DB_COLUMN(struct fence_submit_result, member)
 static const struct db_column submit_columns[] = {

@@ -115,7 +115,7 @@ static const struct db_column commit_columns[] = {
     COMMITTED(item),          COMMITTED(outcome),       COMMITTED(revision),
     COMMITTED(current_epoch), COMMITTED(current_owner), COMMITTED(checkpoint),
     COMMITTED(due),           COMMITTED(woke_reason),   COMMITTED(detail),
-    COMMITTED(adopted),       COMMITTED(lock_wait_us),
+    COMMITTED(adopted),       COMMITTED(lock_wait_us),  COMMITTED(followups),
 };
 const struct db_call call_commit = DB_CALL("commit", commit_params, commit_columns, 0);
 

@@ -13,7 +13,7 @@
 
 /* The longest a run may sleep: a year. */
 #define SLEEP_MAX_MS (INT64_C(366) * 24 * 3600 * 1000)
-enum { INTENTS_MAX = 1000, EVENTS_MAX = 100, SIGNALS_MAX = 100 };
+enum { INTENTS_MAX = 1000, EVENTS_MAX = 100, SIGNALS_MAX = 100, KEY_MAX = 200 };
 
 struct reading {
     const struct pool *pool;
@@ -178,20 +178,81 @@ static bool unknown_tool(struct reading *r, size_t index, struct span name)
                   index, SPAN_ARG(name), SPAN_ARG(near));
 }
 
+/* Copies an optional integer of a child intent to its options. */
+static bool read_child_option(struct reading *r, const struct json_value *v, const char *name,
+                              int min, int max, struct json_builder *b, struct json_node *options)
+{
+    int64_t value;
+    if (optional(v, name) == NULL)
+        return true;
+    if (!json_integer(json_get(v, name), &value) || value < min || value > max)
+        return refuse(r, "child task: \"%s\" must be an integer from %d to %d", name, min, max);
+    json_put_integer(b, options, name, value);
+    return true;
+}
+
+/* Completes an intent that has "handler" in place of "tool". */
+static bool read_child(struct reading *r, const struct json_value *v, struct fence_intent *ret)
+{
+    struct span handler = json_text(json_get(v, "handler"));
+    const struct json_value *input = optional(v, "input"), *key = optional(v, "concurrency_key");
+    if (span_is_null(handler) || !identifier_valid(handler, MESSAGE_MAX_HANDLER))
+        return refuse(r, "child task: \"handler\" must be 1 to %d characters of %s",
+                      MESSAGE_MAX_HANDLER, "A-Z a-z 0-9 _ . : -");
+    if (input != NULL && !json_is(input, JSON_OBJECT))
+        return refuse(r, "child task: \"input\" must be an object");
+    if (key != NULL && (json_text(key).n == 0 || json_text(key).n > KEY_MAX))
+        return refuse(r, "child task: \"concurrency_key\" must be a string of 1 to %d bytes",
+                      KEY_MAX);
+    if (key == NULL && optional(v, "concurrency_limit") != NULL)
+        return refuse(r, "child task: \"concurrency_limit\" needs \"concurrency_key\"");
+    struct json_builder *b = json_builder_new(r->arena);
+    struct json_node *options = json_new_object(b);
+    bool detached;
+    if (!read_flag(r, v, "detached", &detached) ||
+        !read_child_option(r, v, "priority", MESSAGE_MIN_PRIORITY, MESSAGE_MAX_PRIORITY, b,
+                           options) ||
+        !read_child_option(r, v, "max_attempts", 1, MESSAGE_MAX_ATTEMPTS, b, options) ||
+        !read_child_option(r, v, "concurrency_limit", 1, 1000000, b, options))
+        return false;
+    json_put_text(b, options, "handler", handler);
+    json_put_copy(b, options, "concurrency_key", key);
+    json_put_bool(b, options, "detached", detached);
+    ret->tool = SPAN_LIT(INTENT_CHILD_TOOL);
+    ret->capability = SPAN_LIT("none");
+    ret->declaration.text = json_build(b, options);
+    ret->body.text = input != NULL ? canon_write(input, r->arena) : SPAN_LIT("{}");
+    const char *request = arena_printf(r->arena, "{\"handler\":\"%.*s\",\"input\":%s}",
+                                       SPAN_ARG(handler), ret->body.text.p);
+    ret->digest = digest_span(span_of(request), r->arena);
+    return true;
+}
+
+static bool intent_fields_fit(struct reading *r, const struct json_value *v)
+{
+    static const struct span of_call[] = {{"id", 2},
+                                          {"tool", 4},
+                                          {"request", 7},
+                                          {"effect_version", 14},
+                                          {"after_settled", 13},
+                                          {"compensates", 11}};
+    static const struct span of_child[] = {
+        {"id", 2},       {"handler", 7},       {"input", 5},    {"effect_version", 14},
+        {"priority", 8}, {"max_attempts", 12}, {"detached", 8}, {"concurrency_key", 15},
+        {"concurrency_limit", 17}};
+    if (json_get(v, "handler") != NULL)
+        return known_fields(r, v, "child task", of_child, COUNT_OF(of_child));
+    return known_fields(r, v, "intent", of_call, COUNT_OF(of_call));
+}
+
 static bool read_intent(struct reading *r, const struct json_value *v, size_t index,
                         struct fence_intent *ret)
 {
-    static const struct span fields[] = {{"id", 2},
-                                         {"tool", 4},
-                                         {"request", 7},
-                                         {"effect_version", 14},
-                                         {"after_settled", 13},
-                                         {"compensates", 11}};
     struct span step = json_text(json_get(v, "id")), name = json_text(json_get(v, "tool"));
     const struct json_value *version_value = optional(v, "effect_version"),
                             *request = json_get(v, "request");
     int64_t version = 1;
-    if (!known_fields(r, v, "intent", fields, COUNT_OF(fields)))
+    if (!intent_fields_fit(r, v))
         return false;
     if (!json_is(v, JSON_OBJECT) || span_is_null(step) || !identifier_valid(step, MESSAGE_MAX_STEP))
         return refuse(r, "intent %zu needs \"id\": 1 to %d characters out of A-Z a-z 0-9 _ . : -",
@@ -200,14 +261,21 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
         (!json_integer(version_value, &version) || version < 1 || version > 1000000))
         return refuse(r, "intent %zu: \"effect_version\" must be an integer from 1 to 1000000",
                       index);
+    struct span operation_id =
+        intent_operation_id(r->session->tenant, r->session->run_id, step, version, r->arena);
+    if (json_get(v, "handler") != NULL) {
+        *ret = (struct fence_intent){.operation_id = operation_id,
+                                     .step = arena_dup(r->arena, step),
+                                     .version = (int32_t)version,
+                                     .external_key = operation_id};
+        return read_child(r, v, ret);
+    }
     if (span_is_null(name))
         return refuse(r, "intent %zu needs \"tool\"", index);
     const struct plan_tool *tool = tool_named(r->pool, name);
     if (tool == NULL)
         return unknown_tool(r, index, name);
     struct span body = request != NULL ? canon_write(request, r->arena) : SPAN_LIT("{}");
-    struct span operation_id =
-        intent_operation_id(r->session->tenant, r->session->run_id, step, version, r->arena);
     *ret = (struct fence_intent){
         .operation_id = operation_id,
         .step = arena_dup(r->arena, step),

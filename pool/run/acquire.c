@@ -11,6 +11,7 @@
 #include "fence/prefilter.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/pool_int.h"
+#include "pool/run/followups_int.h"
 
 /* How often an idle pod looks at what is ready; hints and the sweep make it look at once. */
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
@@ -28,6 +29,7 @@ struct acquire {
     struct arena *arena; /* of one round */
     size_t batch;
     int64_t claim_us; /* when to look at what is ready */
+    struct followups followups;
     int64_t forward_until_us;
     size_t forwarded;            /* wake-ups sent in the window that ends then */
     bool gate_closed, gate_told; /* at the last look; told: in the log */
@@ -334,7 +336,7 @@ static void look(struct acquire *a, struct hint *hints)
 {
     struct pool *p = a->pool;
     size_t room = room_of(p);
-    if (capacity_wants_claim(p->capacity))
+    if (followups_poll(&a->followups, p, a->arena) || capacity_wants_claim(p->capacity))
         a->claim_us = 0;
     /* The queue goes before hints, so that new runs overtake neither priority nor age. */
     if (room > 0 && clock_mono_us() >= a->claim_us) {
@@ -344,7 +346,8 @@ static void look(struct acquire *a, struct hint *hints)
         if (capacity_wants_claim(p->capacity))
             a->claim_us = 0;
     }
-    int64_t wait_us = room == 0 ? CLAIM_IDLE_US : a->claim_us - clock_mono_us();
+    bool claim_first = room > 0 && a->claim_us < a->followups.next_us;
+    int64_t wait_us = (claim_first ? a->claim_us : a->followups.next_us) - clock_mono_us();
     bool nudged;
     size_t n = hints_take(p->hints, hints, room < a->batch ? room : a->batch,
                           wait_us > 0 ? wait_us : 0, &nudged);

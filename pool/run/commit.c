@@ -49,6 +49,7 @@ static void keep_answer(struct commit_request *r, const struct fence_commit_resu
     r->woke_reason = keep(r, row->woke_reason);
     r->stored.text = keep(r, row->checkpoint.text);
     r->due = row->due;
+    r->followups = row->followups;
     r->adopted = row->adopted;
     if (row->adopted.n > 0) {
         struct span *adopted = arena_array(r->arena, row->adopted.n, sizeof(*adopted));

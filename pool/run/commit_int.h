@@ -36,6 +36,7 @@ struct commit_request {
     struct span current_owner, detail, woke_reason;
     struct json_span stored; /* checkpoint, on revision_conflict */
     bool due;
+    bool followups;
     struct db_texts adopted;
 };
 

@@ -8,6 +8,7 @@
 #include "base/stop_point.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/run/followups_int.h"
 #include "schemas/messages/intent.h"
 
 void step_push(struct pool *p, struct session *s)
@@ -73,7 +74,7 @@ void step_hints(struct pool *p, const struct session *s, const struct commit_req
     pool_tell_events(p);
     for (size_t i = 0; i < r->decision.intent_n; i++) {
         const struct fence_intent *from = &r->decision.intents[i];
-        if (is_adopted(r, from->operation_id))
+        if (is_adopted(r, from->operation_id) || span_eq_text(from->tool, INTENT_CHILD_TOOL))
             continue;
         struct intent intent = {
             .kind = INTENT_REGISTERED,
@@ -87,6 +88,8 @@ void step_hints(struct pool *p, const struct session *s, const struct commit_req
     }
     if (to_send)
         pool_tell_intents(p);
+    if (r->followups)
+        followups_announce(p);
     if (r->due)
         hint_run(p, s->run_id, s->epoch + 1, s->handler);
 }

@@ -63,4 +63,7 @@ MUST_CHECK bool relay_identity_decode(struct span value, struct arena *arena,
 struct span intent_operation_id(struct span tenant, struct uuid run, struct span step,
                                 int64_t version, struct arena *arena);
 
+/* The built-in tool of operations that stand for a child task. */
+#define INTENT_CHILD_TOOL "holdfast.task"
+
 #endif

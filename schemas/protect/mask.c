@@ -1,6 +1,8 @@
 /* mask: values at declared places are hidden from people. */
 #include "schemas/protect/mask.h"
 
+#include "schemas/messages/intent.h"
+
 #include "base/text.h"
 
 static const char masked[] = "[masked]";
@@ -263,6 +265,9 @@ static struct json_node *story_operation(const struct config *cfg, struct json_b
         struct json_node *child;
         if (span_eq_text(it.key, "evidence"))
             child = story_evidence(cfg, tool, b, it.value, arena);
+        else if (span_eq_text(it.key, "result") &&
+                 span_eq_text(json_text(json_get(op, "tool_name")), INTENT_CHILD_TOOL))
+            child = json_new_copy(b, mask_run_value(cfg, SPAN_LIT(""), it.value, arena));
         else if (span_eq_text(it.key, "result"))
             child = json_new_copy(b, mask_tool_value(cfg, tool, it.value, arena));
         else

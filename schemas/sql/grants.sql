@@ -9,6 +9,8 @@ DECLARE
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
 
         "step_history": "w",
+        "followups_apply": "w",
+        "followups_due": "w",
 
         "claim_operations": "w", "claim_unknown": "w", "claim_queries": "w", "record_query": "w",
         "record_result": "w", "record_not_sent": "w", "record_unknown": "w", "expire_claims": "w",

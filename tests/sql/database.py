@@ -29,6 +29,7 @@ COMMIT_INTENT = {
     "external_key": ("p_i_external_key", "text"), "after_settled": ("p_i_after_settled", "boolean"),
     "compensates": ("p_i_compensates", "text")}
 SUBMIT_ITEM = {
+    "concurrency_key": ("p_concurrency_key", "text"), "concurrency_limit": ("p_concurrency_limit", "integer"),
     "tenant": ("p_tenant", "text"), "task": ("p_task", "text"), "key": ("p_key", "text"),
     "own_key": ("p_own_key", "boolean"), "digest": ("p_digest", "text"), "source": ("p_source", "text"),
     "by": ("p_by", "text"), "reject": ("p_reject", "jsonb"), "handler": ("p_handler", "text"),

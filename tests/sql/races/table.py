@@ -59,6 +59,8 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 # Verbs of the interface that have no race of their own here, and why.
 ELSEWHERE = {
     "step_history": "reads",
+    "followups_apply": "workflow/test_followups.py",
+    "followups_due": "reads",
     "barrier": "writes no row", "events_delete": "ledger/test_races.py: a shard's takeover", "events_read": "reads",
     "gate_status": "reads", "known": "reads", "register": "no run's rows", "operation_story": "reads",
     "record_query": "gives back a query's claim, which only its holder has", "legacy_digests": "reads",

@@ -13,7 +13,7 @@ import pytest
 
 from database import intent, item
 
-TABLES = ["run_journal",
+TABLES = ["run_journal", "keyed_runs", "child_runs", "followups",
           "agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers",
           "signals", "claims", "operation_evidence", "run_history", "refusals", "outbox_events", "relay_positions", "relay_pods", "pod_presence",
           "service_leases", "tool_limits", "schedules", "registry", "control", "gate_log", "gauges", "run_transition", "operation_transition"]
@@ -27,6 +27,7 @@ OPERATOR = {"submit", "legacy_digests", "cancel", "retry", "signal", "converge",
             "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys", "sealed_values", "sealed_replace"}
 VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys"}
 WORKER |= {"step_history"}
+WORKER |= {"followups_due", "followups_apply"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 WRITES = [

@@ -96,7 +96,7 @@ BEGIN
           FROM @schema@.worker_leases l, known WHERE l.owner IS NOT NULL
         UNION ALL
         SELECT o.dispatch_owner, 0, 1, o.dispatch_until, 0, NULL
-          FROM @schema@.tool_operations o, known WHERE o.status = 'dispatching'
+          FROM @schema@.tool_operations o, known WHERE o.status = 'dispatching' AND o.tool_name <> 'holdfast.task'
         UNION ALL
         SELECT f.owner, 0, 0, NULL, f.refused, f.last_at
           FROM @schema@.refusals f, known k WHERE f.last_at >= k.since

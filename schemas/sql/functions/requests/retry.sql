@@ -124,6 +124,8 @@ BEGIN
         JOIN @schema@.run_data d ON d.run_id = r.run_id;
         PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
             h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details);
+        PERFORM @schema@.queue_by_key(array_agg(u.run_id), array_agg(k.key), array_agg(k.max_running))
+        FROM unnest(h.run_ids, h.prevs) AS u(run_id, prev) LEFT JOIN @schema@.keyed_runs k ON k.run_id = u.prev;
         PERFORM @schema@.resume_runs(t, array_agg(p_new_run_id[k.n]), array_agg((v_detail[k.n] ->> 'resumed_from')::uuid))
         FROM unnest(v_new) AS k(n) WHERE p_resume[k.n] HAVING count(*) > 0;
     END IF;

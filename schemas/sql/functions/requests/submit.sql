@@ -9,6 +9,7 @@
 --                      before has none of)
 --   p_dedup            if the task already has a run, in any status, the record is a duplicate whatever its key and content:
 --                      run_id is the task's last run, and submission.duplicate is emitted once
+--   p_concurrency_key, p_concurrency_limit   the run waits until fewer than that many (default 1) with its key are active
 --
 -- Outcomes: created; duplicate (first_outcome, run_id and detail are the first delivery's); request_conflict (the key was
 --           used with another content); task_active, unsettled_operations, invalid (detail says what);
@@ -31,7 +32,7 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_reject jsonb[], p_handler text[], p_run_id uuid[], p_input jsonb[], p_priority integer[],
     p_not_before timestamptz[], p_deadline timestamptz[], p_max_attempts integer[], p_cancel_previous boolean[],
     p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL,
-    p_dedup boolean[] DEFAULT NULL)
+    p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -50,7 +51,8 @@ DECLARE
         cardinality(p_handler), cardinality(p_run_id), cardinality(p_input), cardinality(p_priority),
         cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
         cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate),
-        coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant))]);
+        coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant)),
+        coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)), coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant))]);
     v_keys      text[] := @schema@.request_keys(p_key, p_own_key);
     v_max       bigint;
     v_bad       text[];    -- why an item is invalid, from what it says alone
@@ -80,6 +82,8 @@ BEGIN
                WHEN @schema@.too_long('name', p_handler[d.n]) IS NOT NULL
                    THEN 'the handler''s ' || @schema@.too_long('name', p_handler[d.n])
                WHEN NOT isfinite(p_not_before[d.n]) OR NOT isfinite(p_deadline[d.n]) THEN 'not_before or deadline is infinite'
+               WHEN length(p_concurrency_key[d.n]) NOT BETWEEN 1 AND 200 THEN 'concurrency_key must have 1 to 200 characters'
+               WHEN p_concurrency_key[d.n] IS NOT NULL AND p_concurrency_limit[d.n] < 1 THEN 'concurrency_limit must be positive'
                WHEN p_max_attempts[d.n] < 1 THEN 'max_attempts must be positive'
                WHEN pg_column_size(p_labels[d.n]) > v_max THEN 'the labels are larger than ' || v_max || ' bytes'
                WHEN pg_column_size(p_input[d.n]) > v_max THEN 'the input is larger than ' || v_max || ' bytes'
@@ -222,6 +226,12 @@ BEGIN
     INTO h
     FROM generate_series(1, v_n) AS g(n) WHERE v_news[g.n] AND v_outcome[g.n] <> 'created';
     PERFORM @schema@.emit(t, h.run_ids, h.tenants, h.tasks, h.types, h.zeros, h.zeros, h.bodies);
+
+    IF num_nonnulls(VARIADIC p_concurrency_key) > 0 THEN
+        PERFORM @schema@.queue_by_key(array_agg(p_run_id[k.n] ORDER BY k.n), array_agg(p_concurrency_key[k.n] ORDER BY k.n),
+                                      array_agg(p_concurrency_limit[k.n] ORDER BY k.n))
+        FROM unnest(v_new) AS k(n);
+    END IF;
 
     -- Controls that came before their task.
     IF v_new IS NOT NULL THEN

@@ -27,6 +27,7 @@
 -- current_owner: the holder's pod; its token is nobody else's business.
 -- due: the run may be acquired now (woke_reason: why).
 -- lock_wait_us: what the rows of the leases took to lock, the same in every row.
+-- followups: the batch queued work for followups_due(); the same in every row.
 -- Errors: 22023, 25001; 55P03 when a row stays locked.
 -- Locks: leases, runs, operations (of runs that end, or register a version above 1, or detach), signals; ready, timers.
 -- Tables: control, worker_leases, agent_runs, run_data, tool_operations, signals, ready, timers, outbox_events,
@@ -44,7 +45,7 @@ CREATE OR REPLACE FUNCTION @iface@.commit(
     p_s_item integer[], p_s_signal_id text[],
     p_wait_ms bigint[] DEFAULT NULL, p_journals jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
-    due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint)
+    due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -95,6 +96,7 @@ DECLARE
     v_parked    integer[];
     v_left      integer[];         -- items that give the lease back
     h           record;
+    v_followups boolean := false;
 BEGIN
     PERFORM @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
         cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
@@ -325,6 +327,13 @@ BEGIN
         LEFT JOIN @schema@.tool_operations a ON a.operation_id = i.o_adopted[g.n]
         WHERE i.o_verdict[g.n] = 'new' AND v_write[p_i_item[g.n]]
         ORDER BY p_i_operation_id[g.n];
+        IF 'holdfast.task' = ANY (p_i_tool) THEN
+            INSERT INTO @schema@.followups (kind, subject)
+            SELECT 'start_child', p_i_operation_id[g.n] FROM generate_series(1, cardinality(p_i_item)) AS g(n)
+            WHERE p_i_tool[g.n] = 'holdfast.task' AND i.o_verdict[g.n] = 'new' AND i.o_adopted[g.n] IS NULL AND v_write[p_i_item[g.n]]
+            ORDER BY g.n;
+            v_followups := FOUND;
+        END IF;
     END IF;
     IF cardinality(p_d_item) > 0 THEN
         UPDATE @schema@.tool_operations o SET detached = true, updated_at = t
@@ -364,6 +373,9 @@ BEGIN
     IF v_ended IS NOT NULL THEN
         -- Cancels what was not sent (only a failed run can have such) before the run's last event.
         PERFORM @schema@.cancel_open(t, v_ended_ids);
+        IF @schema@.runs_ended(v_ended_ids) THEN
+            v_followups := true;
+        END IF;
         UPDATE @schema@.run_data d
         SET output = CASE WHEN v_end[k.n] = 'succeeded' THEN p_outputs[k.n] END,
             failure = CASE WHEN v_end[k.n] = 'failed' THEN p_outputs[k.n] END
@@ -427,7 +439,7 @@ BEGIN
                 THEN (SELECT r.woke_reason FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[g.n]) END,
            v_detail[g.n],
            CASE WHEN v_adopted ? g.n::text THEN ARRAY(SELECT jsonb_array_elements_text(v_adopted -> g.n::text)) END,
-           v_wait
+           v_wait, v_followups
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.ready y ON y.run_id = p_run_ids[g.n] AND v_outcome[g.n] = 'ok';
 END $$;

@@ -1,0 +1,68 @@
+#include "fence/calls/followups.h"
+
+struct due_in {
+    int32_t limit;
+};
+
+struct followup {
+    int64_t id;
+    struct uuid run_id;
+    struct json_span value;
+    struct span from_place, to_place;
+};
+
+static const struct db_param due_params[] = {DB_SCALAR(struct due_in, limit)};
+#define COLUMN(member) DB_COLUMN(struct followup, member)
+static const struct db_column due_columns[] = {
+    COLUMN(id), COLUMN(run_id), COLUMN(value), COLUMN(from_place), COLUMN(to_place),
+};
+static const struct db_call call_due = DB_CALL("followups_due", due_params, due_columns, DB_READ);
+
+static const struct db_param apply_params[] = {
+    DB_ITEM_AS("ids", 0, struct followup, id),
+    DB_ITEM_AS("run_ids", 0, struct followup, run_id),
+    DB_ITEM_AS("places", 0, struct followup, to_place),
+    DB_ITEM_AS("values", 0, struct followup, value),
+};
+static const struct db_column apply_columns[] = {
+    DB_COLUMN(struct fence_followups, applied),
+    DB_COLUMN(struct fence_followups, due),
+};
+static const struct db_call call_apply = DB_CALL("followups_apply", apply_params, apply_columns, 0);
+
+static void reencrypt(const struct seal *seal, struct followup *item, struct arena *arena,
+                      struct span *ret_why)
+{
+    struct span plain = SPAN_NULL;
+    struct span why = SPAN_NULL;
+    if (span_is_null(item->from_place))
+        return;
+    if (seal_open(seal, item->value.text, item->from_place, arena, &plain, &why) == SEAL_OPENED) {
+        item->value.text = seal_value(seal, plain, item->to_place, arena);
+    } else {
+        item->value.text = SPAN_NULL;
+        *ret_why = why;
+    }
+}
+
+enum outcome fence_followups(struct fence *f, int32_t limit, struct arena *arena,
+                             struct fence_followups *ret)
+{
+    *ret = (struct fence_followups){0};
+    struct due_in in = {limit};
+    struct followup *items = NULL;
+    enum outcome o = fence_call(f, &call_due, &in, NULL, arena, (void *)&items, &ret->found);
+    if (o != OUTCOME_OK || ret->found == 0)
+        return o;
+    for (size_t i = 0; i < ret->found; i++)
+        reencrypt(fence_seal(f), &items[i], arena, &ret->unreadable);
+    struct db_group group = {items, ret->found};
+    struct fence_followups *row = NULL;
+    size_t n = 0;
+    o = fence_call(f, &call_apply, NULL, &group, arena, (void *)&row, &n);
+    if (o == OUTCOME_OK && n == 1) {
+        ret->applied = row->applied;
+        ret->due = row->due;
+    }
+    return o;
+}

@@ -1,0 +1,180 @@
+-- Child tasks. A child is an operation on the built-in tool holdfast.task, with the input as its request and the options as
+-- its declaration. It is `dispatching`, without a claim that could expire, for as long as the child runs. Internal.
+-- The three *_children functions apply follow-ups that the caller has locked, and skip rows that are locked elsewhere.
+-- o_done: the finished follow-ups. o_runs: runs that may have become ready.
+
+-- child_task_id: the same for every run of the parent's retry chain.
+CREATE OR REPLACE FUNCTION @schema@.child_task_id(p_first_run_id uuid, p_step text, p_version integer) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN 'child:' || p_first_run_id::text || ':' || p_step || ':' || p_version::text;
+
+-- run_parent: {task_id, run_id, operation_id} of the latest parent run, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.run_parent(p_run_id uuid) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+    SELECT jsonb_build_object('task_id', r.task_id, 'run_id', r.run_id, 'operation_id', c.operation_id)
+    FROM @schema@.child_runs c JOIN @schema@.agent_runs r ON r.run_id = c.parent_run_id
+    WHERE c.run_id = p_run_id ORDER BY r.created_at DESC LIMIT 1
+$$;
+
+-- child_requests: for each follow-up, the operation, its run, and the child's last run if the child task exists.
+-- LEFT JOIN fixes the join order, so that each table is read by key.
+CREATE OR REPLACE FUNCTION @schema@.child_requests(p_ids bigint[])
+RETURNS TABLE (id bigint, operation_id text, status text, options jsonb, parent_run_id uuid, tenant_id text, priority integer,
+    fresh boolean, task_id text, last_run_id uuid, first_run_id uuid)
+LANGUAGE sql STABLE AS $$
+    SELECT f.id, o.operation_id, o.status, o.declaration, r.run_id, r.tenant_id, r.priority, r.fresh,
+           @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version), c.run_id, c.first_run_id
+    FROM @schema@.followups f
+    LEFT JOIN @schema@.tool_operations o ON o.operation_id = f.subject
+    LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
+    LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = r.tenant_id
+                                    AND k.task_id = @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version)
+    LEFT JOIN @schema@.agent_runs c ON c.run_id = k.active_run_id
+    WHERE f.id = ANY (p_ids) OFFSET 0
+$$;
+
+-- lock_parents: the follow-ups whose operation and parent run could be locked.
+CREATE OR REPLACE FUNCTION @schema@.lock_parents(p_ids bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN ARRAY(SELECT q.id FROM @schema@.child_requests(p_ids) q
+                 CROSS JOIN LATERAL (SELECT FROM @schema@.agent_runs r WHERE r.run_id = q.parent_run_id
+                                     FOR NO KEY UPDATE SKIP LOCKED) r
+                 CROSS JOIN LATERAL (SELECT FROM @schema@.tool_operations o WHERE o.operation_id = q.operation_id
+                                     FOR NO KEY UPDATE SKIP LOCKED) o);
+END $$;
+
+-- existing_child_action: what a retried parent does with the child of an earlier run. Retrying the child in its own chain,
+-- instead of starting a new task, keeps its completed effects from being repeated. Locks the child's task and last run.
+-- Returns attach, retry, resume, or NULL to wait.
+CREATE OR REPLACE FUNCTION @schema@.existing_child_action(p_operation_id text, p_last_run_id uuid) RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    c record;
+    p record;
+BEGIN
+    SELECT r.tenant_id, r.task_id, r.status INTO c FROM @schema@.agent_runs r
+    WHERE r.run_id = p_last_run_id FOR NO KEY UPDATE SKIP LOCKED;
+    PERFORM FROM @schema@.agent_tasks k
+    WHERE k.tenant_id = c.tenant_id AND k.task_id = c.task_id AND k.active_run_id = p_last_run_id FOR NO KEY UPDATE SKIP LOCKED;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    END IF;
+    SELECT NOT r.fresh AND o.request_digest = (SELECT e.request_digest FROM @schema@.operations_of_chain(r.first_run_id, o.step_id) e
+                                               WHERE e.remote_id = c.task_id ORDER BY e.created_at DESC LIMIT 1) AS same,
+           EXISTS (SELECT FROM @schema@.run_history h WHERE h.run_id = r.run_id AND h.detail ? 'resumed_from') AS resumed
+    INTO p
+    FROM @schema@.tool_operations o LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id WHERE o.operation_id = p_operation_id;
+    RETURN CASE WHEN p.same AND c.status IN ('pending', 'running', 'succeeded') THEN 'attach'
+                WHEN c.status IN ('pending', 'running') OR @schema@.in_doubt_before(p_last_run_id) IS NOT NULL THEN NULL
+                WHEN p.same AND p.resumed THEN 'resume'
+                ELSE 'retry' END;
+END $$;
+
+-- start_children: p_run_ids, p_places and p_inputs are parallel to p_ids; see followups_apply().
+CREATE OR REPLACE FUNCTION @schema@.start_children(p_ids bigint[], p_run_ids uuid[], p_places text[], p_inputs jsonb[],
+    OUT o_done bigint[], OUT o_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_locked  bigint[] := @schema@.lock_parents(p_ids);
+    v_actions text[];  -- parallel to o_done
+    v_started bigint[];
+    n         record;  -- the runs to create
+    t         timestamptz;
+BEGIN
+    SELECT array_agg(d.id), array_agg(d.action), array_agg(d.id) FILTER (WHERE d.action <> 'obsolete')
+    INTO o_done, v_actions, v_started
+    FROM (SELECT q.id, CASE
+              WHEN q.status <> 'prepared' THEN 'obsolete'
+              WHEN p_places[i.n] <> 'run/' || coalesce(q.first_run_id, p_run_ids[i.n]) || '/input' THEN NULL
+              WHEN NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = q.options ->> 'handler')
+                  THEN 'reject'
+              WHEN q.last_run_id IS NULL THEN 'create'
+              ELSE @schema@.existing_child_action(q.operation_id, q.last_run_id) END AS action
+          FROM @schema@.child_requests(v_locked) q, array_position(p_ids, q.id) AS i(n) OFFSET 0) d
+    WHERE d.action IS NOT NULL;
+    t := clock_timestamp();
+
+    SELECT array_agg(p_run_ids[d.n]) AS run_ids, array_agg(d.tenant_id) AS tenants, array_agg(d.task_id) AS tasks,
+           array_agg(d.options ->> 'handler') AS handlers,
+           array_agg(coalesce((d.options ->> 'priority')::integer, d.priority)) AS priorities,
+           array_agg((d.options ->> 'max_attempts')::integer) AS attempts, array_agg(d.first_run_id) AS firsts,
+           array_agg(d.last_run_id) AS prevs, array_agg(d.fresh AND d.last_run_id IS NOT NULL) AS fresh,
+           array_agg(p_inputs[d.n]) AS inputs, array_agg(d.labels) AS labels, array_agg(d.traceparent) AS traceparents,
+           array_agg(d.tracestate) AS tracestates, array_agg(d.source) AS sources,
+           array_agg(jsonb_strip_nulls(jsonb_build_object('parent_run_id', d.parent_run_id, 'resumed_from', d.source))) AS details,
+           array_agg(d.options ->> 'concurrency_key') AS keys, array_agg((d.options ->> 'concurrency_limit')::integer) AS limits
+    INTO n
+    FROM (SELECT q.*, array_position(p_ids, q.id) AS n, x.labels, x.traceparent, x.tracestate,
+                 CASE WHEN v_actions[array_position(o_done, q.id)] = 'resume' THEN @schema@.resume_source(q.last_run_id) END AS source
+          FROM @schema@.child_requests(v_started) q LEFT JOIN @schema@.run_data x ON x.run_id = q.parent_run_id
+          WHERE v_actions[array_position(o_done, q.id)] IN ('create', 'retry', 'resume') ORDER BY q.id) d;
+    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
+    SELECT u.tenant_id, u.task_id, u.run_id FROM unnest(n.tenants, n.tasks, n.run_ids, n.prevs) AS u(tenant_id, task_id, run_id, prev)
+    WHERE u.prev IS NULL ORDER BY 1, 2;
+    PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, n.firsts,
+                                 n.prevs, n.fresh, n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
+    PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
+    PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
+    PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
+    o_runs := n.run_ids || @schema@.link_children(t, v_started,
+        ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action = 'reject'));
+END $$;
+
+-- link_children: ties the operations of p_ids to the last runs of their child tasks. Detached children, and p_rejected whose
+-- handler is unknown, are settled at once. Returns the parents that woke.
+CREATE OR REPLACE FUNCTION @schema@.link_children(p_t timestamptz, p_ids bigint[], p_rejected bigint[]) RETURNS uuid[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    l record;
+BEGIN
+    SELECT array_agg(q.operation_id) AS ids, array_agg(CASE WHEN q.id <> ALL (p_rejected) THEN q.task_id END) AS tasks INTO l
+    FROM @schema@.child_requests(p_ids) q;
+    UPDATE @schema@.tool_operations o
+    SET status = 'dispatching', attempts = 1, first_sent_at = p_t, remote_id = l.tasks[array_position(l.ids, o.operation_id)],
+        revision = o.revision + 1, updated_at = p_t
+    WHERE o.operation_id = ANY (l.ids);
+    WITH linked AS (
+        INSERT INTO @schema@.child_runs (operation_id, parent_run_id, run_id)
+        SELECT q.operation_id, q.parent_run_id, q.last_run_id FROM @schema@.child_requests(p_ids) q WHERE q.id <> ALL (p_rejected)
+        RETURNING operation_id, run_id)
+    INSERT INTO @schema@.followups (kind, subject)
+    SELECT 'settle_child', c.operation_id FROM linked c
+    WHERE (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = c.run_id) NOT IN ('pending', 'running');
+    RETURN (SELECT @schema@.settle_operations(p_t, array_agg(q.operation_id),
+                array_agg(CASE WHEN q.id = ANY (p_rejected) THEN 'failed_final' ELSE 'succeeded' END), NULL,
+                array_agg(CASE WHEN q.id = ANY (p_rejected) THEN jsonb_build_object('reason', 'unknown_handler',
+                    'detail', format('no pod has declared the handler "%s"', q.options ->> 'handler')) END), NULL)
+            FROM @schema@.child_requests(p_ids) q WHERE q.id = ANY (p_rejected) OR q.options -> 'detached' = 'true');
+END $$;
+
+-- settle_children: p_results, parallel to p_ids, are the outputs or failures of children that have ended.
+CREATE OR REPLACE FUNCTION @schema@.settle_children(p_ids bigint[], p_results jsonb[], OUT o_done bigint[], OUT o_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    o_done := @schema@.lock_parents(p_ids);
+    SELECT @schema@.settle_operations(clock_timestamp(), array_agg(q.operation_id),
+               array_agg(CASE r.status WHEN 'succeeded' THEN 'succeeded' ELSE 'failed_final' END), NULL,
+               array_agg(p_results[array_position(p_ids, q.id)]), NULL)
+    INTO o_runs
+    FROM @schema@.child_requests(o_done) q
+    LEFT JOIN @schema@.child_runs c ON c.operation_id = q.operation_id
+    LEFT JOIN @schema@.agent_runs r ON r.run_id = c.run_id
+    WHERE q.status = 'dispatching';
+END $$;
+
+CREATE OR REPLACE FUNCTION @schema@.cancel_children(p_ids bigint[], OUT o_done bigint[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_ids    bigint[];
+    v_runs   uuid[];
+    v_locked uuid[];
+BEGIN
+    SELECT array_agg(f.id), array_agg(c.run_id) INTO v_ids, v_runs
+    FROM @schema@.followups f LEFT JOIN @schema@.child_runs c ON c.operation_id = f.subject WHERE f.id = ANY (p_ids);
+    v_locked := @schema@.endable_runs(ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs)
+                                            FOR NO KEY UPDATE SKIP LOCKED));
+    PERFORM @schema@.cancel_runs(clock_timestamp(), array_agg(r.run_id), array_agg('the parent run ended'::text), NULL)
+    FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_locked) AND r.status IN ('pending', 'running');
+    o_done := ARRAY(SELECT u.id FROM unnest(v_ids, v_runs) AS u(id, run_id) WHERE u.run_id = ANY (v_locked));
+END $$;

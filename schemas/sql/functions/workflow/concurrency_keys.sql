@@ -1,0 +1,81 @@
+-- Concurrency keys. A run with a key is created parked, and holds a slot from its admission until it ends. Internal.
+
+-- queue_by_key: parks runs that this transaction has just created, in array order. Items without a key are ignored.
+CREATE OR REPLACE FUNCTION @schema@.queue_by_key(p_run_ids uuid[], p_keys text[], p_limits integer[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_ids uuid[];
+BEGIN
+    IF coalesce(num_nonnulls(VARIADIC p_keys), 0) = 0 THEN
+        RETURN;
+    END IF;
+    WITH queued AS (
+        INSERT INTO @schema@.keyed_runs (run_id, tenant_id, key, max_running, not_before)
+        SELECT r.run_id, r.tenant_id, u.key, coalesce(u.max_running, 1), r.wait_until
+        FROM unnest(p_run_ids, p_keys, p_limits) WITH ORDINALITY AS u(run_id, key, max_running, ord)
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
+        WHERE u.key IS NOT NULL ORDER BY u.ord
+        RETURNING run_id, tenant_id, key
+    ), announced AS (
+        INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT DISTINCT 'admit_key', q.key, q.tenant_id FROM queued q)
+    SELECT array_agg(q.run_id) INTO v_ids FROM queued q;
+    UPDATE @schema@.agent_runs r SET wait_mode = 'none', wait_until = NULL WHERE r.run_id = ANY (v_ids);
+    PERFORM @schema@.requeue_pending(v_ids);
+END $$;
+
+-- requeue_pending: makes the ready and timer rows of locked, pending runs agree with their wait columns.
+CREATE OR REPLACE FUNCTION @schema@.requeue_pending(p_run_ids uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    DELETE FROM @schema@.ready y WHERE y.run_id = ANY (p_run_ids);
+    DELETE FROM @schema@.timers m WHERE m.run_id = ANY (p_run_ids);
+    INSERT INTO @schema@.ready (run_id, handler, priority, since)
+    SELECT r.run_id, r.handler, r.priority, r.updated_at FROM @schema@.agent_runs r
+    WHERE r.run_id = ANY (p_run_ids) AND r.wait_mode IS NULL;
+    INSERT INTO @schema@.timers (run_id, at)
+    SELECT r.run_id, least(r.wait_until, r.deadline) FROM @schema@.agent_runs r
+    WHERE r.run_id = ANY (p_run_ids) AND r.wait_mode IS NOT NULL AND least(r.wait_until, r.deadline) IS NOT NULL;
+END $$;
+
+-- admissible: the runs at the front of a key's queue that fit their limit, at most 1,000.
+CREATE OR REPLACE FUNCTION @schema@.admissible(p_tenant text, p_key text) RETURNS SETOF uuid
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_running bigint := (SELECT count(*) FROM @schema@.keyed_runs k
+                         WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state = 'admitted');
+    w         record;
+BEGIN
+    FOR w IN SELECT k.run_id, k.max_running FROM @schema@.keyed_runs k
+             WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state = 'waiting' ORDER BY k.position LIMIT 1000
+    LOOP
+        EXIT WHEN v_running >= w.max_running;
+        v_running := v_running + 1;
+        RETURN NEXT w.run_id;
+    END LOOP;
+END $$;
+
+-- admit_keys: applies the locked admit_key follow-ups p_ids. o_done: those that are finished. o_runs: the admitted runs.
+-- Locks: one advisory lock, so that two transactions never count the same free slot; runs. Waits for neither.
+CREATE OR REPLACE FUNCTION @schema@.admit_keys(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    t timestamptz;
+BEGIN
+    IF NOT pg_try_advisory_xact_lock(hashtextextended('@schema@.admit_keys', 0)) THEN
+        RETURN;
+    END IF;
+    o_runs := ARRAY(SELECT @schema@.admissible(k.tenant_id, k.subject)
+                    FROM (SELECT DISTINCT f.tenant_id, f.subject FROM @schema@.followups f WHERE f.id = ANY (p_ids)) k);
+    o_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_runs) AND r.status = 'pending'
+                    FOR NO KEY UPDATE SKIP LOCKED);
+    t := clock_timestamp();
+    UPDATE @schema@.keyed_runs k SET state = 'admitted' WHERE k.run_id = ANY (o_runs);
+    UPDATE @schema@.agent_runs r
+    SET (wait_mode, wait_until) = (SELECT 'none', k.not_before FROM @schema@.keyed_runs k
+                                   WHERE k.run_id = r.run_id AND k.not_before > t),
+        woke_reason = NULL, updated_at = t
+    WHERE r.run_id = ANY (o_runs);
+    PERFORM @schema@.requeue_pending(o_runs);
+    o_done := ARRAY(SELECT f.id FROM @schema@.followups f
+                    WHERE f.id = ANY (p_ids) AND NOT EXISTS (SELECT FROM @schema@.admissible(f.tenant_id, f.subject)));
+END $$;

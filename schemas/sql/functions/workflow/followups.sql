@@ -1,0 +1,124 @@
+-- Follow-ups pass through a pod because a payload is encrypted for its row, and the database has no keys.
+
+-- new_run_id: a version 7 UUID. Internal.
+CREATE OR REPLACE FUNCTION @schema@.new_run_id() RETURNS uuid
+LANGUAGE sql VOLATILE
+RETURN (lpad(to_hex((extract(epoch FROM clock_timestamp()) * 1000)::bigint), 12, '0') || '7'
+        || substr(replace(gen_random_uuid()::text, '-', ''), 14))::uuid;
+
+-- runs_ended: queues what the end of these locked runs means for parents, children and keys. True if it queued any. Internal.
+CREATE OR REPLACE FUNCTION @schema@.runs_ended(p_run_ids uuid[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    WITH freed AS (UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key)
+    INSERT INTO @schema@.followups (kind, subject, tenant_id)
+    SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
+    UNION ALL
+    SELECT 'settle_child', c.operation_id, NULL FROM @schema@.child_runs c WHERE c.run_id = ANY (p_run_ids)
+    UNION ALL
+    SELECT 'cancel_child', c.operation_id, NULL FROM @schema@.child_runs c
+    WHERE c.parent_run_id = ANY (p_run_ids)
+      AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id);
+    RETURN FOUND;
+END $$;
+
+-- followups_due: up to p_limit follow-ups, and about 8 MB of payloads.                                interface; worker
+-- The caller decrypts `value` for from_place, encrypts it for to_place, and passes the row to followups_apply().
+-- run_id is the ID for a run that the follow-up creates.
+-- Errors: 22023, 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.followups_due(p_limit integer)
+RETURNS TABLE (id bigint, run_id uuid, value jsonb, from_place text, to_place text)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_material = off
+SET jit = off
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_limit integer := @schema@.batch_check('followups_due', ARRAY[p_limit]);
+    v_bytes bigint := 0;
+    t       timestamptz := clock_timestamp();
+    f       record;
+BEGIN
+    FOR f IN (SELECT x.id, x.kind, x.subject FROM @schema@.followups x WHERE x.due_at <= t ORDER BY x.due_at, x.id LIMIT v_limit)
+    LOOP
+        SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL INTO id, run_id, value, from_place, to_place;
+        IF f.kind = 'start_child' THEN
+            SELECT o.request_body, 'operation/' || f.subject || '/request',
+                   'run/' || coalesce(q.first_run_id, followups_due.run_id) || '/input' INTO value, from_place, to_place
+            FROM @schema@.child_requests(ARRAY[f.id]) q LEFT JOIN @schema@.tool_operations o ON o.operation_id = q.operation_id;
+            CONTINUE WHEN NOT FOUND; -- another pod has applied it
+        ELSIF f.kind = 'settle_child' THEN
+            SELECT coalesce(d.output, d.failure, 'null'), 'run/' || c.run_id || '/output', 'operation/' || f.subject || '/result'
+            INTO value, from_place, to_place
+            FROM @schema@.child_runs c LEFT JOIN @schema@.run_data d ON d.run_id = c.run_id WHERE c.operation_id = f.subject;
+        END IF;
+        RETURN NEXT;
+        v_bytes := v_bytes + @schema@.body_bytes(value);
+        EXIT WHEN v_bytes > 8 * 1024 * 1024;
+    END LOOP;
+END $$;
+
+-- followups_apply: applies rows of followups_due(), each at most once however many pods pass it.      interface; worker
+--   p_places, p_values  to_place and the value encrypted for it. A NULL value: this pod could not decrypt it.
+-- A follow-up that cannot be applied now moves to the back of the queue. No run is created while the gate is closed.
+-- applied: how many were finished. due: runs that may have become ready.
+-- Errors: 22023, 25001. Locks: gate (shared); follow-ups, tasks, runs and operations (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @iface@.followups_apply(p_ids bigint[], p_run_ids uuid[], p_places text[], p_values jsonb[])
+RETURNS TABLE (applied integer, due uuid[])
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_material = off
+SET jit = off
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_open   boolean;
+    v_locked bigint[];
+    v_done   bigint[] := '{}';
+    g        record;
+    r        record;
+BEGIN
+    PERFORM @schema@.batch_check('followups_apply',
+        ARRAY[cardinality(p_ids), cardinality(p_run_ids), cardinality(p_places), cardinality(p_values)]);
+    v_open := @schema@.gate_open();
+    v_locked := ARRAY(SELECT f.id FROM @schema@.followups f WHERE f.id = ANY (p_ids) FOR UPDATE SKIP LOCKED);
+    -- Sorted by kind, so that a retried parent does not attach to a child that is about to be cancelled.
+    FOR g IN SELECT f.kind, array_agg(u.id) AS ids, array_agg(u.run_id) AS run_ids, array_agg(u.place) AS places,
+                    array_agg(u.value) AS payloads
+             FROM unnest(p_ids, p_run_ids, p_places, p_values) AS u(id, run_id, place, value)
+             LEFT JOIN @schema@.followups f ON f.id = u.id
+             WHERE u.id = ANY (v_locked) AND u.value IS NOT NULL GROUP BY f.kind ORDER BY f.kind
+    LOOP
+        CASE g.kind
+        WHEN 'admit_key' THEN
+            r := @schema@.admit_keys(g.ids);
+        WHEN 'cancel_child' THEN
+            SELECT @schema@.cancel_children(g.ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
+        WHEN 'settle_child' THEN
+            r := @schema@.settle_children(g.ids, g.payloads);
+        WHEN 'start_child' THEN
+            CONTINUE WHEN NOT v_open;
+            r := @schema@.start_children(g.ids, g.run_ids, g.places, g.payloads);
+        END CASE;
+        v_done := v_done || r.o_done;
+        due := due || r.o_runs;
+    END LOOP;
+    DELETE FROM @schema@.followups f WHERE f.id = ANY (v_done);
+    -- A first miss is usually a short lock conflict.
+    UPDATE @schema@.followups f
+    SET due_at = CASE WHEN f.due_at = '-infinity' THEN 'epoch' ELSE clock_timestamp() + interval '250 milliseconds' END
+    WHERE f.id = ANY (v_locked);
+    applied := cardinality(v_done);
+    RETURN NEXT;
+END $$;
