@@ -125,6 +125,10 @@ NAMED(handler, threads, INT, "16", 1, 1000, "", 0, "kind = plugin: concurrent st
 NAMED(handler, max_steps, INT, "0", 0, 1000000000, "", 0, "Replace a child process after it has executed this many steps. 0: never")
 NAMED(handler, prefetch_ms, INT, "50", 0, 1000, "ms", 0,
       "If steps are shorter than this, lease this much work per process in advance. 0: lease a run only when a process is free")
+NAMED(handler, max_concurrency, INT, "0", 0, 1000000, "", 0, "Steps that may execute at once across all pods. 0: no limit")
+NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", 0, "Steps that may start per rate_period_ms across all pods. 0: no limit")
+NAMED(handler, rate_period_ms, INT, "1000", 1000, 86400000, "ms", 0, "Period of rate_limit")
+NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", 0, "Steps that may start at once after an idle time. 0: one second's worth, at least 1")
 NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long a step may take before the attempt fails")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
       "First back-off after a failed attempt; doubles with every failure")

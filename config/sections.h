@@ -271,6 +271,7 @@ struct config_handler {
     int64_t threads;
     int64_t max_steps;
     int64_t prefetch_ms;
+    int64_t max_concurrency, rate_limit, rate_period_ms, rate_burst;
     int64_t timeout_ms;
     int64_t retry_ms;
     int64_t retry_max_ms;

@@ -52,6 +52,14 @@ static struct span handler_declaration(const struct config_handler *handler, str
     struct json_node *d = json_new_object(b);
     json_put_text(b, d, "kind", span_of(handler_kind_word(handler->kind)));
     json_put_integer(b, d, "timeout_ms", handler->timeout_ms);
+    if (handler->max_concurrency > 0)
+        json_put_integer(b, d, "max_concurrency", handler->max_concurrency);
+    if (handler->rate_limit > 0) {
+        json_put_integer(b, d, "rate_limit", handler->rate_limit);
+        json_put_integer(b, d, "rate_period_ms", handler->rate_period_ms);
+    }
+    if (handler->rate_burst > 0)
+        json_put_integer(b, d, "rate_burst", handler->rate_burst);
     return canon_write(json_seal(b, d), arena);
 }
 

@@ -320,6 +320,7 @@ static void claim(struct acquire *a, size_t room)
     bool more = (n == limit || fell_short(rows, n)) && term.session.except_n < LEFT_MAX;
     capacity_observe(a->pool->capacity, &term.session, rows, n, !more);
     int64_t idle_us = term.session.suspects == 0 ? CLAIM_ISOLATED_US : CLAIM_IDLE_US;
+    idle_us = capacity_poll_us(a->pool->capacity, idle_us);
     int64_t pause_us = a->gate_closed ? CLAIM_REFUSED_US : more ? 0 : idle_us;
     a->claim_us = clock_deadline_us(pause_us);
 }

@@ -8,6 +8,8 @@
 
 /* How long a run that is retried after a crash keeps crash suspects from starting beside it. */
 #define ISOLATION_US (500 * CLOCK_MS)
+#define LIMITED_POLL_US (100 * CLOCK_MS)
+#define MIN_POLL_US (10 * CLOCK_MS)
 enum {
     SMOOTHING = 8,    /* a new duration has this fraction of the weight in the average */
     WAIT_WINDOWS = 5, /* a prefetched run waits at most this many times prefetch_ms */
@@ -74,10 +76,28 @@ static struct handler_load *load_of(struct capacity *c, const struct config_hand
     return &c->loads[config - c->pool->cfg->handlers];
 }
 
+bool capacity_is_limited(const struct config_handler *config)
+{
+    return config != NULL && (config->max_concurrency > 0 || config->rate_limit > 0);
+}
+
+int64_t capacity_poll_us(const struct capacity *c, int64_t idle_us)
+{
+    for (size_t i = 0; i < c->pool->cfg->n_handlers; i++) {
+        const struct config_handler *h = c->loads[i].config;
+        if (capacity_is_limited(h))
+            idle_us = clamp(idle_us, MIN_POLL_US, LIMITED_POLL_US);
+        /* Tokens are lost while a small bucket is full. */
+        if (h->rate_limit > 0 && h->rate_burst > 0)
+            idle_us = clamp(h->rate_burst * h->rate_period_ms * CLOCK_MS / h->rate_limit / 4, MIN_POLL_US, idle_us);
+    }
+    return idle_us;
+}
+
 static struct free_capacity free_capacity(const struct capacity *c, const struct handler_load *load)
 {
     int64_t slots = (int64_t)handler_kind_of(load->config)->slots(c->pool, load->config);
-    int64_t window_us = load->config->prefetch_ms * CLOCK_MS;
+    int64_t window_us = capacity_is_limited(load->config) ? 0 : load->config->prefetch_ms * CLOCK_MS;
     int64_t limit = load->step_us < window_us ? slots * window_us / (load->step_us + 1) : 0;
     limit = clamp(limit, 0, c->pool->cfg->pool.max_running / 2);
     return (struct free_capacity){

@@ -20,9 +20,10 @@ void step_push(struct pool *p, struct session *s)
 void step_end(struct pool *p, struct session *s)
 {
     bool was_full = sessions_count(p->sessions) >= (size_t)p->cfg->pool.max_running;
+    bool limited = capacity_is_limited(s->config);
     capacity_release(p->capacity, s);
     sessions_end(p->sessions, s);
-    if (was_full)
+    if (was_full || limited)
         hints_nudge(p->hints);
 }
 
@@ -56,7 +57,9 @@ void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span han
             hint.handler = &p->cfg->handlers[i];
     bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) &&
                 sessions_count(p->sessions) < (size_t)p->cfg->pool.max_running;
-    if (!room || !hints_add(p->hints, hint))
+    if (room && capacity_is_limited(hint.handler))
+        hints_nudge(p->hints);
+    else if (!room || !hints_add(p->hints, hint))
         hint_others(p, run_id, epoch);
 }
 

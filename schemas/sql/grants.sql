@@ -9,6 +9,8 @@ DECLARE
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
 
         "step_history": "w",
+        "handler_limits": "wov",
+        "handler_pause": "o",
         "followups_apply": "w",
         "followups_due": "w",
 

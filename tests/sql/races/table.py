@@ -59,6 +59,8 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 # Verbs of the interface that have no race of their own here, and why.
 ELSEWHERE = {
     "step_history": "reads",
+    "handler_limits": "reads",
+    "handler_pause": "no run's rows",
     "followups_apply": "workflow/test_followups.py",
     "followups_due": "reads",
     "barrier": "writes no row", "events_delete": "ledger/test_races.py: a shard's takeover", "events_read": "reads",

@@ -13,7 +13,7 @@ import pytest
 
 from database import intent, item
 
-TABLES = ["run_journal", "keyed_runs", "child_runs", "followups",
+TABLES = ["run_journal", "handler_limits", "keyed_runs", "child_runs", "followups",
           "agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers",
           "signals", "claims", "operation_evidence", "run_history", "refusals", "outbox_events", "relay_positions", "relay_pods", "pod_presence",
           "service_leases", "tool_limits", "schedules", "registry", "control", "gate_log", "gauges", "run_transition", "operation_transition"]
@@ -28,6 +28,9 @@ OPERATOR = {"submit", "legacy_digests", "cancel", "retry", "signal", "converge",
 VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys"}
 WORKER |= {"step_history"}
 WORKER |= {"followups_due", "followups_apply"}
+WORKER |= {"handler_limits"}
+OPERATOR |= {"handler_pause", "handler_limits"}
+VIEWER |= {"handler_limits"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 WRITES = [

@@ -66,6 +66,10 @@ BEGIN
        FROM unnest(p_kind, p_names, p_digests, p_declarations) WITH ORDINALITY i (kind, name, digest, declaration, ord)
       WHERE i.kind = 'tool' AND v_before[i.ord] IS DISTINCT FROM i.digest;
 
+    PERFORM @schema@.keep_handler_limits(array_agg(i.name), array_agg(i.declaration))
+       FROM unnest(p_kind, p_names, p_digests, p_declarations) WITH ORDINALITY i (kind, name, digest, declaration, ord)
+      WHERE i.kind = 'handler' AND v_before[i.ord] IS DISTINCT FROM i.digest;
+
     RETURN QUERY SELECT i.ord::integer, CASE WHEN v_before[i.ord] = i.digest THEN 'exists' ELSE 'registered' END
                    FROM unnest(p_digests) WITH ORDINALITY i (digest, ord);
 END

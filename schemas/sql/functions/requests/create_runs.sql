@@ -33,9 +33,9 @@ BEGIN
     FROM unnest(p_run_ids, p_tenants, p_tasks) AS u(run_id, tenant_id, task_id)
     WHERE k.tenant_id = u.tenant_id AND k.task_id = u.task_id AND k.active_run_id IS DISTINCT FROM u.run_id;
 
-    INSERT INTO @schema@.ready (run_id, handler, priority, since)
-    SELECT u.run_id, u.handler, coalesce(u.priority, 0), p_t
-    FROM unnest(p_run_ids, p_handlers, p_priorities, p_not_before) AS u(run_id, handler, priority, not_before)
+    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
+    SELECT u.run_id, u.tenant_id, u.handler, coalesce(u.priority, 0), p_t
+    FROM unnest(p_run_ids, p_tenants, p_handlers, p_priorities, p_not_before) AS u(run_id, tenant_id, handler, priority, not_before)
     WHERE coalesce(u.not_before <= p_t, true);
     INSERT INTO @schema@.timers (run_id, at)
     SELECT u.run_id, least(u.not_before, u.deadline)

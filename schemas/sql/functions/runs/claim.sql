@@ -1,7 +1,8 @@
 -- claim(p_owner, p_token, p_limit, p_ttl_ms, p_handlers[], p_except[], p_careful) → items with their step context
 --                                                                                                     interface; worker
 --
--- Takes up to p_limit ready runs, priority first and then the oldest; never waits for a row. Otherwise as acquire.
+-- Takes up to p_limit ready runs, by priority, then tenants in turn, then the oldest, within the limits of their handlers.
+-- Never waits for a row. Otherwise as acquire.
 -- Runs whose lease has run out are ready once the sweep has seen them.
 --   p_except  runs that are left to others: this pod has no key for what they hold (may be left out)
 --   p_careful a claim has failed: runs that cannot be taken are passed over (possible())
@@ -38,6 +39,9 @@ DECLARE
     v_handlers text[];
     v_except   uuid[] := coalesce(p_except, '{}');
     v_ids      uuid[];
+    v_fair     uuid[];
+    v_allowed  jsonb;
+    v_front    record;
     v_most     integer := @schema@.spare(p_limit, p_careful);
     t          timestamptz;
     k          record;
@@ -71,23 +75,28 @@ BEGIN
         SELECT array_agg(h.handler) FILTER (WHERE h.handler IS NOT NULL) INTO v_handlers FROM h;
     END IF;
 
+    v_allowed := @schema@.handler_allowance(v_handlers);
+
     -- Lock: each handler's front, the row locks taken in that order and under the limit; what somebody else holds is
     -- passed over.
-    SELECT array_agg(q.run_id ORDER BY q.priority DESC, q.turn, q.since, q.run_id) INTO v_ids
-    FROM (SELECT c.run_id, c.priority, c.since,
+    SELECT array_agg(q.run_id) AS ids, array_agg(q.handler) AS handlers, array_agg(q.priority) AS priorities,
+           array_agg(q.tenant_id) AS tenants INTO v_front
+    FROM (SELECT c.run_id, h.handler, c.tenant_id, c.priority, c.since,
                  CASE WHEN p_slots IS NOT NULL THEN
                      row_number() OVER (PARTITION BY h.handler ORDER BY c.priority DESC, c.since, c.run_id) END AS turn
           FROM (SELECT u.handler, array_position(p_handlers, u.handler) AS n FROM unnest(v_handlers) AS u(handler)) h
-          CROSS JOIN LATERAL (SELECT y.run_id, y.priority, y.since
+          CROSS JOIN LATERAL (SELECT y.run_id, y.tenant_id, y.priority, y.since
                               FROM @schema@.ready y JOIN @schema@.worker_leases l ON l.run_id = y.run_id
                               WHERE y.handler = h.handler AND y.run_id <> ALL (v_except)
                                 AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
                                      OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                          FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))
-                              ORDER BY y.priority DESC, y.since, y.run_id
-                              LIMIT least(v_most, p_slots[h.n] + p_prefetch[h.n] + v_most - p_limit)
+                              ORDER BY y.priority DESC, y.tenant_id, y.since, y.run_id
+                              LIMIT least(v_most, p_slots[h.n] + p_prefetch[h.n] + v_most - p_limit, (v_allowed ->> h.handler)::bigint)
                               FOR NO KEY UPDATE OF l SKIP LOCKED) c
           ORDER BY c.priority DESC, turn, c.since, c.run_id LIMIT v_most) q;
+    v_fair := @schema@.fair_share(v_front.ids, v_front.handlers, v_front.priorities, v_front.tenants, v_except, p_suspects);
+    v_ids := coalesce(v_fair, v_front.ids);
     SELECT array_agg(i.run_id ORDER BY i.ord) INTO v_ids
     FROM unnest(v_ids) WITH ORDINALITY AS i(run_id, ord)
     CROSS JOIN LATERAL (SELECT 1 FROM @schema@.agent_runs r WHERE r.run_id = i.run_id
@@ -106,6 +115,12 @@ BEGIN
 
     -- Decide and write. What somebody else took between the look and the lock is dropped.
     k := @schema@.take_runs(t, p_owner, p_token, v_ids, p_ttl_ms, p_handlers, true, p_slots, p_prefetch, p_suspects, p_defer);
+    IF v_allowed IS NOT NULL THEN
+        PERFORM @schema@.spend_handler_tokens(t, v_allowed, v_ids, k.o_outcomes);
+    END IF;
+    IF v_fair IS NOT NULL THEN
+        PERFORM @schema@.end_turns(v_ids, k.o_outcomes);
+    END IF;
     RETURN QUERY
     SELECT c.* FROM @schema@.step_contexts(@schema@.ordinals(cardinality(v_ids)), v_ids, k.o_outcomes, k.o_takeovers,
                                            k.o_takeover_ms, k.o_started, p_defer) c

@@ -407,8 +407,8 @@ BEGIN
         ORDER BY r.run_id
         ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
         PERFORM @schema@.wake_runs(array_agg(p_run_ids[k.n]), t) FROM unnest(v_parked) AS k(n);
-        INSERT INTO @schema@.ready (run_id, handler, priority, since)
-        SELECT r.run_id, r.handler, r.priority, t
+        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
+        SELECT r.run_id, r.tenant_id, r.handler, r.priority, t
         FROM unnest(v_left) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n]
         WHERE r.status = 'running' AND r.wait_mode IS NULL
         ORDER BY r.run_id

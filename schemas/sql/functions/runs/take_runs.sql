@@ -15,6 +15,7 @@ CREATE OR REPLACE FUNCTION @schema@.take_runs(p_t timestamptz, p_owner text, p_t
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ends    constant text[] := '{attempts_exhausted,deadline_exceeded,context_too_large}';
+    v_queued  text[] := CASE WHEN NOT p_skip THEN @schema@.limited_handlers() END; -- only claim applies their limits
     v_take    uuid[];
     v_limited boolean;
     v_waiting uuid[];
@@ -42,6 +43,7 @@ BEGIN
                       WHEN l.owner IS NULL AND y.run_id IS NULL THEN 'not_ready'
                       WHEN r.deadline <= p_t THEN 'deadline_exceeded'
                       WHEN r.attempts >= r.max_attempts THEN 'attempts_exhausted'
+                      WHEN r.handler = ANY (v_queued) THEN 'not_ready'
                       ELSE coalesce(i.too_much, 'acquired') END AS outcome
           FROM unnest(p_run_ids, @schema@.context_limits(p_run_ids, p_defer)) WITH ORDINALITY AS i(run_id, too_much, ord)
           LEFT JOIN @schema@.worker_leases l ON l.run_id = i.run_id

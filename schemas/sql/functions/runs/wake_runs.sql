@@ -44,8 +44,8 @@ BEGIN
     END IF;
     UPDATE @schema@.agent_runs r SET woke_reason = u.reason, updated_at = p_t
     FROM unnest(v_ids, v_reasons) AS u(run_id, reason) WHERE r.run_id = u.run_id;
-    INSERT INTO @schema@.ready (run_id, handler, priority, since)
-    SELECT r.run_id, r.handler, r.priority, p_t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ids) ORDER BY r.run_id
+    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
+    SELECT r.run_id, r.tenant_id, r.handler, r.priority, p_t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ids) ORDER BY r.run_id
     ON CONFLICT (run_id) DO NOTHING;
     DELETE FROM @schema@.timers m WHERE m.run_id = ANY (v_ids);
     RETURN v_ids;
