@@ -9,6 +9,7 @@ DECLARE
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
 
         "step_history": "w",
+        "enqueue": "o",
         "handler_limits": "wov",
         "handler_pause": "o",
         "followups_apply": "w",
@@ -79,6 +80,17 @@ BEGIN
             EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %I', v_function.signature, v_role);
         END LOOP;
     END LOOP;
+
+    -- Optional, so that a login without CREATEROLE can still migrate an installation that does not need it.
+    BEGIN
+        IF to_regrole('@role@submitter') IS NULL THEN
+            CREATE ROLE @role@submitter NOLOGIN;
+        END IF;
+        GRANT USAGE ON SCHEMA @iface@ TO @role@submitter;
+        GRANT EXECUTE ON FUNCTION @iface@.enqueue TO @role@submitter;
+    EXCEPTION WHEN insufficient_privilege THEN
+        RAISE NOTICE 'role @role@submitter was not created: this login lacks CREATEROLE';
+    END;
 
     -- The views of the tables' schema are for people; tables are for nobody.
     FOR v_object IN

@@ -59,6 +59,7 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 # Verbs of the interface that have no race of their own here, and why.
 ELSEWHERE = {
     "step_history": "reads",
+    "enqueue": "calls submit",
     "handler_limits": "reads",
     "handler_pause": "no run's rows",
     "followups_apply": "workflow/test_followups.py",

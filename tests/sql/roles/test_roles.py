@@ -31,6 +31,7 @@ WORKER |= {"followups_due", "followups_apply"}
 WORKER |= {"handler_limits"}
 OPERATOR |= {"handler_pause", "handler_limits"}
 VIEWER |= {"handler_limits"}
+OPERATOR |= {"enqueue"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 WRITES = [

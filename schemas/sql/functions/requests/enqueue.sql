@@ -1,0 +1,60 @@
+-- submission_error: why these fields do not make a valid task, or NULL. The rules are those of a task record. Internal.
+CREATE OR REPLACE FUNCTION @schema@.submission_error(p_tenant text, p_handler text, p_input jsonb, p_priority integer,
+    p_max_attempts integer) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE
+        WHEN (p_tenant ~ '^[A-Za-z0-9_.:-]{1,64}$') IS NOT TRUE THEN 'tenant_id must be 1 to 64 characters of A-Z a-z 0-9 _ . : -'
+        WHEN NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler)
+            THEN format('no pod has declared the handler "%s"; check the name, or start a pod with it first', p_handler)
+        WHEN jsonb_typeof(p_input) IS DISTINCT FROM 'object' THEN 'input must be a JSON object'
+        WHEN jsonb_path_exists(p_input, 'strict $.**{63}') THEN 'input is nested too deeply'
+        WHEN p_priority NOT BETWEEN -1000 AND 1000 THEN 'priority must be between -1000 and 1000'
+        WHEN p_max_attempts NOT BETWEEN 1 AND 1000 THEN 'max_attempts must be between 1 and 1000' END;
+END $$;
+
+-- enqueue: submits a task in the caller's transaction and returns its run ID.                         interface; operator
+-- Applications call it through the submitter role (grants.sql).
+-- A task_id that already has a run gets no new one; its last run is returned. Without task_id, one is generated.
+-- Errors: 22023 for an invalid field; 25001; 55P03 if another open transaction holds the same task_id for 5 s.
+-- Locks: the task, until the caller's transaction ends.
+CREATE OR REPLACE FUNCTION @iface@.enqueue(handler text, input jsonb DEFAULT '{}', task_id text DEFAULT NULL,
+    tenant_id text DEFAULT 'default', priority integer DEFAULT 0, not_before timestamptz DEFAULT NULL,
+    deadline timestamptz DEFAULT NULL, max_attempts integer DEFAULT 3, concurrency_key text DEFAULT NULL,
+    concurrency_limit integer DEFAULT NULL, labels jsonb DEFAULT NULL, traceparent text DEFAULT NULL) RETURNS uuid
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_run_id uuid := @schema@.new_run_id();
+    v_login  text := session_user; -- a variable, so that its "C" collation does not reach submit()
+    v_error  text;
+    r        record;
+BEGIN
+    PERFORM @schema@.read_committed('enqueue');
+    v_error := coalesce(@schema@.submission_error(tenant_id, handler, input, priority, max_attempts), CASE
+        WHEN task_id !~ '^[A-Za-z0-9_.:-]{1,200}$' THEN 'task_id must be 1 to 200 characters of A-Z a-z 0-9 _ . : -'
+        WHEN input ? '$sealed' THEN 'the input field "$sealed" is reserved'
+        WHEN concurrency_key IS NULL AND concurrency_limit IS NOT NULL THEN 'concurrency_limit needs concurrency_key'
+        WHEN jsonb_typeof(labels) <> 'object' OR labels @? 'strict $.* ? (@.type() != "string")'
+            THEN 'labels must be an object with string values'
+        WHEN traceparent !~ '^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$' THEN 'traceparent must be a W3C traceparent' END);
+    IF v_error IS NULL THEN
+        SELECT s.outcome, s.run_id, s.detail INTO r FROM @iface@.submit(
+            p_tenant => ARRAY[tenant_id], p_task => ARRAY[coalesce(task_id, 'task-' || v_run_id)], p_key => ARRAY['sql:' || v_run_id],
+            p_own_key => ARRAY[false], p_digest => ARRAY['sql'], p_source => ARRAY['sql:' || v_login],
+            p_by => ARRAY[v_login], p_reject => ARRAY[NULL::jsonb], p_handler => ARRAY[handler],
+            p_run_id => ARRAY[v_run_id], p_input => ARRAY[input], p_priority => ARRAY[priority], p_not_before => ARRAY[not_before],
+            p_deadline => ARRAY[deadline], p_max_attempts => ARRAY[max_attempts], p_cancel_previous => ARRAY[false],
+            p_allow_unsettled => ARRAY[false], p_labels => ARRAY[labels], p_traceparent => ARRAY[traceparent],
+            p_tracestate => ARRAY[NULL::text], p_dedup => ARRAY[true], p_concurrency_key => ARRAY[concurrency_key],
+            p_concurrency_limit => ARRAY[concurrency_limit]) s;
+        IF r.outcome IN ('created', 'duplicate') THEN
+            RETURN r.run_id;
+        END IF;
+        v_error := coalesce(r.detail ->> 'detail', r.outcome);
+    END IF;
+    RAISE EXCEPTION 'enqueue: %', v_error USING ERRCODE = '22023';
+END $$;
