@@ -1,0 +1,119 @@
+"""Child tasks, long runs, limits and schedules on real pods, with encryption on."""
+
+import json
+import os
+import pathlib
+import subprocess
+import sys
+
+import pytest
+
+from tests.integration.outbox_stack import FullPods
+from tests.lib.stack import wait_until
+
+HANDLER = f"command = exec {sys.executable} -S {pathlib.Path(__file__).with_name('workflow_handler.py')}"
+KEYS = {"KEY1": "11" * 32, "KEY2": "22" * 32}
+
+
+class Cluster(FullPods):
+    program = "holdfast-test"
+
+    def start(self):
+        self.config = pathlib.Path(self.folder, "pod.conf")
+        shared = (
+            f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
+            f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
+            f"[dispatch]\ngroup = {self.prefix}dispatch\n"
+            "[key.k1]\nenv = KEY1\n[key.k2]\nenv = KEY2\n[encryption]\nwrite_key = k1\n"
+            f"[tool.pay]\nkind = http\ncapability = none\nurl = {self.remote().url}/pay\nallow_private = true\n"
+            f"[handler.work]\n{HANDLER}\nprocesses = 2\nmask = /secret\n"
+            f"[handler.narrow]\n{HANDLER}\nprocesses = 2\nmax_concurrency = 2\n"
+            f"[handler.slow]\n{HANDLER}\nprocesses = 1\nrate_limit = 5\nrate_burst = 1\n"
+        )
+        self.config.write_text(shared)
+        self.cli("config", "check")
+        first = self.config.with_name("first.conf")
+        first.write_text(f"{shared}[handler.single]\n{HANDLER}\nprocesses = 1\n")
+        for path in (first, self.config):
+            self.full_pod(str(path), **KEYS)
+        self.until("count(*) = 1 FROM @schema@.registry WHERE name = 'single'")
+
+    def cli(self, *arguments, code=0, stdin=""):
+        command = [f"{self.build}/cli/{self.program}", *arguments, "-c", self.config, "--set", f"postgres.dsn={self.db.dsn}"]
+        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120, env=os.environ | KEYS, check=False)
+        assert done.returncode == code, done.stderr
+        return done.stdout if code == 0 else done.stderr
+
+    def until(self, query):
+        wait_until(lambda: self.db.one(f"SELECT {query}"), 120, query)
+
+    def enqueue(self, task, handler, **value):
+        self.db.sql("SELECT @iface@.enqueue(%s, %s, %s)", handler, json.dumps(value), task)
+
+    def output(self, task):
+        self.await_run(task, "succeeded", 180)
+        return json.loads(self.cli("show", task, "--json"))["runs"][-1]["output"]
+
+
+@pytest.fixture(scope="module")
+def cluster(build, postgres, kafka, tmp_path_factory):
+    made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("workflow"))
+    try:
+        made.start()
+        yield made
+        made.end_pods()
+        assert [pod.returncode for pod in made.processes] == [0, 0], made.logs()[-4000:]
+        assert made.db.sql("SELECT * FROM @schema@.stranded") == []
+    finally:
+        made.close()
+
+
+def test_a_journal_arrives_as_deltas_and_survives_a_reload(cluster):
+    cluster.enqueue("count", "single", do="count")
+    seen = cluster.output("count")
+    assert [entry["n"] for entry in seen] == list(range(40))
+    assert [entry["loaded"] for entry in seen[16:]] == [1] * 15 + [31] + [1] * 8
+    cluster.cli("rekey", "--set", "encryption.write_key=k2")
+    assert cluster.db.one("SELECT count FROM @iface@.sealed_keys() WHERE part = 'journal' AND key = 'k2'") == 40
+
+
+def test_a_long_plan_still_sees_its_early_results(cluster):
+    request = {"first": {"$ref": "/steps/s0/result/id"}}
+    steps = [{"id": f"s{n}", "tool": "pay", "after": [f"s{n - 1}"], "request": request} for n in range(1, 30)]
+    cluster.enqueue("chain", "plan", steps=[{"id": "s0", "tool": "pay"}, *steps])
+    assert len({step["result"]["id"] for step in cluster.output("chain")["steps"].values()}) == 30
+
+
+def test_a_thousand_children_are_joined(cluster):
+    cluster.enqueue("fan", "work", do="fan_out", count=1000)
+    assert cluster.output("fan") == sum(range(1000))
+    assert "s3cret" not in cluster.cli("show", "fan", "--json")
+    for table in ("run_data", "tool_operations"):
+        assert cluster.db.one(f"SELECT count(*) FROM @schema@.{table} t WHERE t::text ~ 's3cret'") == 0
+
+
+def test_cancelling_a_parent_cancels_its_children(cluster):
+    cluster.enqueue("doomed", "work", do="fan_out", count=3, child={"do": "wait"})
+    children = f"count(*) = 3 FROM @schema@.agent_runs WHERE task_id ^@ 'child:{cluster.run_status('doomed').run_id}'"
+    cluster.until(children)
+    cluster.cli("cancel", "doomed")
+    cluster.until(f"{children} AND status = 'cancelled'")
+
+
+def test_a_combined_wait_ends_by_signal_or_time(cluster):
+    cluster.enqueue("signalled", "work", do="wait")
+    cluster.enqueue("timed", "work", do="wait", timeout=True)
+    cluster.until("wait_signal IS NOT NULL FROM @schema@.agent_runs WHERE task_id = 'signalled'")
+    cluster.cli("signal", "signalled", "no")
+    assert [cluster.output("signalled"), cluster.output("timed")] == ["signal", "timeout"]
+
+
+def test_handler_limits_hold_across_pods(cluster):
+    for n in range(6):
+        cluster.enqueue(f"narrow{n}", "narrow", seconds=0.3)
+        cluster.enqueue(f"slow{n}", "slow")
+    spans = [cluster.output(f"narrow{n}")["span"] for n in range(6)]
+    assert max(sum(begin <= at < end for begin, end in spans) for at, _ in spans) <= 2
+    starts = "FROM @schema@.run_history WHERE kind = 'started' AND task_id ^@ 'slow'"
+    cluster.until(f"count(*) = 6 {starts}")
+    assert cluster.db.one(f"SELECT max(at) - min(at) {starts}").total_seconds() >= 0.99
