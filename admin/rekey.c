@@ -17,7 +17,8 @@ struct rekey {
 };
 
 static const char *const parts[] = {"input",  "output",   "failure", "checkpoint", "request",
-                                    "result", "evidence", "signal",  "event",      "journal"};
+                                    "result", "evidence", "signal",  "event",      "journal",
+                                    "schedule"};
 
 static bool is_document(const char *part)
 {

@@ -9,6 +9,9 @@ DECLARE
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
 
         "step_history": "w",
+        "schedule_list": "wov",
+        "schedule_control": "o",
+        "schedule_set": "o",
         "enqueue": "o",
         "handler_limits": "wov",
         "handler_pause": "o",

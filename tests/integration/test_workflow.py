@@ -117,3 +117,22 @@ def test_handler_limits_hold_across_pods(cluster):
     starts = "FROM @schema@.run_history WHERE kind = 'started' AND task_id ^@ 'slow'"
     cluster.until(f"count(*) = 6 {starts}")
     assert cluster.db.one(f"SELECT max(at) - min(at) {starts}").total_seconds() >= 0.99
+
+
+def test_a_schedule_fires_once_for_each_second(cluster):
+    define = ("schedule", "set", "tick", "--handler", "work", "--missed", "all", "--input", '{"n": 7}', "--cron")
+    assert 'invalid hour "24"' in cluster.cli(*define, "0 24 * * *", code=2)
+    assert "created: next firing" in cluster.cli(*define, "* * * * * *")
+    runs = "FROM @schema@.agent_runs WHERE task_id ^@ 'schedule:tick:'"
+    cluster.until(f"count(*) >= 3 {runs}")
+    cluster.cli("schedule", "pause", "tick")
+    assert "paused" in cluster.cli("schedule", "list")
+    tasks = cluster.db.one(f"SELECT array_agg(task_id ORDER BY task_id) {runs}")
+    assert [(int(task[-3:-1]) - int(tasks[0][-3:-1]) - n) % 60 for n, task in enumerate(tasks)] == [0] * len(tasks)
+    cluster.cli("rekey", "--set", "encryption.write_key=k2")
+    assert cluster.db.one("SELECT key FROM @iface@.sealed_keys() WHERE part = 'schedule'") == "k2"
+    cluster.cli("schedule", "resume", "tick")
+    cluster.until(f"count(*) > {len(tasks)} {runs}")
+    cluster.cli("schedule", "delete", "tick")
+    assert cluster.output(cluster.db.one(f"SELECT max(task_id) {runs}"))["n"] == 7
+    assert "no schedule" in cluster.cli("schedule", "pause", "tick", code=1)

@@ -59,6 +59,9 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 # Verbs of the interface that have no race of their own here, and why.
 ELSEWHERE = {
     "step_history": "reads",
+    "schedule_list": "reads",
+    "schedule_control": "no run's rows",
+    "schedule_set": "no run's rows",
     "enqueue": "calls submit",
     "handler_limits": "reads",
     "handler_pause": "no run's rows",

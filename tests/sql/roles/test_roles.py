@@ -32,6 +32,9 @@ WORKER |= {"handler_limits"}
 OPERATOR |= {"handler_pause", "handler_limits"}
 VIEWER |= {"handler_limits"}
 OPERATOR |= {"enqueue"}
+WORKER |= {"schedule_list"}
+OPERATOR |= {"schedule_set", "schedule_control", "schedule_list"}
+VIEWER |= {"schedule_list"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 WRITES = [

@@ -83,6 +83,12 @@ BEGIN
             WHERE j.run_id = split_part(u.id, '/', 1)::uuid AND j.revision = split_part(u.id, '/', 2)::bigint
               AND md5(j.entries::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
+    WHEN 'schedule' THEN
+        WITH done AS (
+            UPDATE @schema@.schedules s SET input = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
+            WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.name = split_part(u.id, '/', 2) AND md5(s.input::text) = u.mark
+            RETURNING u.id)
+        SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'event' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.outbox_events v
              ON v.shard = split_part(u.id, '/', 1)::integer AND v.seq = split_part(u.id, '/', 2)::bigint

@@ -22,7 +22,7 @@ BEGIN
     RETURN FOUND;
 END $$;
 
--- followups_due: up to p_limit follow-ups, and about 8 MB of payloads.                                interface; worker
+-- followups_due: up to p_limit follow-ups and due schedules, and about 8 MB of payloads.              interface; worker
 -- The caller decrypts `value` for from_place, encrypts it for to_place, and passes the row to followups_apply().
 -- run_id is the ID for a run that the follow-up creates.
 -- Errors: 22023, 25001. Locks: none.
@@ -45,10 +45,16 @@ DECLARE
     t       timestamptz := clock_timestamp();
     f       record;
 BEGIN
-    FOR f IN (SELECT x.id, x.kind, x.subject FROM @schema@.followups x WHERE x.due_at <= t ORDER BY x.due_at, x.id LIMIT v_limit)
+    FOR f IN (SELECT s.firing_id AS id, 'schedule' AS kind, s.tenant_id || '/' || s.name AS subject, s.input
+              FROM @schema@.schedules s WHERE s.next_at <= t ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
+             UNION ALL
+             (SELECT x.id, x.kind, x.subject, NULL FROM @schema@.followups x WHERE x.due_at <= t ORDER BY x.due_at, x.id LIMIT v_limit)
+             LIMIT v_limit
     LOOP
         SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL INTO id, run_id, value, from_place, to_place;
-        IF f.kind = 'start_child' THEN
+        IF f.kind = 'schedule' THEN
+            SELECT f.input, 'schedule/' || f.subject, 'run/' || run_id || '/input' INTO value, from_place, to_place;
+        ELSIF f.kind = 'start_child' THEN
             SELECT o.request_body, 'operation/' || f.subject || '/request',
                    'run/' || coalesce(q.first_run_id, followups_due.run_id) || '/input' INTO value, from_place, to_place
             FROM @schema@.child_requests(ARRAY[f.id]) q LEFT JOIN @schema@.tool_operations o ON o.operation_id = q.operation_id;
@@ -68,7 +74,7 @@ END $$;
 --   p_places, p_values  to_place and the value encrypted for it. A NULL value: this pod could not decrypt it.
 -- A follow-up that cannot be applied now moves to the back of the queue. No run is created while the gate is closed.
 -- applied: how many were finished. due: runs that may have become ready.
--- Errors: 22023, 25001. Locks: gate (shared); follow-ups, tasks, runs and operations (SKIP LOCKED).
+-- Errors: 22023, 25001. Locks: gate (shared); follow-ups, schedules, tasks, runs and operations (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.followups_apply(p_ids bigint[], p_run_ids uuid[], p_places text[], p_values jsonb[])
 RETURNS TABLE (applied integer, due uuid[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -114,6 +120,11 @@ BEGIN
         v_done := v_done || r.o_done;
         due := due || r.o_runs;
     END LOOP;
+    IF v_open THEN
+        r := @schema@.fire_schedules(p_ids, p_run_ids, p_values);
+        v_done := v_done || r.o_done;
+        due := due || r.o_runs;
+    END IF;
     DELETE FROM @schema@.followups f WHERE f.id = ANY (v_done);
     -- A first miss is usually a short lock conflict.
     UPDATE @schema@.followups f

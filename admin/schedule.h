@@ -1,0 +1,18 @@
+// Cron schedules. Ownership, threads and errors are as in admin/admin.h.
+#ifndef HOLDFAST_ADMIN_SCHEDULE_H
+#define HOLDFAST_ADMIN_SCHEDULE_H
+
+#include "admin/admin.h"
+
+// Creates or replaces a schedule. `spec` is an object with cron and handler, and optionally input,
+// time_zone, missed, overlap, priority and max_attempts. A null tenant is the default tenant.
+// Reply: {"outcome", "schedule"}.
+struct admin_reply admin_schedule_set(struct admin *a, struct span tenant, struct span name,
+                                      const struct json_value *spec, const char *by);
+// `action` is "pause", "resume" or "delete". Tenant and reply are as above.
+struct admin_reply admin_schedule_control(struct admin *a, struct span tenant, struct span name,
+                                          const char *action, const char *by);
+// Reply: {"schedules": [...]}. A null tenant lists all tenants.
+struct admin_reply admin_schedule_list(struct admin *a, struct span tenant);
+
+#endif

@@ -1,0 +1,149 @@
+// holdfast schedule set, list, pause, resume and delete.
+#include "admin/schedule.h"
+
+#include <string.h>
+
+#include "cli/commands.h"
+#include "cli/session.h"
+
+static void print_schedule(const struct admin_reply *r)
+{
+    const struct json_value *s = json_get(r->value, "schedule");
+    printf("schedule %s", field_text(s, "name"));
+    if (r->outcome != OUTCOME_OK)
+        printf(" %s", outcome_word(r->outcome));
+    if (json_bool(json_get(s, "paused")))
+        puts(": paused");
+    else
+        printf(": next firing at %s\n", field_text(s, "next_at"));
+}
+
+static void print_deleted(const struct admin_reply *r)
+{
+    printf("schedule %s deleted\n", field_text(json_get(r->value, "schedule"), "name"));
+}
+
+static const struct column {
+    const char *title, *field, *absent;
+} columns[] = {
+    {"TENANT", "tenant_id", ""},      {"NAME", "name", ""},       {"CRON", "cron", ""},
+    {"TIME ZONE", "time_zone", ""},   {"HANDLER", "handler", ""}, {"NEXT", "next_at", "paused"},
+    {"LAST RUN", "last_status", "-"},
+};
+
+// A NULL schedule stands for the heading.
+static const char *cell(const struct json_value *schedule, size_t i)
+{
+    const char *text = schedule == NULL ? columns[i].title : field_text(schedule, columns[i].field);
+    return *text != '\0' ? text : columns[i].absent;
+}
+
+static void print_row(const struct json_value *schedule, const size_t *widths)
+{
+    for (size_t i = 0; i + 1 < COUNT_OF(columns); i++)
+        printf("%-*s  ", (int)widths[i], cell(schedule, i));
+    puts(cell(schedule, COUNT_OF(columns) - 1));
+}
+
+static void print_list(const struct admin_reply *r)
+{
+    const struct json_value *list = json_get(r->value, "schedules");
+    size_t widths[COUNT_OF(columns)];
+    for (size_t i = 0; i < COUNT_OF(columns); i++) {
+        widths[i] = strlen(columns[i].title);
+        for (struct json_iter it = json_iter(list); json_next(&it);)
+            if (strlen(cell(it.value, i)) > widths[i])
+                widths[i] = strlen(cell(it.value, i));
+    }
+    print_row(NULL, widths);
+    for (struct json_iter it = json_iter(list); json_next(&it);)
+        print_row(it.value, widths);
+}
+
+// NULL: a usage error was printed.
+static const struct json_value *spec_of(const struct invocation *inv, struct arena *arena)
+{
+    static const struct {
+        const char *option, *field;
+        const char *type; // NULL: a string
+    } fields[] = {
+        {"cron", "cron", NULL},
+        {"handler", "handler", NULL},
+        {"time-zone", "time_zone", NULL},
+        {"missed", "missed", NULL},
+        {"overlap", "overlap", NULL},
+        {"input", "input", "a JSON object"},
+        {"priority", "priority", "an integer"},
+        {"max-attempts", "max_attempts", "an integer"},
+    };
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *spec = json_new_object(b);
+    for (size_t i = 0; i < COUNT_OF(fields); i++) {
+        struct span text = span_of(invocation_value(inv, fields[i].option));
+        const struct json_value *value = NULL;
+        struct json_error error;
+        if (fields[i].type == NULL || span_is_null(text)) {
+            json_put_text(b, spec, fields[i].field, text);
+        } else if (json_parse(text, NULL, arena, &value, &error)) {
+            json_put_copy(b, spec, fields[i].field, value);
+        } else {
+            say_usage(inv, "--%s must be %s: %s", fields[i].option, fields[i].type, error.detail.p);
+            return NULL;
+        }
+    }
+    return json_seal(b, spec);
+}
+
+static struct span tenant_of(const struct invocation *inv)
+{
+    return span_of(invocation_value(inv, "tenant"));
+}
+
+int command_schedule_set(struct invocation *inv)
+{
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    const struct json_value *spec = spec_of(inv, a.arena);
+    if (spec == NULL)
+        return EXIT_CANNOT_RUN;
+    struct span name = span_of(invocation_argument(inv, 0));
+    struct admin_reply reply = admin_schedule_set(&a, tenant_of(inv), name, spec, session_by(inv));
+    if (reply.outcome == OUTCOME_INVALID)
+        return say_usage(inv, "%s", reply.error);
+    return session_finish(inv, reply, print_schedule);
+}
+
+int command_schedule_list(struct invocation *inv)
+{
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    return session_finish(inv, admin_schedule_list(&a, tenant_of(inv)), print_list);
+}
+
+static int control(struct invocation *inv, const char *action,
+                   void (*print)(const struct admin_reply *))
+{
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    struct span name = span_of(invocation_argument(inv, 0));
+    return session_finish(
+        inv, admin_schedule_control(&a, tenant_of(inv), name, action, session_by(inv)), print);
+}
+
+int command_schedule_pause(struct invocation *inv)
+{
+    return control(inv, "pause", print_schedule);
+}
+
+int command_schedule_resume(struct invocation *inv)
+{
+    return control(inv, "resume", print_schedule);
+}
+
+int command_schedule_delete(struct invocation *inv)
+{
+    return control(inv, "delete", print_deleted);
+}

@@ -1,0 +1,140 @@
+-- fire_schedules: fires the due schedules among p_ids once each; arguments as for followups_apply(). Internal.
+-- The task ID holds the scheduled time, so no time fires twice even if the clock is set back.
+-- Locks: schedules (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.fire_schedules(p_ids bigint[], p_run_ids uuid[], p_inputs jsonb[],
+    OUT o_done bigint[], OUT o_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    t      timestamptz := clock_timestamp();
+    s      @schema@.schedules;
+    n      integer;
+    v_at   timestamptz;
+    v_task text;
+BEGIN
+    FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
+        n := array_position(p_ids, s.firing_id);
+        CONTINUE WHEN p_inputs[n] IS NULL OR (s.next_at <= t) IS NOT TRUE;
+        v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, t) END;
+        v_task := 'schedule:' || s.name || to_char(v_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
+        INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
+        SELECT s.tenant_id, v_task, p_run_ids[n]
+        WHERE (s.missed <> 'skip' OR v_at > t - interval '1 minute')
+          AND (s.overlap <> 'skip' OR NOT EXISTS (SELECT FROM @schema@.agent_runs r
+                                                  WHERE r.run_id = s.last_run_id AND r.status IN ('pending', 'running')))
+        ON CONFLICT DO NOTHING;
+        IF FOUND THEN
+            PERFORM @schema@.create_runs(t, p_run_ids[n:n], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
+                ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, p_inputs[n:n], ARRAY[jsonb_build_object('schedule', s.name)],
+                NULL, NULL, NULL);
+            PERFORM @schema@.queue_by_key(p_run_ids[n:n], ARRAY['schedule:' || s.name], NULL) WHERE s.overlap = 'queue';
+            s.last_at := v_at;
+            s.last_run_id := p_run_ids[n];
+            o_runs := o_runs || p_run_ids[n];
+        END IF;
+        UPDATE @schema@.schedules x
+        SET next_at = @schema@.cron_next(s.cron, s.time_zone, v_at), firing_id = DEFAULT, last_at = s.last_at, last_run_id = s.last_run_id
+        WHERE x.firing_id = s.firing_id;
+        o_done := o_done || s.firing_id;
+    END LOOP;
+END $$;
+
+-- schedule_json: a schedule as the interface shows it, without its input. Times are in UTC. Internal.
+CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS jsonb
+LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
+    SELECT to_jsonb(s) - 'input' - 'firing_id' || jsonb_build_object('paused', s.next_at IS NULL,
+               'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = s.last_run_id))
+$$;
+
+-- schedule_set: creates or replaces a schedule. NULL options take their defaults.                     interface; operator
+-- A paused schedule stays paused, and the next firing stays as it is unless the expression or zone changes.
+-- Outcomes: created, replaced, invalid (see detail).
+-- Errors: 25001. Locks: the schedule.
+CREATE OR REPLACE FUNCTION @iface@.schedule_set(p_tenant text, p_name text, p_cron text, p_handler text, p_input jsonb DEFAULT '{}',
+    p_time_zone text DEFAULT NULL, p_missed text DEFAULT NULL, p_overlap text DEFAULT NULL, p_priority integer DEFAULT NULL,
+    p_max_attempts integer DEFAULT NULL, p_by text DEFAULT NULL)
+RETURNS TABLE (outcome text, detail text, schedule jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_zone text := coalesce(p_time_zone, 'UTC');
+    v_next timestamptz;
+BEGIN
+    PERFORM @schema@.read_committed('schedule_set');
+    detail := coalesce(@schema@.submission_error(p_tenant, p_handler, p_input, p_priority, p_max_attempts), CASE
+        WHEN (p_name ~ '^[A-Za-z0-9_.:-]{1,128}$') IS NOT TRUE THEN 'name must be 1 to 128 characters of A-Z a-z 0-9 _ . : -'
+        WHEN p_missed NOT IN ('latest', 'all', 'skip') THEN 'missed must be latest, all or skip'
+        WHEN p_overlap NOT IN ('allow', 'skip', 'queue') THEN 'overlap must be allow, skip or queue'
+        WHEN pg_column_size(p_input) > (SELECT c.max_body_bytes FROM @schema@.control c) THEN 'input is too large'
+        -- PostgreSQL reads a name such as CET as a fixed offset.
+        WHEN v_zone <> 'UTC' AND NOT EXISTS (SELECT FROM pg_timezone_names z WHERE z.name = v_zone AND z.name LIKE '%/%')
+            THEN format('unknown time zone "%s"; use UTC or a name such as Europe/Berlin', v_zone)
+        ELSE @schema@.too_long('by', p_by) END);
+    IF detail IS NULL THEN
+        BEGIN
+            v_next := @schema@.cron_next(p_cron, v_zone, clock_timestamp());
+        EXCEPTION WHEN invalid_parameter_value THEN
+            detail := SQLERRM;
+        END;
+    END IF;
+    IF v_next IS NULL THEN
+        RETURN QUERY SELECT 'invalid', coalesce(detail, 'cron: the expression matches no date'), NULL::jsonb;
+        RETURN;
+    END IF;
+    INSERT INTO @schema@.schedules AS s (tenant_id, name, cron, time_zone, handler, input, priority, max_attempts, missed, overlap,
+                                         next_at, changed_by)
+    VALUES (p_tenant, p_name, p_cron, v_zone, p_handler, p_input, coalesce(p_priority, 0), coalesce(p_max_attempts, 3),
+            coalesce(p_missed, 'latest'), coalesce(p_overlap, 'allow'), v_next, p_by)
+    ON CONFLICT (tenant_id, name) DO UPDATE
+    SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,
+        max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = excluded.overlap, changed_by = p_by,
+        firing_id = excluded.firing_id,
+        next_at = CASE WHEN s.next_at IS NULL OR (s.cron, s.time_zone) = (p_cron, v_zone) THEN s.next_at ELSE v_next END
+    RETURNING CASE WHEN s.xmax = 0 THEN 'created' ELSE 'replaced' END, @schema@.schedule_json(s) INTO outcome, schedule;
+    RETURN NEXT;
+END $$;
+
+-- schedule_control: p_action is pause, resume or delete. Times passed while paused do not fire.       interface; operator
+-- Outcomes: ok, missing.
+-- Errors: 22023, 25001, 54000. Locks: the schedule.
+CREATE OR REPLACE FUNCTION @iface@.schedule_control(p_tenant text, p_name text, p_action text, p_by text DEFAULT NULL)
+RETURNS TABLE (outcome text, detail text, schedule jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+AS $$
+#variable_conflict use_column
+BEGIN
+    PERFORM @schema@.read_committed('schedule_control');
+    PERFORM @schema@.check_texts('schedule_control', 'by', ARRAY[p_by]);
+    IF p_action = 'delete' THEN
+        DELETE FROM @schema@.schedules s WHERE s.tenant_id = p_tenant AND s.name = p_name
+        RETURNING @schema@.schedule_json(s) INTO schedule;
+    ELSIF p_action IN ('pause', 'resume') THEN
+        UPDATE @schema@.schedules s
+        SET next_at = CASE WHEN p_action = 'resume' THEN coalesce(s.next_at, @schema@.cron_next(s.cron, s.time_zone, clock_timestamp())) END,
+            firing_id = DEFAULT, changed_by = p_by
+        WHERE s.tenant_id = p_tenant AND s.name = p_name RETURNING @schema@.schedule_json(s) INTO schedule;
+    ELSE
+        RAISE EXCEPTION 'schedule_control: the action must be pause, resume or delete' USING ERRCODE = '22023';
+    END IF;
+    outcome := CASE WHEN FOUND THEN 'ok' ELSE 'missing' END;
+    detail := CASE WHEN NOT FOUND THEN format('tenant %s has no schedule "%s"', p_tenant, p_name) END;
+    RETURN NEXT;
+END $$;
+
+-- schedule_list: the schedules of a tenant, or of all if p_tenant is NULL.                            interface; worker, operator, viewer
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.schedule_list(p_tenant text DEFAULT NULL) RETURNS TABLE (schedule jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+AS $$
+#variable_conflict use_column
+BEGIN
+    PERFORM @schema@.read_committed('schedule_list');
+    RETURN QUERY SELECT @schema@.schedule_json(s) FROM @schema@.schedules s
+    WHERE p_tenant IS NULL OR s.tenant_id = p_tenant ORDER BY s.tenant_id, s.name;
+END $$;
