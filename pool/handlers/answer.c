@@ -224,7 +224,7 @@ static bool read_child(struct reading *r, const struct json_value *v, struct fen
     ret->body.text = input != NULL ? canon_write(input, r->arena) : SPAN_LIT("{}");
     const char *request = arena_printf(r->arena, "{\"handler\":\"%.*s\",\"input\":%s}",
                                        SPAN_ARG(handler), ret->body.text.p);
-    ret->digest = digest_span(span_of(request), r->arena);
+    ret->digest = digest_canonical(span_of(request), r->arena);
     return true;
 }
 

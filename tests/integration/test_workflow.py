@@ -39,8 +39,17 @@ class Cluster(FullPods):
         self.until("count(*) = 1 FROM @schema@.registry WHERE name = 'single'")
 
     def cli(self, *arguments, code=0, stdin=""):
-        command = [f"{self.build}/cli/{self.program}", *arguments, "-c", self.config, "--set", f"postgres.dsn={self.db.dsn}"]
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120, env=os.environ | KEYS, check=False)
+        command = [
+            f"{self.build}/cli/{self.program}",
+            *arguments,
+            "-c",
+            self.config,
+            "--set",
+            f"postgres.dsn={self.db.dsn}",
+        ]
+        done = subprocess.run(
+            command, input=stdin, capture_output=True, text=True, timeout=120, env=os.environ | KEYS, check=False
+        )
         assert done.returncode == code, done.stderr
         return done.stdout if code == 0 else done.stderr
 

@@ -17,7 +17,12 @@ def fan_out(context):
     if context["operations"]:
         return {"decision": "succeed", "output": sum(o["result"]["n"] for o in context["operations"])}
     child = {"secret": "s3cret"} | context["input"].get("child", {})
-    return {"decision": "plan", "intents": [{"id": f"c{n}", "handler": "work", "input": child | {"n": n}} for n in range(context["input"]["count"])]}
+    return {
+        "decision": "plan",
+        "intents": [
+            {"id": f"c{n}", "handler": "work", "input": child | {"n": n}} for n in range(context["input"]["count"])
+        ],
+    }
 
 
 def wait(context):

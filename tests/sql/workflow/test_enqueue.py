@@ -29,10 +29,22 @@ def test_a_task_id_runs_once(db, app):
     assert list(ids) == [run.run_id for run in claim(db)]
 
 
-@pytest.mark.parametrize("argument", [
-    "input => '[]'", "input => NULL", "task_id => 'a/b'", "tenant_id => ''", "priority => 1001", "max_attempts => 0",
-    "deadline => 'infinity'", "concurrency_key => ''", "concurrency_limit => 2", "traceparent => 'x'", """labels => '{"a": 1}'""",
-])
+@pytest.mark.parametrize(
+    "argument",
+    [
+        "input => '[]'",
+        "input => NULL",
+        "task_id => 'a/b'",
+        "tenant_id => ''",
+        "priority => 1001",
+        "max_attempts => 0",
+        "deadline => 'infinity'",
+        "concurrency_key => ''",
+        "concurrency_limit => 2",
+        "traceparent => 'x'",
+        """labels => '{"a": 1}'""",
+    ],
+)
 def test_an_invalid_argument_is_named(db, app, argument):
     with pytest.raises(psycopg.errors.InvalidParameterValue, match=f"^enqueue: .*{argument.split()[0]}"):
         app.sql(f"SELECT @iface@.enqueue('plan', {argument})")
@@ -45,6 +57,10 @@ def test_an_unknown_handler_is_refused(app):
 
 
 def test_the_role_can_call_nothing_else(db):
-    assert db.one(
-        "SELECT proname FROM pg_proc WHERE pronamespace IN ('@iface@'::regnamespace, '@schema@'::regnamespace)"
-        " AND has_function_privilege('holdfast_submitter', oid, 'EXECUTE')") == "enqueue"
+    assert (
+        db.one(
+            "SELECT proname FROM pg_proc WHERE pronamespace IN ('@iface@'::regnamespace, '@schema@'::regnamespace)"
+            " AND has_function_privilege('holdfast_submitter', oid, 'EXECUTE')"
+        )
+        == "enqueue"
+    )

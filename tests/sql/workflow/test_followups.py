@@ -38,7 +38,9 @@ def test_a_parent_wakes_with_the_results_of_all_children(db, parent):
     commit(db, b, finish="failed", output={"reason": "no"})
     [woken] = claim(db)
     assert [(o["status"], o["result"], o["remote_id"]) for o in woken.operations] == [
-        ("succeeded", 7, a.task_id), ("failed_final", {"reason": "no"}, b.task_id)]
+        ("succeeded", 7, a.task_id),
+        ("failed_final", {"reason": "no"}, b.task_id),
+    ]
 
 
 def test_a_takeover_and_a_stale_pod_start_no_second_child(db, parent):
@@ -149,7 +151,12 @@ def test_not_before_and_deadline_apply_to_keyed_runs(db):
 def test_racing_pods_keep_key_limits_and_order(db):
     limits, rng = {"a": 1, "b": 1, "c": 3}, random.Random(14)
     keys = rng.choices(list(limits), k=60)
-    db.submit(*[{"task": f"{key}{n:02}", "concurrency_key": key, "concurrency_limit": limits[key]} for n, key in enumerate(keys)])
+    db.submit(
+        *[
+            {"task": f"{key}{n:02}", "concurrency_key": key, "concurrency_limit": limits[key]}
+            for n, key in enumerate(keys)
+        ]
+    )
 
     def pod(own):
         for _ in range(5000):

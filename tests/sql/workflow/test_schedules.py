@@ -29,27 +29,33 @@ def miss_three(db, **options):
     return list(range(year - 3, year))
 
 
-@pytest.mark.parametrize(("cron", "zone", "times"), [
-    ("30 2 * * *", "Europe/Berlin", "2027-03-27T01:30 2027-03-28T01:30 2027-03-29T00:30"),
-    ("30 2 * * *", "Europe/Berlin", "2027-10-30T00:30 2027-10-31T00:30 2027-11-01T01:30"),
-    ("30 * * * *", "Europe/Berlin", "2027-10-30T23:30 2027-10-31T00:30 2027-10-31T01:30 2027-10-31T02:30"),
-    ("0 0 29 FEB *", "UTC", "2096-02-29 2104-02-29"),
-    ("0 0 13 * fri", "UTC", "2027-01-01 2027-01-08 2027-01-13 2027-01-15"),
-    ("0 0 */2 * fri", "UTC", "2027-01-01 2027-01-15"),
-    ("0 0 * * sat-sun", "UTC", "2027-01-01 2027-01-02 2027-01-03 2027-01-09"),
-    ("5/40 * * * * *", "UTC", "2027-01-01 2027-01-01T00:00:05 2027-01-01T00:00:45 2027-01-01T00:01:05"),
-    ("@monthly", "Asia/Kathmandu", "2027-01-05 2027-01-31T18:15"),
-])
+@pytest.mark.parametrize(
+    ("cron", "zone", "times"),
+    [
+        ("30 2 * * *", "Europe/Berlin", "2027-03-27T01:30 2027-03-28T01:30 2027-03-29T00:30"),
+        ("30 2 * * *", "Europe/Berlin", "2027-10-30T00:30 2027-10-31T00:30 2027-11-01T01:30"),
+        ("30 * * * *", "Europe/Berlin", "2027-10-30T23:30 2027-10-31T00:30 2027-10-31T01:30 2027-10-31T02:30"),
+        ("0 0 29 FEB *", "UTC", "2096-02-29 2104-02-29"),
+        ("0 0 13 * fri", "UTC", "2027-01-01 2027-01-08 2027-01-13 2027-01-15"),
+        ("0 0 */2 * fri", "UTC", "2027-01-01 2027-01-15"),
+        ("0 0 * * sat-sun", "UTC", "2027-01-01 2027-01-02 2027-01-03 2027-01-09"),
+        ("5/40 * * * * *", "UTC", "2027-01-01 2027-01-01T00:00:05 2027-01-01T00:00:45 2027-01-01T00:01:05"),
+        ("@monthly", "Asia/Kathmandu", "2027-01-05 2027-01-31T18:15"),
+    ],
+)
 def test_known_sequences(db, cron, zone, times):
     times = [utc(text) for text in times.split()]
     assert [following(db, cron, zone, at) for at in times[:-1]] == times[1:]
 
 
-@pytest.mark.parametrize(("name", "changes"), [
-    ("America/New_York", ["2023-03-12T07:00", "2023-11-05T06:00"]),
-    ("America/Santiago", ["2023-04-02T03:00", "2023-09-03T04:00"]),
-    ("Australia/Lord_Howe", ["2023-04-01T15:00", "2023-09-30T15:30"]),
-])
+@pytest.mark.parametrize(
+    ("name", "changes"),
+    [
+        ("America/New_York", ["2023-03-12T07:00", "2023-11-05T06:00"]),
+        ("America/Santiago", ["2023-04-02T03:00", "2023-09-03T04:00"]),
+        ("Australia/Lord_Howe", ["2023-04-01T15:00", "2023-09-30T15:30"]),
+    ],
+)
 def test_clock_changes_agree_with_zoneinfo(db, name, changes):
     rng, zone = random.Random(name), ZoneInfo(name)
     for _ in range(60):
@@ -65,10 +71,18 @@ def test_clock_changes_agree_with_zoneinfo(db, name, changes):
 def test_invalid_schedules_are_explained(db):
     declare(db)
     for field, value, expected in [
-        ("cron", "* * * *", "five fields"), ("cron", "60 * * * *", "minute"), ("cron", "*/0 * * * *", "minute"),
-        ("cron", "*/90 * * * *", "minute"), ("cron", "* 5-1 * * *", "hour"), ("cron", "* * * * *1", "weekday"),
-        ("cron", "0 0 30 2 *", "no date"), ("time_zone", "CET", "time zone"), ("handler", "typo", "typo"), ("name", "a/b", "name"),
-        ("missed", "x", "missed"), ("overlap", "x", "overlap"),
+        ("cron", "* * * *", "five fields"),
+        ("cron", "60 * * * *", "minute"),
+        ("cron", "*/0 * * * *", "minute"),
+        ("cron", "*/90 * * * *", "minute"),
+        ("cron", "* 5-1 * * *", "hour"),
+        ("cron", "* * * * *1", "weekday"),
+        ("cron", "0 0 30 2 *", "no date"),
+        ("time_zone", "CET", "time zone"),
+        ("handler", "typo", "typo"),
+        ("name", "a/b", "name"),
+        ("missed", "x", "missed"),
+        ("overlap", "x", "overlap"),
     ]:
         assert expected in define(db, **{field: value}).detail
     assert db.call("schedule_list") == []
@@ -84,10 +98,16 @@ def test_random_expressions_are_accepted_or_refused(db):
     assert outcomes == {"created", "replaced", "invalid"}
 
 
-@pytest.mark.parametrize(("options", "created", "started"), [
-    ({}, 1, [2]), ({"missed": "all"}, 3, [0, 1, 2]), ({"missed": "skip"}, 0, []),
-    ({"missed": "all", "overlap": "skip"}, 1, [0]), ({"missed": "all", "overlap": "queue"}, 3, [0]),
-])
+@pytest.mark.parametrize(
+    ("options", "created", "started"),
+    [
+        ({}, 1, [2]),
+        ({"missed": "all"}, 3, [0, 1, 2]),
+        ({"missed": "skip"}, 0, []),
+        ({"missed": "all", "overlap": "skip"}, 1, [0]),
+        ({"missed": "all", "overlap": "queue"}, 3, [0]),
+    ],
+)
 def test_policies(db, options, created, started):
     years = miss_three(db, **options)
     assert [run.task_id for run in claim(db)] == [f"schedule:s:{years[n]}0101T000000Z" for n in started]

@@ -8,7 +8,14 @@ from workflow_calls import claim, commit
 
 
 def history(db, run, since=None, unsettled=()):
-    return db.one("SELECT * FROM @iface@.step_history(%s, %s, %s, %s, %s)", [run.run_id], [run.revision], [since], [1] * len(unsettled), list(unsettled))
+    return db.one(
+        "SELECT * FROM @iface@.step_history(%s, %s, %s, %s, %s)",
+        [run.run_id],
+        [run.revision],
+        [since],
+        [1] * len(unsettled),
+        list(unsettled),
+    )
 
 
 def entries(loaded):

@@ -5,7 +5,9 @@ from psycopg.types.json import Jsonb
 
 
 def declare(db, handler="plan", **declaration):
-    db.sql("SELECT @iface@.register('{handler}', %s, %s, %s, 'pod')", [handler], [str(declaration)], [Jsonb(declaration)])
+    db.sql(
+        "SELECT @iface@.register('{handler}', %s, %s, %s, 'pod')", [handler], [str(declaration)], [Jsonb(declaration)]
+    )
 
 
 def due(db):
@@ -15,7 +17,10 @@ def due(db):
 def apply(db, rows):
     return db.one(
         "SELECT applied FROM @iface@.followups_apply(%s, %s, %s, %s)",
-        [row.id for row in rows], [row.run_id for row in rows], [row.to_place for row in rows], [Jsonb(row.value) for row in rows],
+        [row.id for row in rows],
+        [row.run_id for row in rows],
+        [row.to_place for row in rows],
+        [Jsonb(row.value) for row in rows],
     )
 
 
