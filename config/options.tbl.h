@@ -7,116 +7,113 @@
 /* clang-format off */
 
 OPTION(postgres, dsn, TEXT, "", 0, 0, "", SECRET | REQUIRED,
-       "Connection string or URI of libpq. With several hosts the writable one is looked for")
+       "libpq connection string or URI. If it lists several hosts, the writable one is used")
 OPTION(postgres, schema, TEXT, "holdfast", 0, 0, "", 0,
-       "Schema of the tables; those of the functions is the same with _v1. Several installations may share a database")
+       "Schema for the tables. The functions are in a schema of the same name plus _v1. Installations with different schemas can share a database")
 OPTION(postgres, role_prefix, TEXT, "holdfast_", 0, 0, "", 0,
-       "Prefix of the roles owner, worker, operator and viewer that a migration makes")
-OPTION(postgres, connect_timeout_ms, INT, "5000", 100, 600000, "ms", 0, "How long one attempt to connect may take")
+       "Prefix of the owner, worker, operator and viewer roles that `migrate` creates")
+OPTION(postgres, connect_timeout_ms, INT, "5000", 100, 600000, "ms", 0, "Timeout of one connection attempt")
 OPTION(postgres, call_timeout_ms, INT, "10000", 100, 600000, "ms", 0,
-       "How long to wait for the answer to a statement; after that its outcome is unknown and is asked again")
+       "Timeout of a statement. After a timeout its result is unknown, and it is retried")
 OPTION(postgres, pooler, BOOL, "false", 0, 0, "", 0,
-       "A transaction pooler stands between: unnamed statements only. Migrations still go direct")
+       "Use only unnamed prepared statements, for a transaction pooler such as PgBouncer. Migrations need a direct connection")
 
 OPTION(redis, url, TEXT, "", 0, 0, "", SECRET,
        "redis://[user:password@]host[:port][/database] or unix:///path. Empty: no pre-filter, PostgreSQL alone decides")
 OPTION(redis, on_failure, CHOICE, "bypass", 0, 0, "bypass|hold", 0,
-       "When Redis does not answer: bypass asks PostgreSQL directly, hold takes no work by hint (the sweep still moves it)")
-OPTION(redis, timeout_ms, INT, "50", 1, 10000, "ms", 0, "How long to wait for Redis before it counts as failed")
+       "Behaviour when Redis is unavailable. bypass: request leases from PostgreSQL directly. hold: ignore wake-up hints and leave those runs to the sweep")
+OPTION(redis, timeout_ms, INT, "50", 1, 10000, "ms", 0, "Timeout of a Redis command")
 OPTION(redis, key_life, CHOICE, "short", 0, 0, "short|lease", 0,
-       "How long a key of the pre-filter lives: short is key_ttl_ms; lease is lease.ttl_ms, lengthened after each confirmed renewal")
-OPTION(redis, key_ttl_ms, INT, "5000", 100, 600000, "ms", 0, "Life of a key of the pre-filter where key_life is short")
+       "Lifetime of a pre-filter key. short: key_ttl_ms. lease: lease.ttl_ms, extended at each renewal")
+OPTION(redis, key_ttl_ms, INT, "5000", 100, 600000, "ms", 0, "Lifetime of a pre-filter key when key_life is short")
 OPTION(redis, prefix, TEXT, "holdfast:", 0, 0, "", 0, "Prefix of all keys")
 
 OPTION(topics, prefix, TEXT, "holdfast.", 0, 0, "", 0,
        "Prefix of the topics tasks, intents, wakeups, results, dead-letters and relay, and of transactional ids")
 OPTION(topics, partitions, INT, "8", 1, 10000, "", 0,
-       "Partitions of a topic that `topics apply` makes; it never changes those of an existing one. The topic relay has "
-       "one per shard")
-OPTION(topics, replication_factor, INT, "3", 1, 15, "", 0, "Replicas of a topic that `topics apply` makes; with 3 or more two of them must have a record before it counts")
+       "Partitions of each topic that `topics apply` creates. Existing topics are not changed. The relay topic has one partition per shard")
+OPTION(topics, replication_factor, INT, "3", 1, 15, "", 0, "Replicas of each topic that `topics apply` creates. With 3 or more, min.insync.replicas is set to 2")
 
 OPTION(pod, name, TEXT, "", 0, 0, "", 0, "Name of this pod in logs and as owner of leases. Empty: host name and process id")
 OPTION(pod, development, BOOL, "false", 0, 0, "", 0,
-       "Accept what only a machine for development may have: one Kafka broker, fsync off, the embedded broker")
+       "Allow setups that can lose data: a single Kafka broker, fsync off, or the embedded broker")
 
 OPTION(lease, ttl_ms, INT, "30000", 500, 600000, "ms", 0,
        "How long a run stays with a pod that does not renew: the takeover time for a frozen or unreachable pod")
 OPTION(lease, heartbeat_ms, INT, "5000", 50, 300000, "ms", 0, "How often held leases are renewed")
 OPTION(lease, heartbeat_timeout_ms, INT, "2000", 50, 300000, "ms", 0,
-       "How long a renewal may take before the executions it speaks of are stopped")
+       "Timeout of a lease renewal. After a timeout, the affected steps are stopped")
 OPTION(lease, takeover_grace_ms, INT, "750", 0, 600000, "ms", 0,
        "How long this pod's heartbeat connection may stay closed before other pods take over its runs. 0: always wait for ttl_ms")
 
-OPTION(pool, enabled, BOOL, "true", 0, 0, "", 0, "This pod executes runs")
+OPTION(pool, enabled, BOOL, "true", 0, 0, "", 0, "Execute runs on this pod")
 OPTION(pool, workers, INT, "4", 1, 256, "", 0, "Threads that evaluate plans and decisions. Handlers do not occupy them")
-OPTION(pool, queue, INT, "4096", 1, 1000000, "", 0, "Things that may wait between two threads of the pool")
-OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Runs that this pod holds at most")
+OPTION(pool, queue, INT, "4096", 1, 1000000, "", 0, "Capacity of each queue between the pool's threads")
+OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Maximum number of runs leased by this pod")
 OPTION(pool, grace_ms, INT, "10000", 0, 3600000, "ms", 0,
-       "After SIGTERM: how long steps may finish before their runs are handed back")
-OPTION(pool, batch, INT, "256", 1, 1000, "", 0, "Items in one statement at most (group commit, acquire, renew)")
+       "Time that steps have to finish after SIGTERM, before their runs are released")
+OPTION(pool, batch, INT, "256", 1, 1000, "", 0, "Maximum number of runs in one commit, acquire or renew statement")
 
-OPTION(ingest, enabled, BOOL, "true", 0, 0, "", 0, "This pod reads the topic of tasks")
+OPTION(ingest, enabled, BOOL, "true", 0, 0, "", 0, "Consume the tasks topic on this pod")
 OPTION(ingest, max_due, INT, "100000", 1, 1000000000, "", 0,
-       "Runs waiting in PostgreSQL beyond which the backlog stays in Kafka: then only control_topic is read, or, where it is "
-       "empty, at most 100 records a second, so that cancels come through")
-OPTION(ingest, batch, INT, "500", 1, 1000, "", 0, "Records in one submission at most")
+       "Number of ready runs above which further tasks stay in Kafka. So that cancels still arrive, pods then read control_topic or, if it is not set, at most 100 records a second")
+OPTION(ingest, batch, INT, "500", 1, 1000, "", 0, "Maximum number of records stored by one statement")
 OPTION(ingest, max_bytes, INT, "67108864", 1, 1000000000000, "bytes", 0,
-       "Memory for records between Kafka and PostgreSQL, with those whose dead letter is on its way: a few times what they "
-       "take in Kafka. When it is full, partitions pause. A record that is larger goes alone")
+       "Memory limit for records that are read but not yet stored or dead-lettered. A record takes a few times its size in Kafka. Partitions pause at the limit, and a larger record is processed alone")
 OPTION(ingest, control_topic, TEXT, "", 0, 0, "", 0,
-       "Full name of a topic for cancel, retry and signal, so that Kafka's ACLs can tell who may. Empty: the topic of tasks")
+       "Full name of a separate topic for cancel, retry and signal records, so that they can have their own ACLs. Empty: the tasks topic")
 OPTION(ingest, tenants, TEXT, "", 0, 0, "", 0,
-       "Tenants by topic: topic=tenant, topic=tenant. Those topics are read too, and their records belong to that tenant")
+       "Additional task topics and the tenant that owns each, as topic=tenant pairs separated by commas")
 OPTION(ingest, dedup_topics, TEXT, "", 0, 0, "", 0,
        "Full names of topics, separated by commas, on which a submission is a duplicate if its task_id already has a run. "
        "A record's dedup field overrides this")
 OPTION(ingest, group, TEXT, "holdfast-pods", 0, 0, "", 0, "Consumer group of the pods")
 
-OPTION(sweep, enabled, BOOL, "true", 0, 0, "", 0, "This pod may do the sweep; one pod at a time does")
-OPTION(sweep, interval_ms, INT, "500", 20, 60000, "ms", 0, "How often expired leases, reached times and the like are looked for")
-OPTION(sweep, ttl_ms, INT, "2000", 100, 2000, "ms", 0, "Lease of the pod that sweeps")
-OPTION(sweep, batch, INT, "1000", 1, 1000, "", 0, "What each part of a sweep moves at most")
+OPTION(sweep, enabled, BOOL, "true", 0, 0, "", 0, "Allow this pod to run the sweep, which expires leases and fires timers. One pod runs it at a time")
+OPTION(sweep, interval_ms, INT, "500", 20, 60000, "ms", 0, "Interval between sweeps")
+OPTION(sweep, ttl_ms, INT, "2000", 100, 2000, "ms", 0, "Duration of the sweep's lease")
+OPTION(sweep, batch, INT, "1000", 1, 1000, "", 0, "Maximum number of rows that each part of a sweep processes")
 
-OPTION(dispatch, enabled, BOOL, "true", 0, 0, "", 0, "This pod calls tools")
-OPTION(dispatch, max_in_flight, INT, "1000", 1, 100000, "", 0, "Requests to tools in flight at most, all tools together")
+OPTION(dispatch, enabled, BOOL, "true", 0, 0, "", 0, "Send tool calls from this pod")
+OPTION(dispatch, max_in_flight, INT, "1000", 1, 100000, "", 0, "Maximum number of concurrent tool calls on this pod, across all tools")
 OPTION(dispatch, claim_ttl_ms, INT, "30000", 500, 600000, "ms", 0,
        "How long a claimed operation may be sent; longer than any tool's time-out")
-OPTION(dispatch, batch, INT, "256", 1, 1000, "", 0, "Operations in one claim or one statement of results at most")
-OPTION(dispatch, interval_ms, INT, "500", 20, 60000, "ms", 0, "How often operations that no hint announced are looked for")
+OPTION(dispatch, batch, INT, "256", 1, 1000, "", 0, "Maximum number of operations claimed or settled by one statement")
+OPTION(dispatch, interval_ms, INT, "500", 20, 60000, "ms", 0, "Polling interval for operations that were not announced through Kafka")
 OPTION(dispatch, retry_ms, INT, "1000", 10, 3600000, "ms", 0,
-       "First back-off before an operation is tried again; doubles with every try")
-OPTION(dispatch, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")
+       "Initial back-off before an operation is retried. Doubles with each attempt")
+OPTION(dispatch, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Maximum back-off")
 OPTION(dispatch, group, TEXT, "holdfast-dispatchers", 0, 0, "", 0, "Consumer group of the dispatchers")
 OPTION(dispatch, completions, BOOL, "false", 0, 0, "", 0,
-       "Read what remotes say later about operations from the topic <prefix>completions; who may write it is Kafka's ACL")
+       "Consume completion callbacks from the completions topic. Restrict its writers with Kafka ACLs")
 
-OPTION(relay, enabled, BOOL, "true", 0, 0, "", 0, "This pod publishes results")
+OPTION(relay, enabled, BOOL, "true", 0, 0, "", 0, "Publish result events from this pod")
 OPTION(relay, mode, CHOICE, "exactly_once", 0, 0, "exactly_once|at_least_once", 0,
-       "exactly_once needs Kafka's transactions, and after a start of PostgreSQL claims wait until the relay has compared it with Kafka (holdfast migrate stores that they do, where relay.enabled is true); at_least_once may publish an event again (same event id)")
-OPTION(relay, lanes, INT, "2", 1, 64, "", 0, "Threads that publish; each takes shards")
-OPTION(relay, batch, INT, "2000", 1, 10000, "", 0, "Events in one Kafka transaction at most")
-OPTION(relay, shard_ttl_ms, INT, "2000", 100, 2000, "ms", 0, "Lease of a shard")
-OPTION(relay, interval_ms, INT, "20", 1, 60000, "ms", 0, "How often a shard without events is looked at")
+       "exactly_once uses Kafka transactions. If `migrate` ran with this mode and relay.enabled, new work waits after each PostgreSQL restart until the relay has checked for lost writes. at_least_once can repeat an event, with the same event_id")
+OPTION(relay, lanes, INT, "2", 1, 64, "", 0, "Number of publishing threads, each with its own database connection")
+OPTION(relay, batch, INT, "2000", 1, 10000, "", 0, "Maximum number of events in one Kafka transaction")
+OPTION(relay, shard_ttl_ms, INT, "2000", 100, 2000, "ms", 0, "Duration of a shard's lease")
+OPTION(relay, interval_ms, INT, "20", 1, 60000, "ms", 0, "Polling interval of an idle shard")
 OPTION(relay, transaction_timeout_ms, INT, "10000", 1000, 900000, "ms", 0,
-       "How long a dead relay's open transaction can hold readers of results back")
+       "Kafka transaction timeout: how long a dead pod's open transaction can block consumers of the results topic")
 
 OPTION(admin, listen, TEXT, "127.0.0.1:0", 0, 0, "", 0,
-       "Address of /metrics, /livez and /readyz, host:port; port 0: any free one. Empty: none")
-OPTION(admin, token, TEXT, "", 0, 0, "", SECRET, "Bearer token that /metrics asks for; needed when listening beyond this machine")
+       "host:port that serves /metrics, /livez and /readyz. Port 0: any free port. Empty: disabled")
+OPTION(admin, token, TEXT, "", 0, 0, "", SECRET, "Bearer token for /metrics and HTTP completions. Required unless the address is loopback")
 
-OPTION(log, level, CHOICE, "info", 0, 0, "debug|info|warn|error", 0, "Least level that is written")
-OPTION(log, file, TEXT, "", 0, 0, "", 0, "File to append to, opened anew on SIGHUP. Empty: standard error")
+OPTION(log, level, CHOICE, "info", 0, 0, "debug|info|warn|error", 0, "Minimum level to log")
+OPTION(log, file, TEXT, "", 0, 0, "", 0, "File to append to, reopened on SIGHUP. Empty: standard error")
 
 OPTION(failover, mode, CHOICE, "async", 0, 0, "async|strict", 0,
        "strict: a synchronous standby is required and nothing acknowledged is lost; async: a failover may lose "
        "acknowledged writes. Fixed by the first migration")
 OPTION(failover, fencing, TEXT, "", 0, 0, "", 0,
-       "How the old primary is kept from writing before another is promoted, in words; `doctor` asks for it")
+       "Free-text description of how the old primary is fenced before a promotion. `doctor` warns if it is empty")
 
 OPTION(results, encoding, CHOICE, "json", 0, 0, "json|msgpack", 0, "Encoding of result events")
 
 OPTION(encryption, write_key, TEXT, "", 0, 0, "", 0,
-       "Name of the section [key.NAME] that seals what is stored from now on. Empty: nothing is sealed; what was sealed under a key that is declared is still read")
+       "Name of the [key.NAME] section that encrypts new data. Empty: new data is not encrypted, and declared keys still decrypt existing data")
 
 OPTION(privacy, mask, TEXT, "", 0, 0, "", 0,
-       "JSON pointers, separated by commas: what stands there is not shown to people and not kept in evidence, for all tools and handlers. * as a part stands for every item or member")
+       "JSON pointers, separated by commas, to values that are hidden from operators and omitted from evidence, for all tools and handlers. A * segment matches every item or field")
