@@ -3,7 +3,7 @@
 
 Everything it reports is read, never assumed: how tasks ended from the result topic, what was refused from PostgreSQL,
 what was paid from the payment service's own ledger. The last line of standard output is one JSON object.
-Exit: 0 everything held, 1 something did not, 2 it could not run.
+Exit: 0 all checks passed, 1 a check failed, 2 it could not run.
 """
 import argparse
 import collections
@@ -229,7 +229,7 @@ class Demo:
         ends = collections.Counter(ENDS[e["type"]] for e in self.results.of(*ENDS))
         held = self.stack.rows("select split_part(owner, '/', 1) pod, count(*) n from worker_leases"
                                " where owner is not null and expires_at > clock_timestamp() group by 1 order by 1")
-        holders = ", ".join(f"{row['pod']} {row['n']}" for row in held) or "nobody"
+        holders = ", ".join(f"{row['pod']} {row['n']}" for row in held) or "none"
         say(f"{sum(ends.values()):3d} of {self.submitted} ended ({ends['succeeded']} succeeded, {ends['failed']} failed,"
             f" {ends['cancelled']} cancelled); leases: {holders}", "2")
 
@@ -279,12 +279,12 @@ class Demo:
         pid = self.stack.pods[name]["pid"]
         os.kill(pid, signal.SIGSTOP)
         leases, claims = self.held_by(name), self.claimed_by(name)
-        self.tell(f"SIGSTOP to {name}: it holds {len(leases)} leases and {len(claims)} claims, and hears nothing now", "1;33")
+        self.tell(f"SIGSTOP to {name}: frozen while holding {len(leases)} leases and {len(claims)} tool calls", "1;33")
         self.wait_taken_over(name, leases)
         os.kill(pid, signal.SIGCONT)
-        self.tell(f"SIGCONT to {name}: it believes that it still holds its runs, and says so", "1;33")
-        self.watch(lambda: self.stale_refusals(leases, claims), 30, f"something of {name} is refused")
-        self.tell(f"refused by PostgreSQL: what {name} wanted to write under its old epochs", "1;32")
+        self.tell(f"SIGCONT to {name}: it resumes as a stale worker and tries to write", "1;33")
+        self.watch(lambda: self.stale_refusals(leases, claims), 30, f"a stale write of {name} is rejected")
+        self.tell(f"PostgreSQL rejected the stale writes of {name}", "1;32")
         return name
 
     def wait_taken_over(self, name, leases):
@@ -300,7 +300,7 @@ class Demo:
             told = {e["run_id"] for e in events()}
             return told and all(row["epoch"] > epochs[row["run_id"]] and row["run_id"] in told for row in rows)
         self.watch(moved, 30, f"the work of {name} is taken over")
-        self.tell(f"taken over: {len({e['run_id'] for e in events()})} runs of {name} go on with other pods under the"
+        self.tell(f"taken over: {len({e['run_id'] for e in events()})} runs of {name} continue on other pods under the"
                   " next epoch", "1;32")
 
     def stale_refusals(self, leases, claims):
@@ -316,7 +316,7 @@ class Demo:
         name = self.watch(victim, 30, "another pod holds leases")
         held = self.held_by(name)
         os.kill(self.stack.pods[name]["pid"], signal.SIGKILL)
-        self.tell(f"SIGKILL to {name}: it dies with {len(held)} leases", "1;31")
+        self.tell(f"SIGKILL to {name}: killed while holding {len(held)} leases", "1;31")
         self.wait_taken_over(name, held)
 
     def add_one(self) -> None:
@@ -366,13 +366,13 @@ def count(demo, payments):
 
 def wrongs(counts):
     if counts["succeeded"] + counts["failed"] + counts["cancelled"] != counts["submitted"]:
-        yield "the ends do not add up to the submissions"
+        yield "the number of finished runs differs from the number of submissions"
     if counts["failed"] != 3 or counts["cancelled"] != 1:
-        yield "three orders are declined and one report is withdrawn, and that is not what was read"
+        yield "expected three failed runs and one cancelled run"
     if not counts["succeeded_by_pod"].get("p4"):
         yield "the added pod finished no run"
     if counts["takeovers"] < 2:
-        yield "fewer than two take-overs"
+        yield "fewer than two takeovers"
     if counts["stale_writes_refused"] < 1:
         yield "no stale write was refused"
     if counts["duplicate_effects"]:
@@ -381,8 +381,8 @@ def wrongs(counts):
 
 def ended_tasks(demo):
     """Those that changed hands first: they are what the demo is about."""
-    print("\n" + style("1", "How the tasks ended") + "  (from the result topic)")
-    print("  task            end         taken over by epoch")
+    print("\n" + style("1", "Task results") + "  (from the result topic)")
+    print("  task            status      taken over by epoch")
     taken = collections.defaultdict(list)
     for event in demo.results.of("run.taken_over"):
         taken[event["run_id"]].append(event["epoch"])
@@ -397,7 +397,7 @@ def ended_tasks(demo):
 
 
 def summary(demo, payments, counts):
-    print("\n" + style("1", "What happened"))
+    print("\n" + style("1", "Timeline"))
     for at, text in demo.moments:
         print(f"  {at:6.1f}s  {text}")
     ended_tasks(demo)
@@ -405,14 +405,14 @@ def summary(demo, payments, counts):
     for pod in [*demo.stack.pods, "p4"]:
         finished = counts["succeeded_by_pod"].get(pod, 0)
         print(f"  {pod:<4} {finished:>3} {'#' * finished}")
-    print("\n" + style("1", "What was refused") + "  (from PostgreSQL)")
+    print("\n" + style("1", "Rejected writes") + "  (from PostgreSQL)")
     for row in demo.stack.rows("select verb, reason, split_part(owner, '/', 1) pod, sum(refused) n, min(epoch) epoch,"
                                " max(current_epoch) now from refusals group by 1, 2, 3 order by 4 desc limit 12"):
         print(f"  {row['pod'] or '?':<4} {row['verb']:<14} {row['reason']:<20} {row['n']:>4} times"
-              f"   (epoch {row['epoch']}, when it was {row['now']})")
+              f"   (epoch {row['epoch']}, current epoch {row['now']})")
     ledger = payments.ledger()
     executed = ledger["executions_by_key"]
-    print("\n" + style("1", "What was paid") + "  (from the payment service's own ledger)")
+    print("\n" + style("1", "Payments") + "  (from the payment service's own ledger)")
     print(f"  {ledger['requests']} requests, {len(executed)} operations, "
           f"{sum(executed.values())} executions, {counts['duplicate_effects']} executed more than once")
 
@@ -459,7 +459,7 @@ def run(arguments, directory):
 
 def keep(stack, payments, directory):
     prefix = stack.facts["topic_prefix"]
-    print(f"\n{style('1', 'It keeps running')} until Ctrl-C; logs are in {directory}\n"
+    print(f"\n{style('1', 'The stack keeps running')} until Ctrl-C; logs are in {directory}\n"
           f"  export HOLDFAST_CONFIG={stack.facts['config']}\n"
           f"  {stack.binary} show report-1\n"
           f"  {stack.binary} tail --from-beginning\n"
@@ -491,7 +491,7 @@ def main():
         counts = run(arguments, directory)
         found = list(wrongs(counts))
         for wrong in found:
-            print(style("1;31", f"WRONG: {wrong}"))
+            print(style("1;31", f"FAILED: {wrong}"))
         if found:
             counts["error"] = "; ".join(found)
         code = 1 if found else 0
@@ -499,7 +499,7 @@ def main():
         counts, code = {"error": str(error)}, 1
     except (CannotRun, OSError, subprocess.SubprocessError, KeyboardInterrupt) as error:
         counts, code = {"error": str(error) or "interrupted"}, 2
-    print(f"\n{'everything held' if code == 0 else 'logs: ' + directory}")
+    print(f"\n{'all checks passed' if code == 0 else 'logs: ' + directory}")
     if code == 0:
         shutil.rmtree(directory, ignore_errors=True)
     print(json.dumps(counts), flush=True)
