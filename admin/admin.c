@@ -73,14 +73,13 @@ static const char *fix_of(enum outcome outcome)
 {
     switch (outcome_class(outcome)) {
     case CLASS_BUG:
-        return outcome == OUTCOME_DB_DRIFT ? "holdfast migrate (the schema is missing, or of "
-                                             "another version than this program); else mend what "
-                                             "the message names"
+        return outcome == OUTCOME_DB_DRIFT ? "holdfast migrate; if the schema is already current, "
+                                             "repair the object named in the error"
                                            : "check the login's role: pods need holdfast_worker, "
                                              "commands marked (operator) holdfast_operator, the "
                                              "others holdfast_viewer";
     case CLASS_UNKNOWN:
-        return "it may have happened: look with holdfast show before asking again";
+        return "check with holdfast show whether the request was applied before repeating it";
     case CLASS_RETRY:
         return "check postgres.dsn and that the server is up: holdfast doctor";
     case CLASS_DONE:

@@ -114,8 +114,7 @@ static void check_server(struct doctor *d, const struct server_row *s)
     must(d, s->version_num >= MIN_VERSION, VERDICT_FAIL, "postgres.version", "14 or later",
          "older than 14", "upgrade PostgreSQL");
     must(d, !s->in_recovery && !s->read_only, VERDICT_FAIL, "postgres.primary",
-         "the writable primary",
-         "a standby or read-only: ownership can only be judged on the primary",
+         "the writable primary", "the server is a standby or read-only; holdfast needs the primary",
          "point postgres.dsn at the primary (target_session_attrs=read-write)");
     check_connections(d, s);
     struct durability durable[DURABILITY_SERVER];
@@ -124,55 +123,55 @@ static void check_server(struct doctor *d, const struct server_row *s)
         found_durability(d, &durable[i]);
     bool strict = span_eq_text(s->failover_mode, "strict");
     must(d, !strict || s->synchronous_standby_names.n > 0, VERDICT_FAIL, "postgres.standby",
-         strict ? "a synchronous standby is named"
+         strict ? "a synchronous standby is configured"
                 : "async mode: acknowledged writes may be lost at a failover",
-         "strict mode, and no synchronous standby is named",
-         "set synchronous_standby_names, or failover.mode = async");
+         "strict mode requires a synchronous standby, but none is configured",
+         "set synchronous_standby_names");
     must(d, *d->cfg->failover.fencing != '\0', d->cfg->pod.development ? VERDICT_OK : VERDICT_WARN,
          "failover.fencing", "declared",
-         "not declared: how is the old primary kept from writing before another is promoted?",
-         "name the means in failover.fencing; holdfast cannot fence a server");
+         "not declared: the old primary must be fenced before a standby is promoted",
+         "set up fencing and describe it in failover.fencing; holdfast cannot fence a server");
     if (span_eq_text(s->gate_reason, "relay_unchecked") && !s->gate_open)
-        found(
-            d, VERDICT_WARN, "gate",
-            "run pods with relay.enabled, or migrate with relay.enabled=false where there are none",
-            "nothing is claimed until a relay has compared every shard with Kafka since the "
-            "server's start");
+        found(d, VERDICT_WARN, "gate",
+              "start a pod with relay.enabled, or migrate with relay.enabled=false if you use no "
+              "relay",
+              "no work starts after a PostgreSQL restart until a relay has compared every shard "
+              "with Kafka");
     else
         must(d, s->gate_open, VERDICT_FAIL, "gate", "open",
              arena_printf(d->arena, "closed: %.*s", SPAN_ARG(s->gate_reason)),
-             "holdfast gate status; after the audit holdfast gate open --reason …");
+             "run holdfast gate status and follow docs/FAILOVER.md");
 }
 
 static void check_login(struct doctor *d, const struct server_row *s)
 {
     const char *login = arena_printf(d->arena, "%.*s", SPAN_ARG(s->login));
     must(d, !s->login_superuser, in_production(d), "login.superuser",
-         arena_printf(d->arena, "%s is none", login),
-         arena_printf(d->arena, "%s is a superuser: it can write past the functions", login),
-         "a login IN ROLE holdfast_worker, as schemas/sql/roles.sql shows");
-    must(d, s->login_worker, VERDICT_WARN, "login.worker", "may act as a pod",
-         "may not act as a pod (right for a viewer or operator)",
+         arena_printf(d->arena, "%s is not a superuser", login),
+         arena_printf(d->arena, "%s is a superuser and can write to the tables directly", login),
+         "create a login IN ROLE holdfast_worker; see docs/OPERATIONS.md");
+    must(d, s->login_worker, VERDICT_WARN, "login.worker", "has the worker role",
+         "lacks the worker role, which only pods need",
          "GRANT holdfast_worker TO the login of the pods");
-    must(d, !s->login_can_make_temp, in_production(d), "login.temp", "cannot make temporary tables",
-         "can make temporary tables",
+    must(d, !s->login_can_make_temp, in_production(d), "login.temp",
+         "cannot create temporary tables", "can create temporary tables",
          "REVOKE TEMPORARY ON DATABASE … FROM PUBLIC (holdfast migrate does it)");
     bool limits = s->lock_timeout_ms > 0 && s->statement_timeout_ms > 0 &&
                   s->idle_in_transaction_timeout_ms > 0 &&
                   s->client_connection_check_interval_ms > 0;
-    must(d, limits, VERDICT_WARN, "login.limits", "time-outs are set",
+    must(d, limits, VERDICT_WARN, "login.limits", "timeouts are set",
          "lock_timeout, statement_timeout, idle_in_transaction_session_timeout or "
          "client_connection_check_interval is not "
          "set",
-         "ALTER ROLE … SET, as schemas/sql/roles.sql shows");
+         "set them with ALTER ROLE; see docs/OPERATIONS.md");
     must(d,
          d->cfg->lease.ttl_ms <= s->max_lease_ttl_ms &&
              d->cfg->dispatch.claim_ttl_ms <= s->max_claim_ttl_ms,
          VERDICT_FAIL, "ceilings",
-         "lease.ttl_ms and dispatch.claim_ttl_ms are below the installation's ceilings",
-         "lease.ttl_ms or dispatch.claim_ttl_ms is above the installation's ceiling: every call "
-         "would be refused",
-         "lower them, or raise the ceiling in the control table");
+         "lease.ttl_ms and dispatch.claim_ttl_ms are within the installation's limits",
+         "lease.ttl_ms or dispatch.claim_ttl_ms exceeds the installation's limit, so every lease "
+         "or claim would be refused",
+         "lower the option, or raise max_lease_ttl_ms or max_claim_ttl_ms in the control table");
 }
 
 // The round trip bounds what can be said: the database read its clock somewhere inside it.
@@ -186,8 +185,7 @@ static void check_clock(struct doctor *d, const struct server_row *s, int64_t be
         off_us = s->clock.us - after_us;
     long long off_ms = (long long)(off_us / CLOCK_MS);
     found(d, llabs(off_ms) > CLOCK_WARN_MS ? VERDICT_WARN : VERDICT_OK, "clock",
-          "check NTP on both machines (leases are judged by the database's clock alone: state is "
-          "safe)",
+          "check NTP on both hosts; leases are safe because they use only the database clock",
           "the database's clock differs by %lld ms", off_ms);
 }
 
@@ -216,7 +214,7 @@ static void check_keys(struct doctor *d, struct db *db)
     const char *name = "";
     if (db_call(db, &sealed_keys, NULL, NULL, d->arena, &rows, &n) != OUTCOME_OK) {
         found(d, VERDICT_WARN, "encryption", "holdfast rekey --count",
-              "what is sealed could not be counted: %s", db_error(db)->message);
+              "cannot count encrypted rows: %s", db_error(db)->message);
         return;
     }
     for (size_t i = 0; i < n; i++) {
@@ -230,14 +228,14 @@ static void check_keys(struct doctor *d, struct db *db)
     bool on = d->cfg->encryption.write_key[0] != '\0';
     if (missing > 0)
         found(d, VERDICT_FAIL, "encryption",
-              arena_printf(d->arena, "declare [key.%s] as the pods that sealed it do", name),
-              "%lld rows are sealed with a key that is not declared here (%s)", (long long)missing,
-              name);
+              arena_printf(d->arena, "add the [key.%s] section to this configuration", name),
+              "%lld rows are encrypted with a key that is not declared here (%s)",
+              (long long)missing, name);
     else if (on || sealed > 0)
         found(d, on ? VERDICT_OK : VERDICT_WARN, "encryption",
-              on ? NULL : "set encryption.write_key, if that is not meant",
-              on ? "new values are sealed; %lld rows are, and every key of them is declared"
-                 : "%lld rows are sealed, new values are not",
+              on ? NULL : "set encryption.write_key to encrypt new values",
+              on ? "enabled; %lld rows are encrypted and all their keys are declared"
+                 : "%lld rows are encrypted, but new values are not",
               (long long)sealed);
 }
 
@@ -251,8 +249,8 @@ static void check_postgres(struct doctor *d)
     struct db *db CLEANUP(session_db_drop) = session_db_new(d->cfg, true);
     enum outcome outcome = db_connect(db);
     if (outcome != OUTCOME_OK) {
-        found(d, VERDICT_FAIL, "postgres.connect", "start it, or correct postgres.dsn", "%s: %s",
-              outcome_sentence(outcome), db_error(db)->message);
+        found(d, VERDICT_FAIL, "postgres.connect", "start PostgreSQL, or correct postgres.dsn",
+              "%s: %s", outcome_sentence(outcome), db_error(db)->message);
         return;
     }
     found(d, VERDICT_OK, "postgres.connect", NULL, "connected, version %d",
@@ -294,9 +292,9 @@ static void check_redis(struct doctor *d)
     bool won = metric_read(METRIC_PREFILTER, LABELS("won")) > 0;
     prefilter_drop(p, &key, 1);
     prefilter_close(p);
-    must(d, won, VERDICT_WARN, "redis", "answers",
-         "does not answer: pods go on without it (redis.on_failure)",
-         "start it, or correct redis.url");
+    must(d, won, VERDICT_WARN, "redis", "connected",
+         "no response; pods continue without Redis (redis.on_failure)",
+         "start Redis, or correct redis.url");
 }
 
 // Events that Kafka would not remember having: the relay leaves them for a person to decide about.
@@ -320,7 +318,7 @@ static void check_held_back(struct doctor *d, const char *topic, int64_t retenti
               arena_printf(d->arena,
                            "raise retention.ms of %s above their age to have them published",
                            topic),
-              "%lld events are older than what Kafka keeps of the results, and are not published",
+              "%lld events are older than the retention of the results topic and are not published",
               (long long)held_back);
 }
 
@@ -331,10 +329,9 @@ static void check_request_keep(struct doctor *d, const struct broker_topic_state
         (tasks->retention_ms >= 0 && tasks->retention_ms <= d->request_keep_ms))
         return;
     found(d, VERDICT_WARN, "requests.keep",
-          "a shorter retention.ms of the topic of tasks, or UPDATE holdfast.control SET "
-          "request_keep_ms = …",
-          "the topic of tasks keeps records longer than answers to them are kept (%lld ms): older "
-          "ones are dead-lettered as too_old",
+          "lower retention.ms of the tasks topic, or raise request_keep_ms in the control table",
+          "the tasks topic's retention exceeds request_keep_ms (%lld ms); older records are "
+          "dead-lettered as too_old if read",
           (long long)d->request_keep_ms);
 }
 
@@ -350,7 +347,8 @@ static void check_readable(struct doctor *d, struct broker *broker, const char *
           arena_printf(d->arena,
                        "kafka-transactions.sh abort --topic %s --partition %d --start-offset %lld",
                        topic, (int)error.hidden_partition, (long long)error.hidden_from),
-          "partition %d: a transaction that does not end hides what follows offset %lld",
+          "partition %d: a hanging transaction blocks consumers at offset %lld. Aborting it on the "
+          "results topic can lose events; see docs/TROUBLESHOOTING.md",
           (int)error.hidden_partition, (long long)error.hidden_from);
 }
 
@@ -438,13 +436,13 @@ static void check_kafka(struct doctor *d)
         return;
     }
     if (broker_cluster_id(broker, KAFKA_MS, cluster, sizeof cluster, &error) != BROKER_OK) {
-        found(d, VERDICT_FAIL, "kafka.connect", "start it, or correct kafka.bootstrap.servers",
+        found(d, VERDICT_FAIL, "kafka.connect", "start Kafka, or correct kafka.bootstrap.servers",
               "%s", error.text);
         return;
     }
     if (broker_cluster_is_mock(cluster)) {
         found(d, in_production(d), "kafka.connect", "use a real Kafka",
-              "the embedded mock broker: at least once, forgets at exit");
+              "the embedded mock broker delivers at least once and loses its records at exit");
         return; // it has no admin API to ask
     }
     found(d, VERDICT_OK, "kafka.connect", NULL, "cluster %s", cluster);

@@ -12,11 +12,11 @@ void durability_of_server(const struct server_row *server, struct durability ret
     ret[1] = (struct durability){server->full_page_writes, "postgres.full_page_writes",
                                  server->full_page_writes ? "on" : "off: a crash can tear pages",
                                  "full_page_writes = on in postgresql.conf"};
-    ret[2] =
-        (struct durability){waits, "postgres.synchronous",
-                            waits ? "commits are waited for"
-                                  : "synchronous_commit is off: an acknowledged epoch can vanish",
-                            "ALTER ROLE … RESET synchronous_commit"};
+    ret[2] = (struct durability){
+        waits, "postgres.synchronous",
+        waits ? "synchronous_commit is enabled"
+              : "synchronous_commit is off: a crash can lose acknowledged writes",
+        "ALTER ROLE … RESET synchronous_commit"};
 }
 
 struct durability durability_of_topic(struct arena *arena, const char *name,

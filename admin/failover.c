@@ -143,8 +143,7 @@ static bool open_if_strict(struct audit *a, bool *ret_open)
     *ret_open = gate->open;
     if (!gate->sendable_until.is_null && gate->sendable_until.us > clock_wall_us()) {
         char text[CLOCK_TEXT_SIZE];
-        text_addf(&a->note,
-                  "claims already given out may send until %.23s UTC: audit again after that\n",
+        text_addf(&a->note, "existing claims may send until %.23s UTC: audit again after that\n",
                   clock_format(gate->sendable_until.us, text));
     }
     if (gate->open || !span_eq_text(gate->mode, "strict") || a->forks + a->orphans > 0 ||

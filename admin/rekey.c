@@ -166,7 +166,7 @@ struct admin_reply admin_rekey(struct admin *a, bool plain, bool count)
     if (!count && !seal_is_on(r.seal))
         return admin_fail(a, OUTCOME_INVALID,
                           "set encryption.write_key to the name of a section [key.NAME]",
-                          "there is no key to seal with");
+                          "no encryption key is configured for writing");
     for (size_t i = 0; i < COUNT_OF(parts) && !count; i++)
         if (!rekey_part(&r, parts[i]))
             return a->failure;

@@ -106,7 +106,8 @@ static bool pod_ready(void *opaque, struct text *why)
         if (health.gate_closed)
             text_add_str(why, "the gate is closed: holdfast gate status\n");
         if (health.letters_wait)
-            text_add_str(why, "Kafka does not take dead letters: their partitions wait\n");
+            text_add_str(
+                why, "Kafka rejects dead-letter records; their source partitions are blocked\n");
         ready = ready && health.ledger_connected && health.relay_connected && !health.letters_wait;
     }
     lock_drop(&pod->lock);
@@ -156,9 +157,10 @@ static const char *strict_is_not_kept(const struct config *cfg)
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct server_row *row = ask_server(cfg, arena);
     if (row == NULL)
-        return "the server does not say";
-    return span_eq_text(row->failover_mode, "strict") ? NULL
-                                                      : "this installation was made for async";
+        return "cannot read the installation's failover mode";
+    return span_eq_text(row->failover_mode, "strict")
+               ? NULL
+               : "this installation was created with failover.mode = async";
 }
 
 static bool wait_for_postgres(struct pod *pod, const sigset_t *signals)
@@ -213,7 +215,7 @@ static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
     int64_t told_us = 0;
     while (broker_cluster_id(pod->broker, SERVICE_TIMEOUT_MS, cluster, sizeof cluster, &error) !=
            BROKER_OK) {
-        set_waiting(pod, "Kafka does not answer yet");
+        set_waiting(pod, "waiting for Kafka");
         tell_progress("Kafka", error.text, &told_us);
         pod->asked_to_end = asked_to_end(signals, TRY_US);
         if (pod->asked_to_end)
@@ -331,7 +333,7 @@ static void stop_rooms(struct pod *pod)
     struct outbox *outbox = pod->outbox;
     pod->pool = NULL;
     pod->outbox = NULL;
-    pod->waiting = "the pod is ending";
+    pod->waiting = "the pod is shutting down";
     lock_drop(&pod->lock);
     ending_begin(pod->cfg->pool.grace_ms * CLOCK_MS);
     int64_t deadline = clock_deadline_us(pod->cfg->pool.grace_ms * CLOCK_MS);

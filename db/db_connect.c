@@ -40,8 +40,8 @@ static enum outcome remember(struct db *db, struct db_history *h)
     LOCK_SCOPE(&h->lock);
     if (h->system_identifier != 0 && h->system_identifier != id->system_identifier)
         return db_fail(db, OUTCOME_OTHER_SYSTEM,
-                       "this is the database system %llu, before it was %llu; after holdfast gate "
-                       "open restart this process, which confirms the change",
+                       "the database system identifier is %llu but was %llu; after holdfast gate "
+                       "open, restart this process, which confirms the change",
                        (unsigned long long)id->system_identifier,
                        (unsigned long long)h->system_identifier);
     if (id->timeline < h->timeline)

@@ -240,8 +240,8 @@ enum outcome db_decode(struct db *db, const struct db_call *call, PGresult *resu
                 set_value(row + column->offset, column->kind, w, arena);
             else if (!set_outcome(row + column->offset, w, &last_word, &last))
                 return db_fail(db, OUTCOME_DB_DRIFT,
-                               "%s answered \"%.*s\", which is no outcome of this program",
-                               call->name, (int)w.n, w.p ? w.p : "");
+                               "%s returned the unrecognized outcome \"%.*s\"", call->name,
+                               (int)w.n, w.p ? w.p : "");
         }
     }
     memcpy(ret_rows, &rows, sizeof(rows));

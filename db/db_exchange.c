@@ -108,7 +108,7 @@ static enum outcome classify(const PGresult *result, const char *code, bool is_r
 static const char *message_of(const PGresult *result, const char *code)
 {
     return strncmp(code, "22", 2) == 0 && !is_raised(result)
-               ? "a value that the server does not take; its log says which"
+               ? "PostgreSQL rejected a value; see the server log"
                : PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
 }
 
@@ -216,7 +216,7 @@ static enum outcome wait_ready(struct db *db, int64_t *deadline_us, bool is_read
             continue;
         }
         o = lose(db, is_read,
-                 ready == 0 ? "no answer in time; the connection is closed" : "poll failed");
+                 ready == 0 ? "the statement timed out; the connection was closed" : "poll failed");
         break;
     }
     if (counted)
@@ -259,7 +259,7 @@ enum outcome db_only_result(struct db *db, int64_t deadline_us, bool is_read, PG
         }
     }
     if (kept == NULL)
-        return lose(db, is_read, "the server answered nothing");
+        return lose(db, is_read, "the server returned no result");
     *ret = kept;
     kept = NULL;
     return OUTCOME_OK;

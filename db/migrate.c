@@ -99,7 +99,8 @@ static enum outcome look(struct migration *m)
     if (m->has_versions || !m->has_tables)
         return OUTCOME_OK;
     text_addf(m->report,
-              "schema %s has tables but no schema_version: it was not made by this program\n",
+              "schema %s has tables that holdfast did not create (no schema_version); choose "
+              "another postgres.schema\n",
               m->options->schema);
     return OUTCOME_NOT_ALLOWED;
 }
@@ -128,16 +129,16 @@ static enum outcome compare_versions(struct migration *m, bool *done)
         const struct embedded_sql *file = file_of(version);
         if (file == NULL) {
             text_addf(m->report,
-                      "schema %s has %s, which this program (up to version %d) does not know: it "
-                      "is older\n",
+                      "schema %s has migration %s, but this binary supports only up to version %d; "
+                      "use a newer holdfast\n",
                       m->options->schema, PQgetvalue(result, i, 1), migrate_version());
             return OUTCOME_NOT_ALLOWED;
         }
         if (strcmp(file->digest, PQgetvalue(result, i, 2)) != 0) {
-            text_addf(
-                m->report,
-                "%s ran here with another content; table files are never edited, add a new one\n",
-                file->path);
+            text_addf(m->report,
+                      "migration %s differs from the one that was applied; restore the file and "
+                      "put changes in a new migration\n",
+                      file->path);
             return OUTCOME_NOT_ALLOWED;
         }
         done[version] = true;
@@ -158,10 +159,10 @@ static enum outcome check_shards(struct migration *m)
     int shards = (int)strtol(PQgetvalue(result, 0, 0), NULL, 10);
     if (shards == m->options->shards)
         return OUTCOME_OK;
-    text_addf(
-        m->report,
-        "the relay has %d shards for ever, it cannot have %d: the order of events rests on it\n",
-        shards, m->options->shards);
+    text_addf(m->report,
+              "the installation has %d shards and cannot change to %d, because event order depends "
+              "on the number; omit --shards\n",
+              shards, m->options->shards);
     return OUTCOME_NOT_ALLOWED;
 }
 
@@ -188,7 +189,7 @@ static enum outcome apply(struct migration *m, const bool *done)
         if (o == OUTCOME_OK && i == 0) { /* roles.sql made the schemas */
             struct text sql CLEANUP(text_free) = TEXT_EMPTY;
             migrate_add_versions(&sql, m->options);
-            o = run_text(m, "the table of versions", &sql);
+            o = run_text(m, "creating schema_version", &sql);
         }
     }
     return o;
@@ -200,7 +201,7 @@ static enum outcome finish(struct migration *m)
     migrate_add_control(&sql, m->options);
     text_addf(&sql, "UPDATE %s.control SET schema_version = %d WHERE schema_version < %d;",
               m->options->schema, migrate_version(), migrate_version());
-    enum outcome o = run_text(m, "the control row", &sql);
+    enum outcome o = run_text(m, "writing the control row", &sql);
     return o == OUTCOME_OK ? run(m, "commit", "COMMIT", NULL) : o;
 }
 
@@ -227,7 +228,7 @@ enum outcome migrate_run(const struct migrate_options *options, struct text *ret
     else
         text_addf(ret_report, "nothing was changed%s\n",
                   outcome_class(o) == CLASS_UNKNOWN
-                      ? ", or all of it: the answer was lost; run it again"
+                      ? ", unless the commit succeeded and its response was lost; run it again"
                       : "");
     return o; /* closing the connection rolls back what was not committed */
 }
@@ -237,8 +238,8 @@ static enum outcome compare_comment(struct migration *m, const char *comment)
 {
     static const char head[] = "holdfast tables ";
     if (strncmp(comment, head, sizeof(head) - 1) != 0) {
-        text_addf(m->report, "schema %s_v%d is not one of holdfast's\n", m->options->schema,
-                  MIGRATE_INTERFACE);
+        text_addf(m->report, "schema %s_v%d was not created by holdfast; check postgres.schema\n",
+                  m->options->schema, MIGRATE_INTERFACE);
         return OUTCOME_MISSING;
     }
     char *end;
@@ -274,7 +275,7 @@ enum outcome migrate_check(const struct migrate_options *options, struct text *r
     if (o != OUTCOME_OK)
         return o;
     if (PQntuples(result) == 0) {
-        text_addf(ret_report, "there is no schema %s_v%d here: run holdfast migrate\n",
+        text_addf(ret_report, "schema %s_v%d does not exist: run holdfast migrate\n",
                   options->schema, MIGRATE_INTERFACE);
         return OUTCOME_MISSING;
     }

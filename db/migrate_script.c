@@ -51,11 +51,12 @@ bool migrate_names_are_plain(const struct migrate_options *o, struct text *repor
 {
     bool plain = true;
     if (!is_plain(o->schema)) {
-        text_addf(report, "postgres.schema \"%s\" is no plain lower-case name\n", o->schema);
+        text_addf(report, "postgres.schema \"%s\" must be an unquoted lower-case SQL name\n",
+                  o->schema);
         plain = false;
     }
     if (!is_plain(o->role_prefix)) {
-        text_addf(report, "postgres.role_prefix \"%s\" is no plain lower-case name\n",
+        text_addf(report, "postgres.role_prefix \"%s\" must be an unquoted lower-case SQL name\n",
                   o->role_prefix);
         plain = false;
     }

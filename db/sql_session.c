@@ -132,7 +132,7 @@ static void fail(struct sql_session *s, const char *message)
 bool sql_session_send(struct sql_session *s, const char *sql)
 {
     if (s->busy) {
-        fail(s, "the session still waits for its last answer");
+        fail(s, "the previous statement is still running");
         return false;
     }
     PQclear(s->rows);
@@ -191,7 +191,7 @@ enum sql_state sql_session_run(struct sql_session *s, const char *sql, int64_t t
         state = sql_session_wait(s, timeout_us);
     if (state != SQL_BUSY)
         return state;
-    fail(s, "no answer in time");
+    fail(s, "the statement timed out");
     s->busy = false;
     PQreset(s->conn); // what it waited for must not be answered to the next statement
     return SQL_FAILED;

@@ -13,7 +13,7 @@ static void print_check(void *opaque, const struct json_value *v, struct span no
 
 static void print_totals(const struct admin_reply *r)
 {
-    printf("%lld to fix, %lld to look at\n", field_integer(r->value, "failed"),
+    printf("%lld failed, %lld warning(s)\n", field_integer(r->value, "failed"),
            field_integer(r->value, "warned"));
 }
 

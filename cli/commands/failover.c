@@ -6,7 +6,7 @@ static void print_finding(void *opaque, const struct json_value *v, struct span 
 {
     (void)opaque, (void)note;
     if (json_get(v, "pod") != NULL) {
-        printf("pod       %s of the earlier history: %lld leases, %lld claims",
+        printf("pod       %s from before the failover: %lld leases, %lld claims",
                json_is(json_get(v, "pod"), JSON_NULL) ? "(no name)" : field_text(v, "pod"),
                field_integer(v, "leases"), field_integer(v, "claims"));
         if (*field_text(v, "may_act_until") != '\0')
@@ -29,7 +29,7 @@ static void print_end(const struct admin_reply *r)
 {
     const struct json_value *v = r->value;
     printf("%.*s%lld runs and %lld operations compared (%lld events, %lld claims in Kafka): "
-           "%lld forks, %lld orphan effects, %lld put into the ledger; the gate is %s\n",
+           "%lld forks, %lld orphan effects, %lld added to the ledger; the gate is %s\n",
            SPAN_ARG(r->note), field_integer(v, "runs"), field_integer(v, "operations"),
            field_integer(v, "events"), field_integer(v, "claims"), field_integer(v, "forks"),
            field_integer(v, "orphans"), field_integer(v, "adopted"), field_text(v, "gate"));

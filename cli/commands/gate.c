@@ -42,13 +42,13 @@ static bool who_and_why(const struct invocation *inv, struct gate_in *ret)
     ret->pods_ended = invocation_flag(inv, "pods-ended");
     ret->set_back = invocation_flag(inv, "set-back");
     if (span_is_null(ret->reason))
-        say_usage(inv, "--reason is missing: it is kept with who and when");
+        say_usage(inv, "--reason is missing: it is required for the audit log");
     return !span_is_null(ret->reason);
 }
 
 static void print_close(const struct admin_reply *r)
 {
-    puts("closed: nothing new is claimed from here on");
+    puts("closed: no new runs or tool calls will start");
     print_time("may send until", field_text(r->value, "sendable_until"));
 }
 
@@ -64,7 +64,7 @@ int command_gate_close(struct invocation *inv)
 static void print_open(const struct admin_reply *r)
 {
     if (outcome_class(r->outcome) == CLASS_DONE)
-        printf("open%s; %lld runs got a higher epoch, %lld operations are in doubt\n",
+        printf("open%s; raised the epoch of %lld runs; %lld operations may have been sent\n",
                span_is_null(r->note)
                    ? ""
                    : " as soon as the relay of a pod has compared its shards with Kafka",

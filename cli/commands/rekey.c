@@ -5,24 +5,24 @@
 static void print_part(void *opaque, const struct json_value *v, struct span note)
 {
     (void)opaque, (void)note;
-    printf("%-12s %lld sealed anew%s\n", field_text(v, "part"), field_integer(v, "replaced"),
-           field_integer(v, "left") > 0 ? ", some could not be opened" : "");
+    printf("%-12s %lld re-encrypted%s\n", field_text(v, "part"), field_integer(v, "replaced"),
+           field_integer(v, "left") > 0 ? ", some could not be decrypted" : "");
 }
 
 static void print_keys(const struct config *cfg, const struct json_value *keys)
 {
     for (struct json_iter it = json_iter(keys); json_next(&it);)
-        printf("key %s seals %lld rows of %s\n", field_text(it.value, "key"),
+        printf("key %s encrypts %lld rows of %s\n", field_text(it.value, "key"),
                field_integer(it.value, "rows"), field_text(it.value, "part"));
     for (size_t k = 0; k < cfg->n_keys; k++) {
         bool used = false;
         for (struct json_iter it = json_iter(keys); json_next(&it);)
             used |= strcmp(field_text(it.value, "key"), cfg->keys[k].name) == 0;
         if (!used)
-            printf("key %s seals nothing%s\n", cfg->keys[k].name,
+            printf("key %s is unused%s\n", cfg->keys[k].name,
                    strcmp(cfg->keys[k].name, cfg->encryption.write_key) == 0
                        ? ""
-                       : ": its section may go once no pod writes with it");
+                       : ": remove its section once no pod writes with it");
     }
 }
 
@@ -38,7 +38,8 @@ int command_rekey(struct invocation *inv)
     if (reply.error == NULL && !invocation_flag(inv, "json"))
         print_keys(a.cfg, json_get(reply.value, "keys"));
     if (reply.outcome == OUTCOME_CHECK_FAILED)
-        say_error("declare the key that is named, or look at the row", "%lld rows were left: %s",
-                  field_integer(reply.value, "left"), field_text(reply.value, "why"));
+        say_error("declare the missing key, or check the row for damage",
+                  "%lld rows were skipped: %s", field_integer(reply.value, "left"),
+                  field_text(reply.value, "why"));
     return code;
 }

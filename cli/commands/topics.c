@@ -16,7 +16,7 @@ static long shards_of(const struct invocation *inv, const struct config *cfg)
         return shards;
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     if (!config_has(cfg, CONFIG_NEEDS_POSTGRES, &errors)) {
-        say_usage(inv, "--shards is missing, or postgres.dsn, where the number is kept");
+        say_usage(inv, "the number of shards is unknown: pass --shards or set postgres.dsn");
         return -1;
     }
     struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new(), .any_server = true};
@@ -86,8 +86,8 @@ static int topics(const struct invocation *inv, bool apply)
                                     (int)cfg->topics.replication_factor, ADMIN_MS, states, &error)
               : broker_topics_check(broker, wanted, COUNT_OF(wanted), ADMIN_MS, states, &error);
     if (result != BROKER_OK) {
-        say_error("check kafka.bootstrap.servers and the login's rights: holdfast doctor",
-                  "Kafka: %s", error.text);
+        say_error("check kafka.bootstrap.servers and the user's ACLs: holdfast doctor", "Kafka: %s",
+                  error.text);
         return EXIT_CANNOT_RUN;
     }
     return report(inv, wanted, states, COUNT_OF(wanted));

@@ -80,8 +80,8 @@ void shard_count_held_back(struct relay_lane *lane, struct shard *s)
         log_event(position.held_back > 0 ? LOG_ERROR : LOG_INFO, "relay.held_back",
                   LOG_INT("shard", s->number), LOG_INT("events", position.held_back),
                   LOG_INT("max_age_ms", max_age_ms.v),
-                  LOG_TEXT("detail", "older than what Kafka keeps of the results: not published; "
-                                     "raise retention.ms of the topic above their age"));
+                  LOG_TEXT("detail", "events older than the retention of the results topic are not "
+                                     "published; raise its retention.ms above their age"));
         s->mark = (struct relay_mark){0}; // reads have passed them by
     }
     s->held_back = position.held_back;

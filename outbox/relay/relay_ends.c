@@ -58,9 +58,9 @@ bool lane_outlasted(struct relay_lane *lane, int32_t partition, int64_t from)
         log_event(
             LOG_ERROR, "relay.result_unreadable", LOG_TEXT("topic", lane->relay->results_topic),
             LOG_INT("partition", partition), LOG_INT("offset", from),
-            LOG_TEXT("detail", "a transaction that nobody will end: no consumer reads what is "
-                               "published behind it. End it with kafka-transactions.sh abort "
-                               "--topic, --partition and --start-offset as given here"));
+            LOG_TEXT("detail",
+                     "a hanging transaction blocks consumers at this offset. kafka-transactions.sh "
+                     "abort ends it but can lose events; see docs/TROUBLESHOOTING.md"));
     }
     return true;
 }

@@ -27,8 +27,8 @@ void shard_failed(struct relay_lane *lane, struct shard *s)
         atomic_store(&relay->topic_checked, false);
         log_event(LOG_ERROR, "relay.cannot_publish", LOG_INT("shard", s->number),
                   LOG_INT("for_ms", (now - s->failing_us) / CLOCK_MS),
-                  LOG_TEXT("detail", "Kafka takes nothing of it from this pod: its shards go to "
-                                     "other pods, if there are any that can"));
+                  LOG_TEXT("detail", "this pod cannot publish to Kafka; its shards move to other "
+                                     "pods, if any can publish"));
     }
 }
 

@@ -161,9 +161,9 @@ static enum turn results_hidden(struct relay_lane *lane, struct shard *s,
     log_event(LOG_ERROR, "relay.results_hidden", LOG_INT("shard", s->number),
               LOG_TEXT("topic", lane->relay->results_topic),
               LOG_INT("partition", error->hidden_partition), LOG_INT("offset", error->hidden_from),
-              LOG_TEXT("detail", "nobody can read what follows, so nothing of this shard is "
-                                 "published. If it stays: kafka-transactions.sh abort with "
-                                 "--topic, --partition and --start-offset as given here"));
+              LOG_TEXT("detail",
+                       "a hanging transaction blocks this shard's recovery. kafka-transactions.sh "
+                       "abort ends it but can lose events; see docs/TROUBLESHOOTING.md"));
     return TURN_LATER;
 }
 

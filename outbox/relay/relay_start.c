@@ -117,9 +117,9 @@ static enum turn wait_for_end(struct relay_lane *lane, struct shard *s,
     log_event(LOG_ERROR, "relay.end_hidden", LOG_INT("shard", s->number),
               LOG_TEXT("topic", lane->relay->relay_topic),
               LOG_INT("partition", error->hidden_partition), LOG_INT("offset", error->hidden_from),
-              LOG_TEXT("detail", "a transaction that nobody will end; what was published is looked "
-                                 "up in the result topic. End it with kafka-transactions.sh abort "
-                                 "--topic, --partition and --start-offset as given here"));
+              LOG_TEXT("detail",
+                       "hanging transaction on the relay topic; recovering from the results topic. "
+                       "End it with kafka-transactions.sh abort at this partition and offset"));
     return TURN_WORKED;
 }
 

@@ -104,7 +104,7 @@ def test_a_dead_letter_that_kafka_refuses_holds_its_partition(house):
         wait_until(lambda i=i: f"beside-{i}" in house.tasks(), 60, "the other partition goes on")
     assert "behind" not in house.tasks()
     assert house.committed(0) <= 1, "the offset stays before what nobody has kept"
-    assert "Kafka does not take dead letters" in house.ask("/readyz?verbose")
+    assert "Kafka rejects dead-letter records" in house.ask("/readyz?verbose")
 
     house.set_topic("dead-letters", "max.message.bytes", "1000000")
     [letter] = house.read("dead-letters", 1)

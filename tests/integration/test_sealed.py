@@ -254,7 +254,7 @@ def test_nothing_plain_is_stored_and_everything_goes_on(house):
     both = house.config("both", ["k1", "k2"], "k2", house.boss_dsn)
     house.command(both, "rekey")
     assert house.keys_in_use() == {"k2"}
-    assert "key k1 seals nothing" in house.command(both, "rekey", "--count")
+    assert "key k1 is unused" in house.command(both, "rekey", "--count")
     house.end_pods()
     house.full_pod(house.config("new", ["k2"], "k2"))
     house.produce("tasks", "agent", {"type": "retry", "task_id": "agent"})

@@ -152,8 +152,8 @@ static void an_error_has_no_value_in_it(void **state)
     } rows[] = {{1, "", "", ""},
                 {1, "23505", "db_test_words_pkey", "constraint db_test_words_pkey"},
                 {0, "23514", "positive", "table db_test_words, constraint positive, PL/pgSQL"},
-                {9, "22P02", "a value that the server", "PL/pgSQL function"},
-                {8, "22P02", "a value that the server", "PL/pgSQL function"},
+                {9, "22P02", "PostgreSQL rejected a value", "PL/pgSQL function"},
+                {8, "22P02", "PostgreSQL rejected a value", "PL/pgSQL function"},
                 {7, "22023", "as told", "PL/pgSQL function"}};
     PGconn *admin = PQconnectdb(dsn);
     PQclear(PQexec(admin, words_schema));

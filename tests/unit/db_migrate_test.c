@@ -174,7 +174,7 @@ static void bad_names_never_reach_the_database(void **state)
         o.schema = names[i];
         text_reset(&report);
         assert_int_equal(migrate_run(&o, &report), OUTCOME_INVALID);
-        said("no plain lower-case name");
+        said("unquoted lower-case SQL name");
         assert_int_equal(migrate_print(&o, &report), OUTCOME_INVALID);
     }
     o = options();
@@ -192,21 +192,21 @@ static void what_it_does_not_know_is_not_touched(void **state)
     struct migrate_options o = options();
     o.shards = 5;
     assert_int_equal(migrate_run(&o, &report), OUTCOME_NOT_ALLOWED);
-    said("4 shards for ever");
+    said("4 shards and cannot change");
     o.shards = 0; /* as it is */
     assert_int_equal(migrate_run(&o, &report), OUTCOME_OK);
 
     (void)sql("insert into @.schema_version values (9999, 'tables/V9999__later.sql', 'x')");
     assert_int_equal(migrate(), OUTCOME_NOT_ALLOWED);
-    said("tables/V9999__later.sql, which this program");
+    said("tables/V9999__later.sql, but this binary");
     (void)sql("delete from @.schema_version where version = 9999; update @.schema_version set "
               "digest = 'other'");
     assert_int_equal(migrate(), OUTCOME_NOT_ALLOWED);
-    said("ran here with another content");
+    said("differs from the one that was applied");
     said("nothing was changed");
     (void)sql("drop table @.schema_version cascade");
     assert_int_equal(migrate(), OUTCOME_NOT_ALLOWED);
-    said("was not made by this program");
+    said("holdfast did not create");
 }
 
 static void whether_claims_wait_is_as_configured_last(void **state)

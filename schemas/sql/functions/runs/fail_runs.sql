@@ -62,7 +62,7 @@ LANGUAGE sql IMMUTABLE
 RETURN jsonb_build_object('reason', p_reason, 'detail', CASE p_reason
     WHEN 'attempts_exhausted' THEN 'too many acquisitions without a commit'
     WHEN 'deadline_exceeded' THEN 'the deadline had passed before the run ended'
-    WHEN 'context_too_large' THEN 'its results, signals and earlier runs are more than one step context holds'
+    WHEN 'context_too_large' THEN 'step context exceeds 48 MB; store large results elsewhere'
     ELSE p_reason END);
 
 -- endable_runs(p_run_ids) → those whose open operations could all be locked without waiting. For claim and sweep, which
