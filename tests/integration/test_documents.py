@@ -49,7 +49,7 @@ def test_configuration_that_is_shown_can_be_read(page, tmp_path):
         # Some show a part of a section.
         parts = {name: text for name, text in re.findall(r"^\[([\w.]+)\]\n(.*?)(?=^\[|\Z)", block, re.S | re.M)}
         rest = [f"--set={name}.{need}" for kind, need in (("tool", "url=http://x"), ("handler", "command=x"))
-                for name, text in parts.items() if name.startswith(kind + ".") and not re.search("^(url|command) =", text, re.M)]
+                for name, text in parts.items() if name.startswith(kind + ".") and not re.search("^(url|command|library|kind) =", text, re.M)]
         secrets = dict.fromkeys(re.findall(r"_env = (\w+)", block), "QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUE=")
         done = subprocess.run([holdfast, "config", "print", "-c", tmp_path / f"{n}.conf", *rest], capture_output=True, text=True,
                               env=environment | secrets, timeout=60, check=False)
