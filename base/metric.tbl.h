@@ -13,6 +13,7 @@ METRIC(HISTOGRAM, WORKFLOW_TAKEOVER_DURATION, "workflow_takeover_duration_second
 METRIC(GAUGE, BUILD_INFO, "holdfast_build_info", "version", "Always 1; the label is the version.")
 METRIC(GAUGE, START_TIME, "holdfast_start_time_seconds", "", "When this pod started, unix time.")
 METRIC(COUNTER, LOG_DROPPED, "holdfast_log_dropped_total", "", "Log lines that could not be written.")
+METRIC(COUNTER, SPANS, "holdfast_spans_total", "outcome", "Trace spans: exported, failed (the collector did not accept them), dropped (the queue was full).")
 
 /* Records */
 METRIC(COUNTER, RECORDS, "holdfast_records_total", "topic", "Kafka records read.")

@@ -22,6 +22,7 @@
 #include "fence/calls/failover.h"
 #include "fence/calls/presence.h"
 #include "fence/fence.h"
+#include "net/trace/trace.h"
 #include "outbox/outbox.h"
 #include "pool/pool.h"
 
@@ -392,6 +393,7 @@ int pod_run(const struct config *cfg)
 
     struct pod pod = {.cfg = cfg, .waiting = "starting"};
     lock_init(&pod.lock);
+    trace_start(cfg->pod.name);
     int code = start(&pod, &signals);
     if (pod.pool != NULL || pod.outbox != NULL) {
         log_event(LOG_INFO, "pod.running", LOG_BOOL("embedded_broker", pod.embedded_broker));
@@ -403,6 +405,7 @@ int pod_run(const struct config *cfg)
         stop_rooms(&pod);
     }
     console_stop(pod.console);
+    trace_stop();
     broker_close(pod.broker);
     lock_destroy(&pod.lock);
     log_event(LOG_INFO, "pod.ended", LOG_INT("code", code));

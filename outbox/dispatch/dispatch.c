@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/uuid.h"
+#include "outbox/spans_int.h"
 #include "schemas/protect/tool_key.h"
 
 // ---- tools ----
@@ -91,6 +92,7 @@ struct dispatch *dispatch_new(struct outbox *outbox, struct tool *tool, struct s
                               const struct ledger_claimed *row, int64_t claimed_us)
 {
     struct dispatch *d = copy_of(outbox, tool, owner, row, claimed_us);
+    trace_call_begin(d);
     atomic_fetch_add(&outbox->in_flight, 1);
     if (tool != NULL) {
         atomic_fetch_add(&tool->in_flight, 1);

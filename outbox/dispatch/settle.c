@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "outbox/spans_int.h"
 #include "schemas/protect/mask.h"
 
 enum {
@@ -111,6 +112,7 @@ static bool told_before(const struct ledger_recorded *rows, const struct ledger_
 
 static void note_recorded(const struct dispatch *d, const struct ledger_recorded *row)
 {
+    trace_call_end(d, row->outcome);
     if (row->outcome != OUTCOME_RECORDED) {
         note_refused(d, row);
         return;

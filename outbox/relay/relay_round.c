@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "outbox/spans_int.h"
 
 enum {
     BATCH_BYTES_WANTED = 8 << 20, // of the bodies of one batch
@@ -340,6 +341,7 @@ static void after_publishing(struct relay_lane *lane, const struct relay_batch *
     fit_limit(b->shard, b->rows, b->n, lane->relay->outbox->config->relay.batch);
     metric_add(METRIC_RELAY_BATCHES, LABELS("committed"), 1);
     count_published(lane, b->rows, b->n);
+    trace_results(b->rows, b->n, lane->relay->results_topic);
 }
 
 static void publish_rows(struct relay_lane *lane, struct relay_batch *batches, size_t n)

@@ -12,6 +12,7 @@
 #include "base/stop_point.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
+#include "pool/spans_int.h"
 
 enum { BUG_TRIES = 7 }; /* of one record within some 1.3 s, before it is taken for the fault */
 
@@ -209,6 +210,7 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         return o;
     STOP_POINT("submit.durable");
     for (size_t i = 0; i < n; i++) {
+        trace_submission(records[i], rows[i].outcome);
         metric_add(METRIC_SUBMIT, LABELS(outcome_word(rows[i].outcome)), 1);
         log_answer(records[i], rows[i].outcome, rows[i].run_id);
         if (rows[i].due)

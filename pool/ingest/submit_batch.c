@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "pool/ingest/record_int.h"
+#include "pool/spans_int.h"
 
 /* A set of 64-bit marks. Two things with one mark only make a record wait for the next round. */
 struct marks {
@@ -142,7 +143,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
         .not_before = DB_TIME_NULL,
         .deadline = DB_TIME_NULL,
         .max_attempts = MESSAGE_DEFAULT_ATTEMPTS,
-        .traceparent = m->traceparent,
+        .traceparent = submission_traceparent(r),
         .tracestate = m->tracestate,
     };
     if (rejected)

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "net/trace/trace.h"
 
 const char *session_stop_word(enum session_stop stop)
 {
@@ -55,12 +56,14 @@ static struct span trace_id_of(struct span traceparent)
 struct session *session_new(const struct fence_acquired *row, struct span owner,
                             int64_t first_asked_us, int64_t ttl_us)
 {
+    char buffer[TRACEPARENT_SIZE];
+    struct span traceparent = trace_child(row->run_id, row->traceparent, buffer);
     const struct span texts[] = {
         owner,
         row->tenant_id,
         row->task_id,
         row->handler,
-        row->traceparent,
+        traceparent,
         row->tracestate,
         row->input.text,
         row->operations.text,
@@ -79,7 +82,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->tenant = pack(&p, row->tenant_id);
     s->task = pack(&p, row->task_id);
     s->handler = pack(&p, row->handler);
-    s->traceparent = pack(&p, row->traceparent);
+    s->traceparent = pack(&p, traceparent);
     s->tracestate = pack(&p, row->tracestate);
     s->input = pack(&p, row->input.text);
     s->operations = pack(&p, row->operations.text);

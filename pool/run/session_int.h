@@ -61,6 +61,7 @@ struct session {
     int64_t step_started_us;
     int64_t handler_us; /* how long it occupied a slot; 0 until it has left one */
     bool reserved;      /* counted against the capacity of its handler */
+    bool traced;        /* the span of its step has ended */
     struct commit_request commit;
     struct history *history; /* NULL unless the history was loaded separately */
     void *pool;             /* for callbacks */

@@ -9,6 +9,7 @@
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/run/followups_int.h"
+#include "pool/spans_int.h"
 #include "schemas/messages/intent.h"
 
 void step_push(struct pool *p, struct session *s)
@@ -19,6 +20,7 @@ void step_push(struct pool *p, struct session *s)
 
 void step_end(struct pool *p, struct session *s)
 {
+    trace_step(s, NULL);
     bool was_full = sessions_count(p->sessions) >= (size_t)p->cfg->pool.max_running;
     bool limited = capacity_is_limited(s->config);
     capacity_release(p->capacity, s);
@@ -240,6 +242,7 @@ static void answered(struct commit_request *r)
 {
     struct session *s = r->opaque;
     struct pool *p = s->pool;
+    trace_step(s, r);
     switch (outcome_class(r->outcome)) {
     case CLASS_DONE:
         applied(p, s, r);
