@@ -91,6 +91,12 @@ AS $$
                               'at', h.at, 'kind', h.kind, 'from', h.from_status, 'to', h.to_status, 'epoch', h.epoch,
                               'revision', h.revision, 'owner', @schema@.pod_of(h.owner), 'detail', h.detail) ORDER BY h.history_id)
                      FROM @schema@.run_history h WHERE h.run_id = r.run_id), '[]'),
+               'lease_ended_at', CASE WHEN l.expires_at BETWEEN r.created_at AND p_now THEN l.expires_at END,
+               'epochs', coalesce((
+                   SELECT jsonb_agg(jsonb_build_object(
+                              'epoch', e.epoch, 'owner', e.pod, 'at', e.at, 'cause', e.cause, 'ready_at', e.ready_at,
+                              'previous_ended_at', e.previous_ended_at) ORDER BY e.epoch)
+                     FROM @schema@.run_epochs e WHERE e.run_id = r.run_id), '[]'),
                'refusals', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(
                               'verb', f.verb, 'reason', f.reason, 'epoch', f.epoch, 'current_epoch', f.current_epoch,

@@ -93,6 +93,21 @@ BEGIN
           WHERE r.run_id = ANY (v_take) AND (r.status = 'pending' OR l.ran_out OR l.owner IS NOT NULL)
           OFFSET 0) u;
 
+    -- A first acquisition is in run_history, so a run with one step writes nothing here.
+    IF cardinality(array_positions(o_started, true)) < cardinality(v_take) THEN
+        INSERT INTO @schema@.run_epochs (run_id, slot, epoch, at, previous_ended_at, ready_at, pod, cause)
+        SELECT l.run_id, (l.epoch + 1) % 100, l.epoch + 1, p_t, l.expires_at,
+               (SELECT y.since FROM @schema@.ready y WHERE y.run_id = l.run_id), @schema@.pod_of(p_owner),
+               CASE WHEN l.ran_out OR l.owner IS NOT NULL THEN 'taken_over'
+                    WHEN r.commit_id IS NULL THEN NULL
+                    WHEN r.failures > 0 AND r.wait_until IS NOT NULL THEN 'retry' ELSE r.woke_reason END
+        FROM @schema@.worker_leases l JOIN @schema@.agent_runs r USING (run_id)
+        WHERE l.run_id = ANY (v_take) AND r.status <> 'pending'
+        ON CONFLICT (run_id, slot) DO UPDATE
+        SET epoch = excluded.epoch, at = excluded.at, previous_ended_at = excluded.previous_ended_at,
+            ready_at = excluded.ready_at, pod = excluded.pod, cause = excluded.cause;
+    END IF;
+
     UPDATE @schema@.worker_leases l
     SET owner = p_owner, epoch = l.epoch + 1, expires_at = v_until, ran_out = false, lapsed_at = NULL, updated_at = p_t
     WHERE l.run_id = ANY (v_take);
