@@ -8,6 +8,7 @@
 #include "fence/calls/presence.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
+#include "pool/report_int.h"
 
 #define LOOK_US (2 * CLOCK_SECOND)
 #define REGISTER_US (30 * CLOCK_SECOND)
@@ -24,6 +25,7 @@ struct sweep {
     struct span owner;
     int64_t epoch; /* of the service lease; 0: not held */
     int64_t look_us, register_us;
+    struct report_timer report;
     uint64_t generation; /* of the connection that expire_dead_pods() last used */
     int64_t hold_off_us; /* no pod is declared dead before this time */
 };
@@ -237,6 +239,7 @@ void *sweep_run(void *pool)
         bool more = false;
         int64_t recheck_us = CLOCK_FOREVER;
         if (fence_connect(s.fence, CLOCK_SECOND) == OUTCOME_OK) {
+            report_pod(p, &s.report, s.arena);
             look(&s);
             acknowledge(&s);
             if (p->cfg->sweep.enabled)
@@ -251,6 +254,7 @@ void *sweep_run(void *pool)
     if (s.epoch != 0 && fence_is_connected(s.fence) &&
         fence_service_release(s.fence, service, s.owner, s.epoch, s.arena, &row) != OUTCOME_OK)
         log_event(LOG_INFO, "sweep.not_released");
+    report_pod(p, &s.report, s.arena);
     arena_free(s.arena);
     arena_free(own);
     return NULL;

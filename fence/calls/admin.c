@@ -57,6 +57,14 @@ static const struct db_param task_params[] = {
 static const struct db_column task_columns[] = {DB_COLUMN(struct story_row, story)};
 const struct db_call read_story = DB_CALL("story", task_params, task_columns, DB_READ);
 
+#define PAUSE(kind)                                                                                \
+    DB_SCALAR_AS(kind, struct pause_in, name), DB_SCALAR(struct pause_in, paused),                 \
+        DB_SCALAR(struct pause_in, by), DB_SCALAR(struct pause_in, reason)
+static const struct db_param handler_params[] = {PAUSE("handler")}, tool_params[] = {PAUSE("tool")};
+static const struct db_column pause_columns[] = {DB_COLUMN(struct pause_row, outcome)};
+const struct db_call pause_handler = DB_CALL("handler_pause", handler_params, pause_columns, 0);
+const struct db_call pause_tool = DB_CALL("tool_pause", tool_params, pause_columns, 0);
+
 #define STATS(member) DB_COLUMN(struct stats_row, member)
 static const struct db_column stats_columns[] = {
     STATS(ready),    STATS(held),   STATS(parked),

@@ -61,6 +61,16 @@ struct story_row {
 };
 extern const struct db_call read_story;
 
+struct pause_in {
+    struct span name;
+    bool paused;
+    struct span by, reason;
+};
+struct pause_row {
+    enum outcome outcome;
+};
+extern const struct db_call pause_handler, pause_tool;
+
 struct stats_row {
     int64_t ready, held, parked, stranded, outbox;
     double outbox_oldest_seconds;

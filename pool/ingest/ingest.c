@@ -62,7 +62,7 @@ static bool next_tenant(const char **at, struct span *ret_topic, struct span *re
     return false;
 }
 
-static struct span tenant_of(const struct config *cfg, struct span topic)
+struct span tenant_of(const struct config *cfg, struct span topic)
 {
     const char *at = cfg->ingest.tenants;
     struct span name, tenant;

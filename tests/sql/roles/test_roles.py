@@ -37,6 +37,13 @@ OPERATOR |= {"schedule_set", "schedule_control", "schedule_list"}
 VIEWER |= {"schedule_list"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
+for functions in ALLOWED.values():
+    functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
+                  "admin_actions", "admin_replays"}
+WORKER.add("pod_report")
+OPERATOR.add("admin_record_action")
+TABLES += ["pod_reports", "activity", "operator_actions"]
+
 WRITES = [
     "INSERT INTO holdfast.{t} DEFAULT VALUES", "DELETE FROM holdfast.{t}", "TRUNCATE holdfast.{t}",
 ]

@@ -8,7 +8,8 @@
 --   tools   [{"tool", "prepared", "dispatching", "unsent", "unknown", "unknown_oldest_seconds", "contradicted"}, …]
 --           contradicted: settled operations that a fact denied within the last hour, whoever brought it
 --   shards  [{"shard", "rows", "oldest_seconds"}, …] of every shard
--- parked and stranded need a scan over all runs. All pods together spend at most a twentieth of one core on it: an answer
+-- Each call checks the next 10,000 runs for stranded ones: the count rises at once, and falls after a whole pass.
+-- parked and stranded are costly. All pods together spend at most a twentieth of one core on it: an answer
 -- younger than twenty times what it cost to get is given again.
 -- Errors: 25001.
 -- Locks: gauges (SKIP LOCKED). Tables: ready, worker_leases, agent_runs, timers, tool_operations, operation_evidence,
@@ -52,12 +53,19 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.stats_of_runs(OUT parked bigint, OUT stranded bigint)
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_material = off
 AS $$
 #variable_conflict use_column
 DECLARE
     g     @schema@.gauges%ROWTYPE;
     t     timestamptz := clock_timestamp();
     v_can boolean := current_setting('transaction_read_only') = 'off';
+    v_from  uuid;
+    v_to    uuid;
+    v_found bigint;
 BEGIN
     SELECT * INTO g FROM @schema@.gauges;
     IF FOUND AND t BETWEEN g.at AND g.at + 20 * g.took THEN
@@ -75,12 +83,17 @@ BEGIN
     END IF;
     SELECT count(*) INTO parked FROM @schema@.agent_runs r
      WHERE r.wait_mode IS NOT NULL AND r.status IN ('pending', 'running') AND r.woke_reason IS NULL;
-    SELECT count(*) INTO stranded FROM @schema@.stranded;
+    v_from := coalesce(g.checked_up_to, '00000000-0000-0000-0000-000000000000');
+    SELECT r.run_id INTO v_to FROM @schema@.agent_runs r WHERE r.run_id > v_from ORDER BY r.run_id OFFSET 9999 LIMIT 1;
+    SELECT coalesce(g.stranded_so_far, 0) + count(*) INTO v_found FROM @schema@.stranded s
+     WHERE s.run_id > v_from AND s.run_id <= coalesce(v_to, 'ffffffff-ffff-ffff-ffff-ffffffffffff');
+    stranded := CASE WHEN v_to IS NULL THEN v_found ELSE greatest(v_found, g.stranded) END;
     IF v_can THEN
-        INSERT INTO @schema@.gauges AS old (at, took, parked, stranded)
-        VALUES (clock_timestamp(), clock_timestamp() - t, parked, stranded)
+        INSERT INTO @schema@.gauges AS old (at, took, parked, stranded, checked_up_to, stranded_so_far)
+        VALUES (clock_timestamp(), clock_timestamp() - t, parked, stranded, v_to, CASE WHEN v_to IS NULL THEN 0 ELSE v_found END)
             ON CONFLICT (the_one) DO UPDATE
-           SET at = excluded.at, took = excluded.took, parked = excluded.parked, stranded = excluded.stranded;
+           SET at = excluded.at, took = excluded.took, parked = excluded.parked, stranded = excluded.stranded,
+               checked_up_to = excluded.checked_up_to, stranded_so_far = excluded.stranded_so_far;
     END IF;
 END
 $$;

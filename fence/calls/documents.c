@@ -1,0 +1,15 @@
+#include "fence/calls/documents.h"
+
+static const struct db_param params[] = {DB_SCALAR(struct document_in, query)};
+static const struct db_column columns[] = {DB_COLUMN(struct document_row, document)};
+
+const struct db_call query_runs = DB_CALL("admin_runs", params, columns, DB_READ);
+const struct db_call query_operations = DB_CALL("admin_operations", params, columns, DB_READ);
+const struct db_call query_status = DB_CALL("admin_status", params, columns, DB_READ);
+const struct db_call query_activity = DB_CALL("admin_activity", params, columns, DB_READ);
+const struct db_call query_run_details = DB_CALL("admin_run_details", params, columns, DB_READ);
+const struct db_call query_lookup = DB_CALL("admin_lookup", params, columns, DB_READ);
+const struct db_call query_actions = DB_CALL("admin_actions", params, columns, DB_READ);
+const struct db_call query_replays = DB_CALL("admin_replays", params, columns, DB_READ);
+const struct db_call record_action = DB_CALL("admin_record_action", params, columns, 0);
+const struct db_call record_pod = DB_CALL("pod_report", params, columns, 0);

@@ -1,0 +1,17 @@
+// Bindings of the functions that take one JSON query and return one JSON document. The fields are
+// described in schemas/sql/functions/admin.
+#ifndef HOLDFAST_FENCE_CALLS_DOCUMENTS_H
+#define HOLDFAST_FENCE_CALLS_DOCUMENTS_H
+
+#include "db/db.h"
+
+struct document_in {
+    struct json_span query;
+};
+struct document_row {
+    struct json_span document;
+};
+extern const struct db_call query_runs, query_operations, query_status, query_activity,
+    query_run_details, query_lookup, query_actions, query_replays, record_action, record_pod;
+
+#endif

@@ -1,0 +1,39 @@
+#include "pool/report_int.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "fence/calls/documents.h"
+#include "pool/handlers/handler_int.h"
+
+enum { REPORT_MS = 4000, MISSED_REPORTS = 3 };
+
+void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
+{
+    int64_t now = clock_mono_us();
+    bool stopping = atomic_load(&p->stopping);
+    if ((!stopping && now < timer->next_us) || !fence_is_connected(p->sweep_fence))
+        return;
+    if (timer->started_us == 0)
+        timer->started_us = now;
+    timer->next_us = now + REPORT_MS * CLOCK_MS;
+
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *report = json_new_object(b), *slots = json_new_object(b);
+    for (size_t i = 0; p->cfg->pool.enabled && !stopping && i < p->cfg->n_handlers; i++) {
+        const struct config_handler *h = &p->cfg->handlers[i];
+        json_put_integer(b, slots, h->name, (int64_t)handler_kind_of(h)->slots(p, h));
+    }
+    json_put_node(b, report, "slots", slots);
+    json_put_text(b, report, "pod", span_of(p->cfg->pod.name));
+    json_put_text(b, report, "version", SPAN_LIT(HOLDFAST_VERSION));
+    json_put_integer(b, report, "uptime_ms", (now - timer->started_us) / CLOCK_MS);
+    json_put_integer(b, report, "ttl_ms",
+                     stopping ? 0 : MISSED_REPORTS * (REPORT_MS + p->cfg->sweep.interval_ms));
+    const struct document_in in = {{json_build(b, report)}};
+    struct document_row *rows;
+    size_t n;
+    enum outcome outcome = fence_call(p->sweep_fence, &record_pod, &in, NULL, arena, &rows, &n);
+    if (outcome != OUTCOME_OK && fence_is_connected(p->sweep_fence))
+        log_event(LOG_WARN, "pod.report_failed", LOG_OUTCOME(outcome),
+                  LOG_TEXT("detail", fence_error(p->sweep_fence)));
+}

@@ -1,0 +1,16 @@
+/* Publishes this pod's slots for `holdfast status`. */
+#ifndef HOLDFAST_POOL_REPORT_INT_H
+#define HOLDFAST_POOL_REPORT_INT_H
+
+#include "pool/pool_int.h"
+
+/* Monotonic times; zero before the first report. */
+struct report_timer {
+    int64_t started_us, next_us;
+};
+
+/* Sends a report if one is due. A stopping pod withdraws its report. Errors are only logged.
+ * Thread: sweep. */
+void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena);
+
+#endif

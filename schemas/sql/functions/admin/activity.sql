@@ -1,0 +1,86 @@
+-- Adds the five-second samples that are complete at t, at most a minute's worth. One pod does it; the others skip.
+CREATE OR REPLACE FUNCTION @schema@.sample_activity(t timestamptz) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_step constant interval := '5 s';
+    v_last timestamptz := date_bin(v_step, t - interval '1 s', 'epoch') - v_step; -- leaves commits a second to finish
+    v_at   timestamptz;
+BEGIN
+    IF NOT pg_try_advisory_xact_lock(hashtextextended('holdfast activity @schema@', 0)) THEN
+        RETURN;
+    END IF;
+    SELECT max(a.at) + v_step INTO v_at FROM @schema@.activity a WHERE a.at BETWEEN v_last - interval '1 min' AND v_last;
+    FOR v_at IN SELECT generate_series(coalesce(v_at, v_last), v_last, v_step) LOOP
+        INSERT INTO @schema@.activity (at, submitted, succeeded, failed, cancelled, ready, running, p50_ms, p95_ms)
+        SELECT v_at, (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
+               e.succeeded, e.failed, e.cancelled, (SELECT count(*) FROM @schema@.ready),
+               (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL), p.ms[1], p.ms[2]
+          FROM (SELECT count(*) FILTER (WHERE h.kind = 'succeeded') AS succeeded, count(*) FILTER (WHERE h.kind = 'failed') AS failed,
+                       count(*) FILTER (WHERE h.kind = 'cancelled') AS cancelled
+                  FROM @schema@.run_history h
+                 WHERE h.kind = ANY (ARRAY(SELECT unnest('{succeeded,failed,cancelled}'::text[]))) -- keeps the index condition
+                   AND h.kind IN ('succeeded', 'failed', 'cancelled') AND h.at >= v_at AND h.at < v_at + v_step) e,
+               (SELECT percentile_disc('{0.5,0.95}'::float8[]) WITHIN GROUP (ORDER BY 1000 * extract(epoch FROM
+                           s.at - (SELECT r.created_at FROM @schema@.agent_runs r WHERE r.run_id = s.run_id))) AS ms
+                  FROM (SELECT h.at, h.run_id FROM @schema@.run_history h
+                         WHERE h.kind = 'succeeded' AND h.at >= v_at AND h.at < v_at + v_step ORDER BY random() LIMIT 500) s) p;
+        DELETE FROM @schema@.activity a WHERE a.at < t - interval '1 day';
+        DELETE FROM @schema@.pod_reports WHERE pod = ANY (ARRAY(
+            SELECT p.pod FROM @schema@.pod_reports p WHERE p.expires_at < t - interval '1 hour' FOR UPDATE SKIP LOCKED));
+    END LOOP;
+END $$;
+
+-- pod_report(p_query) → document                                        interface; worker
+--
+-- Records {pod, version, slots, uptime_ms} for ttl_ms (0: the pod is stopping), and samples the activity. For display only.
+-- Errors: 25001. Locks: the pod's row of pod_reports.
+CREATE OR REPLACE FUNCTION @iface@.pod_report(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    t timestamptz := clock_timestamp();
+BEGIN
+    PERFORM @schema@.read_committed('pod_report');
+    PERFORM set_config('synchronous_commit', 'off', true); -- the sweep shares this connection and must not wait for a standby
+    INSERT INTO @schema@.pod_reports (pod, version, slots, started_at, seen_at, expires_at)
+    VALUES (p_query ->> 'pod', p_query ->> 'version', p_query -> 'slots', t - (p_query ->> 'uptime_ms')::bigint * interval '1 ms',
+            t, t + (p_query ->> 'ttl_ms')::bigint * interval '1 ms')
+        ON CONFLICT (pod) DO UPDATE SET version = excluded.version, slots = excluded.slots, started_at = excluded.started_at,
+                                        seen_at = excluded.seen_at, expires_at = excluded.expires_at;
+    PERFORM @schema@.sample_activity(t);
+    RETURN QUERY SELECT '{}'::jsonb;
+END $$;
+
+-- admin_activity(p_query) → document                                    interface; worker, operator, viewer
+--
+-- The samples of the last "window" seconds, merged into about 180 points. Merged percentiles are weighted means.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_activity(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_window integer := coalesce((p_query ->> 'window')::integer, 900);
+    v_step   integer := 5 * ceil(v_window / 900.0);
+BEGIN
+    PERFORM @schema@.read_committed('admin_activity');
+    RETURN QUERY
+    SELECT jsonb_build_object('step_seconds', v_step, 'points', coalesce(jsonb_agg(to_jsonb(p) ORDER BY p.at), '[]'))
+      FROM (SELECT date_bin(v_step * interval '1 s', a.at, 'epoch') AS at, 5 * count(*) AS seconds, sum(a.submitted) AS submitted,
+                   sum(a.succeeded) AS succeeded, sum(a.failed) AS failed, sum(a.cancelled) AS cancelled,
+                   max(a.ready) AS ready, max(a.running) AS running,
+                   round((sum(a.p50_ms * a.succeeded) / nullif(sum(a.succeeded), 0))::numeric, 1) AS p50_ms,
+                   round((sum(a.p95_ms * a.succeeded) / nullif(sum(a.succeeded), 0))::numeric, 1) AS p95_ms
+              FROM @schema@.activity a WHERE a.at >= now() - v_window * interval '1 s' GROUP BY 1) p;
+END $$;

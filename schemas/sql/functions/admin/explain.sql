@@ -1,0 +1,117 @@
+-- Why a run is waiting. Suggested commands use run IDs and declared names, which need no shell quoting.
+
+CREATE OR REPLACE FUNCTION @schema@.wait_reason(p_reason text, p_message text, p_advice text DEFAULT NULL) RETURNS jsonb
+LANGUAGE sql STABLE
+RETURN jsonb_build_object('reason', p_reason, 'message', p_message, 'advice', p_advice);
+
+-- NULL while the gate is open, and on a standby, which cannot tell.
+CREATE OR REPLACE FUNCTION @schema@.explain_gate() RETURNS jsonb
+LANGUAGE sql VOLATILE AS $$
+    SELECT @schema@.wait_reason('gate', format('The failover gate is closed (%s).', g.reason),
+                                'Check holdfast gate status; holdfast gate open resumes work.')
+      FROM @schema@.gate_reason() g (reason) WHERE g.reason <> 'not_primary'
+$$;
+
+CREATE OR REPLACE FUNCTION @schema@.explain_queue(p_handler text) RETURNS jsonb
+LANGUAGE sql VOLATILE AS $$
+    SELECT CASE
+        WHEN count(*) = 0 THEN @schema@.wait_reason('no_pod', format('No running pod serves handler %s.', p_handler),
+            'Start a pod or worker that has this handler; holdfast status lists the pods.')
+        WHEN bool_and(s.slots IS NOT DISTINCT FROM 0) THEN @schema@.wait_reason('no_pod',
+            format('Handler %s is configured, but is unavailable on every pod.', p_handler),
+            'Start its worker, or look for handler.cannot_start in the pod logs.')
+        WHEN sum(s.running) >= sum(s.slots) THEN @schema@.wait_reason('no_slot',
+            format('Handler %s has no free slot (%s busy).', p_handler, sum(s.slots)),
+            'Wait, add pods, or give the handler more slots.')
+        ELSE @schema@.wait_reason('queued', format('The run is queued for handler %s.', p_handler),
+            'If it does not start, check pool.max_running and the pod logs.') END
+      FROM @schema@.pod_slots() s WHERE s.handler = p_handler
+$$;
+
+-- Describes the open operation that most needs attention; NULL if none is open.
+CREATE OR REPLACE FUNCTION @schema@.explain_operations(p_ids text[]) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    o @schema@.tool_operations;
+BEGIN
+    SELECT x.* INTO o FROM @schema@.tool_operations x
+     WHERE x.operation_id = ANY (p_ids) AND x.status IN ('prepared', 'dispatching', 'unknown')
+     ORDER BY x.status = 'unknown' AND x.attempts > x.attempts_not_sent DESC, x.status = 'dispatching', x.operation_id LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN NULL;
+    ELSIF o.tool_name = 'holdfast.task' THEN
+        RETURN @schema@.wait_reason('child', format('Step %s is waiting for child task %s.', o.step_id, coalesce(o.remote_id, 'creation')),
+                                    'Inspect the child with holdfast show.');
+    ELSIF o.status = 'dispatching' THEN
+        RETURN @schema@.wait_reason('operation', format('Step %s is waiting for the response of tool %s.', o.step_id, o.tool_name));
+    ELSIF o.attempts > o.attempts_not_sent THEN
+        RETURN @schema@.wait_reason('unknown_operation',
+            format('The outcome of step %s is unknown: tool %s may have executed the request.', o.step_id, o.tool_name),
+            CASE WHEN o.capability <> 'none' AND o.escalated_at IS NULL THEN 'It may still settle automatically. ' ELSE '' END
+            || format('Read holdfast op show %s, check the remote system, then use holdfast op resolve.', o.operation_id));
+    END IF;
+    RETURN coalesce(@schema@.explain_gate(), CASE
+        WHEN NOT EXISTS (SELECT FROM @schema@.registry g
+                          WHERE g.kind = 'tool' AND g.name = o.tool_name AND g.seen_at > now() - interval '90 s')
+            THEN @schema@.wait_reason('no_tool_pod', format('No running pod declares tool %s.', o.tool_name),
+                                      'Start a pod that has this tool.')
+        WHEN o.attempts > 0 THEN @schema@.wait_reason('operation',
+            format('Step %s could not be delivered to tool %s and will be retried.', o.step_id, o.tool_name),
+            'The error is in holdfast op show ' || o.operation_id)
+        ELSE @schema@.wait_reason('operation', format('Step %s is queued for tool %s.', o.step_id, o.tool_name),
+            'If it is not sent, check the tool''s max_in_flight and rate_per_s.') END);
+END $$;
+
+-- {reason, message, advice}; NULL if the run is executing or has ended.
+CREATE OR REPLACE FUNCTION @schema@.explain_run(p_run uuid) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_limit jsonb := @schema@.run_limit(p_run);
+    r       record;
+BEGIN
+    SELECT * INTO r FROM @schema@.runs_view v WHERE v.run_id = p_run;
+    IF r.condition IN ('ended', 'held') THEN
+        RETURN NULL;
+    ELSIF v_limit IS NOT NULL THEN
+        RETURN @schema@.wait_reason(v_limit ->> 'limit', upper(left(v_limit ->> 'detail', 1)) || substr(v_limit ->> 'detail', 2) || '.',
+            CASE v_limit ->> 'limit' WHEN 'paused' THEN 'Resume it with holdfast handler resume ' || r.handler
+                                     WHEN 'concurrency_key' THEN 'Wait for the earlier runs with this key, or cancel them.'
+                                     ELSE 'Wait, or raise the limit in the handler''s configuration.' END);
+    ELSIF r.condition = 'ready' THEN
+        RETURN coalesce(@schema@.explain_gate(), @schema@.explain_queue(r.handler));
+    ELSIF r.condition = 'lease ran out' THEN
+        RETURN coalesce(@schema@.explain_gate(), @schema@.wait_reason('lease_expired',
+            format('The lease of pod %s has expired.', @schema@.pod_of(r.owner)),
+            'Any running pod with this handler takes over; holdfast status lists the pods.'));
+    END IF;
+    RETURN coalesce(@schema@.explain_operations(r.wait_operations), CASE
+        WHEN r.wait_signal IS NOT NULL THEN @schema@.wait_reason('signal',
+            concat('The run is waiting for signal ', replace(r.wait_signal, ' ', ' or '), ' until ' || date_trunc('second', r.timer_at), '.'),
+            concat('Send it with holdfast signal ', p_run, ' ', split_part(r.wait_signal, ' ', 1), ' --tenant ' || nullif(r.tenant_id, 'default')))
+        ELSE @schema@.wait_reason('timer',
+            format('The run %s at %s.', CASE WHEN r.status = 'pending' THEN 'starts' ELSE 'continues' END, date_trunc('second', r.timer_at)),
+            CASE WHEN r.timer_at < now() - interval '5 s' THEN 'That time has passed; check holdfast status for running pods.' END) END);
+END $$;
+
+-- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
+--
+-- Maps each ID in "runs" to {waiting, parent, input}. The input is null unless "input" is true and the login is an operator.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_input boolean := p_query @> '{"input": true}' AND pg_has_role(session_user, '@role@operator', 'USAGE');
+BEGIN
+    PERFORM @schema@.read_committed('admin_run_details');
+    RETURN QUERY
+    SELECT coalesce(jsonb_object_agg(d.run_id, jsonb_build_object('waiting', @schema@.explain_run(d.run_id),
+               'parent', @schema@.run_parent(d.run_id), 'input', CASE WHEN v_input THEN d.input END)), '{}')
+      FROM @schema@.run_data d WHERE d.run_id = ANY (ARRAY(SELECT jsonb_array_elements_text(p_query -> 'runs')::uuid));
+END $$;

@@ -1,0 +1,114 @@
+-- The next p_limit runs before a position, newest first, from the narrowest index that fits the filter.
+-- Status is not indexed, because that would rule out HOT updates: failures are found in the history, open runs in the queues.
+CREATE OR REPLACE FUNCTION @schema@.run_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
+RETURNS TABLE (at timestamptz, run_id uuid)
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_status text := p_query ->> 'status';
+    v_since  timestamptz := coalesce(p_query ->> 'since', '-infinity');
+    v_until  timestamptz := coalesce(p_query ->> 'until', 'infinity');
+    v_run    uuid := (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.as_uuid(p_query ->> 'search'));
+    v_ids    uuid[];
+BEGIN
+    IF v_run IS NOT NULL THEN
+        v_ids := ARRAY[v_run];
+    ELSIF p_query ? 'task' THEN
+        v_ids := ARRAY(
+            WITH RECURSIVE tenants (id) AS (
+                SELECT min(k.tenant_id) FROM @schema@.agent_tasks k
+                UNION ALL
+                SELECT (SELECT min(k.tenant_id) FROM @schema@.agent_tasks k WHERE k.tenant_id > t.id)
+                  FROM tenants t WHERE t.id IS NOT NULL)
+            SELECT r.run_id FROM @schema@.agent_runs r
+             WHERE r.tenant_id = ANY (ARRAY(SELECT id FROM tenants)) AND r.task_id = p_query ->> 'task');
+    ELSIF v_status IN ('pending', 'running', 'unfinished') THEN
+        v_ids := ARRAY(SELECT y.run_id FROM @schema@.ready y
+                       UNION SELECT l.run_id FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL
+                       UNION SELECT r.run_id FROM @schema@.agent_runs r WHERE r.wait_mode IS NOT NULL);
+    END IF;
+
+    IF v_ids IS NOT NULL THEN
+        RETURN QUERY SELECT x.created_at, x.run_id FROM unnest(v_ids) u (id),
+                            LATERAL (SELECT r.created_at, r.run_id FROM @schema@.agent_runs r WHERE r.run_id = u.id OFFSET 0) x
+                      WHERE (x.created_at, x.run_id) < (p_at, p_id) ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
+    ELSIF v_status IN ('failed', 'cancelled') THEN
+        RETURN QUERY SELECT h.at, h.run_id FROM @schema@.run_history h
+                      WHERE h.kind = v_status AND h.at BETWEEN v_since AND p_at AND (h.at < p_at OR h.run_id < p_id)
+                      ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
+    ELSE
+        RETURN QUERY SELECT r.created_at, r.run_id FROM @schema@.agent_runs r
+                      WHERE r.created_at BETWEEN v_since AND least(p_at, v_until) AND (r.created_at < p_at OR r.run_id < p_id)
+                      ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
+    END IF;
+END $$;
+
+-- admin_runs(p_query) → document                                        interface; worker, operator, viewer
+--
+-- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, tenant, task, search, label
+-- (["key=value" or "key"]), since, until, last_only. A call examines a bounded number of runs, so a short page can have a
+-- next one. Errors: 22023, 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_runs(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+SET plan_cache_mode = force_custom_plan -- the partial index on the history needs the status as a constant
+AS $$
+DECLARE
+    v_page   record := @schema@.page_request(p_query, 'infinity');
+    v_status text[] := CASE p_query ->> 'status' WHEN 'unfinished' THEN '{pending,running}' ELSE ARRAY[p_query ->> 'status'] END;
+    v_since  timestamptz := coalesce(p_query ->> 'since', '-infinity');
+    v_until  timestamptz := coalesce(p_query ->> 'until', 'infinity');
+    v_search text := lower(p_query ->> 'search');
+    v_labels text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'label'));
+    v_found  uuid[] := '{}';
+    v_times  timestamptz[] := '{}';
+    v_slice  integer;
+    v_next   text;
+    c        record;
+    m        record;
+BEGIN
+    PERFORM @schema@.read_committed('admin_runs');
+    FOREACH v_slice IN ARRAY ARRAY[2 * v_page.size, 2000, 20000] LOOP
+        SELECT array_agg(x.at) AS times, array_agg(x.run_id) AS ids INTO c
+          FROM @schema@.run_candidates(p_query, v_page.at, v_page.uuid, v_slice) x;
+        FOR m IN
+            SELECT u.id, u.at FROM unnest(c.ids, c.times) WITH ORDINALITY u (id, at, n),
+                   LATERAL (SELECT * FROM @schema@.agent_runs a WHERE a.run_id = u.id OFFSET 0) r
+             WHERE (v_status[1] IS NULL OR r.status = ANY (v_status))
+               AND r.handler = coalesce(p_query ->> 'handler', r.handler)
+               AND r.tenant_id = coalesce(p_query ->> 'tenant', r.tenant_id)
+               AND r.task_id = coalesce(p_query ->> 'task', r.task_id)
+               AND r.created_at >= v_since AND r.created_at < v_until
+               AND (v_search IS NULL OR strpos(lower(r.task_id), v_search) > 0 OR r.run_id::text = v_search)
+               AND (v_labels = '{}' OR v_labels <@ ARRAY(
+                        SELECT unnest(ARRAY[l.key, l.key || '=' || l.value])
+                          FROM @schema@.run_data d, jsonb_each_text(d.labels) l WHERE d.run_id = r.run_id))
+               AND (NOT p_query @> '{"last_only": true}' OR r.run_id = (
+                        SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id))
+             ORDER BY u.n LIMIT v_page.size + 1 - cardinality(v_found)
+        LOOP
+            v_found := v_found || m.id;
+            v_times := v_times || m.at;
+        END LOOP;
+        IF cardinality(v_found) > v_page.size THEN
+            v_next := @schema@.page_cursor(v_times[v_page.size], v_found[v_page.size]::text);
+            EXIT;
+        END IF;
+        v_page.at := c.times[v_slice];
+        v_page.uuid := c.ids[v_slice];
+        v_next := @schema@.page_cursor(v_page.at, v_page.uuid::text);
+        EXIT WHEN v_next IS NULL;
+    END LOOP;
+    RETURN QUERY
+    SELECT jsonb_build_object('items', coalesce(jsonb_agg(to_jsonb(x) ORDER BY u.n), '[]'), 'next_cursor', v_next)
+      FROM unnest(v_found[:v_page.size]) WITH ORDINALITY u (id, n),
+           LATERAL (SELECT v.run_id, v.tenant_id, v.task_id, v.handler, v.status, v.condition, v.is_last, v.priority, v.failures,
+                           v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,
+                           CASE WHEN v.condition = 'ended' THEN v.updated_at END AS ended_at,
+                           (SELECT d.labels FROM @schema@.run_data d WHERE d.run_id = u.id) AS labels
+                      FROM @schema@.runs_view v WHERE v.run_id = u.id OFFSET 0) x;
+END $$;

@@ -1,0 +1,45 @@
+-- admin_lookup(p_query) → document                                      interface; worker, operator, viewer
+--
+-- A cheap read for polling: {now, run, request}, each null if not found.
+--   run       by "run", or else the latest of "tenant" and "task"
+--   request   by "tenant" and "key", or else the task's latest submission after "since" whose source begins with "source"
+-- run.superseded: an invalid submission came after the run's last change.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_tenant text := coalesce(p_query ->> 'tenant', 'default');
+    v_run    uuid;
+    q        @schema@.requests;
+BEGIN
+    PERFORM @schema@.read_committed('admin_lookup');
+    v_run := coalesce((SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.as_uuid(p_query ->> 'run')),
+                      (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = p_query ->> 'task'));
+    IF p_query ? 'key' THEN
+        SELECT x.* INTO q FROM @schema@.requests x WHERE x.tenant_id = v_tenant AND x.request_key = p_query ->> 'key';
+    ELSE
+        SELECT x.* INTO q FROM (SELECT * FROM @schema@.requests a WHERE a.task_id = p_query ->> 'task' OFFSET 0) x
+         WHERE x.verb = 'submit' AND x.created_at >= coalesce(p_query ->> 'since', '-infinity')::timestamptz
+           AND CASE WHEN p_query ? 'source' THEN starts_with(x.source, p_query ->> 'source') ELSE x.tenant_id = v_tenant END
+         ORDER BY x.created_at DESC LIMIT 1;
+    END IF;
+    -- A duplicate of a rejected submission is a rejection too. It carries the detail of the original.
+    IF q.verb = 'submit' AND q.outcome = 'duplicate' THEN
+        q.outcome := CASE WHEN q.run_id IS NULL THEN 'invalid' WHEN q.detail ? 'operations' THEN 'unsettled_operations'
+                          WHEN q.detail ? 'run_id' THEN 'task_active' ELSE q.outcome END;
+    END IF;
+    RETURN QUERY
+    SELECT jsonb_build_object('now', clock_timestamp(),
+               'run', (SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id, 'status', r.status,
+                                                 'superseded', q.created_at > r.updated_at AND q.outcome = 'invalid')
+                         FROM @schema@.agent_runs r WHERE r.run_id = v_run),
+               'request', CASE WHEN q.outcome IS NOT NULL THEN jsonb_build_object('outcome', q.outcome, 'run_id', q.run_id,
+                              'tenant_id', q.tenant_id, 'task_id', q.task_id, 'detail', q.detail ->> 'detail') END);
+END $$;

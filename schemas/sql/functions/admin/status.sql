@@ -1,0 +1,66 @@
+-- Slots and leased runs of each live pod and handler. Pods of 0.1.0 send no report, so their slots are NULL.
+CREATE OR REPLACE FUNCTION @schema@.pod_slots() RETURNS TABLE (pod text, handler text, slots integer, running bigint)
+LANGUAGE sql VOLATILE AS $$
+    SELECT pod, handler, s.slots, coalesce(h.running, 0)
+      FROM (SELECT p.pod, e.key AS handler, e.value::integer AS slots
+              FROM @schema@.pod_reports p, jsonb_each(p.slots) e WHERE p.expires_at > now()
+            UNION ALL
+            SELECT g.pod, g.name, NULL FROM @schema@.registry g
+             WHERE g.kind = 'handler' AND g.seen_at > now() - interval '45 s'
+               AND NOT EXISTS (SELECT FROM @schema@.pod_reports p WHERE p.pod = g.pod)) s
+      FULL JOIN (SELECT @schema@.pod_of(l.owner) AS pod, r.handler, count(*) AS running
+                   FROM @schema@.worker_leases l,
+                        LATERAL (SELECT a.handler, a.status FROM @schema@.agent_runs a WHERE a.run_id = l.run_id OFFSET 0) r
+                  WHERE l.owner IS NOT NULL AND l.expires_at > now() AND r.status = 'running' GROUP BY 1, 2) h USING (pod, handler)
+$$;
+
+-- admin_status(p_query) → document                                      interface; worker, operator, viewer
+--
+-- Pods, handlers, tools and the gate. Reads unfinished work only. Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_status(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_operations record := @schema@.stats_of_operations(clock_timestamp());
+BEGIN
+    PERFORM @schema@.read_committed('admin_status');
+    RETURN QUERY
+    WITH slots AS MATERIALIZED (SELECT * FROM @schema@.pod_slots()),
+    pods AS (
+        SELECT n.pod AS name, p.version, p.started_at, p.seen_at,
+               (SELECT coalesce(sum(s.running), 0) FROM slots s WHERE s.pod = n.pod) AS running,
+               ARRAY(SELECT jsonb_build_object('name', s.handler, 'slots', s.slots, 'busy', least(s.running, s.slots))
+                       FROM slots s WHERE s.pod = n.pod AND s.slots IS NOT NULL ORDER BY s.handler) AS handlers
+          FROM (SELECT s.pod FROM slots s
+                UNION SELECT r.pod FROM @schema@.pod_reports r WHERE r.expires_at > now()
+                UNION SELECT @schema@.pod_of(r.owner) FROM @schema@.relay_pods r WHERE r.expires_at > now()) n
+          LEFT JOIN @schema@.pod_reports p ON p.pod = n.pod),
+    handlers AS (
+        SELECT b.handler AS name, b.ready, b.oldest_seconds, u.*, coalesce(m.paused, false) AS paused, m.paused_by, m.pause_reason
+          FROM @iface@.handler_backlog() b
+          LEFT JOIN @iface@.handler_limits() m ON m.handler = b.handler,
+               LATERAL (SELECT count(*) AS pods, coalesce(sum(s.slots), 0) AS slots, coalesce(sum(s.running), 0) AS running
+                          FROM slots s WHERE s.handler = b.handler) u),
+    tools AS (
+        SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
+               coalesce(o.unknown, 0) AS unknown, false AS paused, NULL AS paused_by, NULL AS pause_reason, NULL AS held_until, NULL AS hold_reason
+          FROM (SELECT name AS tool_name FROM @schema@.registry WHERE kind = 'tool') p
+          LEFT JOIN jsonb_to_recordset(v_operations.tools) o (tool text, prepared int, unsent int, dispatching int, unknown int)
+            ON o.tool = p.tool_name)
+    SELECT jsonb_build_object(
+               'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
+               'runs', (SELECT jsonb_build_object('ready', coalesce(sum(h.ready), 0), 'running', coalesce(sum(h.running), 0),
+                                   'waiting', (SELECT count(*) FROM @schema@.agent_runs r
+                                                WHERE r.wait_mode IS NOT NULL AND r.woke_reason IS NULL)) FROM handlers h),
+               'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
+               'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
+               'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
+               'tools', ARRAY(SELECT to_jsonb(x) FROM tools x ORDER BY x.name))
+      FROM @schema@.gate_reason() g (reason);
+END $$;

@@ -1,0 +1,44 @@
+-- None of these indexes covers a column that a plain run updates, so its updates stay HOT.
+CREATE INDEX IF NOT EXISTS agent_runs_created_idx ON @schema@.agent_runs (created_at, run_id);
+CREATE INDEX IF NOT EXISTS agent_runs_waiting_idx ON @schema@.agent_runs (wait_mode) WHERE wait_mode IS NOT NULL;
+CREATE INDEX IF NOT EXISTS run_history_ended_idx ON @schema@.run_history (kind, at, run_id)
+    WHERE kind IN ('succeeded', 'failed', 'cancelled');
+CREATE INDEX IF NOT EXISTS requests_task_idx ON @schema@.requests (task_id);
+
+-- Progress of the search for stranded runs, which covers one slice of agent_runs per call.
+ALTER TABLE @schema@.gauges ADD COLUMN checked_up_to uuid, ADD COLUMN stranded_so_far bigint NOT NULL DEFAULT 0;
+
+CREATE TABLE @schema@.pod_reports (
+    pod        text PRIMARY KEY,
+    version    text NOT NULL,
+    slots      jsonb NOT NULL, -- handler name to slots
+    started_at timestamptz NOT NULL,
+    seen_at    timestamptz NOT NULL,
+    expires_at timestamptz NOT NULL
+) WITH (fillfactor = 50);
+
+-- One row per five seconds, kept for a day. Charts read these instead of the runs.
+CREATE TABLE @schema@.activity (
+    at        timestamptz PRIMARY KEY,
+    submitted integer NOT NULL,
+    succeeded integer NOT NULL,
+    failed    integer NOT NULL,
+    cancelled integer NOT NULL,
+    ready     integer NOT NULL,
+    running   integer NOT NULL,
+    p50_ms    double precision,
+    p95_ms    double precision
+);
+
+CREATE TABLE @schema@.operator_actions (
+    action_id uuid PRIMARY KEY,
+    at        timestamptz NOT NULL DEFAULT clock_timestamp(),
+    by_whom   text NOT NULL,
+    login     text NOT NULL DEFAULT session_user,
+    action    text NOT NULL,
+    target    jsonb NOT NULL,
+    reason    text,
+    outcome   text
+);
+CREATE INDEX operator_actions_at_idx ON @schema@.operator_actions (at, action_id);
+CREATE INDEX operator_actions_replay_idx ON @schema@.operator_actions ((target ->> 'id')) WHERE action = 'replayDeadLetter';
