@@ -98,6 +98,17 @@ static bool db_succeeded(struct admin *a, enum outcome outcome)
     return outcome == OUTCOME_OK;
 }
 
+bool admin_is_connected(struct admin *a)
+{
+    if (a->db != NULL)
+        db_close_if_broken(a->db);
+    if (a->db != NULL && db_is_connected(a->db))
+        return true;
+    fence_close(a->lane); // the same restart will have broken it
+    a->lane = NULL;
+    return false;
+}
+
 bool admin_connect(struct admin *a)
 {
     if (a->db == NULL)

@@ -32,8 +32,14 @@ struct admin {
     struct db *db;
     struct fence *lane;
     struct broker *broker;
+    int64_t lag, lag_expires_us;    // cached by admin_status()
+    char action_id[UUID_TEXT_SIZE]; // set by admin_audit_begin()
 };
 void admin_close(struct admin *a);
+// Also discards connections that the server closed while they were idle. Does not block.
+bool admin_is_connected(struct admin *a);
+struct admin_reply admin_value_reply(struct admin *a, enum outcome outcome,
+                                     const struct json_value *value);
 
 // The history of a task or run, decrypted and masked. A null tenant is the default tenant.
 struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run);

@@ -23,6 +23,8 @@ MUST_CHECK struct broker *admin_broker(struct admin *a);
 MUST_CHECK bool admin_call(struct admin *a, const struct db_call *call, const void *scalars,
                            const struct db_group *groups, struct arena *arena, void *ret_rows,
                            size_t *ret_n);
+// "TOPIC/PARTITION/OFFSET/" of the last record that Kafka accepted.
+const char *admin_submit_source(const struct submission *s);
 
 // For people: opened as far as the keys reach ("sealed with k2" elsewhere), and masked.
 struct span story_for_people(const struct config *cfg, struct span story, struct arena *arena);

@@ -11,6 +11,8 @@ struct submission {
     const char *dedup; // --dedup, or NULL
     struct admin *admin;
     size_t sent, accepted;
+    int32_t last_partition;
+    int64_t last_offset;
     char refused[512]; // why the broker did not take one; empty when all were taken
 };
 
@@ -18,8 +20,8 @@ static void delivered(void *opaque, enum broker_result result, int32_t partition
                       const char *text)
 {
     struct submission *s = opaque;
-    (void)partition;
-    (void)offset;
+    s->last_partition = partition;
+    s->last_offset = offset;
     if (result == BROKER_OK)
         s->accepted++;
     else
@@ -97,4 +99,10 @@ struct admin_reply admin_submit_end(struct submission *s)
     json_put_integer(b, o, "accepted", (int64_t)s->accepted);
     return admin_reply(s->accepted == s->sent ? OUTCOME_OK : OUTCOME_KAFKA_ERROR, b, o,
                        span_of(s->refused));
+}
+
+const char *admin_submit_source(const struct submission *s)
+{
+    return arena_printf(s->admin->arena, "%s/%d/%lld/", s->topic, s->last_partition,
+                        (long long)s->last_offset);
 }

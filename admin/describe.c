@@ -1,0 +1,82 @@
+// Adds explanations and inputs to a task's history.
+#include "admin/query_int.h"
+
+#include "schemas/protect/mask.h"
+#include "schemas/protect/seal.h"
+
+static struct admin_reply explain_missing(struct admin *a, struct span tenant, const char *task,
+                                          struct admin_reply missing)
+{
+    const struct json_value *query = value_with_text(a->arena, NULL, "task", span_of(task));
+    struct admin_reply found =
+        admin_query(a, &query_lookup, value_with_text(a->arena, query, "tenant", tenant));
+    struct span why = value_text(json_get(found.value, "request"), "detail");
+    if (span_is_null(why))
+        return missing;
+    return admin_fail(a, OUTCOME_MISSING,
+                      "correct the record and submit it again (with a new request_id, if it had "
+                      "one), or use holdfast dlq replay",
+                      "the submission of task %s was rejected: %s", task, why.p);
+}
+
+static struct json_node *visible_input(struct admin *a, struct json_builder *b,
+                                       const struct json_value *run,
+                                       const struct json_value *stored)
+{
+    struct uuid first_run; // a retry keeps the input as it was encrypted for the first run
+    if (json_kind(stored) == JSON_NULL || !uuid_parse(value_text(run, "first_run_id"), &first_run))
+        return json_new_null(b);
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct span plain, why;
+    if (seal_open(seal, json_write(stored, a->arena), seal_run_place(first_run, "input", a->arena),
+                  a->arena, &plain, &why) != SEAL_OPENED)
+        return json_new_text(b, why);
+    const struct json_value *input;
+    struct json_error problem;
+    if (!json_parse(plain, NULL, a->arena, &input, &problem))
+        return json_new_text(b, problem.detail);
+    return json_new_copy(b, mask_run_value(a->cfg, value_text(run, "handler"), input, a->arena));
+}
+
+static struct admin_reply read_details(struct admin *a, const struct json_value *runs,
+                                       bool with_input)
+{
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *query = json_new_object(b), *ids = json_new_array(b);
+    for (struct json_iter it = json_iter(runs); json_next(&it);)
+        json_push(b, ids, json_new_text(b, value_text(it.value, "run_id")));
+    json_put_node(b, query, "runs", ids);
+    json_put_bool(b, query, "input", with_input);
+    return admin_query(a, &query_run_details, json_seal(b, query));
+}
+
+struct admin_reply admin_describe(struct admin *a, struct span tenant, const char *task_or_run,
+                                  bool with_input)
+{
+    struct admin_reply task = admin_show(a, tenant, task_or_run);
+    if (task.outcome == OUTCOME_MISSING)
+        return explain_missing(a, tenant, task_or_run, task);
+    const struct json_value *stored = json_get(task.value, "runs");
+    if (stored == NULL)
+        return task;
+    struct admin_reply details = read_details(a, stored, with_input);
+    if (details.outcome == OUTCOME_CHECK_FAILED) // an input is nested too deeply to embed
+        details = read_details(a, stored, false);
+    if (details.error != NULL)
+        return details;
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *result = json_new_copy(b, task.value), *runs = json_new_array(b);
+    for (struct json_iter it = json_iter(stored); json_next(&it);) {
+        const struct json_value *extra =
+            json_get_span(details.value, value_text(it.value, "run_id"));
+        struct json_node *run = json_new_copy(b, it.value);
+        json_set(b, run, SPAN_LIT("waiting"), json_new_copy(b, json_get(extra, "waiting")));
+        json_set(b, run, SPAN_LIT("parent"), json_new_copy(b, json_get(extra, "parent")));
+        if (with_input)
+            json_set(b, run, SPAN_LIT("input"),
+                     visible_input(a, b, it.value, json_get(extra, "input")));
+        json_push(b, runs, run);
+    }
+    json_set(b, result, SPAN_LIT("runs"), runs);
+    return admin_reply(OUTCOME_OK, b, result, SPAN_NULL);
+}

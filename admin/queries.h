@@ -1,0 +1,33 @@
+// Read-only requests. Ownership, threads and errors are as in admin.h. Queries and replies have the
+// fields that console/api/openapi.json describes.
+#ifndef HOLDFAST_ADMIN_QUERIES_H
+#define HOLDFAST_ADMIN_QUERIES_H
+
+#include "admin/admin.h"
+
+// One page each: {"items", "next_cursor"}. `query` is an object of filters, limit and cursor.
+struct admin_reply admin_runs(struct admin *a, const struct json_value *query);
+struct admin_reply admin_operations(struct admin *a, const struct json_value *query);
+struct admin_reply admin_failed_compensations(struct admin *a, const struct json_value *query);
+struct admin_reply admin_actions(struct admin *a, const struct json_value *query);
+struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *query);
+
+// The lag is null if Kafka is not configured or does not answer, and is cached for five seconds.
+struct admin_reply admin_status(struct admin *a);
+struct admin_reply admin_activity(struct admin *a, const struct json_value *query);
+
+// As admin_show(), and each run says why it is waiting. If there is no task because its submission
+// was rejected, the error says why.
+struct admin_reply admin_describe(struct admin *a, struct span tenant, const char *task_or_run,
+                                  bool with_input);
+// {"run_id", "tenant_id", "task_id", "status"}, or the error OUTCOME_MISSING.
+struct admin_reply admin_find_run(struct admin *a, struct span run_id);
+// `id` is "PARTITION:OFFSET". The record is masked.
+struct admin_reply admin_dead_letter(struct admin *a, struct span id, bool with_record);
+
+// Polls until the run ends or the monotonic deadline passes: {"task_id", "run_id", "status",
+// "output", "failure"}. Outcomes: OK, CHECK_FAILED (failed, cancelled or rejected), BUSY (timeout).
+struct admin_reply admin_wait(struct admin *a, struct span tenant, const char *task_or_run,
+                              int64_t deadline_us);
+
+#endif

@@ -1,0 +1,139 @@
+// Sends a dead letter to its original topic again.
+//
+// The database remembers a rejection under the record's request ID, so a replay needs another one:
+// "replay-<hash of the original>-<n>". n only advances past rejected attempts, so at most one
+// replay of a record takes effect.
+#include "admin/query_int.h"
+
+#include <strings.h>
+
+#include "base/clock.h"
+#include "pool/ingest/ingest.h"
+#include "schemas/codec/canon.h"
+
+enum { FLUSH_MS = 30000, CONFIRM_MS = 5000, HASH_CHARS = 32 };
+static const char id_prefix[] = "replay-";
+static const char pass_record[] = "pass a corrected record (holdfast dlq replay --record FILE)";
+
+static void on_delivery(void *opaque, enum broker_result result, int32_t partition, int64_t offset,
+                        const char *text)
+{
+    (void)partition, (void)offset, (void)text;
+    *(enum broker_result *)opaque = result;
+}
+
+// Sends JSON. Of the original headers, only the trace context still applies.
+static bool produce(struct admin *a, const struct stored_letter *letter, struct span key,
+                    struct span value)
+{
+    struct broker_header *headers =
+        arena_array(a->arena, letter->record.n_headers, sizeof *headers);
+    struct broker_message message = {.topic = letter->facts.topic.p,
+                                     .partition = BROKER_BY_KEY,
+                                     .key = key,
+                                     .value = value,
+                                     .headers = headers};
+    for (size_t i = 0; i < letter->record.n_headers; i++) {
+        const struct raw_header *h = &letter->record.headers[i];
+        if (strcasecmp(h->name.p, "traceparent") == 0 || strcasecmp(h->name.p, "tracestate") == 0)
+            headers[message.header_count++] = (struct broker_header){h->name, h->value};
+    }
+    struct broker_producer *producer = NULL;
+    struct broker_error error = {.text = "the record was not acknowledged"};
+    enum broker_result delivery = BROKER_UNKNOWN;
+    bool sent = broker_producer_open(a->broker, &producer, &error) == BROKER_OK &&
+                broker_produce(producer, &message, on_delivery, &delivery, &error) == BROKER_OK &&
+                broker_flush(producer, FLUSH_MS) == BROKER_OK && delivery == BROKER_OK;
+    broker_producer_close(producer);
+    if (!sent)
+        admin_fail(a, OUTCOME_KAFKA_ERROR, "run holdfast topics check; replaying again is safe",
+                   "Kafka: %s", error.text);
+    return sent;
+}
+
+static const char *id_field(const struct json_value *record)
+{
+    return span_eq_text(value_text(record, "type"), "signal") ? "signal_id" : "request_id";
+}
+
+// The same for every dead letter of one request, including those of its rejected replays.
+static const char *original_hash(const struct stored_letter *letter, struct arena *arena)
+{
+    struct span id = value_text(letter->parsed, id_field(letter->parsed));
+    if (span_starts_with(id, span_of(id_prefix)) &&
+        strspn(id.p + strlen(id_prefix), "0123456789abcdef") == HASH_CHARS)
+        return id.p + strlen(id_prefix);
+    const struct dead_letter_facts *f = &letter->facts;
+    struct span identity =
+        !span_is_null(id) ? canon_write(letter->parsed, arena)
+                          : span_of(arena_printf(arena, "%s/%d/%lld/%lld", f->topic.p, f->partition,
+                                                 (long long)f->offset, (long long)f->timestamp_ms));
+    struct span digest = digest_span(identity, arena);
+    return digest.p + digest.n - HASH_CHARS;
+}
+
+static struct admin_reply replay_request(struct admin *a, const struct stored_letter *letter,
+                                         const struct json_value *record)
+{
+    const char *hash = original_hash(letter, a->arena);
+    const struct message_limits limits = {.tenant = tenant_of(a->cfg, letter->facts.topic)};
+    struct raw_record raw = {.cluster = SPAN_LIT(""),
+                             .topic = letter->facts.topic,
+                             .key = value_text(record, "task_id")};
+    if (span_is_null(raw.key))
+        raw.key = letter->record.key;
+    for (int attempt = 1;; attempt++) {
+        const char *id = arena_printf(a->arena, "%s%.*s-%d", id_prefix, HASH_CHARS, hash, attempt);
+        raw.value =
+            json_write(value_with_text(a->arena, record, id_field(record), span_of(id)), a->arena);
+        struct message message;
+        struct reject reject;
+        if (!message_decode(&raw, &limits, a->arena, &message, &reject))
+            return admin_fail(a, OUTCOME_INVALID, pass_record, "the record is still invalid: %s",
+                              reject.detail.p);
+        const struct json_value *query =
+            value_with_text(a->arena, NULL, "tenant", message.tenant_id);
+        query = value_with_text(a->arena, query, "key", message.request_key);
+        struct admin_reply found = admin_query(a, &query_lookup, query);
+        if (found.error != NULL)
+            return found;
+        const struct json_value *earlier = json_get(found.value, "request");
+        if (!json_is(earlier, JSON_OBJECT))
+            return produce(a, letter, raw.key, raw.value)
+                       ? admin_await_request(a, query, clock_deadline_us(CONFIRM_MS * CLOCK_MS))
+                       : a->failure;
+        if (outcome_class(admin_request_reply(a, earlier).outcome) == CLASS_DONE)
+            return admin_request_reply(
+                a, value_with_text(a->arena, earlier, "outcome", SPAN_LIT("duplicate")));
+    }
+}
+
+struct admin_reply admin_replay(struct admin *a, struct span id, const struct json_value *corrected)
+{
+    struct stored_letter letter;
+    if (!admin_read_letter(a, id, &letter))
+        return a->failure;
+    const struct json_value *record = corrected != NULL ? corrected : letter.parsed;
+    if (!json_is(record, JSON_OBJECT))
+        return admin_fail(a, OUTCOME_INVALID, pass_record, "the record is %s",
+                          letter.facts.omitted ? "too large to be in the dead letter"
+                                               : "not a JSON object");
+    struct span json = json_write(record, a->arena);
+    if (corrected != NULL && strstr(json.p, "\"[masked]\"") != NULL)
+        return admin_fail(a, OUTCOME_INVALID, "restore the real values",
+                          "the corrected record contains \"[masked]\"");
+
+    // The topic comes from a header, so accept only this installation's own.
+    const char *topics[INGEST_TOPICS_MAX];
+    for (size_t n = ingest_topics(a->cfg, topics, a->arena); n-- > 0;)
+        if (span_eq_text(letter.facts.topic, topics[n]))
+            return replay_request(a, &letter, record);
+    if (!span_eq_text(letter.facts.topic,
+                      arena_printf(a->arena, "%scompletions", a->cfg->topics.prefix)))
+        return admin_fail(
+            a, OUTCOME_NOT_ALLOWED, NULL,
+            "only records of the tasks, control, tenant and completions topics can be replayed");
+    if (!produce(a, &letter, letter.record.key, json))
+        return a->failure;
+    return admin_request_reply(a, value_with_text(a->arena, NULL, "outcome", SPAN_LIT("ok")));
+}

@@ -1,0 +1,41 @@
+// The state of the whole installation.
+#include "admin/query_int.h"
+
+#include "base/clock.h"
+#include "pool/ingest/ingest.h"
+
+enum { LAG_TIMEOUT_MS = 2000, LAG_CACHE_MS = 5000 };
+
+// -1 if it is not known.
+static int64_t read_lag(struct admin *a)
+{
+    if (config_kafka_value(a->cfg, "bootstrap.servers", KAFKA_CONSUMER) == NULL ||
+        admin_broker(a) == NULL)
+        return -1;
+    const char *topics[INGEST_TOPICS_MAX];
+    size_t n = ingest_topics(a->cfg, topics, a->arena);
+    int64_t total = 0;
+    for (size_t i = 0; i < n; i++) {
+        int64_t lag;
+        if (broker_group_lag(a->broker, a->cfg->ingest.group, topics[i], LAG_TIMEOUT_MS, &lag,
+                             NULL) != BROKER_OK)
+            return -1;
+        total += lag;
+    }
+    return total;
+}
+
+struct admin_reply admin_status(struct admin *a)
+{
+    struct admin_reply status = admin_query(a, &query_status, NULL);
+    if (status.error != NULL)
+        return status;
+    if (clock_mono_us() >= a->lag_expires_us) {
+        a->lag = read_lag(a);
+        a->lag_expires_us = clock_deadline_us(LAG_CACHE_MS * CLOCK_MS);
+    }
+    return admin_value_reply(a, OUTCOME_OK,
+                             a->lag < 0
+                                 ? value_with(a->arena, status.value, "lag", NULL)
+                                 : value_with_integer(a->arena, status.value, "lag", a->lag));
+}

@@ -1,0 +1,127 @@
+// Waits for a request to be applied, or for a run to end, by polling the database.
+#include "admin/query_int.h"
+
+#include <poll.h>
+
+#include "base/clock.h"
+
+enum { FIRST_POLL_MS = 10, LAST_POLL_MS = 500 };
+
+static bool has_request(const struct json_value *found)
+{
+    return json_is(json_get(found, "request"), JSON_OBJECT);
+}
+
+static bool has_ended(const struct json_value *found)
+{
+    struct span status = value_text(json_get(found, "run"), "status");
+    if (span_is_null(status))
+        return !span_is_null(value_text(json_get(found, "request"), "detail")); // rejected
+    return !span_eq_text(status, "pending") && !span_eq_text(status, "running");
+}
+
+// Returns the last answer. Once the database has answered, an outage only prolongs the wait.
+static struct admin_reply poll_until(struct admin *a, const struct json_value *query,
+                                     bool (*done)(const struct json_value *), int64_t deadline_us)
+{
+    struct arena *kept = a->arena, *scratch CLEANUP(arena_drop) = arena_new();
+    a->arena = scratch;
+    for (int32_t polls = 0; clock_mono_us() < deadline_us; polls += polls < 30) {
+        arena_reset(scratch);
+        struct admin_reply found = admin_query(a, &query_lookup, query);
+        if (found.error == NULL ? done(found.value)
+                                : polls == 0 || outcome_class(found.outcome) != CLASS_RETRY)
+            break;
+        poll(NULL, 0, (int)clock_backoff_ms(polls, FIRST_POLL_MS, LAST_POLL_MS));
+    }
+    a->arena = kept;
+    a->failure = (struct admin_reply){0}; // it pointed into the scratch arena
+    return admin_query(a, &query_lookup, query);
+}
+
+struct admin_reply admin_request_reply(struct admin *a, const struct json_value *request)
+{
+    enum outcome outcome;
+    if (!outcome_from_word(value_text(request, "outcome"), &outcome))
+        outcome = OUTCOME_INVALID;
+    return admin_value_reply(a, outcome, request);
+}
+
+struct admin_reply admin_await_request(struct admin *a, const struct json_value *query,
+                                       int64_t deadline_us)
+{
+    // Kafka has the record, so a failed lookup must not suggest that it should be sent again.
+    struct admin_reply found = poll_until(a, query, has_request, deadline_us);
+    return admin_request_reply(
+        a, has_request(found.value)
+               ? json_get(found.value, "request")
+               : value_with_text(a->arena, NULL, "outcome", SPAN_LIT("waiting")));
+}
+
+struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, const char *dedup,
+                                          int64_t deadline_us)
+{
+    const struct raw_record raw = {.cluster = SPAN_LIT(""), .topic = SPAN_LIT(""), .value = record};
+    struct message message;
+    struct reject reject;
+    if (!message_decode(&raw, NULL, a->arena, &message, &reject))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "%s", reject.detail.p);
+    // The time excludes an older record at the same offset of a recreated topic.
+    struct admin_reply before = admin_query(a, &query_lookup, NULL);
+    struct submission *s = before.error == NULL ? admin_submit_begin(a, dedup) : NULL;
+    if (s == NULL)
+        return a->failure;
+    bool queued = admin_submit(s, record);
+    struct admin_reply sent = admin_submit_end(s);
+    if (!queued)
+        return a->failure;
+    if (sent.outcome != OUTCOME_OK)
+        return admin_fail(a, sent.outcome, "holdfast topics check", "Kafka: %s", sent.note.p);
+    const struct json_value *query = value_with_text(a->arena, NULL, "task", message.task_id);
+    query = value_with_text(a->arena, query, "since", value_text(before.value, "now"));
+    query = value_with_text(a->arena, query, "source", span_of(admin_submit_source(s)));
+    return admin_await_request(a, query, deadline_us);
+}
+
+static struct admin_reply run_result(struct admin *a, const char *run_id)
+{
+    static const char *const fields[] = {"run_id", "status", "output", "failure", "waiting"};
+    struct admin_reply task = admin_describe(a, SPAN_NULL, run_id, false);
+    if (task.error != NULL)
+        return task;
+    if (task.value == NULL)
+        return admin_fail(a, OUTCOME_INVALID, "use holdfast show --json", "%s", task.note.p);
+    const struct json_value *run = json_at(json_get(task.value, "runs"), 0);
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *result = json_new_object(b);
+    json_put_text(b, result, "task_id", value_text(task.value, "task_id"));
+    for (size_t i = 0; i < COUNT_OF(fields); i++)
+        json_put_copy(b, result, fields[i], json_get(run, fields[i]));
+    enum outcome outcome = OUTCOME_BUSY;
+    if (span_eq_text(value_text(run, "condition"), "ended"))
+        outcome = span_eq_text(value_text(run, "status"), "succeeded") ? OUTCOME_OK
+                                                                       : OUTCOME_CHECK_FAILED;
+    return admin_reply(outcome, b, result, SPAN_NULL);
+}
+
+struct admin_reply admin_wait(struct admin *a, struct span tenant, const char *task_or_run,
+                              int64_t deadline_us)
+{
+    const struct json_value *query = value_with_text(a->arena, NULL, "tenant", tenant);
+    query = value_with_text(a->arena, query, "task", span_of(task_or_run));
+    query = value_with_text(a->arena, query, "run", span_of(task_or_run));
+    struct admin_reply found = poll_until(a, query, has_ended, deadline_us);
+    if (found.error != NULL)
+        return found;
+    const struct json_value *run = json_get(found.value, "run");
+    bool exists = json_is(run, JSON_OBJECT);
+    if (has_ended(found.value) && (!exists || json_bool(json_get(run, "superseded"))))
+        return admin_value_reply(a, OUTCOME_CHECK_FAILED,
+                                 value_with_text(a->arena, json_get(found.value, "request"),
+                                                 "status", SPAN_LIT("rejected")));
+    if (exists)
+        return run_result(a, value_text(run, "run_id").p);
+    return admin_fail(a, OUTCOME_BUSY,
+                      "check the ID and --tenant, and holdfast status for running pods",
+                      "task %s does not exist yet", task_or_run);
+}
