@@ -40,6 +40,7 @@ struct config {
     struct config_dispatch dispatch;
     struct config_relay relay;
     struct config_admin admin;
+    struct config_api api;
     struct config_log log;
     struct config_failover failover;
     struct config_results results;

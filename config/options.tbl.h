@@ -101,6 +101,16 @@ OPTION(admin, listen, TEXT, "127.0.0.1:0", 0, 0, "", 0,
        "host:port that serves /metrics, /livez and /readyz. Port 0: any free port. Empty: disabled")
 OPTION(admin, token, TEXT, "", 0, 0, "", SECRET, "Bearer token for /metrics and HTTP completions. Required unless the address is loopback")
 
+OPTION(api, listen, TEXT, "127.0.0.1:7420", 0, 0, "", 0,
+       "IP address and port of `holdfast serve`; port 0 picks a free one. An address other than loopback needs tokens")
+OPTION(api, hosts, TEXT, "", 0, 0, "", 0,
+       "Host names that clients may use, separated by commas. localhost and IP addresses are always accepted")
+OPTION(api, operator_tokens, TEXT, "", 0, 0, "", SECRET,
+       "NAME:TOKEN pairs that may read and act, separated by commas or white space. They use the login of postgres.dsn")
+OPTION(api, viewer_tokens, TEXT, "", 0, 0, "", SECRET, "NAME:TOKEN pairs that may only read, and see no payloads")
+OPTION(api, viewer_dsn, TEXT, "", 0, 0, "", SECRET, "Connection string for viewer tokens; its login must have only the viewer role")
+OPTION(api, sessions, INT, "4", 1, 64, "", 0, "Concurrent API requests per role; each uses up to two database connections")
+
 OPTION(log, level, CHOICE, "info", 0, 0, "debug|info|warn|error", 0, "Minimum level to log")
 OPTION(log, file, TEXT, "", 0, 0, "", 0, "File to append to, reopened on SIGHUP. Empty: standard error")
 

@@ -96,6 +96,11 @@ struct config_relay {
     int64_t transaction_timeout_ms;
 };
 
+struct config_api {
+    const char *listen, *hosts, *operator_tokens, *viewer_tokens, *viewer_dsn;
+    int64_t sessions;
+};
+
 struct config_admin {
     const char *listen; /* host:port, "" : none */
     const char *token;

@@ -37,7 +37,7 @@ bool console_is_loopback(const char *listen)
 }
 
 /* Equal without telling by the time it took how much of it was right. */
-static bool same_secret(const char *given, const char *wanted)
+bool same_secret(const char *given, const char *wanted)
 {
     size_t given_n = strlen(given), wanted_n = strlen(wanted);
     unsigned differs = given_n != wanted_n;

@@ -4,6 +4,9 @@
 
 #include "config/config.h"
 
+/* Compares in a time that does not reveal how much of the secret matched. */
+bool same_secret(const char *given, const char *wanted);
+
 struct backlog;
 
 struct backlog *backlog_new(const struct config *cfg);

@@ -17,6 +17,7 @@
 enum {
     CONNECTIONS_MAX = 64,
     CONNECTIONS_SPARE = 16, // for those that come while others are being closed
+    THREADS_MAX = 256,
     IDLE_SECONDS = 15,
     BODY_SECONDS = 10, // from a request's head to the end of its body, however busy it looks
     BODY_BYTES_MAX = 1 << 20,
@@ -33,6 +34,7 @@ struct http_server {
     http_server_fn *handler;
     void *opaque;
     uint16_t port;
+    bool threaded; // then the fields below are unused
     struct place places[CONNECTIONS_MAX + CONNECTIONS_SPARE];
     uint64_t events;
     size_t open_n; // places that are not being closed
@@ -83,6 +85,52 @@ bool http_server_is_whole(const struct http_server_request *request)
     return request->is_whole;
 }
 
+bool http_server_is_too_large(const struct http_server_request *request)
+{
+    return request->too_large;
+}
+
+struct argument_list {
+    struct http_argument *items;
+    size_t n, max;
+};
+
+static enum MHD_Result add_argument(void *opaque, enum MHD_ValueKind kind, const char *name,
+                                    const char *value)
+{
+    (void)kind;
+    struct argument_list *list = opaque;
+    if (list->n < list->max)
+        list->items[list->n] = (struct http_argument){span_of(name), span_of(value ? value : "")};
+    list->n++;
+    return MHD_YES;
+}
+
+size_t http_server_arguments(const struct http_server_request *request, struct http_argument *ret,
+                             size_t max)
+{
+    struct argument_list list = {ret, 0, max};
+    MHD_get_connection_values(request->connection, MHD_GET_ARGUMENT_KIND, add_argument, &list);
+    return list.n;
+}
+
+struct span http_server_unescape(char *text)
+{
+    return (struct span){text, MHD_http_unescape(text)};
+}
+
+static size_t on_escaped(void *opaque, struct MHD_Connection *connection, char *text)
+{
+    (void)connection;
+    const struct http_server *server = opaque;
+    return server->threaded ? strlen(text) : MHD_http_unescape(text);
+}
+
+const char *http_server_status_text(unsigned status)
+{
+    return MHD_get_reason_phrase_for(status);
+}
+
 static void add_header(struct MHD_Response *response, const char *name, const char *value)
 {
     if (value != NULL) {
@@ -95,7 +143,7 @@ static enum MHD_Result answer_with(struct http_server *server, struct http_serve
     struct text body = TEXT_EMPTY;
     struct http_server_answer answer = {
         .status = 200, .content_type = "text/plain; charset=utf-8", .body = &body};
-    if (request->too_large) {
+    if (request->too_large && !server->threaded) {
         answer.status = 413;
         text_add_str(&body, "the request is too large\n");
     } else {
@@ -116,7 +164,9 @@ static enum MHD_Result answer_with(struct http_server *server, struct http_serve
     add_header(response, "WWW-Authenticate", answer.authenticate);
     add_header(response, "Retry-After", answer.retry_after);
     add_header(response, "X-Content-Type-Options", "nosniff");
-    add_header(response, "Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'");
+    add_header(response, "Content-Security-Policy",
+               answer.security_policy != NULL ? answer.security_policy
+                                              : "default-src 'none'; frame-ancestors 'none'");
     add_header(response, "Cache-Control", "no-store");
     enum MHD_Result queued = MHD_queue_response(request->connection, answer.status, response);
     MHD_destroy_response(response);
@@ -204,6 +254,9 @@ static void on_connection(void *opaque, struct MHD_Connection *connection, void 
 {
     struct http_server *server = opaque;
     struct place *place = *context;
+    if (server->threaded) {
+        return;
+    }
     if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
         if (place != NULL) {
             server->open_n -= place->since != 0;
@@ -306,8 +359,8 @@ static enum outcome refuse(const char **ret_reason, const char *reason)
     return OUTCOME_INVALID;
 }
 
-enum outcome http_server_open(const char *listen, http_server_fn *handler, void *opaque,
-                              struct http_server **ret, const char **ret_reason)
+static enum outcome open_server(const char *listen, bool threaded, http_server_fn *handler,
+                                void *opaque, struct http_server **ret, const char **ret_reason)
 {
     struct sockaddr_storage address;
     socklen_t n = 0;
@@ -322,14 +375,17 @@ enum outcome http_server_open(const char *listen, http_server_fn *handler, void 
     struct http_server *server = memory_new(1, sizeof *server);
     server->handler = handler;
     server->opaque = opaque;
+    server->threaded = threaded;
+    unsigned mode = threaded ? MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION
+                             : MHD_USE_EPOLL_INTERNAL_THREAD;
     server->port = port_of(fd);
     server->daemon = MHD_start_daemon(
-        MHD_USE_EPOLL_INTERNAL_THREAD | MHD_USE_ITC |
-            (address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0U),
+        mode | MHD_USE_ITC | (address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0U),
         0, NULL, NULL, on_request, server, MHD_OPTION_LISTEN_SOCKET, fd,
         MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, server, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned)(CONNECTIONS_MAX + CONNECTIONS_SPARE), MHD_OPTION_CONNECTION_TIMEOUT,
+        (unsigned)(threaded ? THREADS_MAX : CONNECTIONS_MAX + CONNECTIONS_SPARE),
+        MHD_OPTION_UNESCAPE_CALLBACK, on_escaped, server, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned)IDLE_SECONDS, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY,
         MHD_OPTION_END);
     if (server->daemon == NULL) {
@@ -339,6 +395,18 @@ enum outcome http_server_open(const char *listen, http_server_fn *handler, void 
     }
     *ret = server;
     return OUTCOME_OK;
+}
+
+enum outcome http_server_open(const char *listen, http_server_fn *handler, void *opaque,
+                              struct http_server **ret, const char **ret_reason)
+{
+    return open_server(listen, false, handler, opaque, ret, ret_reason);
+}
+
+enum outcome http_server_open_threaded(const char *listen, http_server_fn *handler, void *opaque,
+                                       struct http_server **ret, const char **ret_reason)
+{
+    return open_server(listen, true, handler, opaque, ret, ret_reason);
 }
 
 uint16_t http_server_port(const struct http_server *server)

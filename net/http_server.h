@@ -32,6 +32,20 @@ struct span http_server_body(const struct http_server_request *request);
 // False: only the head was read yet, and the handler may answer, or ask for the body (wants_body).
 bool http_server_is_whole(const struct http_server_request *request);
 
+// The body exceeded 1 MiB and is incomplete. Only a threaded server passes such requests on.
+bool http_server_is_too_large(const struct http_server_request *request);
+
+struct http_argument {
+    struct span name, value; // never null
+};
+// Stores the first `max` query arguments and returns how many there are.
+size_t http_server_arguments(const struct http_server_request *request, struct http_argument *ret,
+                             size_t max);
+// Decodes %XX in place. The result ends in NUL, and may contain one.
+struct span http_server_unescape(char *text);
+// The static reason phrase of a status code.
+const char *http_server_status_text(unsigned status);
+
 // What a handler fills in. Starts as 200, text/plain, no body.
 struct http_server_answer {
     unsigned status;
@@ -39,6 +53,7 @@ struct http_server_answer {
     const char *allow;        // for 405: the methods that are served
     const char *authenticate; // for 401: WWW-Authenticate
     const char *retry_after;  // for 503: Retry-After, in seconds
+    const char *security_policy; // static Content-Security-Policy; NULL forbids everything
     struct text *body;        // owned by the server, empty; append to it
     bool wants_body;          // no answer yet: call again once the request is whole
 };
@@ -52,6 +67,12 @@ typedef void http_server_fn(void *opaque, const struct http_server_request *requ
 // static sentence.
 MUST_CHECK enum outcome http_server_open(const char *listen, http_server_fn *handler, void *opaque,
                                          struct http_server **ret, const char **ret_reason);
+
+// The same with a thread per connection (at most 256), so the handler may block and must be
+// thread-safe. Paths and query arguments stay percent-encoded, so that %2F differs from a slash.
+MUST_CHECK enum outcome http_server_open_threaded(const char *listen, http_server_fn *handler,
+                                                  void *opaque, struct http_server **ret,
+                                                  const char **ret_reason);
 
 // The port it listens on.
 uint16_t http_server_port(const struct http_server *server);

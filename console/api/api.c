@@ -1,0 +1,107 @@
+// The listener: serves files, and passes API requests through access checks to a session.
+#include "console/api/api.h"
+
+#include "console/api/api_int.h"
+#include "console/assets_int.h"
+
+static const char page_policy[] =
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src "
+    "'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+struct api {
+    struct arena *arena; // also holds this struct
+    const struct config_api *options;
+    const struct json_value *spec;
+    struct api_sessions *operators, *viewers;
+    struct http_server *server;
+    const char *url;
+};
+
+static const struct asset *find_asset(const char *path)
+{
+    for (const struct asset *asset = console_assets; asset->path != NULL; asset++)
+        if (strcmp(asset->path, strcmp(path, "/") == 0 ? "/index.html" : path) == 0)
+            return asset;
+    return NULL;
+}
+
+static void serve_asset(struct api_call *call, const char *path)
+{
+    const struct asset *asset = find_asset(path);
+    const char *method = http_server_method(call->request);
+    if (asset == NULL) {
+        api_problem(call, 404, "missing", "there is no file %s", path);
+    } else if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0) {
+        call->answer->allow = "GET, HEAD";
+        api_problem(call, 405, "method_not_allowed", "use GET");
+    } else {
+        call->answer->content_type = asset->content_type;
+        call->answer->security_policy = page_policy;
+        text_add(call->answer->body, asset->bytes, asset->size);
+    }
+}
+
+static void serve(void *opaque, const struct http_server_request *request,
+                  struct http_server_answer *answer)
+{
+    struct api *api = opaque;
+    const char *path = http_server_path(request);
+    if (strcmp(path, "/livez") == 0) {
+        text_add_str(answer->body, "ok\n");
+        return;
+    }
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct api_call call = {
+        .request = request, .answer = answer, .arena = arena, .spec = api->spec};
+    bool is_public =
+        !span_starts_with(span_of(path), SPAN_LIT("/api/")) || find_asset(path) != NULL;
+    if (!api_check_origin(&call, api->options) ||
+        (!is_public && !api_authenticate(&call, api->options)))
+        return;
+    if (!http_server_is_whole(request))
+        answer->wants_body = true;
+    else if (is_public)
+        serve_asset(&call, path);
+    else if (api_parse_request(&call))
+        api_sessions_run(call.is_operator ? api->operators : api->viewers, &call);
+}
+
+struct api *api_start(const struct config *cfg, const char **ret_error)
+{
+    *ret_error = api_check_options(&cfg->api);
+    if (*ret_error != NULL)
+        return NULL;
+    struct arena *arena = arena_new();
+    struct api *api = arena_alloc(arena, sizeof *api);
+    *api = (struct api){.arena = arena,
+                        .options = &cfg->api,
+                        .operators = api_sessions_new(cfg, false),
+                        .viewers = api_sessions_new(cfg, true)};
+    const struct asset *spec = find_asset("/api/v1/openapi.json");
+    struct json_error problem;
+    CHECK(spec != NULL && json_parse((struct span){(const char *)spec->bytes, spec->size}, NULL,
+                                     arena, &api->spec, &problem));
+    const char *listen = cfg->api.listen;
+    if (http_server_open_threaded(listen, serve, api, &api->server, ret_error) != OUTCOME_OK) {
+        api_stop(api);
+        return NULL;
+    }
+    api->url = arena_printf(arena, "http://%.*s:%u", (int)(strrchr(listen, ':') - listen), listen,
+                            http_server_port(api->server));
+    return api;
+}
+
+const char *api_url(const struct api *api)
+{
+    return api->url;
+}
+
+void api_stop(struct api *api)
+{
+    if (api == NULL)
+        return;
+    http_server_close(api->server);
+    api_sessions_free(api->operators);
+    api_sessions_free(api->viewers);
+    arena_free(api->arena);
+}

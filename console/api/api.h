@@ -1,0 +1,19 @@
+// The HTTP API and the web console's files (docs/HTTP-API.md).
+//
+// Ownership: the configuration is borrowed until api_stop(). Threads: one per HTTP connection; they
+// inherit the caller's signal mask. Database connections are opened on first use.
+#ifndef HOLDFAST_CONSOLE_API_API_H
+#define HOLDFAST_CONSOLE_API_API_H
+
+#include "config/config.h"
+
+struct api;
+
+// NULL if the [api] options are invalid or the address is unavailable; *ret_error is then static.
+MUST_CHECK struct api *api_start(const struct config *cfg, const char **ret_error);
+// "http://ADDRESS:PORT"; valid until api_stop().
+const char *api_url(const struct api *api);
+// Waits for running requests. NULL is accepted.
+void api_stop(struct api *api);
+
+#endif

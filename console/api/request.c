@@ -1,0 +1,119 @@
+// Routes and validates a request by the OpenAPI document, so the two cannot disagree.
+#include "console/api/api_int.h"
+
+#include <strings.h>
+
+enum { MAX_ARGUMENTS = 64 };
+
+// Matches a path against a template with at most one {parameter}, which is returned undecoded.
+static bool match_path(const char *template, const char *path, struct http_argument *ret)
+{
+    size_t prefix = strcspn(template, "{");
+    *ret = (struct http_argument){0};
+    if (template[prefix] == '\0' || strncmp(template, path, prefix) != 0)
+        return strcmp(template, path) == 0;
+    ret->name = (struct span){template + prefix + 1, strcspn(template + prefix + 1, "}")};
+    ret->value = (struct span){path + prefix, strcspn(path + prefix, "/")};
+    return ret->value.n > 0 &&
+           strcmp(ret->name.p + ret->name.n + 1, ret->value.p + ret->value.n) == 0;
+}
+
+static bool find_operation(struct api_call *call, struct http_argument *ret_parameter)
+{
+    const char *method = http_server_method(call->request), *path = http_server_path(call->request);
+    for (struct json_iter it = json_iter(json_get(call->spec, "paths")); json_next(&it);) {
+        if (!match_path(it.key.p, path, ret_parameter))
+            continue;
+        if (strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0)
+            call->operation = json_get(it.value, "get");
+        else if (strcmp(method, "POST") == 0)
+            call->operation = json_get(it.value, "post");
+        if (call->operation != NULL)
+            return true;
+        call->answer->allow = json_get(it.value, "get") != NULL ? "GET, HEAD" : "POST";
+        return api_problem(call, 405, "method_not_allowed", "use %s", call->answer->allow);
+    }
+    return api_problem(call, 404, "missing",
+                       "there is no route %s; see /api/v1/openapi.json, and percent-encode IDs",
+                       path);
+}
+
+static bool check(struct api_call *call, const struct json_value *schema,
+                  const struct json_value *value, const char *name)
+{
+    const char *error = api_validate(call->spec, schema, value, name, call->arena);
+    return error == NULL || api_problem(call, 400, "invalid", "%s", error);
+}
+
+static bool add_parameter(struct api_call *call, struct http_argument argument)
+{
+    struct span name = http_server_unescape(arena_dup_text(call->arena, argument.name));
+    struct span text = http_server_unescape(arena_dup_text(call->arena, argument.value));
+    const struct json_value *schema = NULL, *earlier = json_get_span(call->params, name), *number;
+    for (struct json_iter it = json_iter(json_get(call->operation, "parameters")); json_next(&it);)
+        if (span_eq(value_text(it.value, "name"), name))
+            schema = json_get(it.value, "schema");
+    if (schema == NULL)
+        return api_problem(call, 400, "invalid", "unknown parameter \"%s\"", name.p);
+    if (!span_eq(text, value_utf8(call->arena, text)))
+        return api_problem(call, 400, "invalid", "%s must be UTF-8 without NUL", name.p);
+
+    struct json_builder *b = json_builder_new(call->arena);
+    struct json_node *node = json_new_text(b, text);
+    struct json_error problem;
+    struct span type = value_text(schema, "type");
+    int64_t n;
+    if (span_eq_text(type, "array")) {
+        struct json_node *list = earlier != NULL ? json_new_copy(b, earlier) : json_new_array(b);
+        json_push(b, list, node);
+        node = list;
+    } else if (earlier != NULL) {
+        return api_problem(call, 400, "invalid", "%s is given twice", name.p);
+    } else if (span_eq_text(type, "integer") &&
+               json_parse(text, NULL, call->arena, &number, &problem) && json_integer(number, &n)) {
+        node = json_new_integer(b, n);
+    }
+    const struct json_value *value = json_seal(b, node);
+    call->params = value_with(call->arena, call->params, name.p, value);
+    return check(call, schema, value, name.p);
+}
+
+static bool parse_body(struct api_call *call)
+{
+    static const char json[] = "application/json";
+    const struct json_value *media =
+        json_get(json_get(json_get(call->operation, "requestBody"), "content"), json);
+    if (media == NULL)
+        return true;
+    // An HTML form on another site cannot send this type.
+    const char *type = http_server_header(call->request, "Content-Type");
+    if (type == NULL || strcspn(type, "; ") != strlen(json) ||
+        strncasecmp(type, json, strlen(json)) != 0)
+        return api_problem(call, 415, "unsupported_media_type", "Content-Type must be %s", json);
+    if (http_server_is_too_large(call->request))
+        return api_problem(call, 413, "too_large", "the body exceeds 1 MiB");
+    struct json_error problem;
+    if (!json_parse(http_server_body(call->request), NULL, call->arena, &call->body, &problem))
+        return api_problem(call, 400, "invalid", "the body is not valid JSON: %s",
+                           problem.detail.p);
+    const char *reason = call->who.reason = value_text(call->body, "reason").p;
+    if (reason != NULL && reason[strspn(reason, " \t\r\n")] == '\0')
+        return api_problem(call, 400, "invalid", "reason must not be blank");
+    return check(call, json_get(media, "schema"), call->body, "the body");
+}
+
+bool api_parse_request(struct api_call *call)
+{
+    struct http_argument in_path = {0}, query[MAX_ARGUMENTS];
+    struct json_builder *b = json_builder_new(call->arena);
+    call->params = json_seal(b, json_new_object(b));
+    if (!find_operation(call, &in_path) || (in_path.name.n > 0 && !add_parameter(call, in_path)))
+        return false;
+    size_t n = http_server_arguments(call->request, query, MAX_ARGUMENTS);
+    if (n > MAX_ARGUMENTS)
+        return api_problem(call, 400, "invalid", "more than %d query parameters", MAX_ARGUMENTS);
+    for (size_t i = 0; i < n; i++)
+        if (!add_parameter(call, query[i]))
+            return false;
+    return parse_body(call);
+}

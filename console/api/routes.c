@@ -1,0 +1,296 @@
+// Maps each operationId of openapi.json to a request of admin/.
+#include "console/api/api_int.h"
+
+#include "admin/queries.h"
+#include "admin/schedule.h"
+#include "base/clock.h"
+#include "schemas/codec/canon.h"
+
+enum { CONFIRM_SECONDS = 5 };
+
+static bool operation_starts_with(const struct api_call *c, const char *verb)
+{
+    return span_starts_with(value_text(c->operation, "operationId"), span_of(verb));
+}
+
+static const char *last_segment(const struct api_call *c)
+{
+    return strrchr(http_server_path(c->request), '/') + 1;
+}
+
+static bool flag(const struct api_call *c, const char *name)
+{
+    return json_bool(json_get(c->body, name));
+}
+
+static struct span canonical_field(const struct api_call *c, const char *name)
+{
+    const struct json_value *value = json_get(c->body, name);
+    return value != NULL ? canon_write(value, c->arena) : SPAN_NULL;
+}
+
+static struct admin_reply get_session(struct api_call *c)
+{
+    struct json_builder *b = json_builder_new(c->arena);
+    struct json_node *session = json_new_object(b);
+    json_put_text(b, session, "name", value_utf8(c->arena, span_of(c->who.by)));
+    json_put_text(b, session, "role", span_of(c->is_operator ? "operator" : "viewer"));
+    json_put_bool(b, session, "authenticated", c->authenticated);
+    json_put_text(b, session, "version", SPAN_LIT(HOLDFAST_VERSION));
+    return (struct admin_reply){.json = json_build(b, session)};
+}
+
+static struct admin_reply get_status(struct api_call *c)
+{
+    return admin_status(c->admin);
+}
+
+static struct admin_reply get_run(struct api_call *c)
+{
+    return admin_describe(c->admin, SPAN_NULL, value_text(c->params, "run_id").p, true);
+}
+
+static struct admin_reply get_task(struct api_call *c)
+{
+    return admin_describe(c->admin, value_text(c->params, "tenant"),
+                          value_text(c->params, "task_id").p, true);
+}
+
+static struct span signed_record(const struct api_call *c, const struct json_value *record)
+{
+    return json_write(value_with_text(c->arena, record, "by", span_of(c->who.by)), c->arena);
+}
+
+static struct admin_reply submit(struct api_call *c)
+{
+    return admin_submit_confirmed(c->admin, signed_record(c, c->body), NULL,
+                                  clock_deadline_us(CONFIRM_SECONDS * CLOCK_SECOND));
+}
+
+static struct admin_reply control(struct api_call *c)
+{
+    const char *type = last_segment(c);
+    bool is_signal = strcmp(type, "signal") == 0;
+    struct span run = value_text(c->params, "run_id"), tenant = value_text(c->params, "tenant");
+    struct json_builder *b = json_builder_new(c->arena);
+    struct json_node *record = json_new_object(b);
+    if (span_is_null(run)) {
+        json_put_text(b, record, "task_id", value_text(c->params, "task_id"));
+    } else {
+        struct admin_reply found = admin_find_run(c->admin, run);
+        if (found.error != NULL)
+            return found;
+        tenant = value_text(found.value, "tenant_id");
+        json_put_text(b, record, "run_id", run);
+    }
+    if (!span_is_null(tenant))
+        json_put_text(b, record, "tenant_id", tenant);
+    char id[UUID_TEXT_SIZE];
+    json_put_text(b, record, "type", span_of(type));
+    json_put_text(b, record, is_signal ? "signal_id" : "request_id",
+                  span_of(uuid_format(uuid_v7(), id)));
+    for (struct json_iter it = json_iter(c->body); json_next(&it);)
+        if (!is_signal || !span_eq_text(it.key, "reason")) // a signal's is in the audit log only
+            json_set(b, record, it.key, json_new_copy(b, it.value));
+    return admin_control(c->admin, signed_record(c, json_seal(b, record)), c->who.via, c->who.by);
+}
+
+static struct admin_reply bulk(struct api_call *c)
+{
+    return admin_bulk(c->admin, c->who, operation_starts_with(c, "bulkRetry"), c->body);
+}
+
+static struct admin_reply get_operation(struct api_call *c)
+{
+    struct admin_reply reply = admin_op_show(c->admin, value_text(c->params, "operation_id"));
+    if (reply.error != NULL)
+        return reply;
+    return admin_value_reply(c->admin, OUTCOME_OK,
+                             value_with_text(c->arena, reply.value, "remote_key",
+                                             c->is_operator ? reply.note : SPAN_NULL));
+}
+
+static struct op_act decision(const struct api_call *c)
+{
+    return (struct op_act){.operation_id = value_text(c->params, "operation_id"),
+                           .revision = (int64_t)json_number(json_get(c->body, "revision")),
+                           .who = span_of(c->who.by),
+                           .why = span_of(c->who.reason),
+                           .verdict = value_text(c->body, "verdict"),
+                           .remote_id = value_text(c->body, "remote_id"),
+                           .result = {canonical_field(c, "result")},
+                           .tool = value_text(c->body, "tool")};
+}
+
+static struct admin_reply resolve_operation(struct api_call *c)
+{
+    struct op_act act = decision(c);
+    if (span_eq_text(act.verdict, "failed"))
+        act.verdict = SPAN_LIT("failed_final");
+    else if (span_is_null(act.result.text))
+        return (struct admin_reply){
+            .outcome = OUTCOME_INVALID,
+            .error = "result is required with succeeded; use null if there is none"};
+    return admin_op_decide(c->admin, &op_resolve, act, value_text(c->body, "evidence").p);
+}
+
+static struct admin_reply cancel_operation(struct api_call *c)
+{
+    return admin_op_decide(c->admin, &op_cancel, decision(c), value_text(c->body, "evidence").p);
+}
+
+static struct admin_reply close_compensation(struct api_call *c)
+{
+    return admin_op_decide(c->admin, &op_close_undo, decision(c),
+                           value_text(c->body, "evidence").p);
+}
+
+static struct admin_reply raise_operation(struct api_call *c)
+{
+    return admin_op_raise(c->admin, decision(c));
+}
+
+static struct admin_reply compensate_operation(struct api_call *c)
+{
+    return admin_op_compensate(c->admin, decision(c), canonical_field(c, "request"),
+                               flag(c, "remote_cancel"));
+}
+
+static struct admin_reply get_dead_letter(struct api_call *c)
+{
+    return admin_dead_letter(c->admin, value_text(c->params, "id"), c->is_operator);
+}
+
+static struct admin_reply replay(struct api_call *c)
+{
+    return admin_replay(c->admin, value_text(c->params, "id"), json_get(c->body, "record"));
+}
+
+static struct admin_reply control_handler(struct api_call *c)
+{
+    return admin_pause(c->admin, c->who, false, value_text(c->params, "name"),
+                       operation_starts_with(c, "pause"));
+}
+
+static struct admin_reply control_tool(struct api_call *c)
+{
+    return admin_pause(c->admin, c->who, true, value_text(c->params, "name"),
+                       operation_starts_with(c, "pause"));
+}
+
+static struct admin_reply list_schedules(struct api_call *c)
+{
+    struct admin_reply reply = admin_schedule_list(c->admin, value_text(c->params, "tenant"));
+    if (reply.error != NULL)
+        return reply;
+    return admin_value_reply(
+        c->admin, OUTCOME_OK,
+        value_with(c->arena, NULL, "items", json_get(reply.value, "schedules")));
+}
+
+static struct admin_reply set_schedule(struct api_call *c)
+{
+    return admin_schedule_set(c->admin, value_text(c->params, "tenant"),
+                              value_text(c->params, "name"), json_get(c->body, "schedule"),
+                              c->who.by);
+}
+
+static struct admin_reply control_schedule(struct api_call *c)
+{
+    return admin_schedule_control(c->admin, value_text(c->params, "tenant"),
+                                  value_text(c->params, "name"), last_segment(c), c->who.by);
+}
+
+static struct admin_reply get_gate(struct api_call *c)
+{
+    struct admin_reply reply = admin_gate_status(c->admin);
+    if (reply.error == NULL)
+        reply.outcome = OUTCOME_OK; // reading a closed gate is not a failure
+    return reply;
+}
+
+static struct admin_reply change_gate(struct api_call *c)
+{
+    const struct gate_in in = {.by = span_of(c->who.by),
+                               .reason = span_of(c->who.reason),
+                               .restored = flag(c, "restored"),
+                               .nothing_lost = flag(c, "nothing_lost"),
+                               .pods_ended = flag(c, "pods_ended"),
+                               .set_back = flag(c, "set_back")};
+    return operation_starts_with(c, "open") ? admin_gate_open(c->admin, &in)
+                                            : admin_gate_close(c->admin, &in);
+}
+
+static const struct route {
+    const char *id;
+    struct admin_reply (*run)(struct api_call *);
+    struct admin_reply (*query)(struct admin *, const struct json_value *params); // or this
+} routes[] = {
+    {"getSession", .run = get_session},
+    {"getStatus", .run = get_status},
+    {"getActivity", .query = admin_activity},
+    {"listRuns", .query = admin_runs},
+    {"getRun", .run = get_run},
+    {"cancelRun", .run = control},
+    {"retryRun", .run = control},
+    {"signalRun", .run = control},
+    {"submitTask", .run = submit},
+    {"getTask", .run = get_task},
+    {"cancelTask", .run = control},
+    {"retryTask", .run = control},
+    {"signalTask", .run = control},
+    {"bulkCancel", .run = bulk},
+    {"bulkRetry", .run = bulk},
+    {"listOperations", .query = admin_operations},
+    {"listFailedCompensations", .query = admin_failed_compensations},
+    {"getOperation", .run = get_operation},
+    {"resolveOperation", .run = resolve_operation},
+    {"cancelOperation", .run = cancel_operation},
+    {"raiseOperation", .run = raise_operation},
+    {"compensateOperation", .run = compensate_operation},
+    {"closeCompensation", .run = close_compensation},
+    {"listDeadLetters", .query = admin_dead_letters},
+    {"getDeadLetter", .run = get_dead_letter},
+    {"replayDeadLetter", .run = replay},
+    {"pauseHandler", .run = control_handler},
+    {"resumeHandler", .run = control_handler},
+    {"pauseTool", .run = control_tool},
+    {"resumeTool", .run = control_tool},
+    {"pauseSchedule", .run = control_schedule},
+    {"resumeSchedule", .run = control_schedule},
+    {"deleteSchedule", .run = control_schedule},
+    {"setSchedule", .run = set_schedule},
+    {"listSchedules", .run = list_schedules},
+    {"getGate", .run = get_gate},
+    {"closeGate", .run = change_gate},
+    {"openGate", .run = change_gate},
+    {"listActions", .query = admin_actions},
+};
+
+// Identifiers only: viewers can read the audit log, and it is not encrypted.
+static const struct json_value *audit_target(const struct api_call *c)
+{
+    static const char *const fields[] = {"task_id", "tenant_id", "name", "filter", "verdict"};
+    const struct json_value *target = c->params;
+    for (size_t i = 0; i < COUNT_OF(fields); i++)
+        if (json_get(c->body, fields[i]) != NULL)
+            target = value_with(c->arena, target, fields[i], json_get(c->body, fields[i]));
+    return target;
+}
+
+void api_dispatch(struct api_call *c)
+{
+    const struct route *route = routes;
+    while (!span_eq_text(value_text(c->operation, "operationId"), route->id)) {
+        route++;
+        CHECK(route < routes + COUNT_OF(routes));
+    }
+    if (route->query != NULL)
+        api_respond(c, route->query(c->admin, c->params));
+    else if (c->body == NULL || (route->run == bulk && flag(c, "dry_run")))
+        api_respond(c, route->run(c));
+    else if (admin_audit_begin(c->admin, c->who, route->id, audit_target(c)))
+        api_respond(c, admin_audit_end(c->admin, route->run(c)));
+    else
+        api_respond(c, c->admin->failure);
+}
