@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/nearest.h"
+#include "base/text.h"
 
 enum { MAX_GIVEN = 256, MAX_OPTIONS = 64, LETTER_FREE = 1000 };
 
@@ -34,12 +35,23 @@ const struct option_row command_common_options[] = {
     {0},
 };
 
+void print_safely(FILE *out, const char *text)
+{
+    for (const unsigned char *c = (const unsigned char *)text; *c != '\0'; c++) {
+        bool is_c1 = c[0] == 0xC2 && c[1] >= 0x80 && c[1] < 0xA0;
+        fputc(is_c1 || (*c < ' ' && *c != '\n' && *c != '\t') || *c == 0x7F ? '?' : *c, out);
+        c += is_c1;
+    }
+}
+
 void say_error(const char *fix, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
     fputs("holdfast: ", stderr);
-    vfprintf(stderr, format, args);
+    struct text message CLEANUP(text_free) = TEXT_EMPTY;
+    text_vaddf(&message, format, args);
+    print_safely(stderr, text_span(&message).p);
     va_end(args);
     fputc('\n', stderr);
     if (fix != NULL)

@@ -74,6 +74,9 @@ void help_command(FILE *out, const struct command *command);
 void help_markdown(FILE *out);
 void help_completion_bash(FILE *out);
 
+// Prints user text with control characters replaced, so that a terminal does not act on them.
+void print_safely(FILE *out, const char *text);
+
 // An error on standard error: what happened, then what to do about it. Both end without a full stop
 // or newline.
 void say_error(const char *fix, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -6,6 +6,18 @@ struct invocation;
 
 int command_up(struct invocation *inv);
 int command_run(struct invocation *inv);
+int command_serve(struct invocation *inv);
+int command_list(struct invocation *inv);
+int command_status(struct invocation *inv);
+int command_wait(struct invocation *inv);
+int command_bulk_retry(struct invocation *inv);
+int command_bulk_cancel(struct invocation *inv);
+int command_dlq_show(struct invocation *inv);
+int command_dlq_replay(struct invocation *inv);
+int command_handler_pause(struct invocation *inv);
+int command_handler_resume(struct invocation *inv);
+int command_tool_pause(struct invocation *inv);
+int command_tool_resume(struct invocation *inv);
 int command_migrate(struct invocation *inv);
 int command_topics_apply(struct invocation *inv);
 int command_topics_check(struct invocation *inv);

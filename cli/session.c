@@ -151,3 +151,16 @@ const char *session_by(const struct invocation *inv)
     const struct passwd *entry = getpwuid(getuid());
     return entry != NULL ? entry->pw_name : "unknown";
 }
+
+struct admin_actor session_actor(const struct invocation *inv)
+{
+    return (struct admin_actor){"cli", session_by(inv), invocation_value(inv, "reason")};
+}
+
+bool session_has_reason(const struct invocation *inv)
+{
+    bool given = span_of(invocation_value(inv, "reason")).n > 0;
+    if (!given)
+        say_usage(inv, "--reason is missing; it is recorded with your name");
+    return given;
+}

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "admin/admin.h"
+#include "admin/actions.h"
 #include "base/check.h"
 #include "base/outcome.h"
 #include "broker/broker.h"
@@ -46,4 +46,8 @@ void session_broker_drop(struct broker **broker); // for CLEANUP
 void session_print_json(struct json_builder *b, const struct json_node *root);
 // Who asks, for the record: --by, else the login name.
 const char *session_by(const struct invocation *inv);
+struct admin_actor session_actor(const struct invocation *inv);
+// False: --reason is missing or empty, and a usage error is printed.
+MUST_CHECK bool session_has_reason(const struct invocation *inv);
+
 #endif

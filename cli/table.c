@@ -4,6 +4,7 @@
 #include "cli/commands.h"
 #include "drill/drill.h"
 
+#include <limits.h>
 #include <string.h>
 
 // clang-format off
@@ -15,6 +16,20 @@
 #define OPTION_TENANT {"tenant", 't', "NAME", "the task's tenant (default: default)"}
 #define OPTION_BY {"by", 0, "WHO", "who asks, for the record (default: the login name)"}
 #define OPTION_RECORD_REASON {"reason", 'r', "TEXT", "why; kept with the request"}
+#define OPTION_TIMEOUT {"timeout", 0, "SECONDS", "stop waiting after this time and exit with 2 (default: no limit)"}
+#define OPTIONS_FILTER \
+    {"status", 0, "STATUS", "pending, running, succeeded, failed or cancelled"}, \
+    {"handler", 0, "NAME", "only this handler"}, \
+    {"tenant", 't', "NAME", "only this tenant (default: all tenants)"}, \
+    {"task", 0, "TASK", "only this task"}, \
+    {"search", 0, "TEXT", "only task IDs that contain TEXT, ignoring case"}, \
+    {"label", 'l', "KEY[=VALUE]", "only runs with this label; may be repeated"}, \
+    {"since", 0, "TIME", "created at or after TIME: RFC 3339, or an age such as 15m, 2h or 7d"}, \
+    {"until", 0, "TIME", "created before TIME"}
+#define OPTIONS_BULK OPTIONS_FILTER, \
+    {"all", 0, NULL, "proceed without a filter"}, \
+    {"limit", 'n', "N", "stop after N runs (default: no limit)"}, \
+    {"dry-run", 0, NULL, "list the matching runs and change nothing"}, OPTION_RECORD_REASON, OPTION_BY
 // clang-format on
 
 const struct command command_table[] = {
@@ -46,6 +61,10 @@ const struct command command_table[] = {
      EXAMPLES({"holdfast run --config /etc/holdfast/holdfast.conf", "a pod with its configuration"},
               {"HOLDFAST_POSTGRES_DSN_FILE=/run/secrets/dsn holdfast run -c holdfast.conf",
                "the same with a secret from a file"})},
+    {"serve", "", 0, 0, command_serve, "serve the HTTP API and the web console",
+     "Listens on api.listen and executes no tasks. Actions need an operator login in postgres.dsn.\n"
+     "See docs/HTTP-API.md for tokens and remote access.",
+     NULL, EXAMPLES({"holdfast serve -c holdfast.conf", "serve on http://127.0.0.1:7420"})},
     {"migrate", "", 0, 0, command_migrate, "install or upgrade the schema in PostgreSQL",
      "Runs under an advisory lock, with a lock time-out; safe to repeat and to run from several "
      "hosts at once.\n"
@@ -87,7 +106,8 @@ const struct command command_table[] = {
              {"cancel-previous", 0, NULL, "cancel the task's active run instead of being refused"},
              {"allow-unsettled", 0, NULL,
               "although an earlier effect is in doubt: it may happen a second time"},
-             OPTION_RECORD_REASON, OPTION_BY),
+             {"wait", 'w', NULL, "wait for the run and print its output, like holdfast wait"},
+             OPTION_TIMEOUT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
          {"holdfast submit --task invoice-2041 --dedup task_id --input "
           "'{\"steps\":[{\"id\":\"pay\",\"tool\":\"payments\","
@@ -95,6 +115,31 @@ const struct command command_table[] = {
           "one task of one tool call"},
          {"holdfast submit --dedup task_id tasks.jsonl", "one record a line"},
          {"jq -c '.[]' tasks.json | holdfast submit --dedup task_id -", "from a pipe"})},
+    {"wait", "TASK|RUN", 1, 1, command_wait, "wait for a run to end and print its output",
+     "Waits for the task's latest run, or for the task to appear. Exits with 1 if the run fails or is\n"
+     "cancelled, or the submission was rejected. When you reuse a task ID, use submit --wait: it cannot\n"
+     "mistake an earlier run for the new one. Masks apply, and a viewer login gets null.",
+     OPTIONS(OPTION_TENANT, OPTION_TIMEOUT),
+     EXAMPLES_AND_JSON({"holdfast wait invoice-2041 --timeout 60 | jq .total", "use the output"})},
+    {"status", "", 0, 0, command_status, "show pods, backlog, lag, unknown operations and the gate",
+     NULL, NULL, EXAMPLES_AND_JSON({"holdfast status", "see what needs attention"})},
+    {"list", "", 0, 0, command_list, "list runs, newest first",
+     "With --status failed or cancelled, the most recently ended come first. --json prints a run per line.",
+     OPTIONS(OPTIONS_FILTER, {"limit", 'n', "N", "show at most N runs (default: 50)"}),
+     EXAMPLES_AND_JSON({"holdfast list --status failed --since 2h", "recent failures"},
+                       {"holdfast list --label customer=acme --json", "one customer's runs"})},
+    {"bulk retry", "", 0, 0, command_bulk_retry, "retry the runs that match a filter (operator)",
+     "Only a task's latest run matches, and --status defaults to failed. Needs --reason. Progress goes\n"
+     "to standard error. Refused runs are listed, and the exit code is then 1.",
+     OPTIONS(OPTIONS_BULK, {"resume", 0, NULL, "continue each run from its last checkpoint"},
+             {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
+     EXAMPLES_AND_JSON({"holdfast bulk retry --handler invoice --since 2h --dry-run", "preview"},
+                       {"holdfast bulk retry --handler invoice --since 2h --reason 'fix deployed'", "retry"})},
+    {"bulk cancel", "", 0, 0, command_bulk_cancel, "cancel the runs that match a filter (operator)",
+     "Only pending and running runs match. Needs --reason. Progress goes to standard error.\n"
+     "Refused runs are listed, and the exit code is then 1.",
+     OPTIONS(OPTIONS_BULK),
+     EXAMPLES_AND_JSON({"holdfast bulk cancel --label import=42 --reason 'wrong file'", "stop an import"})},
     {"tail", "", 0, 0, command_tail, "follow result events (read_committed)", NULL,
      OPTIONS({"from-beginning", 0, NULL, "begin with the oldest event"},
              {"task", 0, "TASK", "only this task"},
@@ -147,6 +192,13 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast signal invoice-2041 approved --signal-id approval-2041 "
                         "--payload '{\"by\": \"ann\"}'",
                         "a run that decided wait_signal goes on"})},
+    {"handler pause", "NAME", 1, 1, command_handler_pause, "pause a handler on all pods (operator)",
+     "Running steps finish. Submissions are still accepted and wait in the queue. Needs --reason.",
+     OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast handler pause invoice --reason 'bad deploy'", "start no new steps"})},
+    {"handler resume", "NAME", 1, 1, command_handler_resume, "resume a paused handler (operator)",
+     NULL, OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast handler resume invoice", "start the queued runs"})},
     {"op list", "", 0, 0, command_op_list, "list operations whose outcome is not known",
      "The oldest first, then effects that were to be undone and are not. Operations that were not "
      "sent are in no\ndoubt and not shown.",
@@ -336,6 +388,17 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON(
          {"holdfast dlq list", "what was refused, and why"},
          {"holdfast dlq list --json | jq -r .reason | sort | uniq -c", "reasons by count"})},
+    {"dlq show", "ID", 1, 1, command_dlq_show, "show a dead letter and its record",
+     "ID is PARTITION:OFFSET, the first column of dlq list. Masks apply.", NULL,
+     EXAMPLES_AND_JSON({"holdfast dlq show 0:17", "see why a record was rejected"})},
+    {"dlq replay", "ID...", 1, INT_MAX, command_dlq_replay,
+     "send dead letters to their topic again (operator)",
+     "Fix the cause first, or pass a corrected record. Needs --reason. The record gets a new request ID\n"
+     "derived from the original, so repeating a successful replay does nothing.",
+     OPTIONS({"record", 0, "FILE", "send this JSON record instead (\"-\": standard input)"},
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast dlq replay 0:17 3:2 --reason 'handler deployed'", "replay unchanged"},
+                       {"holdfast dlq replay 0:17 --record fixed.json --reason typo", "replay corrected"})},
     {"docs", "", 0, 0, command_docs, "print docs/CLI.md from the command table", NULL, NULL,
      EXAMPLES({"holdfast docs > docs/CLI.md", "after a change of a row"})},
     {"completion", "bash", 1, 1, command_completion, "print a completion script for the shell",

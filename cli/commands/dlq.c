@@ -8,6 +8,7 @@ static void print_letter(void *opaque, const struct json_value *v, struct span n
     (void)opaque, (void)note;
     char at[CLOCK_TEXT_SIZE];
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&t, "%lld:%-6lld ", field_integer(v, "partition"), field_integer(v, "offset"));
     text_addf(&t, "%.19s  ",
               clock_format(field_integer(v, "original_timestamp_ms") * CLOCK_MS, at));
     text_add_json(&t, json_text(json_get(v, "original_topic")));

@@ -1,4 +1,5 @@
 // holdfast show: a task's or a run's story.
+#include "admin/queries.h"
 #include "cli/commands.h"
 #include "cli/commands/story_text.h"
 #include "cli/session.h"
@@ -9,16 +10,16 @@ int command_show(struct invocation *inv)
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     a.any_server = true;
-    struct admin_reply reply =
-        admin_show(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0));
+    struct admin_reply reply = admin_describe(&a, span_of(invocation_value(inv, "tenant")),
+                                              invocation_argument(inv, 0), false);
     if (reply.error != NULL || invocation_flag(inv, "json"))
         return session_finish(inv, reply, NULL);
     if (reply.value == NULL) {
-        say_error("use --json", "the story cannot be shown: %.*s", SPAN_ARG(reply.note));
+        say_error("use --json", "the history cannot be shown: %.*s", SPAN_ARG(reply.note));
         return EXIT_CANNOT_RUN;
     }
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     story_text(reply.value, a.arena, &t);
-    fwrite(t.p, 1, t.n, stdout);
+    print_safely(stdout, text_span(&t).p);
     return EXIT_HOLDS;
 }

@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "base/outcome.h"
+
 enum { TIME_SHOWN = 23 }; // "2026-12-01T06:51:21.820" of the server's rendering
 
 static struct span text_of(const struct json_value *v, const char *member)
@@ -128,6 +130,24 @@ static void add_evidence(struct text *t, const struct json_value *operation, str
     }
 }
 
+// The latest explanation in the evidence of an unknown operation.
+static void add_cause(struct text *t, const struct json_value *operation)
+{
+    const struct json_value *last = NULL;
+    for (struct json_iter it = json_iter(json_get(operation, "evidence")); json_next(&it);) {
+        const struct json_value *evidence = json_get(json_get(it.value, "detail"), "evidence");
+        if (has(evidence, "why") || has(evidence, "detail"))
+            last = evidence;
+    }
+    if (last == NULL)
+        return;
+    text_add_str(t, "      cause: ");
+    add_text(t, text_of(last, "why"));
+    text_add_str(t, has(last, "why") && has(last, "detail") ? ": " : "");
+    add_text(t, text_of(last, "detail"));
+    text_add_char(t, '\n');
+}
+
 static void add_operations(struct text *t, const struct json_value *run, struct arena *arena)
 {
     struct json_iter it = json_iter(json_get(run, "operations"));
@@ -136,21 +156,25 @@ static void add_operations(struct text *t, const struct json_value *run, struct 
     while (json_next(&it)) {
         const struct json_value *o = it.value;
         long long sent = number_of(o, "attempts") - number_of(o, "attempts_not_sent");
-        text_addf(t, "    %.*s (version %lld) by %.*s: %.*s", SPAN_ARG(text_of(o, "step_id")),
+        text_addf(t, "    %.*s (version %lld), tool %.*s: %.*s", SPAN_ARG(text_of(o, "step_id")),
                   number_of(o, "effect_version"), SPAN_ARG(text_of(o, "tool_name")),
                   SPAN_ARG(text_of(o, "status")));
         if (has(o, "adopted_from"))
-            text_addf(t, ", adopted from %.*s", SPAN_ARG(text_of(o, "adopted_from")));
+            text_addf(t, ", result reused from %.*s", SPAN_ARG(text_of(o, "adopted_from")));
         else if (sent == 0)
             text_add_str(t, ", never sent");
         else
-            text_addf(t, ", may have been sent %lld time%s", sent, sent == 1 ? "" : "s");
+            text_addf(t, ", %ssent %lld time%s",
+                      sent == 1 && span_eq_text(text_of(o, "status"), "succeeded") ? "" : "may have been ",
+                      sent, sent == 1 ? "" : "s");
         if (has(o, "remote_id")) {
             text_add_str(t, ", remote id ");
             add_text(t, text_of(o, "remote_id"));
         }
         text_addf(t, "\n      id %.*s, capability %.*s\n", SPAN_ARG(text_of(o, "operation_id")),
                   SPAN_ARG(text_of(o, "capability")));
+        if (span_eq_text(text_of(o, "status"), "unknown"))
+            add_cause(t, o);
         add_evidence(t, o, arena);
     }
 }
@@ -159,14 +183,14 @@ static void add_refusals(struct text *t, const struct json_value *run)
 {
     struct json_iter it = json_iter(json_get(run, "refusals"));
     if (json_count(json_get(run, "refusals")) > 0)
-        text_add_str(t, "  refused\n");
+        text_add_str(t, "  refused writes\n");
     while (json_next(&it)) {
         text_add_str(t, "    ");
         add_time(t, text_of(it.value, "first_at"));
         text_addf(t, "  %.*s of epoch %lld (%.*s)", SPAN_ARG(text_of(it.value, "verb")),
                   number_of(it.value, "epoch"), SPAN_ARG(text_of(it.value, "reason")));
         if (has(it.value, "current_epoch"))
-            text_addf(t, ", the epoch was %lld", number_of(it.value, "current_epoch"));
+            text_addf(t, ", current epoch %lld", number_of(it.value, "current_epoch"));
         if (has(it.value, "owner")) {
             text_add_str(t, ", by ");
             add_text(t, text_of(it.value, "owner"));
@@ -176,25 +200,25 @@ static void add_refusals(struct text *t, const struct json_value *run)
     }
 }
 
-static void add_condition(struct text *t, const struct json_value *run, struct arena *arena)
+static void add_condition(struct text *t, const struct json_value *run)
 {
-    struct span condition = text_of(run, "condition");
-    text_addf(t, "  %-10s %.*s", "now", SPAN_ARG(condition));
+    const struct json_value *waiting = json_get(run, "waiting");
     if (has(run, "owner")) {
-        text_add_str(t, " by ");
+        text_addf(t, "  %-10s held by ", "lease");
         add_text(t, text_of(run, "owner"));
         text_add_str(t, " until ");
         add_time(t, text_of(run, "lease_expires_at"));
+        text_add_char(t, '\n');
     }
-    if (has(run, "waits_for")) {
-        text_add_str(t, ", waits for ");
-        text_add_span(t, json_write(json_get(run, "waits_for"), arena));
-    }
-    if (has(run, "due_at")) {
-        text_add_str(t, ", due at ");
+    if (has(waiting, "message"))
+        text_addf(t, "  %-10s %s\n", "waiting", text_of(waiting, "message").p);
+    if (has(waiting, "advice"))
+        text_addf(t, "  %-10s %s\n", "", text_of(waiting, "advice").p);
+    if (has(run, "due_at") && !span_eq_text(text_of(waiting, "reason"), "timer")) {
+        text_addf(t, "  %-10s ", "timeout");
         add_time(t, text_of(run, "due_at"));
+        text_add_char(t, '\n');
     }
-    text_add_char(t, '\n');
 }
 
 static void add_run(struct text *t, const struct json_value *run, struct arena *arena)
@@ -206,10 +230,13 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     text_addf(t, ", attempts %lld, failures %lld of %lld\n", number_of(run, "attempts"),
               number_of(run, "failures"), number_of(run, "max_attempts"));
     if (has(run, "prev_run_id"))
-        text_addf(t, "  %-10s %.*s%s\n", "retries", SPAN_ARG(text_of(run, "prev_run_id")),
-                  json_bool(json_get(run, "fresh")) ? ", adopting nothing" : "");
+        text_addf(t, "  %-10s %.*s%s\n", "retry of", SPAN_ARG(text_of(run, "prev_run_id")),
+                  json_bool(json_get(run, "fresh")) ? ", repeating all tool calls" : "");
     if (!span_eq_text(text_of(run, "condition"), "ended"))
-        add_condition(t, run, arena);
+        add_condition(t, run);
+    if (has(run, "parent"))
+        text_addf(t, "  %-10s task %s\n", "parent", text_of(json_get(run, "parent"), "task_id").p);
+    add_json(t, "labels", json_get(run, "labels"), arena);
     add_json(t, "output", json_get(run, "output"), arena);
     add_failure(t, json_get(run, "failure"), arena);
     add_json(t, "checkpoint", json_get(run, "checkpoint"), arena);
@@ -258,6 +285,11 @@ static void add_requests(struct text *t, const struct json_value *story)
             text_add_str(t, " by ");
             add_text(t, text_of(it.value, "by"));
         }
+        struct span why = text_of(json_get(it.value, "detail"), "detail");
+        enum outcome outcome;
+        if (outcome_from_word(text_of(it.value, "outcome"), &outcome) &&
+            outcome_class(outcome) == CLASS_REFUSED)
+            text_addf(t, "\n      rejected: %s", why.n > 0 ? why.p : outcome_sentence(outcome));
         text_add_char(t, '\n');
     }
 }

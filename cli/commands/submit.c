@@ -3,6 +3,7 @@
 // The record is what the user gave: it is checked by the pod that reads it, as every producer's is.
 // Here only what would hide a mistake of the command line is refused.
 #include "cli/commands.h"
+#include "cli/commands/wait.h"
 #include "cli/session.h"
 
 #include <errno.h>
@@ -74,14 +75,13 @@ static bool put_input(const struct invocation *inv, struct arena *arena, struct 
     return true;
 }
 
-static bool send_flags(const struct invocation *inv, struct submission *s)
+static bool flags_record(const struct invocation *inv, struct arena *arena, struct span *ret)
 {
     static const struct {
         const char *option, *member;
     } texts[] = {{"task", "task_id"},          {"tenant", "tenant_id"},
                  {"request-id", "request_id"}, {"not-before", "not_before"},
                  {"deadline", "deadline"},     {"reason", "reason"}};
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
     for (size_t i = 0; i < COUNT_OF(texts); i++)
@@ -98,7 +98,27 @@ static bool send_flags(const struct invocation *inv, struct submission *s)
         json_put_text(b, o, "on_active", SPAN_LIT("cancel_previous"));
     if (invocation_flag(inv, "allow-unsettled"))
         json_put_bool(b, o, "allow_unsettled", true);
-    return admin_submit(s, json_build(b, o));
+    *ret = json_build(b, o);
+    return true;
+}
+
+static int submit_waiting(const struct invocation *inv)
+{
+    if (invocation_argument(inv, 0) != NULL)
+        return say_usage(inv, "--wait needs --task; after a FILE, use holdfast wait for each task");
+    struct admin a CLEANUP(admin_close) = {0};
+    struct span record;
+    if (!session_begin(inv, CONFIG_NEEDS_KAFKA | CONFIG_NEEDS_POSTGRES, &a) ||
+        !flags_record(inv, a.arena, &record))
+        return EXIT_CANNOT_RUN;
+    return submit_and_wait(inv, &a, record);
+}
+
+static bool send_flags(const struct invocation *inv, struct submission *s)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct span record;
+    return flags_record(inv, arena, &record) && admin_submit(s, record);
 }
 
 static bool send_all(const struct invocation *inv, struct submission *s)
@@ -131,6 +151,10 @@ int command_submit(struct invocation *inv)
     if (by_task && invocation_flag(inv, "cancel-previous"))
         return say_usage(inv, "--dedup task_id never replaces a run; use --request-id with "
                               "--cancel-previous");
+    if (invocation_flag(inv, "wait"))
+        return submit_waiting(inv);
+    if (invocation_flag(inv, "timeout"))
+        return say_usage(inv, "--timeout needs --wait");
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_KAFKA, &a))
         return EXIT_CANNOT_RUN;

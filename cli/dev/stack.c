@@ -217,6 +217,8 @@ bool stack_make_logins(struct stack *stack, const char *role_prefix)
              "do $do$ begin"
              " if not exists (select from pg_roles where rolname = 'holdfast_pod') then"
              "  create role holdfast_pod login in role %sworker connection limit 250; end if;"
+             " if not exists (select from pg_roles where rolname = 'holdfast_reader') then"
+             "  create role holdfast_reader login in role %sviewer; end if;"
              " if not exists (select from pg_roles where rolname = 'holdfast_person') then"
              "  create role holdfast_person login in role %sworker, %soperator, %sviewer; end if; "
              "end $do$;"
@@ -224,7 +226,7 @@ bool stack_make_logins(struct stack *stack, const char *role_prefix)
              "statement_timeout = '15s';"
              "alter role holdfast_pod set idle_in_transaction_session_timeout = '5s';"
              "alter role holdfast_pod set client_connection_check_interval = '2s'",
-             role_prefix, role_prefix, role_prefix, role_prefix);
+             role_prefix, role_prefix, role_prefix, role_prefix, role_prefix);
     char log[PATH_MAX];
     stack_path(stack, "psql.log", log, sizeof log);
     if (psql(stack, "holdfast", sql))

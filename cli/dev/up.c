@@ -16,6 +16,7 @@
 #include "base/arena.h"
 #include "base/clock.h"
 #include "base/text.h"
+#include "console/api/api.h"
 #include "db/migrate.h"
 
 enum {
@@ -40,6 +41,8 @@ struct up {
     struct arena *arena;
     struct config *cfg; // what the user gave, for prefix, schema and partitions
     struct stack stack;
+    struct config *api_cfg;
+    struct api *api;
     struct broker_mock *mock; // NULL: a Kafka was given
     const char *bootstrap;
     struct pod_process pods[MAX_PODS];
@@ -121,6 +124,32 @@ static bool write_config(struct up *up, char *path, size_t size)
     return written;
 }
 
+// If api.listen is taken, for example by another stack, the console moves to a free port.
+static bool start_api(struct up *up)
+{
+    char dsn[128];
+    const char *error = NULL;
+    size_t before = up->set_n;
+    stack_sets(up, "holdfast_person");
+    stack_dsn(&up->stack, "holdfast_reader", dsn, sizeof dsn);
+    keep_set(arena_printf(up->arena, "api.viewer_dsn=%s", dsn), up);
+    for (int attempt = 0; attempt < 2 && up->api == NULL; attempt++) {
+        if (attempt > 0) {
+            printf("the console cannot use %s: %s\n", up->cfg->api.listen, error);
+            keep_set("api.listen=127.0.0.1:0", up);
+        }
+        config_free(up->api_cfg);
+        up->api_cfg = session_config_with(up->inv, 0, up->sets + before, up->set_n - before);
+        if (up->api_cfg == NULL)
+            return false;
+        up->api = api_start(up->api_cfg, &error);
+    }
+    up->set_n = before;
+    if (up->api == NULL)
+        say_error("correct the [api] options", "%s", error);
+    return up->api != NULL;
+}
+
 static bool migrate(struct up *up)
 {
     char dsn[128];
@@ -196,6 +225,7 @@ static bool write_facts(const struct up *up, const char *conf)
     struct json_builder *b = json_builder_new(up->arena);
     struct json_node *o = json_new_object(b), *pods = json_new_array(b);
     json_put_text(b, o, "dir", span_of(up->stack.dir));
+    json_put_text(b, o, "console_url", span_of(api_url(up->api)));
     json_put_text(b, o, "config", span_of(conf));
     stack_dsn(&up->stack, "postgres", dsn, sizeof dsn);
     json_put_text(b, o, "admin_dsn", span_of(dsn));
@@ -294,6 +324,7 @@ static void print_welcome(const struct up *up, const char *conf)
            up->mock != NULL
                ? ", embedded mock broker (development only: at least once, forgets at exit)"
                : "");
+    printf("  console and API %s\n", api_url(up->api));
     printf("  logs and data   %s%s\n", up->stack.dir,
            up->stack.temporary ? " (removed at the end)" : "");
     for (long i = 0; i < up->pod_n; i++)
@@ -312,6 +343,8 @@ static void print_welcome(const struct up *up, const char *conf)
 
 static void stop_all(struct up *up)
 {
+    api_stop(up->api);
+    config_free(up->api_cfg);
     int64_t patience = (up->cfg->pool.grace_ms + 5000) * CLOCK_MS;
     for (long i = 0; i < up->pod_n; i++) // all at once, then wait for each
         if (!process_ended(&up->pods[i].process)) {
@@ -344,7 +377,7 @@ static bool start_all(struct up *up, char *conf, size_t size)
     for (int i = 0; i < up->pod_n; i++)
         if (!start_pod(up, &up->pods[i], i + 1))
             return false;
-    return true;
+    return start_api(up);
 }
 
 static int run_up(struct up *up, const sigset_t *signals)

@@ -45,13 +45,13 @@ static void everything_that_matters_is_told(void **state)
     static const char *const wanted[] = {
         "task t1 of tenant default, 1 run",
         "run r-2: running, epoch 2, revision 3",
-        "retries    r-1, adopting nothing",
+        "retry of   r-1, repeating all tool calls",
         "held by p2/",
         "until 2026-12-01 06:51:21.820",
         "taken_over   epoch 2, revision 2, by p2/x",
-        "pay (version 1) by payments: unknown, may have been sent 1 time\n",
+        "pay (version 1), tool payments: unknown, may have been sent 1 time\n",
         "timeout      attempt 2  {\"fault\":\"closed\"}",
-        "commit of epoch 1 (lease_lost), the epoch was 2, by p1/y, 3 times",
+        "commit of epoch 1 (lease_lost), current epoch 2, by p1/y, 3 times",
         "submit  created      r:k",
     };
     for (size_t i = 0; i < COUNT_OF(wanted); i++)

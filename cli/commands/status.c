@@ -1,0 +1,87 @@
+// holdfast status: the whole installation on one screen.
+#include "admin/queries.h"
+#include "cli/commands.h"
+#include "cli/session.h"
+
+static void print_pause(const struct json_value *row)
+{
+    if (!json_bool(json_get(row, "paused")))
+        return;
+    fputs("  paused by ", stdout);
+    print_safely(stdout, field_text(row, "paused_by"));
+    fputs(": ", stdout);
+    print_safely(stdout, field_text(row, "pause_reason"));
+}
+
+static void print_pods(const struct json_value *pods)
+{
+    if (json_count(pods) == 0)
+        puts("\nNo pod is running; start one with holdfast run.");
+    else
+        printf("\n%-24s %8s %8s  BUSY/SLOTS\n", "POD", "VERSION", "RUNNING");
+    for (struct json_iter pod = json_iter(pods); json_next(&pod);) {
+        printf("%-24s %8s %8lld", field_text(pod.value, "name"), field_text(pod.value, "version"),
+               field_integer(pod.value, "running"));
+        for (struct json_iter h = json_iter(json_get(pod.value, "handlers")); json_next(&h);)
+            printf("  %s %lld/%lld", field_text(h.value, "name"), field_integer(h.value, "busy"),
+                   field_integer(h.value, "slots"));
+        putchar('\n');
+    }
+}
+
+static void print_handlers(const struct json_value *handlers)
+{
+    for (struct json_iter h = json_iter(handlers); json_next(&h);) {
+        if (h.index == 0)
+            printf("\n%-24s %8s %8s %8s %8s\n", "HANDLER", "READY", "RUNNING", "SLOTS", "OLDEST");
+        printf("%-24s %8lld %8lld %8lld %7.0fs%s", field_text(h.value, "name"),
+               field_integer(h.value, "ready"), field_integer(h.value, "running"),
+               field_integer(h.value, "slots"), json_number(json_get(h.value, "oldest_seconds")),
+               field_integer(h.value, "pods") == 0 ? "  no pod serves it" : "");
+        print_pause(h.value);
+        putchar('\n');
+    }
+}
+
+static void print_tools(const struct json_value *tools)
+{
+    for (struct json_iter t = json_iter(tools); json_next(&t);) {
+        if (t.index == 0)
+            printf("\n%-24s %8s %8s %8s\n", "TOOL", "QUEUED", "SENDING", "UNKNOWN");
+        printf("%-24s %8lld %8lld %8lld", field_text(t.value, "name"),
+               field_integer(t.value, "prepared"), field_integer(t.value, "dispatching"),
+               field_integer(t.value, "unknown"));
+        print_pause(t.value);
+        print_field("  on hold: ", t.value, "hold_reason");
+        putchar('\n');
+    }
+}
+
+static void print_status(const struct admin_reply *reply)
+{
+    const struct json_value *s = reply->value, *gate = json_get(s, "gate"),
+                            *runs = json_get(s, "runs");
+    printf("Failover gate       %s", json_bool(json_get(gate, "open")) ? "open" : "CLOSED: ");
+    print_safely(stdout, field_text(gate, "reason"));
+    printf("\nRuns                %lld ready, %lld running, %lld waiting\n",
+           field_integer(runs, "ready"), field_integer(runs, "running"),
+           field_integer(runs, "waiting"));
+    if (json_is(json_get(s, "lag"), JSON_NUMBER))
+        printf("Kafka lag           %lld\n", field_integer(s, "lag"));
+    else
+        puts("Kafka lag           not known; see holdfast doctor");
+    printf("Unpublished events  %lld\n", field_integer(s, "unpublished_events"));
+    long long unknown = field_integer(s, "unknown_operations");
+    printf("Unknown operations  %lld%s\n", unknown, unknown > 0 ? "; see holdfast op list" : "");
+    print_pods(json_get(s, "pods"));
+    print_handlers(json_get(s, "handlers"));
+    print_tools(json_get(s, "tools"));
+}
+
+int command_status(struct invocation *inv)
+{
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    return session_finish(inv, admin_status(&a), print_status);
+}

@@ -1,0 +1,320 @@
+"""The HTTP API, and the commands that share its implementation, against one running stack."""
+
+import json
+import subprocess
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import psycopg
+import pytest
+from confluent_kafka import Producer
+
+from tests.integration.api_stack import OPERATIONS, OPERATOR, VIEWER, running_stack, send
+from tests.lib.stack import wait_until
+
+FAIL = {"decide": {"decision": "fail", "failure": {"reason": "out_of_stock"}}}
+WAIT = {"decide": {"decision": "wait_signal", "name": "approved"}}
+PAY = {"steps": [{"id": "pay", "tool": "pay", "request": {"amount": 12}}]}
+NO_TOKENS = ("api.operator_tokens=", "api.viewer_tokens=", "api.hosts=")
+
+
+@pytest.fixture(scope="module")
+def stack(build, kafka):
+    with tempfile.TemporaryDirectory(prefix="holdfast-api-") as folder:
+        Path(folder).chmod(0o755)  # under root, PostgreSQL runs as another user
+        with running_stack(build, kafka, Path(folder)) as running:
+            yield running
+
+
+def submit_and_wait(stack, task, value, *more, code=0, handler="job"):
+    return stack.cli(
+        "submit", "--wait", "--task", task, "--handler", handler, "-i", json.dumps(value), *more, code=code
+    )
+
+
+def dead_letter(stack, key):
+    return wait_until(lambda: [d for d in stack.pages("listDeadLetters") if d["key"] == key], 60, key)[-1]
+
+
+def test_wait_prints_the_output_of_its_own_submission(stack):
+    for n in (1, 2):
+        assert json.loads(submit_and_wait(stack, "reused", {"n": n}).stdout) == {"n": n}
+    assert json.loads(submit_and_wait(stack, "reused", {"n": 3}, "--dedup", "task_id").stdout) == {"n": 2}
+    assert json.loads(stack.cli("wait", "reused", "--json").stdout)["output"] == {"n": 2}
+    failed = submit_and_wait(stack, "reused", FAIL, code=1)
+    assert failed.stdout == "" and "out_of_stock" in failed.stderr
+    assert "does not exist" in stack.cli("wait", "nothing", "--timeout", "1", code=2).stderr
+
+
+def test_a_rejected_submission_is_explained(stack):
+    hint = 'did you mean "job"'
+    for _ in range(2):  # the second is a duplicate of the rejection
+        assert hint in submit_and_wait(stack, "typo", {}, "--request-id", "typo", handler="jbo", code=1).stderr
+    assert hint in stack.cli("show", "typo", code=1).stderr
+    assert hint in stack.cli("wait", "typo", code=1).stderr
+    assert hint in stack.call("getTask", "typo", expect=404)["detail"]
+    submit_and_wait(stack, "typo", {})
+    submit_and_wait(stack, "typo", {}, handler="jbo", code=1)
+    assert hint in stack.cli("wait", "typo", code=1).stderr, "the earlier success must not be reported"
+    assert hint in stack.cli("show", "typo").stdout
+
+
+def test_following_the_advice_of_show_unblocks_a_run(stack):
+    stack.submit("approval", WAIT, tenant_id="acme")
+    waiting = stack.await_run("approval", "signal", "acme")["waiting"]
+    shown = stack.cli("show", "approval", "-t", "acme").stdout
+    assert waiting["message"] in shown and waiting["advice"] in shown
+    for _ in range(2):
+        refused = submit_and_wait(stack, "approval", {}, "-t", "acme", "--request-id", "again", "--json", code=1)
+        assert json.loads(refused.stdout)["outcome"] == "task_active"
+    stack.cli(*waiting["advice"].split("holdfast ")[1].split())
+    stack.cli("wait", "approval", "-t", "acme")
+
+
+def test_actions_record_who_and_why(stack):
+    stack.submit("steered", WAIT, tenant_id="acme", by="somebody-else")
+    run = stack.await_run("steered", "signal", "acme")["run_id"]
+    assert stack.call("retryRun", run, expect=409)["code"] == "task_active"
+    stack.call("signalRun", run, {"name": "other", "payload": "private", "reason": "one"})
+    stack.call("cancelRun", run, {"reason": "two"})
+    stack.call("retryTask", "steered", {"reason": "three"}, tenant="acme")
+    assert stack.await_run("steered", "succeeded", "acme")["input"] == WAIT
+    log = stack.pages("listActions", limit=2, token=VIEWER)
+    assert [(a["by"], a["action"], a["reason"], a["outcome"]) for a in log[:4]] == [
+        ("ops", "retryTask", "three", "created"),
+        ("ops", "cancelRun", "two", "cancelled"),
+        ("ops", "signalRun", "one", "delivered"),
+        ("ops", "retryRun", "testing", "task_active"),
+    ]
+    assert "private" not in json.dumps(log)
+    assert {r["by"] for r in stack.call("getRun", run)["requests"]} == {"ops"}
+
+
+def test_payloads_are_masked_and_hidden_from_viewers(stack):
+    stack.submit("private", {"card": "4111", "name": "confidential"})
+    run = stack.await_run("private", "succeeded")
+    assert run["input"] == run["output"] == {"card": "[masked]", "name": "confidential"}
+    assert "confidential" not in json.dumps(stack.call("getTask", "private", token=VIEWER))
+    assert stack.call("getSession", token=VIEWER)["role"] == "viewer"
+    stack.call("retryTask", "private", token=VIEWER, expect=403)
+    stack.call("submitTask", body={"task_id": "no", "handler": "job"}, token=VIEWER, expect=403)
+    with stack.serve(f"api.viewer_dsn={stack.dsn}") as url:
+        response = send(url, "GET", "/api/v1/tasks/private", headers={"Authorization": f"Bearer {VIEWER}"})
+        assert json.loads(response.text)["code"] == "misconfigured"
+
+
+def test_list_and_bulk(stack):
+    for n in range(6):
+        stack.submit(f"batch-{n}", FAIL if n < 3 else WAIT, labels={"batch": "7"} if n % 3 else {})
+        stack.await_run(f"batch-{n}", "failed" if n < 3 else "signal")
+
+    def listed(*arguments):
+        return [json.loads(line)["task_id"][-1] for line in stack.cli(*arguments, "--json").stdout.splitlines()]
+
+    assert [r["task_id"][-1] for r in stack.pages("listRuns", search="BATCH", limit=4)] == list("543210")
+    assert listed("list", "-l", "batch=7", "--since", "1h", "-n", "3") == list("542")
+    assert listed("list", "--until", "1h") == []
+    assert "batch-0" in stack.cli("list", "--status", "failed").stdout
+    stack.cli("list", "--status", "broken", code=2)
+    for mistake in (["-r", "no filter"], ["-l", "batch"], ["--search", "", "-r", "empty variable"]):
+        stack.cli("bulk", "cancel", *mistake, code=2)
+    assert listed("bulk", "retry", "-l", "batch=7", "--dry-run") == list("21")
+    assert "2 retried" in stack.cli("bulk", "retry", "-l", "batch=7", "-r", "fixed").stderr
+    assert listed("bulk", "retry", "-l", "batch=7", "-r", "repeated") == []
+    stack.await_run("batch-1", "succeeded")
+    stack.await_run("batch-2", "succeeded")
+
+    body = {"filter": {"label": ["batch=7"]}, "limit": 1}
+    assert stack.call("bulkCancel", body=body | {"dry_run": True})["applied"] == 0
+    first = stack.call("bulkCancel", body=body)
+    last = stack.call("bulkCancel", body=body | {"cursor": first["next_cursor"]})
+    assert (first["applied"], last["applied"], last["next_cursor"]) == (1, 1, None)
+    assert listed("list", "--search", "batch", "--status", "running") == ["3"]
+
+
+def test_resolving_an_unknown_operation(stack):
+    stack.remote.script("/pay", "close_after")
+    stack.submit("unknown", PAY, handler="plan")
+    advice = stack.await_run("unknown", "unknown_operation")["waiting"]["advice"]
+    assert "cause: " in stack.cli("show", "unknown").stdout
+    [listed] = stack.pages("listOperations", tool="pay")
+    key = listed["operation_id"]
+    assert key in advice and stack.call("getStatus")["unknown_operations"] == 1
+    decision = {"verdict": "succeeded", "evidence": "line 7", "revision": stack.call("getOperation", key)["revision"]}
+    assert "result" in stack.call("resolveOperation", key, decision, expect=400)["detail"]
+    decision["result"] = {"id": "p-7"}
+    assert stack.call("resolveOperation", key, decision | {"revision": 99}, expect=409)["code"] == "stale"
+    stack.call("resolveOperation", key, decision)
+    assert stack.await_run("unknown", "succeeded")["operations"][0]["result"] == {"id": "p-7"}
+    assert stack.pages("listOperations") == stack.pages("listFailedCompensations") == []
+
+
+def test_a_replay_takes_effect_once(stack):
+    submit_and_wait(stack, "early", {"card": "4111"}, "--request-id", "early", handler="later", code=1)
+    key = dead_letter(stack, "early")["id"]
+    assert key in stack.cli("dlq", "list").stdout.split()
+    assert '{"card":"[masked]"}' in stack.cli("dlq", "show", key).stdout
+    assert stack.call("getDeadLetter", key, token=VIEWER)["record"] is None
+    stack.call("replayDeadLetter", key, {"record": stack.call("getDeadLetter", key)["record"]}, expect=400)
+
+    stack.call("replayDeadLetter", key, expect=(400, 202))  # too early: it becomes a second dead letter
+    second = wait_until(
+        lambda: [d["id"] for d in stack.pages("listDeadLetters") if d["key"] == "early" and d["id"] != key], 60, "it"
+    )
+    with psycopg.connect(stack.dsn) as db:
+        db.execute("INSERT INTO holdfast.registry (kind, name, digest, pod) VALUES ('handler', 'later', 'd', 'p1')")
+    stack.cli("dlq", "replay", key, "-r", "deployed")
+    stack.await_run("early", "no_pod")
+    stack.call("cancelTask", "early")
+    assert stack.cli("dlq", "replay", key, *second, "-r", "again").stdout.count("duplicate") == 2
+    assert len(stack.call("getTask", "early")["runs"]) == 1
+    assert dead_letter(stack, "early")["replayed_at"]
+    assert stack.pages("listDeadLetters", limit=2) == stack.pages("listDeadLetters")
+
+
+def test_replaying_a_corrected_record(stack, kafka):
+    producer = Producer({"bootstrap.servers": kafka.bootstrap})
+    producer.produce(stack.facts["topic_prefix"] + "tasks", key=b"bad\xff", value=b'{"card": "4111"\x00')
+    assert producer.flush(60) == 0
+    key = dead_letter(stack, "bad?")["id"]
+    assert stack.call("getDeadLetter", key)["text"] is None, "it cannot be masked"
+    assert "4111" in stack.cli("dlq", "show", key, "--set", "privacy.mask=").stdout
+    assert "--record" in stack.cli("dlq", "replay", key, "-r", "x", code=2).stderr
+    stack.cli("dlq", "replay", key, "-r", "x", "--record", "-", stdin='{"task_id": "corrected", "handler": "job"}')
+    stack.await_run("corrected", "succeeded")
+
+
+def test_gate_status_and_activity(stack):
+    stack.call("closeGate", body={"reason": "maintenance"})
+    try:
+        stack.submit("gated")
+        assert "maintenance" in stack.await_run("gated", "gate")["waiting"]["message"]
+        assert stack.call("getGate")["changed_by"] == "ops"
+        assert "CLOSED: maintenance" in stack.cli("status").stdout
+        status = stack.call("getStatus", token=VIEWER)
+        assert [(h["ready"], h["slots"], h["pods"]) for h in status["handlers"] if h["name"] == "job"] == [(1, 2, 1)]
+        assert [p["name"] for p in status["pods"]] == ["p1"]
+    finally:
+        stack.call("openGate")
+    stack.await_run("gated", "succeeded")
+    wait_until(lambda: stack.call("getStatus")["lag"] == 0, 60, "no lag")
+    wait_until(lambda: any(p["p50_ms"] for p in stack.call("getActivity")["points"]), 60, "a sample")
+
+
+@pytest.mark.parametrize(("kind", "name", "reason"), [("handler", "plan", "paused")])
+def test_pause_and_resume(stack, kind, name, reason):
+    stack.cli(kind, "pause", "typo", "-r", "x", code=1)
+    stack.cli(kind, "pause", name, "-r", "outage", "--by", "oncall")
+    stack.submit(reason, PAY, handler="plan")
+    assert "paused by oncall: outage" in stack.await_run(reason, reason)["waiting"]["message"]
+    assert "paused by oncall: outage" in stack.cli("status").stdout
+    stack.call(f"resume{kind.title()}", name)
+    stack.await_run(reason, "succeeded")
+    stack.call(f"pause{kind.title()}", name)
+    assert [row["name"] for row in stack.call("getStatus")[f"{kind}s"] if row["paused"]] == [name]
+    stack.cli(kind, "resume", name)
+    assert "paused" not in stack.cli("status").stdout
+
+
+def test_schedules(stack):
+    stack.call("setSchedule", "report", {"schedule": {"cron": "never", "handler": "job"}}, expect=400)
+    stack.call(
+        "setSchedule", "report", {"schedule": {"cron": "0 0 29 2 *", "handler": "job"}}, expect=201, tenant="acme"
+    )
+    stack.call("pauseSchedule", "report", expect=404)
+    for action, paused in (("pause", [True]), ("resume", [False]), ("delete", [])):
+        stack.call(f"{action}Schedule", "report", tenant="acme")
+        assert [s["paused"] for s in stack.call("listSchedules", token=VIEWER)["items"]] == paused
+
+
+def test_a_child_links_to_its_parent(stack):
+    stack.submit("parent", {"decide": {"decision": "plan", "intents": [{"id": "c", "handler": "job", "input": WAIT}]}})
+    child = wait_until(lambda: stack.await_run("parent", "child")["operations"][0]["remote_id"], 60, "the child")
+    assert stack.await_run(child, "signal")["parent"]["task_id"] == "parent"
+    stack.call("signalTask", child, {"name": "approved"})
+    stack.await_run("parent", "succeeded")
+
+
+def test_access_checks(stack):
+    for name in OPERATIONS:
+        stack.call(name, "x", token=None, expect=401)
+    stack.call("getSession", token=OPERATOR[:-1], expect=401)
+    for headers, status in [
+        ({"Host": "other.example"}, 403),
+        ({"Host": "127.0.0.1.other.example"}, 403),
+        ({"Origin": "http://127.0.0.1:1"}, 403),
+        ({"Origin": "null"}, 403),
+        ({"Origin": stack.url}, 200),
+        ({"Host": "console.example", "Origin": "https://console.example"}, 200),
+    ]:
+        assert stack.send("GET", "/api/v1/session", **headers).status == status, headers
+    for settings in ([*NO_TOKENS, "api.listen=192.0.2.1:0"], NO_TOKENS[:2], ["api.operator_tokens=a:short"], []):
+        assert "api.viewer_tokens" in stack.cli("serve", *(f"--set={s}" for s in settings), code=2).stderr
+    with stack.serve(*NO_TOKENS) as url:
+        assert json.loads(send(url, "GET", "/api/v1/session").text)["role"] == "operator"
+
+
+def test_bad_requests_name_the_problem(stack):
+    for query in (
+        "stauts=failed",
+        "status=x",
+        "limit=0",
+        "limit=1&limit=2",
+        "cursor=x",
+        "since=now",
+        "task=%00",
+        "task=%ff",
+    ):
+        response = stack.send("GET", f"/api/v1/runs?{query}")
+        assert response.status == 400 and query.split("=")[0] in json.loads(response.text)["detail"], query
+    path = "/api/v1/bulk/cancel"
+    for body in (
+        "",
+        "[]",
+        '{"filter": {}}',
+        '{"filter": {}, "reason": " "}',
+        '{"filter": {"hander": "x"}, "reason": "x"}',
+    ):
+        assert stack.send("POST", path, body).status == 400, body
+    assert stack.send("POST", path, "{}", **{"Content-Type": "text/plain"}).status == 415
+    assert json.loads(stack.send("POST", path, " " * 2**21).text)["status"] == 413
+    assert stack.send("GET", path).getheader("Allow") == "POST"
+
+
+def test_blocked_queries_do_not_delay_livez(stack):
+    blocked = "SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'holdfast.operator_actions'::regclass"
+    with ThreadPoolExecutor(6) as threads, psycopg.connect(stack.dsn) as db:
+        db.execute("ALTER FUNCTION holdfast_v1.admin_actions SET lock_timeout = 0")
+        db.commit()
+        db.execute("LOCK holdfast.operator_actions")
+        slow = [threads.submit(stack.send, "GET", "/api/v1/actions") for _ in range(6)]
+        wait_until(lambda: db.execute(blocked).fetchone()[0] >= 4, 60, "every session is blocked")
+        for url in (stack.url, f"http://127.0.0.1:{stack.facts['pods'][0]['admin_port']}"):
+            assert send(url, "GET", "/livez").status == 200
+        assert not any(request.done() for request in slow)
+    assert [request.result().status for request in slow] == [200] * 6
+
+
+def test_sessions_reconnect(stack):
+    submit_and_wait(stack, "reconnect", {})
+    stack.call("cancelTask", "reconnect", expect=409)
+    with psycopg.connect(stack.dsn) as db:
+        db.execute("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'holdfast_person'")
+    stack.call("retryTask", "reconnect")
+
+
+# Last, because it closes the gate and cancels runs.
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_schemathesis(stack, tmp_path):
+    command = [
+        Path(sys.executable).with_name("schemathesis"), "run", f"{stack.url}/api/v1/openapi.json",
+        f"--header=Authorization: Bearer {OPERATOR}", "--seed=1", "--max-examples=10", "--phases=coverage,fuzzing",
+        "--request-timeout=60", "--suppress-health-check=all", "--checks=all",
+        "--exclude-checks=positive_data_acceptance",  # a schema cannot say which cursors and handlers exist
+    ]  # fmt: skip
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=800, check=False)
+    assert done.returncode == 0, done.stdout[-10000:] + done.stderr
+    assert f"Tested: {len(OPERATIONS)}" in done.stdout
