@@ -32,6 +32,19 @@ def test_the_same_value_sealed_again_is_the_same(db):
         assert not same(one, other) and not same(other, one), other
 
 
+def test_signals_whose_ids_contain_slashes_are_encrypted_again(db):
+    for task, signal in (("a/b", "c"), ("a", "b/c"), ("a~1b", "c")):
+        db.sql("INSERT INTO @schema@.agent_tasks (tenant_id, task_id) VALUES ('t', %s)", task)
+        db.sql("INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, payload, created_at) "
+               "VALUES ('t', %s, %s, 'go', %s, now())", task, signal, Jsonb(sealed("p", "x")))
+    after = None
+    for _ in range(3):
+        [row] = page(db, "signal", after, limit=1)
+        replace(db, "signal", (row.id, row.mark, sealed("p", "x", key="k2")))
+        after = row.id
+    assert [row.payload for row in db.sql("SELECT payload FROM @schema@.signals")] == [sealed("p", "x", key="k2")] * 3
+
+
 def test_a_fact_that_is_told_again_is_one_fact(db):
     _, [one, two] = planned(db, "a", "b")
     sent(db, one)

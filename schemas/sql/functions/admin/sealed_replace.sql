@@ -69,13 +69,13 @@ BEGIN
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'signal' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.signals s
-             ON s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = split_part(u.id, '/', 2)
-            AND s.signal_id = split_part(u.id, '/', 3)
+             ON s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
+            AND s.signal_id = @schema@.id_part(u.id, 3)
         ORDER BY s.tenant_id, s.task_id, s.signal_id FOR NO KEY UPDATE OF s;
         WITH done AS (
             UPDATE @schema@.signals s SET payload = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
-            WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = split_part(u.id, '/', 2)
-              AND s.signal_id = split_part(u.id, '/', 3) AND md5(s.payload::text) = u.mark RETURNING u.id)
+            WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
+              AND s.signal_id = @schema@.id_part(u.id, 3) AND md5(s.payload::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'journal' THEN
         WITH done AS (

@@ -91,11 +91,11 @@ BEGIN
             FROM @schema@.operation_evidence e WHERE p_after IS NULL OR e.evidence_id > p_after::bigint
             ORDER BY e.evidence_id LIMIT p_limit;
     WHEN 'signal' THEN
-        RETURN QUERY SELECT concat_ws('/', s.tenant_id, s.task_id, s.signal_id),
+        RETURN QUERY SELECT concat_ws('/', s.tenant_id, @schema@.escape_id(s.task_id), @schema@.escape_id(s.signal_id)),
                             'signal/' || s.tenant_id || '/' || s.signal_id, s.payload
             FROM @schema@.signals s
             WHERE p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
-                  > (split_part(p_after, '/', 1), split_part(p_after, '/', 2), split_part(p_after, '/', 3))
+                  > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2), @schema@.id_part(p_after, 3))
             ORDER BY s.tenant_id, s.task_id, s.signal_id LIMIT p_limit;
     WHEN 'journal' THEN
         RETURN QUERY SELECT j.run_id || '/' || j.revision, 'run/' || j.run_id || '/journal', j.entries FROM @schema@.run_journal j
@@ -142,3 +142,12 @@ BEGIN
     CROSS JOIN LATERAL unnest(@schema@.keys_of(v.value)) AS k(name)
     GROUP BY 1, 2 ORDER BY 1, 2;
 END $$;
+
+-- Task and signal IDs may contain the '/' that separates the parts of a row's id.
+CREATE OR REPLACE FUNCTION @schema@.escape_id(p_part text) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN replace(replace(p_part, '~', '~0'), '/', '~1');
+
+CREATE OR REPLACE FUNCTION @schema@.id_part(p_id text, p_n integer) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN replace(replace(split_part(p_id, '/', p_n), '~1', '/'), '~0', '~');
