@@ -17,6 +17,7 @@ METRIC(COUNTER, SPANS, "holdfast_spans_total", "outcome", "Trace spans: exported
 
 /* Records */
 METRIC(COUNTER, RECORDS, "holdfast_records_total", "topic", "Kafka records read.")
+METRIC(COUNTER, SOURCE_SKIPPED, "holdfast_source_skipped_total", "topic", "Tombstones and events that no source selected.")
 METRIC(COUNTER, SUBMIT, "holdfast_submit_total", "outcome", "Submissions by outcome.")
 METRIC(COUNTER, CONTROL, "holdfast_control_total", "verb,outcome", "Cancel, retry and signal requests by outcome.")
 METRIC(COUNTER, DEAD_LETTERS, "holdfast_dead_letters_total", "reason", "Records dead-lettered, by reason.")

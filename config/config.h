@@ -52,6 +52,8 @@ struct config {
     size_t n_kafka;
     const struct config_tool *tools;
     size_t n_tools;
+    const struct config_topic_source *sources; /* in the order of the file */
+    size_t n_sources;
     const struct config_handler *handlers; /* "plan" is always among them */
     size_t n_handlers;
     const struct config_key *keys; /* wiped by config_free */

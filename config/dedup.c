@@ -14,7 +14,7 @@ static struct span next_topic(const char **at)
     return topic;
 }
 
-static bool lists_topic(const char *list, struct span topic)
+bool config_lists_topic(const char *list, struct span topic)
 {
     for (struct span name = next_topic(&list); name.n > 0; name = next_topic(&list))
         if (span_eq(name, topic))
@@ -24,7 +24,7 @@ static bool lists_topic(const char *list, struct span topic)
 
 bool config_dedups_topic(const struct config *cfg, struct span topic)
 {
-    return lists_topic(cfg->ingest.dedup_topics, topic);
+    return config_lists_topic(cfg->ingest.dedup_topics, topic);
 }
 
 /* A misspelled topic would silently leave deduplication off. */
@@ -35,7 +35,7 @@ void config_check_dedup(struct loading *l)
     if (strchr(list, '=') != NULL)
         config_error(l, "ingest", "dedup_topics takes topic names separated by commas");
     for (struct span name = next_topic(&list); name.n > 0; name = next_topic(&list))
-        if (!span_eq_text(name, tasks) && !lists_topic(l->cfg->ingest.tenants, name))
+        if (!span_eq_text(name, tasks) && !config_lists_topic(l->cfg->ingest.tenants, name))
             config_error(l, "ingest",
                          "dedup_topics: \"%.*s\" is neither %s nor a topic in ingest.tenants",
                          SPAN_ARG(name), tasks);

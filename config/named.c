@@ -177,6 +177,19 @@ static void apply_handlers(struct loading *l, const char **names)
     l->cfg->n_handlers = n;
 }
 
+static void apply_sources(struct loading *l, const char **names)
+{
+    size_t n = collect_names(l, "source", names);
+    struct config_topic_source *sources = arena_array(l->arena, n + 1, sizeof(*sources));
+    for (size_t i = 0; i < n; i++) {
+        sources[i].name = names[i];
+        apply(l, "source", names[i], &sources[i]);
+    }
+    config_check_sources(l, sources, n);
+    l->cfg->sources = sources;
+    l->cfg->n_sources = n;
+}
+
 static void apply_keys(struct loading *l, const char **names)
 {
     size_t n = collect_names(l, "key", names);
@@ -192,6 +205,7 @@ static void apply_keys(struct loading *l, const char **names)
 void config_apply_named(struct loading *l)
 {
     const char **names = arena_array(l->arena, l->cfg->origins->n + 1, sizeof(*names));
+    apply_sources(l, names);
     apply_tools(l, names);
     apply_handlers(l, names);
     apply_keys(l, names);

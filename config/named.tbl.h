@@ -138,5 +138,16 @@ NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_wait
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas: not shown to people")
 
+NAMED(source, topic, TEXT, "", 0, 0, "", REQUIRED, "Full name of an existing topic whose events become tasks; see [SOURCES.md](SOURCES.md)")
+NAMED(source, handler, TEXT, "", 0, 0, "", REQUIRED, "The handler that receives each event as its input")
+NAMED(source, task_id, TEXT, "position", 0, 0, "", 0, "Where to find the task ID: a JSON pointer, key, key:/POINTER, header:NAME or position")
+NAMED(source, task_id_prefix, TEXT, "", 0, 0, "", 0, "Text to put before each task ID")
+NAMED(source, dedup_key, TEXT, "", 0, 0, "", 0, "Where to find the deduplication key, written like task_id. Empty: each task ID runs once")
+NAMED(source, filter, TEXT, "", 0, 0, "", 0, "Where to find the value that must equal filter_value, written like task_id. Empty: every event is selected")
+NAMED(source, filter_value, TEXT, "", 0, 0, "", 0, "The value that selects an event, compared as text")
+NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. Empty: start at the oldest event")
+NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
+NAMED(source, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails")
+
 NAMED(key, env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the key: 32 bytes in base64 or hexadecimal")
 NAMED(key, file, TEXT, "", 0, 0, "", 0, "File that holds the key: 32 bytes in base64 or hexadecimal")

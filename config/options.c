@@ -26,7 +26,9 @@ const size_t n_config_options = COUNT_OF(config_options);
 
 const struct option config_named[] = {
 #define NAMED(section, name, ...) ROW(struct config_##section, name, section, name, __VA_ARGS__)
+#define config_source config_topic_source /* struct config_source is the input of config_load */
 #include "config/named.tbl.h"
+#undef config_source
 #undef NAMED
 };
 const size_t n_config_named = COUNT_OF(config_named);

@@ -67,6 +67,8 @@ OPTION(ingest, tenants, TEXT, "", 0, 0, "", 0,
 OPTION(ingest, dedup_topics, TEXT, "", 0, 0, "", 0,
        "Full names of topics, separated by commas, on which a submission is a duplicate if its task_id already has a run. "
        "A record's dedup field overrides this")
+OPTION(ingest, ignore_unknown_fields, BOOL, "false", 0, 0, "", 0,
+       "Ignore unknown top-level fields of a task record instead of rejecting it. Misspelled fields are then ignored too")
 OPTION(ingest, group, TEXT, "holdfast-pods", 0, 0, "", 0, "Consumer group of the pods")
 
 OPTION(sweep, enabled, BOOL, "true", 0, 0, "", 0, "Allow this pod to run the sweep, which expires leases and fires timers. One pod runs it at a time")

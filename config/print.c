@@ -90,6 +90,8 @@ void config_print(const struct config *cfg, struct text *t)
         if (strcmp(s->section, "kafka") == 0 && config_setting(cfg, "kafka", s->name) == s)
             add_line(t, s->name, span_of(s->value), names_a_secret(s->name), s->origin);
     }
+    for (size_t i = 0; i < cfg->n_sources; i++)
+        print_named(cfg, t, "source", cfg->sources[i].name, &cfg->sources[i]);
     for (size_t i = 0; i < cfg->n_tools; i++)
         print_named(cfg, t, "tool", cfg->tools[i].name, &cfg->tools[i]);
     for (size_t i = 0; i < cfg->n_handlers; i++)
@@ -106,6 +108,8 @@ void config_print_given(const struct config *cfg, struct text *t)
         const struct setting *s = &all->settings[i];
         if (strncmp(s->section, "tool.", 5) == 0 || strncmp(s->section, "handler.", 8) == 0 ||
             config_setting(cfg, s->section, s->name) != s)
+            continue;
+        if (config_is_named(s->section, "source")) /* its handler is left out */
             continue;
         if (strcmp(section, s->section) != 0)
             text_addf(t, "[%s]\n", s->section);

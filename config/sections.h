@@ -63,7 +63,19 @@ struct config_ingest {
     const char *control_topic;
     const char *tenants;
     const char *dedup_topics;
+    bool ignore_unknown_fields;
     const char *group;
+};
+
+/* [source.NAME] */
+struct config_topic_source {
+    const char *name;
+    const char *topic, *handler, *tenant;
+    const char *task_id, *task_id_prefix, *dedup_key;
+    const char *filter, *filter_value;
+    const char *start_time;
+    int64_t start_ms; /* start_time as Unix time; 0 if it is not set */
+    int64_t max_attempts;
 };
 
 struct config_sweep {

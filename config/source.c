@@ -251,7 +251,10 @@ void config_read_set(struct loading *l, const char *set)
     char *key =
         equals ? arena_dup_text(l->arena, (struct span){set, (size_t)(equals - set)}) : NULL;
     char *dot = key ? strchr(key, '.') : NULL;
-    if (dot && (strncmp(key, "tool.", 5) == 0 || strncmp(key, "handler.", 8) == 0))
+    bool named = false;
+    for (size_t i = 0; dot && i < n_config_named; i++)
+        named |= config_is_named(key, config_named[i].section);
+    if (named)
         dot = strchr(dot + 1, '.');
     if (dot == NULL || dot[1] == '\0') {
         config_error(l, "--set", "\"%s\" is not section.name=value", set);

@@ -12,6 +12,7 @@
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/intent.h"
+#include "schemas/messages/source.h"
 
 enum {
     POLL_MS = 50,
@@ -72,6 +73,15 @@ struct span tenant_of(const struct config *cfg, struct span topic)
     return SPAN_NULL;
 }
 
+static void add_topic(const char *topics[INGEST_TOPICS_MAX], size_t *n, const char *topic)
+{
+    for (size_t i = 0; i < *n; i++)
+        if (strcmp(topics[i], topic) == 0)
+            return;
+    if (*n < INGEST_TOPICS_MAX)
+        topics[(*n)++] = topic;
+}
+
 size_t ingest_topics(const struct config *cfg, const char *ret[INGEST_TOPICS_MAX],
                      struct arena *arena)
 {
@@ -81,13 +91,10 @@ size_t ingest_topics(const struct config *cfg, const char *ret[INGEST_TOPICS_MAX
     ret[n++] = arena_printf(arena, "%stasks", cfg->topics.prefix);
     if (cfg->ingest.control_topic[0] != '\0')
         ret[n++] = cfg->ingest.control_topic;
-    while (n < INGEST_TOPICS_MAX && next_tenant(&at, &name, &tenant)) {
-        bool again = false;
-        for (size_t i = 0; i < n && !again; i++)
-            again = span_eq_text(name, ret[i]);
-        if (!again)
-            ret[n++] = arena_dup_text(arena, name);
-    }
+    for (size_t i = 0; i < cfg->n_sources; i++)
+        add_topic(ret, &n, cfg->sources[i].topic);
+    while (next_tenant(&at, &name, &tenant))
+        add_topic(ret, &n, arena_dup_text(arena, name));
     return n;
 }
 
@@ -114,11 +121,20 @@ static void take(struct ingest *in, struct broker_record *raw)
     struct pool *p = in->pool;
     struct task_record *r = record_new(raw);
     struct raw_record bytes = record_raw(raw, span_of(in->cluster), r->arena);
-    struct message_limits limits = {.tenant = tenant_of(p->cfg, bytes.topic)};
+    struct message_limits limits = {.tenant = tenant_of(p->cfg, bytes.topic),
+                                    .ignore_unknown_fields = p->cfg->ingest.ignore_unknown_fields};
     struct reject reject;
     r->origin = bytes;
     metric_add(METRIC_RECORDS, LABELS(raw->topic), 1);
-    bool fine = message_decode(&bytes, &limits, r->arena, &r->message, &reject);
+    enum source_result mapped = source_decode(p->cfg, &bytes, r->arena, &r->message, &reject);
+    if (mapped == SOURCE_SKIPPED) {
+        metric_add(METRIC_SOURCE_SKIPPED, LABELS(raw->topic), 1);
+        record_done(r);
+        return;
+    }
+    bool fine = mapped == SOURCE_NONE
+                    ? message_decode(&bytes, &limits, r->arena, &r->message, &reject)
+                    : mapped == SOURCE_ACCEPTED;
     record_count(r, &p->record_bytes);
     if (fine) {
         check_topic(p, r);

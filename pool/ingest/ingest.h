@@ -5,7 +5,7 @@
 #include "base/arena.h"
 #include "config/config.h"
 
-enum { INGEST_TOPICS_MAX = 256 };
+enum { INGEST_TOPICS_MAX = 512 };
 
 /* Lists the tasks, control and tenant topics and returns their number. The names belong to `cfg` or
  * `arena`. Thread: any. */

@@ -621,7 +621,9 @@ struct span json_build(struct json_builder *b, const struct json_node *root)
 {
     yyjson_alc alc = doc_of(b)->alc;
     size_t n = 0;
-    char *text = yyjson_mut_val_write_opts(mut(root), YYJSON_WRITE_NOFLAG, &alc, &n, NULL);
+    /* A command-line argument may not be UTF-8; the decoder then reports it. */
+    const yyjson_write_flag flags = YYJSON_WRITE_ALLOW_INVALID_UNICODE;
+    char *text = yyjson_mut_val_write_opts(mut(root), flags, &alc, &n, NULL);
     return written(text, n);
 }
 

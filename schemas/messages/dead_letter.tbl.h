@@ -3,8 +3,8 @@
 DEAD_LETTER(INVALID, "invalid", "tasks, completions",
             "the request or completion is malformed; the detail says where")
 DEAD_LETTER(MISSING, "missing", "tasks, intents, completions",
-            "there is no such task, run or operation; of a cancel or signal: nor did its task come "
-            "within control_grace")
+            "the task, run or operation does not exist; a cancel or signal first waits "
+            "control_grace for its task")
 DEAD_LETTER(RUN_MISMATCH, "run_mismatch", "tasks", "the named run is not the task's run")
 DEAD_LETTER(REQUEST_CONFLICT, "request_conflict", "tasks",
             "its request_id (or signal_id) was used before, with another content")

@@ -2,10 +2,10 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
 #include "schemas/codec/canon.h"
-#include "schemas/codec/msgpack.h"
+#include "schemas/codec/rfc3339.h"
+#include "schemas/messages/envelope_int.h"
 #include "schemas/messages/message_int.h"
 
 static const char *const type_words[] = {[MESSAGE_SUBMIT] = "submit",
@@ -32,68 +32,10 @@ bool message_refuse(struct reject *ret, struct arena *arena, enum reject_reason 
     return false;
 }
 
-static bool refuse_json(struct reject *ret, const struct json_error *error)
-{
-    CHECK(reject_from_word(error->reason, &ret->reason)); /* both come out of one table */
-    ret->place = error->place;
-    ret->detail = error->detail;
-    return false;
-}
-
 /* ---- headers ---- */
 
-/* The last of a name counts, as in Kafka's own clients. */
-static struct span header(const struct raw_record *record, const char *name)
-{
-    for (size_t i = record->n_headers; i > 0; i--) {
-        const struct raw_header *h = &record->headers[i - 1];
-        if (h->name.n == strlen(name) && strncasecmp(h->name.p, name, h->name.n) == 0)
-            return h->value;
-    }
-    return SPAN_NULL;
-}
-
-static struct span trimmed(struct span s)
-{
-    while (s.n > 0 && (s.p[0] == ' ' || s.p[0] == '\t'))
-        s.p++, s.n--;
-    while (s.n > 0 && (s.p[s.n - 1] == ' ' || s.p[s.n - 1] == '\t'))
-        s.n--;
-    return s;
-}
-
-static bool same_word(struct span s, const char *word)
-{
-    return s.n == strlen(word) && strncasecmp(s.p, word, s.n) == 0;
-}
-
-enum content { CONTENT_JSON, CONTENT_MSGPACK, CONTENT_SNIFF, CONTENT_OTHER };
-
-static enum content content_of(struct span content_type)
-{
-    if (trimmed(content_type).n == 0)
-        return CONTENT_SNIFF;
-    const char *semicolon = memchr(content_type.p, ';', content_type.n);
-    struct span media = content_type, parameter = SPAN_LIT("");
-    if (semicolon != NULL) {
-        media.n = (size_t)(semicolon - content_type.p);
-        parameter = (struct span){semicolon + 1, content_type.n - media.n - 1};
-    }
-    media = trimmed(media);
-    parameter = trimmed(parameter);
-    bool utf8 = parameter.n == 0 || same_word(parameter, "charset=utf-8") ||
-                same_word(parameter, "charset=\"utf-8\"");
-    if (same_word(media, "application/json") && utf8)
-        return CONTENT_JSON;
-    if (parameter.n == 0 &&
-        (same_word(media, "application/msgpack") || same_word(media, "application/vnd.msgpack") ||
-         same_word(media, "application/x-msgpack")))
-        return CONTENT_MSGPACK;
-    return CONTENT_OTHER;
-}
-
 /* Printable ASCII only: header bytes go into a sentence that is logged. */
-static const char *shown(struct span s, struct arena *arena)
+const char *message_shown(struct span s, struct arena *arena)
 {
     char *text = arena_dup_text(arena, (struct span){s.p, s.n < 80 ? s.n : 80});
     for (char *c = text; *c != '\0'; c++)
@@ -141,9 +83,15 @@ static bool printable(struct span s)
     return true;
 }
 
-static void read_trace(const struct raw_record *record, struct arena *arena, struct message *m)
+static void read_trace(const struct raw_record *record, const struct json_value *cloud_event,
+                       struct arena *arena, struct message *m)
 {
-    struct span parent = header(record, "traceparent"), state = header(record, "tracestate");
+    struct span parent = record_header(record, "traceparent");
+    struct span state = record_header(record, "tracestate");
+    if (parent.p == NULL) {
+        parent = json_text(json_get(cloud_event, "traceparent"));
+        state = json_text(json_get(cloud_event, "tracestate"));
+    }
     if (parent.p == NULL || !traceparent_valid(parent) || !printable(parent))
         return;
     m->traceparent = arena_dup(arena, parent);
@@ -153,17 +101,24 @@ static void read_trace(const struct raw_record *record, struct arena *arena, str
 
 /* ---- identity: what a refused record can still be recorded and answered by ---- */
 
-static void read_origin(const struct raw_record *record, struct arena *arena, struct message *m)
+static struct span position_of(const struct raw_record *record, struct arena *arena)
 {
-    m->source = span_of(arena_printf(arena, "%.*s/%d/%lld/%lld", SPAN_ARG(record->topic),
-                                     (int)record->partition, (long long)record->offset,
-                                     (long long)record->timestamp_ms));
+    return span_of(arena_printf(arena, "%.*s/%d/%lld/%lld", SPAN_ARG(record->topic),
+                                (int)record->partition, (long long)record->offset,
+                                (long long)record->timestamp_ms));
+}
+
+struct span message_position_id(const struct raw_record *record, struct arena *arena)
+{
+    struct span position = position_of(record, arena);
+    return position.n <= 128 ? position : digest_span(position, arena);
 }
 
 static void make_request_key(const struct raw_record *record, struct arena *arena,
                              struct message *m)
 {
     struct span own = m->type == MESSAGE_SIGNAL ? m->signal_id : m->request_id;
+    m->source = position_of(record, arena);
     m->own_key = own.p != NULL;
     const char *key = m->own_key ? arena_printf(arena, "r:%.*s", SPAN_ARG(own))
                                  : arena_printf(arena, "kafka:%.*s/%.*s", SPAN_ARG(record->cluster),
@@ -171,10 +126,9 @@ static void make_request_key(const struct raw_record *record, struct arena *aren
     m->request_key = span_of(key);
 }
 
-static struct span readable_identifier(const struct json_value *root, const char *name, size_t max)
+static bool is_unset(const struct json_value *root, const char *name)
 {
-    struct span text = json_text(json_get(root, name));
-    return identifier_valid(text, max) ? text : SPAN_NULL;
+    return message_field_unset(message_field(span_of(name)), json_get(root, name));
 }
 
 /* Fills the identity of a refused record as far as it can be read; false: not enough to record it.
@@ -182,17 +136,18 @@ static struct span readable_identifier(const struct json_value *root, const char
 static bool salvage(const struct json_value *root, const struct raw_record *record,
                     const struct message_limits *limits, struct arena *arena, struct message *m)
 {
-    struct message found = {.type = m->type, .source = m->source};
-    found.task_id = readable_identifier(root, "task_id", MESSAGE_MAX_TASK);
-    found.tenant_id = readable_identifier(root, "tenant_id", MESSAGE_MAX_TENANT);
+    static const char *const names[] = {"task_id", "tenant_id", "request_id", "signal_id"};
+    struct message found = {.type = m->type};
+    struct reject ignored;
+    for (size_t i = 0; i < COUNT_OF(names); i++)
+        (void)!message_read_field(message_field(span_of(names[i])), json_get(root, names[i]), arena,
+                                  &found, &ignored);
     if (limits->tenant.p != NULL)
         found.tenant_id = arena_dup(
             arena,
             limits->tenant); /* an event of somebody else's tenant must not come from this topic */
-    else if (json_get(root, "tenant_id") == NULL)
+    else if (is_unset(root, "tenant_id"))
         found.tenant_id = SPAN_LIT("default");
-    found.request_id = readable_identifier(root, "request_id", MESSAGE_MAX_REQUEST);
-    found.signal_id = readable_identifier(root, "signal_id", MESSAGE_MAX_REQUEST);
     make_request_key(record, arena, &found);
     found.digest = digest_span(record->value, arena);
     *m = found;
@@ -201,47 +156,27 @@ static bool salvage(const struct json_value *root, const struct raw_record *reco
 
 /* ---- decode ---- */
 
-static bool read_value(const struct raw_record *record, const struct message_limits *limits,
-                       struct arena *arena, const struct json_value **ret_root,
-                       struct reject *ret_reject)
+static bool check_object(const struct envelope *e, struct arena *arena, struct reject *ret_reject)
 {
-    struct json_limits json_limits = {.max_bytes = limits->max_bytes > 0 ? limits->max_bytes
-                                                                         : MESSAGE_MAX_BYTES};
-    struct json_error error;
-    struct span type = header(record, "content-type"), coding = header(record, "content-encoding");
-    if (record->value.p == NULL || record->value.n == 0)
-        return message_refuse(ret_reject, arena, REJECT_EMPTY, SPAN_LIT(""),
-                              "the record has no value");
-    if (trimmed(coding).n > 0 && !same_word(trimmed(coding), "identity"))
-        return message_refuse(
-            ret_reject, arena, REJECT_CONTENT_TYPE, SPAN_LIT("header content-encoding"),
-            "content-encoding \"%s\" is not supported; let the Kafka client compress",
-            shown(coding, arena));
-    enum content content = content_of(type);
-    if (content == CONTENT_OTHER)
-        return message_refuse(
-            ret_reject, arena, REJECT_CONTENT_TYPE, SPAN_LIT("header content-type"),
-            "content-type \"%s\" is not supported; use application/json or application/msgpack",
-            shown(type, arena));
-    if (content == CONTENT_SNIFF)
-        content = msgpack_is_map(record->value) ? CONTENT_MSGPACK : CONTENT_JSON;
-    bool sound = content == CONTENT_MSGPACK
-                     ? msgpack_parse(record->value, &json_limits, arena, ret_root, &error)
-                     : json_parse(record->value, &json_limits, arena, ret_root, &error);
-    if (!sound)
-        return refuse_json(ret_reject, &error);
-    if (!json_is(*ret_root, JSON_OBJECT))
-        return message_refuse(ret_reject, arena, REJECT_WRONG_TYPE, SPAN_LIT(""),
-                              "a record must be an object, not %s",
-                              json_kind_name(json_kind(*ret_root)));
-    return true;
+    return json_is(e->value, JSON_OBJECT) ||
+           message_refuse(ret_reject, arena, REJECT_WRONG_TYPE, SPAN_LIT(""),
+                          "%s must be an object, not %s",
+                          e->cloud_event != NULL ? "a CloudEvent's data" : "a record",
+                          json_kind_name(json_kind(e->value)));
+}
+
+static const char *source_advice(const struct json_value *root)
+{
+    return json_get(root, "handler") || json_get(root, "task_id") || json_get(root, "run_id")
+               ? ""
+               : "; to run a handler for business events, map their topic with [source.NAME]";
 }
 
 static bool read_type(const struct json_value *root, struct arena *arena, enum message_type *ret,
                       struct reject *ret_reject)
 {
     const struct json_value *v = json_get(root, "type");
-    if (v == NULL)
+    if (is_unset(root, "type"))
         return true; /* a submission */
     struct span word = json_text(v);
     if (word.p == NULL)
@@ -256,40 +191,48 @@ static bool read_type(const struct json_value *root, struct arena *arena, enum m
     const char *near = nearest_word(word, type_words);
     return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/type"),
                           "\"type\" must be submit, cancel, retry or signal%s%s%s",
-                          near ? "; did you mean \"" : "", near ? near : "", near ? "\"?" : "");
+                          near ? "; did you mean \"" : "", near ? near : "",
+                          near ? "\"?" : source_advice(root));
 }
 
-static bool refuse_field(struct span name, const struct field *known, enum message_type type,
+static bool refuse_field(const struct json_value *root, struct span name, enum message_type type,
                          struct arena *arena, struct reject *ret_reject)
 {
-    struct span place = json_pointer_append(SPAN_LIT(""), name, arena);
-    const char *record = type == MESSAGE_SUBMIT ? "submission" : message_type_word(type);
-    if (known != NULL)
-        return message_refuse(ret_reject, arena, REJECT_UNKNOWN_FIELD, place,
-                              "a %s has no field \"%s\"", record, known->name);
-    const char *near = message_nearest_field(name, type);
-    return message_refuse(ret_reject, arena, REJECT_UNKNOWN_FIELD, place,
-                          "a %s has no field \"%s\"%s%s%s", record, shown(name, arena),
-                          near ? "; did you mean \"" : "", near ? near : "", near ? "\"?" : "");
+    const char *advice = source_advice(root);
+    if (*advice == '\0' && message_field(name) == NULL) {
+        const char *near = message_nearest_field(name, type);
+        advice = near != NULL ? arena_printf(arena, "; did you mean \"%s\"?", near)
+                              : "; remove it or set ingest.ignore_unknown_fields";
+    }
+    return message_refuse(ret_reject, arena, REJECT_UNKNOWN_FIELD,
+                          json_pointer_append(SPAN_LIT(""), name, arena),
+                          "a %s has no field \"%s\"%s",
+                          type == MESSAGE_SUBMIT ? "submission" : message_type_word(type),
+                          message_shown(name, arena), advice);
 }
 
-static bool read_fields(const struct json_value *root, struct arena *arena, struct message *m,
-                        struct reject *ret_reject)
+static bool read_fields(const struct json_value *root, const struct message_limits *limits,
+                        struct arena *arena, struct message *m, struct reject *ret_reject)
 {
     struct json_iter it = json_iter(root);
     while (json_next(&it)) {
         const struct field *field = message_field(it.key);
-        if (field == NULL || !(field->in & (1u << m->type)))
-            return refuse_field(it.key, field, m->type, arena, ret_reject);
-        if (!message_read_field(field, it.value, arena, m, ret_reject))
+        bool applies = field != NULL && (field->in & (1u << m->type));
+        bool is_payload = applies && field->kind == FIELD_JSON; /* where "" and null are values */
+        if (field != NULL && !is_payload && message_field_unset(field, it.value))
+            continue;
+        if (!applies && !limits->ignore_unknown_fields)
+            return refuse_field(root, it.key, m->type, arena, ret_reject);
+        if (applies && !message_read_field(field, it.value, arena, m, ret_reject))
             return false;
     }
     for (size_t i = 0; i < message_field_count; i++) {
         const struct field *field = &message_fields[i];
-        if (field->required & (1u << m->type) && json_get(root, field->name) == NULL)
+        if (field->required & (1u << m->type) && is_unset(root, field->name))
             return message_refuse(ret_reject, arena, REJECT_MISSING_FIELD,
                                   json_pointer_append(SPAN_LIT(""), span_of(field->name), arena),
-                                  "the field \"%s\" is missing", field->name);
+                                  "the field \"%s\" is missing or empty%s", field->name,
+                                  source_advice(root));
     }
     return true;
 }
@@ -315,6 +258,9 @@ static bool check_together(const struct message_limits *limits, struct arena *ar
         return message_refuse(ret_reject, arena, REJECT_MISSING_FIELD, SPAN_LIT("/task_id"),
                               "a %s names a task (\"task_id\") or a run (\"run_id\")",
                               message_type_word(m->type));
+    if (m->concurrency_limit != 0 && m->concurrency_key.p == NULL)
+        return message_refuse(ret_reject, arena, REJECT_MISSING_FIELD, SPAN_LIT("/concurrency_key"),
+                              "\"concurrency_limit\" needs \"concurrency_key\"");
     if (m->fresh && m->resume)
         return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/resume"),
                               "\"resume\" and \"fresh\" cannot be combined");
@@ -330,6 +276,12 @@ static bool check_together(const struct message_limits *limits, struct arena *ar
     if (m->tenant_id.p == NULL)
         m->tenant_id =
             limits->tenant.p != NULL ? arena_dup(arena, limits->tenant) : SPAN_LIT("default");
+    return true;
+}
+
+void message_complete(const struct raw_record *record, const struct json_value *cloud_event,
+                      struct arena *arena, struct message *m)
+{
     if (m->type == MESSAGE_SUBMIT && m->input.p == NULL) {
         m->input = SPAN_LIT("{}");
         struct json_builder *b = json_builder_new(arena);
@@ -337,49 +289,65 @@ static bool check_together(const struct message_limits *limits, struct arena *ar
     }
     if (m->type == MESSAGE_SUBMIT && m->labels.p == NULL)
         m->labels = SPAN_LIT("{}");
-    return true;
-}
-
-struct span message_record(const struct message *m, struct arena *arena)
-{
-    return message_canonical(m, false, arena);
-}
-
-static bool decode(const struct raw_record *record, const struct message_limits *limits,
-                   struct arena *arena, const struct json_value **ret_root, struct message *m,
-                   struct reject *ret_reject)
-{
-    if (!read_value(record, limits, arena, ret_root, ret_reject) ||
-        !read_type(*ret_root, arena, &m->type, ret_reject) ||
-        !read_fields(*ret_root, arena, m, ret_reject) || !check_dedup(m, arena, ret_reject) ||
-        !check_together(limits, arena, m, ret_reject))
-        return false;
     make_request_key(record, arena, m);
-    read_trace(record, arena, m);
+    read_trace(record, cloud_event, arena, m);
     if (m->type != MESSAGE_SUBMIT)
         m->record = message_record(m, arena);
     struct span content = canon_by_value(message_canonical(m, true, arena), arena);
     struct span rounded = canon_rounded(content, arena);
     m->digest = digest_span(content, arena);
     m->legacy_digest = span_is_null(rounded) ? SPAN_NULL : digest_span(rounded, arena);
+    if (m->type == MESSAGE_SIGNAL && !m->own_key)
+        m->signal_id = message_position_id(record, arena);
+}
+
+struct span message_record(const struct message *m, struct arena *arena)
+{
+    return m->record.p != NULL ? m->record : message_canonical(m, false, arena);
+}
+
+/* Release 0.1.0 took Go's zero time literally, so it is part of the digests stored then. */
+static void digest_zero_times(const struct json_value *root, struct arena *arena, struct message *m)
+{
+    struct message old = *m;
+    old.has_not_before |= rfc3339_parse(json_text(json_get(root, "not_before")), &old.not_before_us);
+    old.has_deadline |= rfc3339_parse(json_text(json_get(root, "deadline")), &old.deadline_us);
+    if (old.has_not_before == m->has_not_before && old.has_deadline == m->has_deadline)
+        return;
+    struct span content = message_canonical(&old, true, arena);
+    struct span rounded = canon_rounded(content, arena);
+    m->legacy_digest = digest_canonical(span_is_null(rounded) ? content : rounded, arena);
+}
+
+static bool decode(const struct raw_record *record, const struct message_limits *limits,
+                   struct arena *arena, struct envelope *e, struct message *m,
+                   struct reject *ret_reject)
+{
+    size_t max_bytes = limits->max_bytes > 0 ? limits->max_bytes : MESSAGE_MAX_BYTES;
+    if (!envelope_open(record, max_bytes, arena, e, ret_reject) ||
+        !check_object(e, arena, ret_reject) || !read_type(e->value, arena, &m->type, ret_reject) ||
+        !read_fields(e->value, limits, arena, m, ret_reject) ||
+        !check_dedup(m, arena, ret_reject) || !check_together(limits, arena, m, ret_reject))
+        return false;
+    message_complete(record, e->cloud_event, arena, m);
+    digest_zero_times(e->value, arena, m);
     return true;
 }
 
 bool message_decode(const struct raw_record *record, const struct message_limits *limits,
                     struct arena *arena, struct message *ret, struct reject *ret_reject)
 {
-    static const struct message_limits none = {0, {NULL, 0}};
-    const struct json_value *root = NULL;
+    static const struct message_limits none = {0};
+    struct envelope envelope;
     if (limits == NULL)
         limits = &none;
     *ret = (struct message){.type = MESSAGE_SUBMIT, .max_attempts = MESSAGE_DEFAULT_ATTEMPTS};
     *ret_reject = (struct reject){0};
-    read_origin(record, arena, ret);
-    if (decode(record, limits, arena, &root, ret, ret_reject))
+    if (decode(record, limits, arena, &envelope, ret, ret_reject))
         return true;
     bool ambiguous = ret_reject->reason == REJECT_DUPLICATE_KEY &&
                      (span_eq_text(ret_reject->place, "/task_id") ||
                       span_eq_text(ret_reject->place, "/tenant_id"));
-    ret_reject->has_task = salvage(root, record, limits, arena, ret) && !ambiguous;
+    ret_reject->has_task = salvage(envelope.value, record, limits, arena, ret) && !ambiguous;
     return false;
 }

@@ -39,6 +39,7 @@ struct raw_record {
 struct message_limits {
     size_t max_bytes;   /* of a record's value; 0: MESSAGE_MAX_BYTES */
     struct span tenant; /* what configuration maps the topic to; null span: the record says it */
+    bool ignore_unknown_fields;
 };
 
 #define MESSAGE_MAX_BYTES 900000
@@ -52,11 +53,12 @@ struct message_limits {
 #define MESSAGE_MAX_BY 200
 #define MESSAGE_MAX_REASON 1000
 #define MESSAGE_MAX_LABELS 32
-#define MESSAGE_MAX_LABEL_KEY 64
+#define MESSAGE_MAX_LABEL_KEY 320 /* Kubernetes allows 317 */
 #define MESSAGE_MAX_LABEL_VALUE 256
 #define MESSAGE_MIN_PRIORITY (-1000)
 #define MESSAGE_MAX_PRIORITY 1000
 #define MESSAGE_MAX_ATTEMPTS 1000
+#define MESSAGE_MAX_CONCURRENCY 1000000
 #define MESSAGE_DEFAULT_ATTEMPTS 3
 
 enum message_type { MESSAGE_SUBMIT, MESSAGE_CANCEL, MESSAGE_RETRY, MESSAGE_SIGNAL };
@@ -94,6 +96,8 @@ struct message {
     bool cancel_previous; /* on_active */
     struct span dedup;    /* "task_id" or "none"; the null span: the topic's default */
     struct span labels;   /* canonical JSON object of texts */
+    struct span concurrency_key;
+    int32_t concurrency_limit; /* 0: not given */
 
     /* submit and retry */
     bool allow_unsettled;
@@ -104,7 +108,7 @@ struct message {
     /* cancel and retry */
     struct span reason;
 
-    /* signal; its request key is "r:<signal_id>" */
+    /* signal; its request key is "r:<signal_id>". Without a signal_id, its position is both. */
     struct span signal_id;
     struct span name;
     struct span payload; /* canonical JSON; the null span: none */
@@ -150,5 +154,7 @@ struct span reject_json(const struct reject *reject, struct arena *arena);
 
 /* True: 1 to max characters out of A-Z a-z 0-9 _ . : - */
 bool identifier_valid(struct span text, size_t max);
+/* For task, request and signal IDs. True: 1 to max printable Unicode characters. */
+bool external_id_valid(struct span text, size_t max);
 
 #endif

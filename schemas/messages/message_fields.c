@@ -3,7 +3,8 @@
 
 #include "base/nearest.h"
 #include "schemas/codec/canon_int.h"
-#include "schemas/codec/rfc3339.h"
+#include "schemas/codec/timestamp.h"
+#include "schemas/messages/envelope_int.h"
 #include "schemas/messages/message_int.h"
 
 #define AT(member) offsetof(struct message, member)
@@ -13,7 +14,9 @@
 const struct field message_fields[] = {
     {"allow_unsettled", FIELD_BOOL, IN_SUBMIT | IN_RETRY, 0, false, AT(allow_unsettled), 0, 0, 0},
     {"by", FIELD_TEXT, IN_ALL, 0, true, AT(by), 0, 1, MESSAGE_MAX_BY},
-    {"concurrency_key", FIELD_FUTURE, IN_SUBMIT, 0, false, 0, 0, 0, 0},
+    {"concurrency_key", FIELD_ID, IN_SUBMIT, 0, false, AT(concurrency_key), 0, 1, MESSAGE_MAX_TASK},
+    {"concurrency_limit", FIELD_COUNT, IN_SUBMIT, 0, false, AT(concurrency_limit), 0, 1,
+     MESSAGE_MAX_CONCURRENCY},
     {"deadline", FIELD_TIME, IN_SUBMIT, 0, false, AT(deadline_us), AT(has_deadline), 0, 0},
     {"dedup", FIELD_TEXT, IN_SUBMIT, 0, false, AT(dedup), 0, 1, MESSAGE_MAX_HANDLER},
     {"fresh", FIELD_BOOL, IN_RETRY, 0, false, AT(fresh), 0, 0, 0},
@@ -32,14 +35,14 @@ const struct field message_fields[] = {
      MESSAGE_MAX_PRIORITY},
     {"reason", FIELD_TEXT, IN_SUBMIT | IN_CANCEL | IN_RETRY, 0, false, AT(reason), 0, 1,
      MESSAGE_MAX_REASON},
-    {"request_id", FIELD_IDENTIFIER, IN_SUBMIT | IN_CANCEL | IN_RETRY, 0, true, AT(request_id), 0,
+    {"request_id", FIELD_ID, IN_SUBMIT | IN_CANCEL | IN_RETRY, 0, true, AT(request_id), 0,
      1, MESSAGE_MAX_REQUEST},
     {"resume", FIELD_FLAG, IN_RETRY, 0, false, AT(resume), 0, 0, 0},
     {"run_id", FIELD_UUID, IN_CANCEL | IN_RETRY | IN_SIGNAL, 0, false, AT(run_id), AT(has_run), 0,
      0},
-    {"signal_id", FIELD_IDENTIFIER, IN_SIGNAL, IN_SIGNAL, false, AT(signal_id), 0, 1,
+    {"signal_id", FIELD_ID, IN_SIGNAL, 0, false, AT(signal_id), 0, 1,
      MESSAGE_MAX_REQUEST},
-    {"task_id", FIELD_IDENTIFIER, IN_ALL, IN_SUBMIT, false, AT(task_id), 0, 1, MESSAGE_MAX_TASK},
+    {"task_id", FIELD_ID, IN_ALL, IN_SUBMIT, false, AT(task_id), 0, 1, MESSAGE_MAX_TASK},
     {"tenant_id", FIELD_IDENTIFIER, IN_ALL, 0, false, AT(tenant_id), 0, 1, MESSAGE_MAX_TENANT},
     {"type", FIELD_TYPE, IN_ALL, 0, false, AT(type), 0, 0, 0},
 };
@@ -70,7 +73,7 @@ const char *message_nearest_field(struct span name, enum message_type type)
     struct span names[COUNT_OF(message_fields)];
     size_t n = 0;
     for (size_t i = 0; i < COUNT_OF(message_fields); i++)
-        if (message_fields[i].in & (1u << type) && message_fields[i].kind != FIELD_FUTURE)
+        if (message_fields[i].in & (1u << type))
             names[n++] = span_of(message_fields[i].name);
     return nearest_name(name, names, n).p;
 }
@@ -88,17 +91,29 @@ const char *nearest_word(struct span word, const char *const *words)
 
 /* ---- reading one field ---- */
 
-bool identifier_valid(struct span text, size_t max)
+bool message_field_unset(const struct field *field, const struct json_value *v)
 {
-    if (text.p == NULL || text.n < 1 || text.n > max)
-        return false;
-    for (size_t i = 0; i < text.n; i++) {
-        char c = text.p[i];
-        bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-        if (!letter && c != '_' && c != '.' && c != ':' && c != '-')
-            return false;
+    enum field_kind kind = field->kind;
+    struct span text = json_text(v);
+    struct uuid id;
+    int64_t n;
+    switch (json_kind(v)) {
+    case JSON_NULL:
+        return true;
+    case JSON_BOOL:
+        return (kind == FIELD_BOOL || kind == FIELD_FLAG) && !json_bool(v);
+    case JSON_NUMBER:
+        return (kind == FIELD_INTEGER || kind == FIELD_COUNT || kind == FIELD_TIME) &&
+               json_integer(v, &n) && n == 0;
+    case JSON_STRING:
+        return text.n == 0 || (kind == FIELD_UUID && uuid_parse(text, &id) && uuid_is_nil(id)) ||
+               (kind == FIELD_TIME && timestamp_parse(text, &n) == NULL && n == RFC3339_MIN_US);
+    case JSON_ARRAY: /* PHP writes an empty map as [] */
+    case JSON_OBJECT:
+        break;
     }
-    return true;
+    return (kind == FIELD_OBJECT || kind == FIELD_LABELS || kind == FIELD_JSON) &&
+           json_count(v) == 0;
 }
 
 struct reading {
@@ -114,7 +129,7 @@ static struct span place_of(const struct reading *r)
 
 static bool wrong_kind(const struct reading *r, const struct json_value *v, const char *wanted)
 {
-    const char *advice = json_is(v, JSON_NULL) ? "; leave the field out instead" : "";
+    const char *advice = r->field->kind == FIELD_OBJECT ? "; wrap it, as in {\"items\": ...}" : "";
     return message_refuse(r->reject, r->arena, REJECT_WRONG_TYPE, place_of(r),
                           "\"%s\" must be %s, not %s%s", r->field->name, wanted,
                           json_kind_name(json_kind(v)), advice);
@@ -122,14 +137,17 @@ static bool wrong_kind(const struct reading *r, const struct json_value *v, cons
 
 static bool read_identifier(const struct reading *r, const struct json_value *v, struct span *ret)
 {
-    struct span text = json_text(v);
+    struct span text = identifier_text(v, r->arena);
+    if (text.p == NULL && json_is(v, JSON_NUMBER))
+        return message_refuse(r->reject, r->arena, REJECT_WRONG_TYPE, place_of(r),
+                              "\"%s\" must be a string or an integer, not a float", r->field->name);
     if (text.p == NULL)
-        return wrong_kind(r, v, "a text");
-    if (!identifier_valid(text, (size_t)r->field->max))
-        return message_refuse(
-            r->reject, r->arena, REJECT_BAD_IDENTIFIER, place_of(r),
-            "\"%s\" must be 1 to %d characters out of A-Z a-z 0-9 _ . : - (it has %zu bytes)",
-            r->field->name, (int)r->field->max, text.n);
+        return wrong_kind(r, v, "a string or an integer");
+    const char *problem =
+        identifier_problem(text, (size_t)r->field->max, r->field->kind == FIELD_ID, r->arena);
+    if (problem != NULL)
+        return message_refuse(r->reject, r->arena, REJECT_BAD_IDENTIFIER, place_of(r), "\"%s\" %s",
+                              r->field->name, problem);
     *ret = text;
     return true;
 }
@@ -182,14 +200,12 @@ static bool read_integer(const struct reading *r, const struct json_value *v, in
 static bool read_time(const struct reading *r, const struct json_value *v, int64_t *ret,
                       bool *ret_has)
 {
-    struct span text = json_text(v);
-    if (text.p == NULL)
-        return wrong_kind(r, v, "a text");
-    if (!rfc3339_parse(text, ret))
-        return message_refuse(
-            r->reject, r->arena, REJECT_BAD_TIME, place_of(r),
-            "\"%s\" must be a time of RFC 3339 with its offset, such as 2026-12-01T09:30:00Z",
-            r->field->name);
+    if (!json_is(v, JSON_STRING) && !json_is(v, JSON_NUMBER))
+        return wrong_kind(r, v, "a time such as 2026-12-01T09:30:00Z");
+    const char *problem = timestamp_parse(scalar_text(v, r->arena), ret);
+    if (problem != NULL)
+        return message_refuse(r->reject, r->arena, REJECT_BAD_TIME, place_of(r), "\"%s\" %s",
+                              r->field->name, problem);
     *ret_has = true;
     return true;
 }
@@ -212,35 +228,49 @@ static bool read_on_active(const struct reading *r, const struct json_value *v, 
 static bool read_labels(const struct reading *r, const struct json_value *v, struct span *ret)
 {
     if (!json_is(v, JSON_OBJECT))
-        return wrong_kind(r, v, "an object of texts");
+        return wrong_kind(r, v, "an object");
     if (json_count(v) > MESSAGE_MAX_LABELS)
         return message_refuse(r->reject, r->arena, REJECT_OUT_OF_RANGE, place_of(r),
                               "\"labels\" may have %d members, not %zu", MESSAGE_MAX_LABELS,
                               json_count(v));
+    struct json_builder *b = json_builder_new(r->arena);
+    struct json_node *labels = json_new_object(b);
     struct json_iter it = json_iter(v);
     while (json_next(&it)) {
-        struct span text = json_text(it.value);
+        if (json_is(it.value, JSON_NULL))
+            continue;
+        struct span text = scalar_text(it.value, r->arena);
         struct span place = json_pointer_append(place_of(r), it.key, r->arena);
-        if (!identifier_valid(it.key, MESSAGE_MAX_LABEL_KEY))
-            return message_refuse(
-                r->reject, r->arena, REJECT_BAD_IDENTIFIER, place,
-                "a label's key must be 1 to %d characters out of A-Z a-z 0-9 _ . : -",
-                MESSAGE_MAX_LABEL_KEY);
+        const char *problem = identifier_problem(it.key, MESSAGE_MAX_LABEL_KEY, true, r->arena);
+        if (problem != NULL)
+            return message_refuse(r->reject, r->arena, REJECT_BAD_IDENTIFIER, place,
+                                  "a label's key %s", problem);
         if (text.p == NULL)
             return message_refuse(r->reject, r->arena, REJECT_WRONG_TYPE, place,
-                                  "a label must be a text, not %s",
+                                  "a label must be a string, number or boolean, not %s",
                                   json_kind_name(json_kind(it.value)));
         if (text.n > MESSAGE_MAX_LABEL_VALUE)
             return message_refuse(r->reject, r->arena, REJECT_OUT_OF_RANGE, place,
                                   "a label may be %d bytes long, not %zu", MESSAGE_MAX_LABEL_VALUE,
                                   text.n);
+        json_put(b, labels, it.key, json_new_text(b, text));
     }
-    *ret = canon_write(v, r->arena);
+    *ret = canon_write(json_seal(b, labels), r->arena);
     return true;
 }
 
 static bool read_object(const struct reading *r, const struct json_value *v, struct message *m)
 {
+    if (json_is(v, JSON_STRING)) {
+        /* As an object it would have been one level down. */
+        const struct json_limits nested = {.max_depth = JSON_MAX_DEPTH - 1};
+        struct json_error error;
+        if (!envelope_parse_string(&v, r->arena, r->reject))
+            return false;
+        if (!json_check(v, &nested, r->arena, &error))
+            return message_refuse(r->reject, r->arena, REJECT_TOO_DEEP, place_of(r), "%s",
+                                  error.detail.p);
+    }
     if (!json_is(v, JSON_OBJECT))
         return wrong_kind(r, v, "an object");
     m->input_value = v;
@@ -257,12 +287,14 @@ bool message_read_field(const struct field *field, const struct json_value *v, s
     case FIELD_TYPE:
         return true;
     case FIELD_IDENTIFIER:
+    case FIELD_ID:
         return read_identifier(&r, v, at);
     case FIELD_TEXT:
         return read_text(&r, v, at);
     case FIELD_UUID:
         return read_uuid(&r, v, m);
     case FIELD_INTEGER:
+    case FIELD_COUNT:
         return read_integer(&r, v, at);
     case FIELD_BOOL:
     case FIELD_FLAG:
@@ -280,12 +312,9 @@ bool message_read_field(const struct field *field, const struct json_value *v, s
         return read_labels(&r, v, at);
     case FIELD_JSON:
         *(struct span *)at = canon_write(v, arena);
-        return true;
-    case FIELD_FUTURE:
         break;
     }
-    return message_refuse(ret_reject, arena, REJECT_NOT_SUPPORTED, place_of(&r),
-                          "\"%s\" is not supported in this version", field->name);
+    return true;
 }
 
 /* ---- the canonical record ---- */
@@ -295,6 +324,7 @@ static bool field_present(const struct field *field, const struct message *m)
     const char *at = (const char *)m + field->at;
     switch (field->kind) {
     case FIELD_IDENTIFIER:
+    case FIELD_ID:
     case FIELD_TEXT:
     case FIELD_OBJECT:
     case FIELD_LABELS:
@@ -310,8 +340,8 @@ static bool field_present(const struct field *field, const struct message *m)
     case FIELD_BOOL:
     case FIELD_ON_ACTIVE:
         return true;
-    case FIELD_FUTURE:
-        break;
+    case FIELD_COUNT:
+        return *(const int32_t *)(const void *)at != 0;
     }
     return false;
 }
@@ -325,6 +355,7 @@ static void write_field(struct canon_out *out, const struct field *field, const 
         canon_text(out, span_of(message_type_word(m->type)));
         return;
     case FIELD_IDENTIFIER:
+    case FIELD_ID:
     case FIELD_TEXT:
         canon_text(out, *(const struct span *)at);
         return;
@@ -341,6 +372,7 @@ static void write_field(struct canon_out *out, const struct field *field, const 
         canon_text(out, span_of(buf));
         return;
     case FIELD_INTEGER:
+    case FIELD_COUNT:
         canon_bytes(out, buf, canon_number(*(const int32_t *)at, buf));
         return;
     case FIELD_BOOL:
@@ -349,8 +381,6 @@ static void write_field(struct canon_out *out, const struct field *field, const 
         return;
     case FIELD_ON_ACTIVE:
         canon_text(out, span_of(*(const bool *)at ? "cancel_previous" : "reject"));
-        return;
-    case FIELD_FUTURE:
         return;
     }
 }

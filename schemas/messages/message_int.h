@@ -9,9 +9,11 @@
 enum field_kind {
     FIELD_TYPE,       /* read before all others */
     FIELD_IDENTIFIER, /* -> struct span */
+    FIELD_ID,         /* -> struct span; an external ID */
     FIELD_TEXT,       /* -> struct span; no control characters */
     FIELD_UUID,       /* -> struct uuid, has -> bool */
     FIELD_INTEGER,    /* -> int32_t */
+    FIELD_COUNT,      /* -> int32_t; omitted when 0, so stored digests stay valid */
     FIELD_BOOL,       /* -> bool */
     FIELD_FLAG,       /* -> bool; omitted when false, so stored digests stay valid */
     FIELD_TIME,       /* -> int64_t, has -> bool */
@@ -19,7 +21,6 @@ enum field_kind {
     FIELD_OBJECT,     /* -> struct span, canonical */
     FIELD_LABELS,     /* -> struct span, canonical */
     FIELD_JSON,       /* -> struct span, canonical */
-    FIELD_FUTURE      /* known, not honoured by this version */
 };
 
 #define IN_SUBMIT (1u << MESSAGE_SUBMIT)
@@ -51,6 +52,24 @@ const char *nearest_word(struct span word, const char *const *words);
 /* Fills *ret; always false. The place is "/<field>" or deeper. */
 bool message_refuse(struct reject *ret, struct arena *arena, enum reject_reason reason,
                     struct span place, const char *format, ...) PRINTF_LIKE(5, 6);
+
+/* At most 80 bytes as printable ASCII, for an error message. */
+const char *message_shown(struct span s, struct arena *arena);
+
+/* NULL if the identifier is valid; otherwise the rest of a sentence that starts with its name. */
+const char *identifier_problem(struct span text, size_t max, bool external, struct arena *arena);
+/* A string or an integer as text; otherwise the null span. */
+struct span identifier_text(const struct json_value *v, struct arena *arena);
+/* A string, number or boolean as text; otherwise the null span. */
+struct span scalar_text(const struct json_value *v, struct arena *arena);
+/* The record's position in Kafka as an external ID of at most 128 characters. */
+struct span message_position_id(const struct raw_record *record, struct arena *arena);
+
+/* Whether v is what serializers write for this field when it was not set: null or a zero value. */
+bool message_field_unset(const struct field *field, const struct json_value *v);
+/* Adds the defaults, request key, trace context and digests to a valid message. */
+void message_complete(const struct raw_record *record, const struct json_value *cloud_event,
+                      struct arena *arena, struct message *m);
 
 /* Reads one value into *m, checked. */
 MUST_CHECK bool message_read_field(const struct field *field, const struct json_value *v,

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/shell.h"
 #include "schemas/codec/canon_int.h"
 #include "schemas/codec/json_int.h"
 #include "schemas/codec/msgpack.h"
@@ -89,9 +90,10 @@ static void write_omitted(struct canon_out *out, const struct result_event *e, c
     struct digest digest = readable ? digest_json(body, out->arena) : digest_bytes(e->body);
     member_integer(out, ",\"omitted\":{\"bytes\":", (int64_t)e->body.n);
     member_text(out, ",\"digest\":", span_of(digest.text));
-    const char *fetch =
-        e->has_run ? arena_printf(out->arena, "holdfast show %s --json", run)
-                   : arena_printf(out->arena, "holdfast show %.*s --json", SPAN_ARG(e->task_id));
+    const char *id = e->has_run ? run : shell_word(e->task_id, out->arena);
+    bool like_option = !e->has_run && span_starts_with(e->task_id, SPAN_LIT("-"));
+    const char *fetch = arena_printf(
+        out->arena, like_option ? "holdfast show --json -- %s" : "holdfast show %s --json", id);
     member_text(out, ",\"fetch\":", span_of(fetch));
     literal(out, "}");
 }

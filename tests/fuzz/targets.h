@@ -13,11 +13,13 @@
 #include <string.h>
 
 #include "schemas/codec/canon.h"
+#include "schemas/codec/json_stream.h"
 #include "schemas/codec/msgpack.h"
-#include "schemas/codec/rfc3339.h"
+#include "schemas/codec/timestamp.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/message.h"
 #include "schemas/messages/result.h"
+#include "schemas/messages/source.h"
 #include "schemas/protect/seal.h"
 
 typedef void fuzz_target(struct span bytes, struct arena *arena);
@@ -72,6 +74,37 @@ static inline void fuzz_msgpack(struct span bytes, struct arena *arena)
         fuzz_error_is_whole(&error);
 }
 
+/* The same bytes as the key and value of a source's event. */
+static inline void fuzz_source(struct span bytes, struct arena *arena)
+{
+    static const struct config_topic_source sources[] = {
+        {"a", "t", "h", "x", "key", "", "header:ce_id", "header:ce_type", "t", "", 0, 3},
+        {"b", "t", "h", "x", "/task_id", "b-", "key:/handler", "", "", "", 0, 3}};
+    const struct config cfg = {.sources = sources, .n_sources = COUNT_OF(sources)};
+    struct raw_record record = {.topic = SPAN_LIT("t"), .key = bytes, .value = bytes};
+    struct message m;
+    struct reject reject;
+    if (source_decode(&cfg, &record, arena, &m, &reject) == SOURCE_ACCEPTED)
+        CHECK(external_id_valid(m.task_id, MESSAGE_MAX_TASK) && digest_is(m.digest));
+}
+
+/* The same bytes as a file for submit: a JSON object is exactly one record. */
+static inline void fuzz_stream(struct span bytes, struct arena *arena)
+{
+    if (bytes.n == 0)
+        return;
+    struct json_stream s CLEANUP(json_stream_free) = {
+        .file = fmemopen((void *)(uintptr_t)bytes.p, bytes.n, "r"), .max_bytes = bytes.n};
+    const struct json_value *v;
+    struct json_error error;
+    size_t n = 0;
+    while (json_stream_next(&s))
+        n++;
+    if (json_parse(bytes, NULL, arena, &v, &error) && json_is(v, JSON_OBJECT))
+        CHECK(n == 1 && s.error == NULL);
+    fclose(s.file);
+}
+
 /* The first byte chooses the content-type, the rest is the record. */
 static inline void fuzz_message(struct span bytes, struct arena *arena)
 {
@@ -87,11 +120,13 @@ static inline void fuzz_message(struct span bytes, struct arena *arena)
     unsigned char how = (unsigned char)bytes.p[0] % 3;
     record.headers = &headers[how == 2];
     record.n_headers = how > 0;
+    fuzz_source(record.value, arena);
+    fuzz_stream(record.value, arena);
     if (!message_decode(&record, NULL, arena, &m, &reject)) {
         CHECK(reject.detail.n > 0 && reject.detail.p[reject.detail.n] == '\0' &&
               reject.place.p != NULL);
         CHECK(!reject.has_task ||
-              (identifier_valid(m.task_id, MESSAGE_MAX_TASK) && digest_is(m.digest) &&
+              (external_id_valid(m.task_id, MESSAGE_MAX_TASK) && digest_is(m.digest) &&
                m.request_key.n > 0 && m.tenant_id.n > 0));
         (void)reject_json(&reject, arena);
         return;
@@ -134,7 +169,7 @@ static inline void fuzz_small(struct span bytes, struct arena *arena)
         (void)!result_decode(rest, arena, &event, &error);
         break;
     default:
-        if (rfc3339_parse(rest, &us)) {
+        if (timestamp_parse(rest, &us) == NULL) {
             int64_t back;
             rfc3339_format(us, time);
             CHECK(rfc3339_parse(span_of(time), &back) && back == us);

@@ -38,7 +38,7 @@ def tasks():
         if not line or line.startswith("#"):
             continue
         verdict, _, record = line.split(" ", 2)
-        wanted = verdict == "ok" or verdict.endswith("~")
+        wanted = verdict.startswith("ok") != verdict.endswith("~")
         errors = [e.message for e in check.iter_errors(json.loads(record))]
         if wanted == bool(errors):
             problems.append(f"tasks.txt:{number}: decoder {verdict}, schema {errors or 'accepts'}: {record}")

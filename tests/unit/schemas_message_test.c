@@ -249,7 +249,10 @@ static void content_type_decides(void **state)
         {"content-type", "application/json", packed, "not_json"},
         {"content-type", "application/msgpack", json, "not_msgpack"},
         {"content-type", "application/json; charset=utf-16", json, "content_type"},
-        {"content-type", "text/plain", json, "content_type"},
+        {"content-type", "text/plain", json, "ok"},
+        {"content-type", "application/octet-stream", packed, "ok"},
+        {"content-type", "application/vnd.shop+json; v=1; charset=utf8", json, "ok"},
+        {"content-type", "text/csv", json, "content_type"},
         {"content-type", "application/avro\r\nx", json, "content_type"},
         {"content-encoding", "identity", json, "ok"},
         {"content-encoding", "gzip", json, "content_type"},
@@ -317,14 +320,14 @@ static void refused_records_keep_what_can_be_read(void **state)
         {"{\"task_id\":\"t1\"}", "t1", "default", "kafka:c1/holdfast.tasks/3/41/1796117400123"},
         {"{\"task_id\":\"t1\",\"request_id\":\"q\",\"tenant_id\":\"acme\",\"x\":1}", "t1", "acme",
          "r:q"},
-        {"{\"task_id\":\"t1\",\"request_id\":\"bad one\"}", "t1", "default",
+        {"{\"task_id\":\"t1\",\"request_id\":\"bad\\none\"}", "t1", "default",
          "kafka:c1/holdfast.tasks/3/41/1796117400123"},
         {"{\"type\":\"signal\",\"task_id\":\"t1\",\"signal_id\":\"s\"}", "t1", "default", "r:s"},
         {"{\"task_id\":\"t1\",\"handler\":\"plan\",\"input\":{\"n\":1e999}}", "t1", "default", NULL},
         {"{\"task_id\":\"t1\",\"type\":\"nonsense\"}", "t1", "default", NULL},
         {"{\"task_id\":\"t1\",\"tenant_id\":\"a/b\"}", NULL, NULL, NULL},
         {"{\"task_id\":\"t1\",\"task_id\":\"t2\",\"handler\":\"plan\"}", NULL, NULL, NULL},
-        {"{\"task_id\":\"t 1\"}", NULL, NULL, NULL},
+        {"{\"task_id\":\"t\\t1\"}", NULL, NULL, NULL},
         {"{\"task_id\":\"t1\"", NULL, NULL, NULL},
         {"[\"task_id\"]", NULL, NULL, NULL},
     };
@@ -362,11 +365,11 @@ static void sentences_help(void **state)
         {"{\"type\":\"cancle\",\"task_id\":\"t\"}",
          "\"type\" must be submit, cancel, retry or signal; did you mean \"cancel\"?"},
         {"{\"task_id\":\"t\",\"handler\":\"h\",\"zzzzzz\":3}",
-         "a submission has no field \"zzzzzz\""},
-        {"{\"task_id\":\"t\",\"handler\":\"h\",\"concurrency_key\":\"a\"}",
-         "\"concurrency_key\" is not supported in this version"},
-        {"{\"task_id\":\"t\",\"handler\":\"h\",\"deadline\":null}",
-         "\"deadline\" must be a text, not null; leave the field out instead"},
+         "a submission has no field \"zzzzzz\"; remove it or set ingest.ignore_unknown_fields"},
+        {"{\"task_id\":\"t\",\"handler\":\"a/b\"}",
+         "\"handler\" contains '/' at position 2; use only A-Z a-z 0-9 _ . : -"},
+        {"{\"order\":7}", "a submission has no field \"order\"; to run a handler for business "
+                          "events, map their topic with [source.NAME]"},
     };
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
@@ -439,7 +442,7 @@ static void the_page_says_the_same(void **state)
     char *page = arena_alloc(arena, 65536);
     assert_true(fread(page, 1, 65535, file) > 1000);
     fclose(file);
-    const char *table = strstr(page, "| reason | of records on | what it means |");
+    const char *table = strstr(page, "| Reason | Topics | Meaning |");
     assert_non_null(table);
     size_t rows = 0;
     for (const char *at = table; (at = strstr(at, "\n| `")) != NULL; at++)
@@ -459,12 +462,12 @@ static void the_page_says_the_same(void **state)
     }
     const char *limits[] = {
         arena_printf(arena, "| %d,000 bytes |", MESSAGE_MAX_BYTES / 1000),
-        arena_printf(arena, "| nesting of arrays and objects | %d |", JSON_MAX_DEPTH),
+        arena_printf(arena, "| Nesting of arrays and objects | %d |", JSON_MAX_DEPTH),
         arena_printf(arena, "step and tool | %d characters |", MESSAGE_MAX_TENANT),
         arena_printf(arena, "`signal_id` | %d characters |", MESSAGE_MAX_TASK),
         arena_printf(arena, "| `by` | %d bytes", MESSAGE_MAX_BY),
         arena_printf(arena, "| `reason` | %d bytes", MESSAGE_MAX_REASON),
-        arena_printf(arena, "| `labels` | %d members, keys %d characters, values %d bytes |",
+        arena_printf(arena, "| `labels` | %d labels, keys %d characters, values %d bytes |",
                      MESSAGE_MAX_LABELS, MESSAGE_MAX_LABEL_KEY, MESSAGE_MAX_LABEL_VALUE),
         arena_printf(arena, "| `priority` | %d to %d,", MESSAGE_MIN_PRIORITY, MESSAGE_MAX_PRIORITY),
         arena_printf(arena, "| 1 to %d, default %d |", MESSAGE_MAX_ATTEMPTS,

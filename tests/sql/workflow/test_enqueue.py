@@ -25,7 +25,7 @@ def test_the_task_exists_only_after_commit(db, app, end):
 
 
 def test_a_task_id_runs_once(db, app):
-    ids = {app.one("SELECT @iface@.enqueue('plan', task_id => 'order-1')") for _ in range(2)}
+    ids = {app.one("SELECT @iface@.enqueue('plan', task_id => 'müller/1')") for _ in range(2)}
     assert list(ids) == [run.run_id for run in claim(db)]
 
 
@@ -34,7 +34,7 @@ def test_a_task_id_runs_once(db, app):
     [
         "input => '[]'",
         "input => NULL",
-        "task_id => 'a/b'",
+        "task_id => 'a\nb'",
         "tenant_id => ''",
         "priority => 1001",
         "max_attempts => 0",

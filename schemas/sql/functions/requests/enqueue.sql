@@ -35,7 +35,8 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('enqueue');
     v_error := coalesce(@schema@.submission_error(tenant_id, handler, input, priority, max_attempts), CASE
-        WHEN task_id !~ '^[A-Za-z0-9_.:-]{1,200}$' THEN 'task_id must be 1 to 200 characters of A-Z a-z 0-9 _ . : -'
+        WHEN task_id !~ '^[^\u0001-\u001f\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]+$' OR length(task_id) > 200
+            THEN 'task_id must be 1 to 200 printable characters'
         WHEN input ? '$sealed' THEN 'the input field "$sealed" is reserved'
         WHEN concurrency_key IS NULL AND concurrency_limit IS NOT NULL THEN 'concurrency_limit needs concurrency_key'
         WHEN jsonb_typeof(labels) <> 'object' OR labels @? 'strict $.* ? (@.type() != "string")'

@@ -1,0 +1,117 @@
+/* Validation of the [source.NAME] sections. */
+#include <string.h>
+#include <time.h>
+
+#include "config/config_int.h"
+
+#define TOPIC_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.-"
+
+enum { MAX_SOURCES = 100 };
+
+struct source_check {
+    struct loading *loading;
+    const char *section;
+};
+
+static void require(const struct source_check *c, bool ok, const char *option, const char *problem)
+{
+    if (!ok)
+        config_error(c->loading, config_place(c->loading->cfg, c->section, option), "%s.%s %s",
+                     c->section, option, problem);
+}
+
+static bool same(const char *a, const char *b)
+{
+    return strcmp(a, b) == 0;
+}
+
+static bool is_word(const char *text, const char *characters, size_t max)
+{
+    size_t n = strspn(text, characters);
+    return n > 0 && n <= max && text[n] == '\0';
+}
+
+static bool is_selector(const char *text)
+{
+    return text[0] == '/' || same(text, "key") || same(text, "position") ||
+           strncmp(text, "key:/", 5) == 0 ||
+           (strncmp(text, "header:", 7) == 0 && text[7] != '\0' && text[7] != ' ');
+}
+
+static bool is_reserved_topic(struct loading *l, const char *topic)
+{
+    static const char *const own[] = {"tasks", "dead-letters", "intents", "wakeups"};
+    for (size_t i = 0; i < COUNT_OF(own); i++)
+        if (same(topic, arena_printf(l->arena, "%s%s", l->cfg->topics.prefix, own[i])))
+            return true;
+    return (topic[0] != '\0' && same(topic, l->cfg->ingest.control_topic)) ||
+           config_lists_topic(l->cfg->ingest.tenants, span_of(topic));
+}
+
+static bool parse_start(struct config_topic_source *s)
+{
+    struct tm t = {0};
+    const char *rest = strptime(s->start_time, "%Y-%m-%dT%T%z", &t);
+    if (rest == NULL || *rest != '\0' || t.tm_year < 70)
+        return false;
+    int64_t offset = t.tm_gmtoff;
+    int day = t.tm_mday;
+    s->start_ms = ((int64_t)timegm(&t) - offset) * 1000;
+    return t.tm_mday == day; /* timegm turns 30 February into March */
+}
+
+static void check_options(const struct source_check *c, struct config_topic_source *s)
+{
+    static const char name[] = "must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -";
+    static const char selector[] =
+        "must be a JSON pointer such as /order_id, key, key:/POINTER, header:NAME or position";
+    require(c, is_word(s->topic, TOPIC_CHARACTERS, 249), "topic", "must name one Kafka topic");
+    require(c, !is_reserved_topic(c->loading, s->topic), "topic",
+            "already carries holdfast records; name a topic of your own events");
+    require(c, is_word(s->handler, TOPIC_CHARACTERS ":", 64), "handler", "must name a handler");
+    require(c, is_word(s->tenant, TOPIC_CHARACTERS ":", 64), "tenant", name);
+    require(c, is_selector(s->task_id), "task_id", selector);
+    require(c, !*s->task_id_prefix || is_word(s->task_id_prefix, TOPIC_CHARACTERS ":/", 64),
+            "task_id_prefix", "must be up to 64 characters out of A-Z a-z 0-9 _ . : - /");
+    require(c, !*s->dedup_key || is_selector(s->dedup_key), "dedup_key", selector);
+    require(c, !*s->dedup_key || !same(s->task_id, "position"), "dedup_key",
+            "needs task_id, because a resent event has a new position");
+    require(c, !*s->filter || is_selector(s->filter), "filter", selector);
+    require(c, !*s->filter == !*s->filter_value, "filter", "and filter_value must be set together");
+    require(c, !*s->start_time || parse_start(s), "start_time",
+            "must be a time with a zone, such as 2026-12-01T09:30:00Z");
+}
+
+/* Either mistake would drop events without an error. */
+static void check_pair(const struct source_check *c, const struct config_topic_source *s,
+                       const struct config_topic_source *earlier)
+{
+    struct arena *arena = c->loading->arena;
+    if (same(s->topic, earlier->topic) && earlier->start_ms <= s->start_ms &&
+        (!*earlier->filter ||
+         (same(s->filter, earlier->filter) && same(s->filter_value, earlier->filter_value))))
+        require(c, false, "filter",
+                arena_printf(arena,
+                             "can never match: source.%s takes these events first; give the "
+                             "sources different filters",
+                             earlier->name));
+    if (same(s->tenant, earlier->tenant) && same(s->task_id_prefix, earlier->task_id_prefix) &&
+        !same(s->task_id, "position") && !same(earlier->task_id, "position"))
+        require(c, false, "task_id_prefix",
+                arena_printf(arena, "must differ from that of source.%s, or task IDs may collide",
+                             earlier->name));
+}
+
+void config_check_sources(struct loading *l, struct config_topic_source *sources, size_t n)
+{
+    if (n > MAX_SOURCES) {
+        config_error(l, "configuration", "at most %d sources are allowed", MAX_SOURCES);
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        struct source_check c = {l, arena_printf(l->arena, "source.%s", sources[i].name)};
+        check_options(&c, &sources[i]);
+        for (size_t k = 0; k < i; k++)
+            check_pair(&c, &sources[i], &sources[k]);
+    }
+}
