@@ -54,6 +54,12 @@ struct submission;
 MUST_CHECK struct submission *admin_submit_begin(struct admin *a, const char *dedup);
 MUST_CHECK bool admin_submit(struct submission *s, struct span record);
 struct admin_reply admin_submit_end(struct submission *s);
+// Why admin_submit would refuse the record (in the arena), or NULL. Needs no connection.
+const char *admin_submit_check(const struct config *cfg, const char *dedup, struct span record,
+                               struct arena *arena);
+// Whether `id` names a run: it is a UUID, unless only a task of the tenant has that UUID as its ID.
+// False: the lookup failed and a->failure is set.
+MUST_CHECK bool admin_is_run(struct admin *a, struct span tenant, const char *id, bool *ret);
 // Items: the last `limit` (at least 1) dead letters.
 struct admin_reply admin_dlq_list(struct admin *a, size_t limit);
 

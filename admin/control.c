@@ -70,7 +70,9 @@ static struct admin_reply reply_of(const struct answer *a, struct arena *arena)
 struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
                                  const char *by)
 {
-    struct raw_record raw = {.cluster = span_of(via), .topic = span_of(via), .value = record};
+    char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
+    uuid_format(uuid_v7(), position);
+    struct raw_record raw = {.cluster = span_of(via), .topic = span_of(position), .value = record};
     struct message m;
     struct reject reject;
     if (!message_decode(&raw, NULL, a->arena, &m, &reject))

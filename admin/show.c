@@ -22,19 +22,49 @@ bool story_for_use(const struct config *cfg, struct span story, struct arena *ar
     return seal_document(seal, SEAL_ACT_OPEN, story, &none, arena, ret, ret_why) == SEAL_OPENED;
 }
 
+static bool has_story(const struct story_row *rows, size_t n)
+{
+    return n > 0 && !span_is_null(rows[0].story.text);
+}
+
+// Tries a UUID as a run first, then as a task; in->run.is_null tells which was found.
+static bool find_story(struct admin *a, struct story_in *in, struct story_row **rows, size_t *n)
+{
+    if (!admin_call(a, &read_story, in, NULL, a->arena, rows, n))
+        return false;
+    if (has_story(*rows, *n) || in->run.is_null)
+        return true;
+    in->run.is_null = true;
+    bool ok = admin_call(a, &read_story, in, NULL, a->arena, rows, n);
+    in->run.is_null = ok && has_story(*rows, *n);
+    return ok;
+}
+
+bool admin_is_run(struct admin *a, struct span tenant, const char *id, bool *ret)
+{
+    struct story_in in = {.tenant = tenant, .task = span_of(id)};
+    in.run.is_null = !uuid_parse(in.task, &in.run.v);
+    struct story_row *rows;
+    size_t n;
+    bool ok = in.run.is_null || find_story(a, &in, &rows, &n);
+    *ret = !in.run.is_null;
+    return ok;
+}
+
 struct admin_reply admin_show(struct admin *a, struct span tenant, const char *task_or_run)
 {
     struct story_in in = {.tenant = tenant, .task = span_of(task_or_run)};
     in.run.is_null = !uuid_parse(in.task, &in.run.v);
     struct story_row *rows;
     size_t n;
-    if (!admin_call(a, &read_story, &in, NULL, a->arena, &rows, &n))
+    if (!find_story(a, &in, &rows, &n))
         return a->failure;
-    if (n == 0 || span_is_null(rows[0].story.text))
+    if (!has_story(rows, n))
         return admin_fail(a, OUTCOME_MISSING,
                           "check the spelling and --tenant; a submission that was refused is in "
                           "holdfast dlq list",
-                          "there is no %s %s", in.run.is_null ? "task" : "run", task_or_run);
+                          "there is no %s %s", in.run.is_null ? "task" : "run or task",
+                          task_or_run);
     struct admin_reply reply = {.json = story_for_people(a->cfg, rows[0].story.text, a->arena)};
     struct json_error problem;
     struct json_limits limits = {.any_number = true};

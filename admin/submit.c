@@ -1,7 +1,9 @@
-// Writes records to the tasks topic. The pod that reads them validates them.
+// Validates records with the pod's decoder and writes them to the tasks topic.
 #include "admin/admin_int.h"
 
 #include <stdio.h>
+
+#include "schemas/messages/message.h"
 
 enum { FLUSH_MS = 30000, POLL_MS = 100 };
 
@@ -28,35 +30,44 @@ static void delivered(void *opaque, enum broker_result result, int32_t partition
         snprintf(s->refused, sizeof s->refused, "%s", text);
 }
 
-// Adds --dedup to a submission that has no dedup field of its own.
-static struct span with_dedup(const char *dedup, struct span record, const struct json_value *value,
-                              struct arena *arena)
+// Returns the problem, or NULL. Adds --dedup to a submission that has no dedup field of its own.
+static const char *decode(const struct config *cfg, const char *dedup, struct span *record,
+                          struct arena *arena, struct message *m)
 {
-    const struct json_value *type = json_get(value, "type");
-    if (dedup == NULL || !json_is(value, JSON_OBJECT) || json_get(value, "dedup") != NULL ||
-        (type != NULL && !span_eq_text(json_text(type), "submit")))
-        return record;
-    struct json_builder *b = json_builder_new(arena);
-    struct json_node *copy = json_new_copy(b, value);
-    json_put_text(b, copy, "dedup", span_of(dedup));
-    return json_build(b, copy);
+    struct raw_record raw = {.value = *record};
+    struct message_limits limits = {.ignore_unknown_fields = cfg->ingest.ignore_unknown_fields};
+    struct reject reject;
+    if (!message_decode(&raw, &limits, arena, m, &reject))
+        return reject.detail.p;
+    if (dedup == NULL || m->type != MESSAGE_SUBMIT || !span_is_null(m->dedup))
+        return NULL;
+    m->dedup = span_of(dedup);
+    *record = message_record(m, arena);
+    return decode(cfg, NULL, record, arena, m);
+}
+
+const char *admin_submit_check(const struct config *cfg, const char *dedup, struct span record,
+                               struct arena *arena)
+{
+    struct message m;
+    return decode(cfg, dedup, &record, arena, &m);
 }
 
 // The key is the task's id, so that the records of one task stay in order.
 bool admin_submit(struct submission *s, struct span record)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const struct json_value *value;
-    struct json_error problem;
-    if (!json_parse(record, NULL, arena, &value, &problem)) {
-        admin_fail(s->admin, OUTCOME_INVALID, "a record is one JSON object a line",
-                   "record %zu is no valid JSON: %.*s", s->sent + 1, SPAN_ARG(problem.detail));
+    struct message m;
+    const char *problem = decode(s->admin->cfg, s->dedup, &record, arena, &m);
+    if (problem != NULL) {
+        admin_fail(s->admin, OUTCOME_INVALID, "correct the record; see docs/MESSAGES.md",
+                   "record %zu: %s", s->sent + 1, problem);
         return false;
     }
     struct broker_message message = {.topic = s->topic,
                                      .partition = BROKER_BY_KEY,
-                                     .key = json_text(json_get(value, "task_id")),
-                                     .value = with_dedup(s->dedup, record, value, arena)};
+                                     .key = m.task_id,
+                                     .value = record};
     struct broker_error error;
     enum broker_result result;
     while ((result = broker_produce(s->producer, &message, delivered, s, &error)) == BROKER_RETRY)
@@ -66,7 +77,8 @@ bool admin_submit(struct submission *s, struct span record)
                    s->sent + 1, error.text);
         return false;
     }
-    s->sent++;
+    if (++s->sent % 1000 == 0) // frees the records that Kafka has acknowledged
+        broker_producer_poll(s->producer, 0);
     return true;
 }
 

@@ -89,8 +89,8 @@ const struct command command_table[] = {
      OPTIONS({"shards", 0, "N", "relay shards, when PostgreSQL cannot be asked (default: ask it)"}),
      EXAMPLES_AND_JSON({"holdfast topics check --json", "for a deployment script"})},
     {"submit", "[FILE]", 0, 1, command_submit, "put a task onto the tasks topic",
-     "From flags, from FILE (JSON: one record, or one a line), or from standard input with FILE "
-     "\"-\".\n"
+     "Reads flags, FILE, or standard input if FILE is \"-\". FILE holds a JSON array, JSON Lines\n"
+     "or concatenated JSON. If any record is invalid, none is submitted.\n"
      "Answers when Kafka has the record; what became of it: holdfast show TASK.",
      OPTIONS({"task", 0, "TASK", "the task's id"},
              {"handler", 0, "NAME", "who executes it (default: plan)"},
@@ -102,6 +102,8 @@ const struct command command_table[] = {
              {"priority", 0, "N", "higher goes first (default: 0)"},
              {"not-before", 0, "TIME", "not earlier than this (RFC 3339)"},
              {"deadline", 0, "TIME", "fail what is not finished by then (RFC 3339)"},
+             {"concurrency-key", 0, "KEY", "limit how many runs with this key are active at once"},
+             {"concurrency-limit", 0, "N", "the limit for --concurrency-key (default: 1)"},
              {"max-attempts", 0, "N", "attempts before the run fails (default: 3)"},
              {"cancel-previous", 0, NULL, "cancel the task's active run instead of being refused"},
              {"allow-unsettled", 0, NULL,

@@ -7,14 +7,13 @@
 
 // What the command asks for, as a producer would have written it.
 static struct span record_of(const struct invocation *inv, const char *type, const char *request_id,
-                             const struct json_value *payload, struct arena *arena)
+                             bool is_run, const struct json_value *payload, struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
     const char *what = invocation_argument(inv, 0);
-    struct uuid run;
     json_put_text(b, o, "type", span_of(type));
-    json_put_text(b, o, uuid_parse(span_of(what), &run) ? "run_id" : "task_id", span_of(what));
+    json_put_text(b, o, is_run ? "run_id" : "task_id", span_of(what));
     if (invocation_value(inv, "tenant") != NULL)
         json_put_text(b, o, "tenant_id", span_of(invocation_value(inv, "tenant")));
     bool is_signal = strcmp(type, "signal") == 0;
@@ -54,6 +53,10 @@ static void print_answer(const struct admin_reply *r)
 
 static int control(struct invocation *inv, const char *type)
 {
+    static const char *const ids[] = {"tenant", "request-id", "signal-id", "reason"};
+    for (size_t i = 0; i < COUNT_OF(ids); i++) // probably an unset shell variable
+        if (span_eq_text(span_of(invocation_value(inv, ids[i])), ""))
+            return say_usage(inv, "--%s is empty", ids[i]);
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
@@ -66,8 +69,12 @@ static int control(struct invocation *inv, const char *type)
     struct json_error problem;
     if (text != NULL && !json_parse(span_of(text), NULL, a.arena, &payload, &problem))
         return say_usage(inv, "--payload is no JSON: %.*s", SPAN_ARG(problem.detail));
+    bool is_run;
+    if (!admin_is_run(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0),
+                      &is_run))
+        return session_finish(inv, a.failure, NULL);
     struct span record =
-        record_of(inv, type, request_id != NULL ? request_id : made, payload, a.arena);
+        record_of(inv, type, request_id != NULL ? request_id : made, is_run, payload, a.arena);
     struct admin_reply reply = admin_control(&a, record, "cli", session_by(inv));
     if (reply.error != NULL && reply.outcome == OUTCOME_INVALID)
         return say_usage(inv, "%s", reply.error);

@@ -1,46 +1,12 @@
 // holdfast submit: records from flags, a file or a pipe onto the tasks topic.
-//
-// The record is what the user gave: it is checked by the pod that reads it, as every producer's is.
-// Here only what would hide a mistake of the command line is refused.
 #include "cli/commands.h"
+#include "cli/commands/submit_file.h"
 #include "cli/commands/wait.h"
 #include "cli/session.h"
+#include "schemas/messages/message.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-
-// One record over the whole file, or one a line.
-static bool send_file(struct submission *s, FILE *in, const char *name)
-{
-    struct text all CLEANUP(text_free) = TEXT_EMPTY;
-    char block[65536];
-    size_t n;
-    while ((n = fread(block, 1, sizeof block, in)) > 0)
-        text_add(&all, block, n);
-    if (ferror(in)) {
-        say_error("check the file", "%s: %s", name, strerror(errno));
-        return false;
-    }
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const struct json_value *value;
-    struct json_error problem;
-    if (json_parse(text_span(&all), NULL, arena, &value, &problem))
-        return admin_submit(s, text_span(&all));
-    size_t at = 0;
-    while (at < all.n) {
-        const char *end = memchr(all.p + at, '\n', all.n - at);
-        size_t length = end != NULL ? (size_t)(end - all.p) - at : all.n - at;
-        struct span line = {all.p + at, length};
-        if (strspn(line.p, " \t\r\n") < length && !admin_submit(s, line))
-            return false;
-        at += length + 1;
-    }
-    bool any = strspn(text_span(&all).p, " \t\r\n") < all.n;
-    if (!any)
-        say_error("give records, one JSON object a line", "%s holds no record", name);
-    return any;
-}
 
 static bool put_number(const struct invocation *inv, struct json_builder *b, struct json_node *o,
                        const char *option, const char *member, long min, long max)
@@ -61,8 +27,12 @@ static bool put_input(const struct invocation *inv, struct arena *arena, struct 
     if (input != NULL && strcmp(input, "-") == 0) {
         char block[65536];
         size_t n;
-        while ((n = fread(block, 1, sizeof block, stdin)) > 0)
+        while (piped.n <= MESSAGE_MAX_BYTES && (n = fread(block, 1, sizeof block, stdin)) > 0)
             text_add(&piped, block, n);
+        if (piped.n > MESSAGE_MAX_BYTES) {
+            say_usage(inv, "--input exceeds %d bytes", MESSAGE_MAX_BYTES);
+            return false;
+        }
     }
     struct span text = piped.n > 0 ? text_span(&piped) : span_of(input != NULL ? input : "{}");
     const struct json_value *value;
@@ -81,7 +51,8 @@ static bool flags_record(const struct invocation *inv, struct arena *arena, stru
         const char *option, *member;
     } texts[] = {{"task", "task_id"},          {"tenant", "tenant_id"},
                  {"request-id", "request_id"}, {"not-before", "not_before"},
-                 {"deadline", "deadline"},     {"reason", "reason"}};
+                 {"deadline", "deadline"},     {"reason", "reason"},
+                 {"concurrency-key", "concurrency_key"}};
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
     for (size_t i = 0; i < COUNT_OF(texts); i++)
@@ -92,6 +63,8 @@ static bool flags_record(const struct invocation *inv, struct arena *arena, stru
     json_put_text(b, o, "handler", span_of(handler != NULL ? handler : "plan"));
     if (!put_input(inv, arena, b, o) ||
         !put_number(inv, b, o, "priority", "priority", -1000, 1000) ||
+        !put_number(inv, b, o, "concurrency-limit", "concurrency_limit", 1,
+                    MESSAGE_MAX_CONCURRENCY) ||
         !put_number(inv, b, o, "max-attempts", "max_attempts", 1, 1000))
         return false;
     if (invocation_flag(inv, "cancel-previous"))
@@ -121,23 +94,6 @@ static bool send_flags(const struct invocation *inv, struct submission *s)
     return flags_record(inv, arena, &record) && admin_submit(s, record);
 }
 
-static bool send_all(const struct invocation *inv, struct submission *s)
-{
-    const char *file = invocation_argument(inv, 0);
-    if (file == NULL)
-        return send_flags(inv, s);
-    if (strcmp(file, "-") == 0)
-        return send_file(s, stdin, "standard input");
-    FILE *in = fopen(file, "rb");
-    if (in == NULL) {
-        say_error("name a file that can be read", "%s: %s", file, strerror(errno));
-        return false;
-    }
-    bool ok = send_file(s, in, file);
-    fclose(in);
-    return ok;
-}
-
 int command_submit(struct invocation *inv)
 {
     if (invocation_argument(inv, 0) == NULL && invocation_value(inv, "task") == NULL)
@@ -151,6 +107,10 @@ int command_submit(struct invocation *inv)
     if (by_task && invocation_flag(inv, "cancel-previous"))
         return say_usage(inv, "--dedup task_id never replaces a run; use --request-id with "
                               "--cancel-previous");
+    static const char *const ids[] = {"tenant", "request-id", "not-before", "deadline"};
+    for (size_t i = 0; i < COUNT_OF(ids); i++) // probably an unset shell variable
+        if (span_eq_text(span_of(invocation_value(inv, ids[i])), ""))
+            return say_usage(inv, "--%s is empty", ids[i]);
     if (invocation_flag(inv, "wait"))
         return submit_waiting(inv);
     if (invocation_flag(inv, "timeout"))
@@ -158,10 +118,13 @@ int command_submit(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_KAFKA, &a))
         return EXIT_CANNOT_RUN;
+    struct submit_file file CLEANUP(submit_file_close) = {.name = invocation_argument(inv, 0)};
+    if (file.name != NULL && !submit_file_check(&file, a.cfg, dedup))
+        return EXIT_CANNOT_RUN;
     struct submission *s = admin_submit_begin(&a, dedup);
     if (s == NULL)
         return session_finish(inv, a.failure, NULL);
-    bool ok = send_all(inv, s);
+    bool ok = file.name != NULL ? submit_file_send(&file, s) : send_flags(inv, s);
     if (a.failure.error != NULL)
         say_error(a.failure.fix, "%s", a.failure.error);
     struct admin_reply reply = admin_submit_end(s);
