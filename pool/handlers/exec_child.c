@@ -191,6 +191,11 @@ static void process_ended(struct exec_child *c, int status, const char *how)
         fail(c, "process_ended", span_of(how));
     } else if (c->steps > 0) {
         step_push(c->pool, take_session(c));
+    } else if (c->handler->kind_is_default) {
+        /* It may be a script that did its work and failed: max_attempts must bound its runs. */
+        const char *hint = "without reading the step; set kind = command for an ordinary program, "
+                           "or kind = exec to keep runs queued while the handler cannot start";
+        fail(c, "process_ended", span_of(arena_printf(c->line, "%s %s", how, hint)));
     } else {
         c->failed_to_start = true;
         const char *why = arena_printf(c->line,

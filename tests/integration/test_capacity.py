@@ -118,10 +118,17 @@ def test_a_handler_that_exits_after_each_step_fails_no_run(cluster):
 
 def test_a_handler_that_cannot_start_leaves_its_runs_to_other_pods(cluster):
     cluster.enqueue("t", 4, max_attempts=1)
-    cluster.start(before="false &&")
+    cluster.start("kind = exec", before="false &&")
     wait_until(lambda: "before reading its first step" in cluster.logs(), 60, "the log names the cause")
     cluster.start()
     cluster.await_count("status = 'succeeded'", 4)
+
+
+def test_a_failing_script_without_a_kind_runs_at_most_max_attempts_times(cluster):
+    cluster.enqueue("t", 1, max_attempts=1)
+    cluster.start(before="echo acted >> $D/received && false &&")
+    cluster.await_run("t0", "failed")
+    assert cluster.received() == [["acted"]]
 
 
 def test_a_process_is_replaced_after_max_steps(cluster):

@@ -88,6 +88,7 @@ static struct config *load(const char *command)
         "handler.sh.processes=2",
         "handler.sh.timeout_ms=60000",
         "handler.gone.command=exec /nonexistent/handler",
+        "handler.gone.kind=exec",
         "handler.gone.processes=1",
         "handler.slow.command=while read -r l; do sleep 60; done",
         "handler.slow.timeout_ms=200",
