@@ -241,9 +241,41 @@ static void what_is_not_known_is_refused_by_name(void **state)
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void null_fields_are_absent(void **state)
+{
+    (void)state;
+    struct decision d = read("{\"decision\":\"fail\",\"checkpoint\":null,\"events\":null,"
+                             "\"detach\":null,\"consume\":null,\"retry_after_ms\":null}");
+    same(d.finish, "failed");
+    assert_true(span_is_null(d.checkpoint.text));
+    same(read("{\"decision\":\"succeed\",\"output\":null}").output.text, "null");
+}
+
+#define CHILD "{\"decision\":\"plan\",\"intents\":[{\"id\":\"a\",\"handler\":\"h\""
+
+static void children_and_combined_waits(void **state)
+{
+    (void)state;
+    struct decision d = read(CHILD "}],\"signals\":[\"x\",\"y\"],\"ms\":5}");
+    same(d.wait_for[0], "acme/" RUN "/a/1");
+    same(d.wait_signal, "x y");
+    assert_int_equal(d.wait_ms.v, 5);
+    d = read(CHILD "}],\"signals\":[\"x\"],\"wait\":\"none\"}");
+    assert_true(d.intent_n == 1 && d.wait_n == 0);
+    refused(CHILD "}],\"signals\":[\"x y\"]}", "signal 0 must be");
+    refused(CHILD ",\"input\":[]}]}", "\"input\" must be an object");
+    refused(CHILD ",\"priority\":1001}]}", "\"priority\" must be");
+    refused(CHILD ",\"concurrency_limit\":2}]}", "needs \"concurrency_key\"");
+    refused(CHILD ",\"tool\":\"payments\"}]}", "unknown field \"tool\"");
+    refused("{\"decision\":\"continue\",\"journal\":{}}", "must be an array");
+    refused("{\"decision\":\"reload\"}", "this one is complete");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(null_fields_are_absent, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(children_and_combined_waits, set_up, tear_down),
         CASE(the_plain_decisions),
         CASE(a_sleep_is_reckoned_by_the_database),
         CASE(intents_become_operations_with_an_identity),
