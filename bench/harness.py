@@ -207,6 +207,15 @@ class Takeover:
         return takeover.measure(HOLDFAST, repetitions)
 
 
+class LongRun:
+    """Time per step at the start of a 1,000-step run with 10 kB results, against the time at its end."""
+
+    @staticmethod
+    def measure(repetitions):
+        import long_run
+        return long_run.measure(HOLDFAST, repetitions)
+
+
 class ScaleOut:
     """400 tasks of 0.5 s reach one pod and up to seven more join, against the ideal time."""
 
@@ -217,7 +226,7 @@ class ScaleOut:
 
 
 BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls, "takeover": Takeover,
-           "scale-out": ScaleOut}
+           "long-run": LongRun, "scale-out": ScaleOut}
 
 
 def table(rows):
