@@ -14,6 +14,9 @@ INSERT INTO @schema@.run_transition (from_status, verb, to_status, authority) VA
     ('running', 'sweep',   'failed',    'control'), -- attempts_exhausted, found when the last lease ran out
     ('pending', 'cancel',  'cancelled', 'control'),
     ('running', 'cancel',  'cancelled', 'control'),
+    ('',        'followups_apply', 'pending',   'control'), -- a child task, or a schedule fires
+    ('pending', 'followups_apply', 'cancelled', 'control'), -- the parent ended
+    ('running', 'followups_apply', 'cancelled', 'control'),
     ('pending', 'submit',  'cancelled', 'control'), -- on_active: cancel_previous
     ('running', 'submit',  'cancelled', 'control');
 
@@ -59,6 +62,11 @@ INSERT INTO @schema@.operation_transition (from_status, verb, to_status, authori
     ('unknown',     'claim',            'cancelled',    'acquire'),    -- unsent
     ('prepared',    'sweep',            'cancelled',    'control'),
     ('unknown',     'sweep',            'cancelled',    'control'),    -- unsent
+    ('prepared',    'followups_apply',  'dispatching',  'control'),    -- a child task starts
+    ('dispatching', 'followups_apply',  'succeeded',    'control'),
+    ('dispatching', 'followups_apply',  'failed_final', 'control'),
+    ('prepared',    'followups_apply',  'cancelled',    'control'),    -- of a cancelled child
+    ('unknown',     'followups_apply',  'cancelled',    'control'),    -- unsent
     ('prepared',    'cancel_operation', 'cancelled',    'operator'),
     ('unknown',     'cancel_operation', 'cancelled',    'operator');
 

@@ -46,7 +46,8 @@ QUERIES = {
     "a run was cancelled and nobody asked for it":
         "select r.run_id from holdfast.agent_runs r where r.status = 'cancelled' and not exists (select from holdfast.requests q"
         " where q.verb = 'cancel' and q.outcome = 'cancelled' and q.run_id = r.run_id) and not exists (select from holdfast.requests q"
-        " where q.verb = 'submit' and q.outcome = 'created' and q.detail ->> 'cancelled_run_id' = r.run_id::text)",
+        " where q.verb = 'submit' and q.outcome = 'created' and q.detail ->> 'cancelled_run_id' = r.run_id::text)"
+        " and r.task_id !~ '^child:'",
     "a chain of retries with a gap, or two retries of one run":
         "select n.prev_run_id, count(*) from holdfast.agent_runs n where n.prev_run_id is not null group by 1"
         " having count(*) > 1 or not exists (select from holdfast.agent_runs p where p.run_id = n.prev_run_id"

@@ -10,6 +10,7 @@ or succeeds. The work is a wait: what matters is that the run is held while faul
     {"call": …, "fail_first": true}   fails after its call, unless it is a retry
     {"drop": tool, "work_ms": m}      calls that tool, and fails after m milliseconds, whatever became of that
     {"drop": tool, "listen": true}    waits for signals instead, for ever
+    {"children": [intent, …]}         starts these child tasks and waits for all of them
     {"wrong": mistake}                calls a tool and then decides what must be refused; after that, what is right
 """
 import json
@@ -104,6 +105,9 @@ def step(context):
         answer = hear()
         if "revision" not in answer:   # stopped, or another state is stored: this execution is over
             return {"decision": "continue"}
+    if "children" in wanted:
+        return {"decision": "plan", "intents": [{"id": f"c{n}", "handler": "steps", "max_attempts": 1000, **child}
+                                                for n, child in enumerate(wanted["children"])]}
     if "call" in wanted:
         return {"decision": "plan", "wait": "all", "intents": [{"id": "call", **wanted["call"]}]}
     if "fail" in wanted:

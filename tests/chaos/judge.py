@@ -7,6 +7,7 @@ import os
 import subprocess
 from datetime import datetime
 
+import workflows
 from acts import Acts
 
 SETTLED = ("succeeded", "failed_final", "cancelled")
@@ -42,7 +43,8 @@ QUERIES = {
         " union select u.run_id, u.epoch, c.owner from holdfast.claims c, unnest(c.run_ids, c.epochs) u(run_id, epoch)) o"
         " group by 1, 2 having count(distinct owner) > 1",
     "two runs of one submission":
-        "select * from (select tenant_id, task_id, count(*) as runs from holdfast.agent_runs where prev_run_id is null group by 1, 2) r"
+        "select * from (select tenant_id, task_id, count(*) as runs from holdfast.agent_runs where prev_run_id is null"
+        " and task_id !~ '^(child|schedule):' group by 1, 2) r"
         " full join (select tenant_id, task_id, count(*) as accepted from holdfast.requests where verb = 'submit'"
         "            and outcome = 'created' group by 1, 2) q using (tenant_id, task_id) where runs is distinct from accepted",
     "two runs of one task at a time":
@@ -52,7 +54,7 @@ QUERIES = {
         " where created_at < before",
     "a run that no accepted request made":
         "select run_id from holdfast.agent_runs r where not exists (select from holdfast.requests q where q.run_id = r.run_id"
-        " and q.outcome = 'created' and q.verb in ('submit', 'retry'))",
+        " and q.outcome = 'created' and q.verb in ('submit', 'retry')) and r.task_id !~ '^(child|schedule):'",
     "an accepted request without its run":
         "select request_key from holdfast.requests q where outcome = 'created' and not exists"
         " (select from holdfast.agent_runs r where r.run_id = q.run_id)",
@@ -113,7 +115,7 @@ class Judge:
         return self.violations
 
     async def by_sql(self):
-        for what, sql in QUERIES.items():
+        for what, sql in (QUERIES | workflows.QUERIES).items():
             found = await self.world.sql(sql)
             if found:
                 self.wrong(f"{what} ({len(found)})", str([tuple(map(str, row)) for row in found[:3]]))
@@ -145,7 +147,7 @@ class Judge:
         operations = await self.world.sql(
             "select operation_id, external_key, status, capability, attempts, attempts_not_sent, adopted_from"
             " , declaration ->> 'on_cancel' = 'remote_cancel' and run_id in (select run_id from holdfast.agent_runs"
-            "   where status = 'cancelled') from holdfast.tool_operations")
+            "   where status = 'cancelled') from holdfast.tool_operations where tool_name <> 'holdfast.task'")
         known = {key for _, key, *_ in operations}
         for key in executions:
             if key not in known:

@@ -8,6 +8,7 @@ import time
 
 MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("exec", 4), ("exec_call", 2), ("fail", 1),
        ("duplicate", 3), ("conflict", 1), ("cancel", 4), ("retry", 1), ("poison", 0.5),
+       ("family", 0.7), ("abandon", 0.7),
        ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 1), ("wrong", 1.5))
@@ -208,6 +209,21 @@ class Load:
         task, failures = f"flaky-{self.sent}", self.rng.randint(1, 3)
         self.expected[task] = {"failures": failures}
         self.steps(task, {"flaky": failures})
+
+    # ---- child tasks ----
+
+    def family(self, _):
+        """Joins a child that calls a tool, one that fails, and one with a child of its own."""
+        inputs = [{"call": {"tool": "safe", "request": {"n": self.sent}}}, {"fail": "as asked"}, {"children": [{}]}]
+        task = f"family-{self.sent}"
+        self.steps(task, {"children": [{"input": wanted, "concurrency_key": task} for wanted in inputs]})
+
+    def abandon(self, _):
+        """Is cancelled while its children wait for ever: with unsent calls, or for a concurrency key."""
+        task = f"abandon-{self.sent}"
+        self.steps(task, {"children": [{"input": {"drop": tool, "listen": True}, "concurrency_key": task + tool}
+                                       for tool in ("closed", "narrow", "narrow")]})
+        self.at(self.rng.uniform(0.1, 4), self.control, "cancel", f"c-{self.sent}", task)
 
     # ---- calls that do not come to their end ----
 

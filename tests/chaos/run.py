@@ -30,6 +30,7 @@ import acts     # noqa: E402
 import judge    # noqa: E402
 import meter    # noqa: E402
 import steps    # noqa: E402
+import workflows  # noqa: E402
 from faults import Nemesis            # noqa: E402
 from options import Options    # noqa: E402
 from world import CONTROL_GRACE_S, CannotRun, World    # noqa: E402
@@ -125,12 +126,14 @@ async def play(options, world):
     world.say(f"calm: {calm:.0f} runs end a second")
 
     world.others.start()
+    await world.sql(workflows.START_SCHEDULE)
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
     rate = (await world.ends() - ends_before) / (time.monotonic() - faults_begin)
     world.load.stop()
     world.say("quiet: faults are healed, nothing is submitted")
     await nemesis.heal()
+    await world.sql(workflows.STOP_SCHEDULE)
     await world.in_thread(world.load.flush, 120)
     world.say("healed: everything must drain")
     await world.drain(DRAIN_LIMIT_S)
@@ -155,7 +158,7 @@ async def play(options, world):
     if not world.costs:
         hollow.append("no pod was measured while the database answered errors")
     seen = await steps.reached(world)
-    for name, sql in (judge.SEEN | acts.SEEN).items():
+    for name, sql in (judge.SEEN | acts.SEEN | workflows.SEEN).items():
         seen[name] = (await world.sql(sql))[0][0]
     hollow += [f"never seen: {name}" for name, times in seen.items() if not times]
     if rate < calm / 2:

@@ -7,6 +7,7 @@ import pytest
 from database import intent, item, lease
 from test_commit import settle
 from test_life import commit, held, later
+from workflow_calls import declare, drain
 
 RUN_STATUSES = ("pending", "running", "succeeded", "failed", "cancelled")
 OPERATION_STATUSES = ("prepared", "dispatching", "unknown", "succeeded", "failed_final", "cancelled")
@@ -74,8 +75,23 @@ def test_run_cell(db, status, verb):
         assert (after.status, after.revision, after.checkpoint, after.ready) == (status, before.revision, before.checkpoint, False)
 
 
+def child_of_failed_parent(db, started=False):
+    declare(db)
+    parent = run_in(db, "running")
+    [saved] = db.commit(item(parent, "a", intents=[intent(parent, "c", tool="holdfast.task", declaration={"handler": "plan"})]))
+    drain(db)
+    if started:
+        db.claim("a")
+    db.commit(item(parent, "a", revision=saved.revision, finish="failed"))
+    db.sql("DELETE FROM @schema@.run_history WHERE run_id = %s", parent.run_id)
+    drain(db)
+
+
 # The steps that only these cells can show are all reached: a row that no verb makes is a lie in the diagram.
 RUN_STEPS = {
+    ("", "followups_apply", "pending"): child_of_failed_parent,
+    ("pending", "followups_apply", "cancelled"): child_of_failed_parent,
+    ("running", "followups_apply", "cancelled"): lambda db: child_of_failed_parent(db, started=True),
     ("", "submit", "pending"): lambda db: db.submit(task="t1"),
     ("", "retry", "pending"): lambda db: (run_in(db, "failed"), db.retry(task="t1")),
     ("pending", "acquire", "running"): lambda db: db.acquire("a", run_in(db, "pending").run_id),

@@ -1,0 +1,39 @@
+"""What must hold for child tasks, concurrency keys and schedules after random faults."""
+
+START_SCHEDULE = """select outcome from holdfast_v1.schedule_set('default', 'tick', '* * * * * *', 'plan', '{"steps": []}',
+    p_missed => 'all', p_overlap => 'queue', p_max_attempts => 1000)"""
+STOP_SCHEDULE = "select holdfast_v1.schedule_control('default', 'tick', 'pause')"
+
+# Each returns rows that must not exist.
+QUERIES = {
+    "a child run without exactly one parent operation": """
+        select r.task_id from holdfast.agent_runs r left join holdfast.child_runs c using (run_id)
+        where r.task_id ^@ 'child:' group by 1 having count(*) <> 1 or count(c) <> 1""",
+    "a parent's operation that disagrees with its child": """
+        select o.operation_id, o.status, r.status from holdfast.tool_operations o
+        left join holdfast.child_runs c using (operation_id) left join holdfast.agent_runs r on r.run_id = c.run_id
+        left join holdfast.run_data d on d.run_id = c.run_id
+        where o.tool_name = 'holdfast.task' and (o.status, o.result) is distinct from (
+            case when r.status is null then 'cancelled' when r.status = 'succeeded' then r.status else 'failed_final' end,
+            coalesce(d.output, d.failure))""",
+    "a child that was cancelled without its parent": """
+        select r.task_id from holdfast.child_runs c join holdfast.agent_runs r using (run_id)
+        join holdfast.agent_runs p on p.run_id = c.parent_run_id
+        where r.status = 'cancelled' and p.status not in ('failed', 'cancelled')""",
+    "a run that started before its predecessor with the same key ended": """
+        select * from (
+            select k.key, s.history_id as started, lag(e.history_id) over (partition by k.key order by k.position) as ended
+            from holdfast.keyed_runs k join holdfast.run_history s on s.run_id = k.run_id and s.kind = 'started'
+            join holdfast.run_history e on e.run_id = k.run_id and e.kind in ('succeeded', 'failed', 'cancelled')) x
+        where started < ended""",
+    "a scheduled time that was skipped or fired twice": """
+        select * from (select at, at - lag(at) over (order by at) as gap
+                       from (select right(task_id, 16)::timestamptz as at from holdfast.agent_runs
+                             where task_id ^@ 'schedule:') t) x
+        where gap <> interval '1 second'""",
+}
+
+SEEN = {
+    "children joined": "select count(*) from holdfast.agent_runs where task_id ^@ 'family-' and status = 'succeeded'",
+    "schedule fired": "select count(*) from holdfast.agent_runs where task_id ^@ 'schedule:'",
+}
