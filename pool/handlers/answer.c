@@ -201,8 +201,8 @@ static bool read_child(struct reading *r, const struct json_value *v, struct fen
                       MESSAGE_MAX_HANDLER, "A-Z a-z 0-9 _ . : -");
     if (input != NULL && !json_is(input, JSON_OBJECT))
         return refuse(r, "child task: \"input\" must be an object");
-    if (key != NULL && (json_text(key).n == 0 || json_text(key).n > KEY_MAX))
-        return refuse(r, "child task: \"concurrency_key\" must be a string of 1 to %d bytes",
+    if (key != NULL && (!json_is(key, JSON_STRING) || !external_id_valid(json_text(key), KEY_MAX)))
+        return refuse(r, "child task: \"concurrency_key\" must be 1 to %d printable characters",
                       KEY_MAX);
     if (key == NULL && optional(v, "concurrency_limit") != NULL)
         return refuse(r, "child task: \"concurrency_limit\" needs \"concurrency_key\"");

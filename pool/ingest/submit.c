@@ -12,6 +12,7 @@
 #include "base/stop_point.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
+#include "pool/run/followups_int.h"
 #include "pool/spans_int.h"
 
 enum { BUG_TRIES = 7 }; /* of one record within some 1.3 s, before it is taken for the fault */
@@ -215,6 +216,8 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         log_answer(records[i], rows[i].outcome, rows[i].run_id);
         if (rows[i].due)
             hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, items[i].handler);
+        else if (!span_is_null(items[i].concurrency_key))
+            followups_announce(s->pool);
         finish_record(s, records[i], rows[i].outcome, rows[i].first_outcome);
     }
     return o;

@@ -158,6 +158,8 @@ struct fence_submit_item submit_item(const struct task_record *r)
     item.allow_unsettled = m->allow_unsettled;
     item.dedup = span_eq_text(m->dedup, "task_id");
     item.labels.text = m->labels;
+    item.concurrency_key = m->concurrency_key;
+    item.concurrency_limit = m->concurrency_limit != 0 ? m->concurrency_limit : 1;
     item.reason = m->reason;
     return item;
 }

@@ -145,3 +145,10 @@ def test_a_schedule_fires_once_for_each_second(cluster):
     cluster.cli("schedule", "delete", "tick")
     assert cluster.output(cluster.db.one(f"SELECT max(task_id) {runs}"))["n"] == 7
     assert "no schedule" in cluster.cli("schedule", "pause", "tick", code=1)
+
+
+def test_records_with_one_key_run_in_submission_order(cluster):
+    fields = {"handler": "work", "concurrency_key": "account/7", "input": {"seconds": 0.03}}
+    cluster.cli("submit", "-", stdin="".join(json.dumps({"task_id": f"key{n}"} | fields) + "\n" for n in range(8)))
+    times = [at for n in range(8) for at in cluster.output(f"key{n}")["span"]]
+    assert times == sorted(times)
