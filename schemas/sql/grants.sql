@@ -24,6 +24,7 @@ DECLARE
 
         "claim_operations": "w", "claim_unknown": "w", "claim_queries": "w", "record_query": "w",
         "record_result": "w", "record_not_sent": "w", "record_unknown": "w", "expire_claims": "w",
+        "tool_pause": "o", "tool_hold": "w", "tool_pauses": "wov",
         "converge": "wo", "compensate": "wo", "undo_due": "wo", "undo_refused": "w",
         "resolve": "o", "cancel_operation": "o", "raise_capability": "o", "close_undo": "o",
 

@@ -93,7 +93,7 @@ def installation(server):
 
 EMPTIED = """run_journal schedules handler_limits keyed_runs child_runs followups
     outbox_events run_history run_epochs refusals operation_evidence claims signals timers ready requests tool_operations run_data
-    worker_leases agent_runs agent_tasks service_leases pod_presence tool_limits registry control""".split()
+    worker_leases agent_runs agent_tasks service_leases pod_presence tool_limits tool_pauses registry control""".split()
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from database import intent, item
 TABLES = ["run_journal", "handler_limits", "keyed_runs", "child_runs", "followups",
           "agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers",
           "signals", "claims", "operation_evidence", "run_history", "run_epochs", "refusals", "outbox_events", "relay_positions", "relay_pods", "pod_presence",
-          "service_leases", "tool_limits", "schedules", "registry", "control", "gate_log", "gauges", "run_transition", "operation_transition"]
+          "service_leases", "tool_limits", "tool_pauses", "schedules", "registry", "control", "gate_log", "gauges", "run_transition", "operation_transition"]
 WORKER = {"submit", "legacy_digests", "acquire", "claim", "renew", "release", "commit", "cancel", "retry", "signal", "sweep", "claim_operations",
           "claim_unknown", "claim_queries", "record_query", "converge", "compensate", "undo_due", "undo_refused", "operation_story", "record_result", "record_not_sent", "record_unknown", "expire_claims", "service_acquire",
           "service_renew", "service_release", "events_read", "events_delete", "relay_position", "relay_checked", "relay_doubt",
@@ -35,6 +35,9 @@ OPERATOR |= {"enqueue"}
 WORKER |= {"schedule_list"}
 OPERATOR |= {"schedule_set", "schedule_control", "schedule_list"}
 VIEWER |= {"schedule_list"}
+WORKER |= {"tool_hold", "tool_pauses"}
+OPERATOR |= {"tool_pause", "tool_pauses"}
+VIEWER |= {"tool_pauses"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

@@ -5,7 +5,8 @@
 -- that: a key that was never sent with the earlier attempts protects from nothing. Later claims and queries go by it; the
 -- one before, who and why are kept as evidence.
 --
--- Ranks: none < query < deterministic_id < idempotency_key. The same capability with another declaration is allowed, too.
+-- Ranks: none < query < deterministic_id < idempotency_key < safe_to_repeat.
+-- The same capability with another declaration is allowed, too.
 -- Outcomes: ok (asked again by the same person: the same), stale, missing, terminal (settled), not_allowed (detail: it would
 --           lower it, or a key without retention_ms).
 -- Errors: 22023, also without who, why or a known capability; 25001.
@@ -25,7 +26,7 @@ SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_ranks    constant text[] := '{none,query,deterministic_id,idempotency_key}';
+    v_ranks    constant text[] := '{none,query,deterministic_id,idempotency_key,safe_to_repeat}';
     v_outcomes text[];
     v_details  text[];
     t          timestamptz;

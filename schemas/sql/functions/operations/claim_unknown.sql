@@ -3,7 +3,8 @@
 -- The one way to send an operation again that may have been sent: exclusive, gated, as a new attempt under the same
 -- external key. Refused unless the declaration stored at registration makes that safe: capability `idempotency_key`
 -- with a retention, and the whole term of this claim inside it, counted from the start of the first attempt that may
--- have been sent. Every other capability needs a query or a person, and stays `unknown`. Where the remote can be asked, too,
+-- have been sent; or `safe_to_repeat`, whose dispatcher fails the operation once max_attempts is used up.
+-- Every other capability needs a query or a person, and stays `unknown`. Where the remote can be asked, too,
 -- it is asked first: not before a query of the latest attempt has been answered (record_query), and not during one.
 --
 -- Parameters, answer and errors as claim_operations. A terminal run is no obstacle: its effect in doubt is to be

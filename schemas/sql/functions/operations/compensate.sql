@@ -83,7 +83,7 @@ BEGIN
                WHEN i.kind = 'remote_cancel' AND t <= @schema@.sent_until(o)
                    THEN 'it may still be sent, after its cancel: until ' || @schema@.sent_until(o)
                WHEN i.body IS NULL OR coalesce(i.digest, '') = '' THEN 'a member is missing'
-               WHEN coalesce(i.capability, 'none') NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none')
+               WHEN coalesce(i.capability, 'none') NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none', 'safe_to_repeat')
                    THEN 'unknown capability'
                WHEN length(n.name) > 200 THEN 'its identity is longer than 200'
                WHEN i.external_key NOT IN (n.name, @schema@.operation_key(r.tenant_id, r.first_run_id, n.step, o.effect_version))

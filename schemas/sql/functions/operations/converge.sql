@@ -102,6 +102,7 @@ BEGIN
                         ELSE 'evidence_only' END
                    WHEN o.status = i.verdict AND @schema@.same_value(o.result, i.result)
                         AND coalesce(o.remote_id = i.remote_id, i.remote_id IS NULL) THEN 'settled'
+                   WHEN o.capability = 'safe_to_repeat' THEN 'evidence_only' -- its attempts may differ
                    WHEN i.verdict = 'succeeded' AND o.status IN ('failed_final', 'cancelled') THEN 'contradiction'
                    WHEN i.verdict = 'succeeded' AND o.status = 'succeeded' AND o.remote_id <> i.remote_id
                        THEN 'contradiction'

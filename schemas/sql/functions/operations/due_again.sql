@@ -7,7 +7,7 @@ CREATE OR REPLACE FUNCTION @schema@.due_again(p_capability text, p_declaration j
                                               p_retention_ms bigint, t timestamptz, p_retry_ms bigint) RETURNS timestamptz
 LANGUAGE sql IMMUTABLE
 AS $$
-    SELECT CASE WHEN @schema@.has_query(p_capability, p_declaration)
+    SELECT CASE WHEN @schema@.has_query(p_capability, p_declaration) OR p_capability = 'safe_to_repeat'
                      OR @schema@.same_key_is_safe(p_capability, p_first_sent_at, p_retention_ms,
                                                   t + p_retry_ms * interval '1 millisecond')
                 THEN t + p_retry_ms * interval '1 millisecond' END

@@ -6,6 +6,7 @@
 -- claim is the latest one and nobody took the operation for unknown, and only for the request that the ledger holds.
 -- failed_for_key: a refusal that the remote marks as its first answer to this key; it is about every attempt, and settles
 -- (failed_final) although others may have been sent, where the declaration says so and the key is still remembered.
+-- A refusal of a safe_to_repeat operation always settles it: what earlier attempts did does not matter.
 -- Everything else is evidence. Several results of one run are judged together; the wake rule is asked once for it.
 -- p_kept: what the evidence is to hold instead of a result that settles nothing: the same, masked (NULL: as it is).
 --
@@ -77,7 +78,7 @@ BEGIN
       FROM (SELECT i.ord, o.operation_id, o.run_id, i.verdict, CASE
                    WHEN o.operation_id IS NULL THEN 'missing'
                    WHEN i.digest IS DISTINCT FROM o.request_digest THEN 'digest_mismatch'
-                   WHEN o.status = 'dispatching' AND c.latest AND i.verdict = 'failed_final'
+                   WHEN o.status = 'dispatching' AND c.latest AND i.verdict = 'failed_final' AND o.capability <> 'safe_to_repeat'
                         AND (v_lost OR (o.attempts - o.attempts_not_sent > 1
                                         AND NOT (v_for_key[i.ord] AND @schema@.has_one_answer(o, t)))) THEN 'doubt'
                    WHEN o.status = 'dispatching' AND c.latest THEN 'apply'
@@ -89,6 +90,7 @@ BEGIN
                         AND @schema@.same_value(o.result, i.result) THEN 'recorded'
                    WHEN NOT c.latest
                         AND NOT @schema@.claim_existed(o.operation_id, i.owner, i.revision, i.attempt) THEN 'missing'
+                   WHEN o.capability = 'safe_to_repeat' THEN 'late' -- its attempts may differ
                    WHEN i.verdict = 'succeeded' AND o.status IN ('failed_final', 'cancelled') THEN 'contradiction'
                    WHEN i.verdict = 'succeeded' AND o.status = 'succeeded' AND o.remote_id <> i.remote_id
                        THEN 'contradiction'

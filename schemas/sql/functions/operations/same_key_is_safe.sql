@@ -14,7 +14,7 @@ $$;
 -- happen after that. Where that could not be asked (refused) nothing stands against it.
 CREATE OR REPLACE FUNCTION @schema@.may_repeat_key(o @schema@.tool_operations, p_until timestamptz) RETURNS boolean
 LANGUAGE sql IMMUTABLE
-RETURN @schema@.same_key_is_safe(o.capability, o.first_sent_at, o.retention_ms, p_until)
+RETURN (o.capability = 'safe_to_repeat' OR @schema@.same_key_is_safe(o.capability, o.first_sent_at, o.retention_ms, p_until))
        AND NOT coalesce(o.undo = 'remote_cancel' AND o.undo_state <> 'refused', false);
 
 -- is_asked_next(o, p_until): whose turn it is with an operation in doubt that may have been sent: its remote is asked, or its key

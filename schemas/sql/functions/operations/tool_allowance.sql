@@ -3,9 +3,10 @@
 -- How many requests more each of these tools may be given now, over all pods: what is missing to its max_in_flight, and
 -- what its token bucket holds. A tool that is not named in the answer has no limit. One whose row another claim holds at
 -- this moment is given nothing this time: a claim never waits, and the next one comes soon.
+-- A paused or held tool is given nothing.
 -- In flight is what is dispatching, also past its deadline until somebody recorded that, and what is being queried.
 -- Locks: tool_limits (SKIP LOCKED), before any operation, until the end of the transaction: claims of one limited tool are
---        counted one after the other. Tables: tool_limits, tool_operations.
+--        counted one after the other. Tables: tool_limits, tool_pauses, tool_operations.
 CREATE OR REPLACE FUNCTION @schema@.tool_allowance(p_tools text[]) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -13,11 +14,14 @@ AS $$
 DECLARE
     v_locked text[];
     v_names  text[];
+    v_paused jsonb;
     t        timestamptz;
 BEGIN
+    SELECT coalesce(jsonb_object_agg(p.tool_name, 0), '{}') INTO v_paused FROM @schema@.tool_pauses p
+     WHERE p.tool_name = ANY (p_tools) AND (p.paused OR p.held_until > clock_timestamp());
     SELECT array_agg(m.tool_name) INTO v_names FROM @schema@.tool_limits m WHERE m.tool_name = ANY (p_tools);
     IF v_names IS NULL THEN
-        RETURN '{}';
+        RETURN v_paused;
     END IF;
     SELECT coalesce(array_agg(k.tool_name), '{}') INTO v_locked FROM (
         SELECT m.tool_name FROM @schema@.tool_limits m WHERE m.tool_name = ANY (v_names)
@@ -30,7 +34,7 @@ BEGIN
                                               THEN @schema@.in_flight(m.tool_name, m.max_in_flight, t) END,
                        CASE WHEN m.rate_per_s IS NOT NULL THEN floor(@schema@.bucket(m, t))::integer END, 100000))
                    ELSE 0 END)
-              FROM @schema@.tool_limits m WHERE m.tool_name = ANY (v_names));
+              FROM @schema@.tool_limits m WHERE m.tool_name = ANY (v_names)) || v_paused;
 END
 $$;
 

@@ -86,7 +86,7 @@ BEGIN
               WHEN k.external_key NOT IN (k.operation_id,
                        r.tenant_id || '/' || r.first_run_id || '/' || k.step || '/' || k.version)
                   THEN 'external_key must be the operation_id, or that of the submission''s first run'
-              WHEN k.capability NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none') THEN 'unknown capability'
+              WHEN k.capability NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none', 'safe_to_repeat') THEN 'unknown capability'
               WHEN pg_column_size(k.body) > p_max_bytes THEN 'the request is larger than ' || p_max_bytes || ' bytes'
               WHEN pg_column_size(k.declaration) > p_max_bytes THEN 'the declaration is larger than ' || p_max_bytes || ' bytes'
               WHEN @schema@.too_long('name', k.tool) IS NOT NULL THEN 'the tool''s ' || @schema@.too_long('name', k.tool)
