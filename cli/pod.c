@@ -390,6 +390,10 @@ int pod_run(const struct config *cfg)
     metric_set(METRIC_START_TIME, NO_LABELS, (double)clock_wall_us() / 1e6);
     log_event(LOG_INFO, "pod.starting", LOG_TEXT("version", HOLDFAST_VERSION),
               LOG_INT("pid", getpid()));
+    for (const char *line = config_warnings(cfg); *line != '\0'; line = strchr(line, '\n') + 1) {
+        const struct span warning = {line, strcspn(line, "\n")};
+        log_event(LOG_WARN, "config.warning", LOG_SPAN("detail", warning));
+    }
 
     struct pod pod = {.cfg = cfg, .waiting = "starting"};
     lock_init(&pod.lock);

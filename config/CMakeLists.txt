@@ -1,1 +1,1 @@
-holdfast_room(config DEPENDS base LIBS inih)
+holdfast_room(config DEPENDS base)

@@ -29,18 +29,23 @@ const struct setting *config_setting(const struct config *cfg, const char *secti
     return NULL;
 }
 
+const struct option *config_find_option(const char *section, const char *name)
+{
+    for (size_t i = 0; i < n_config_options; i++)
+        if (strcmp(section, config_options[i].section) == 0 &&
+            strcmp(name, config_options[i].name) == 0)
+            return &config_options[i];
+    for (size_t i = 0; i < n_config_named; i++)
+        if (config_is_named(section, config_named[i].section) &&
+            strcmp(name, config_named[i].name) == 0)
+            return &config_named[i];
+    return NULL;
+}
+
 static bool is_known(const struct setting *s)
 {
-    if (strcmp(s->section, "kafka") == 0)
+    if (strcmp(s->section, "kafka") == 0 || config_find_option(s->section, s->name) != NULL)
         return true;
-    for (size_t i = 0; i < n_config_options; i++)
-        if (strcmp(s->section, config_options[i].section) == 0 &&
-            strcmp(s->name, config_options[i].name) == 0)
-            return true;
-    for (size_t i = 0; i < n_config_named; i++)
-        if (config_is_named(s->section, config_named[i].section) &&
-            strcmp(s->name, config_named[i].name) == 0)
-            return true;
     return config_is_named(s->section, "tool") && strncmp(s->name, "header.", 7) == 0;
 }
 
@@ -93,8 +98,10 @@ bool config_load(const struct config_source *source, struct config **ret, struct
     struct loading l = {cfg, arena, ret_errors, source->environment};
     size_t before = ret_errors->n;
 
-    if (source->file)
-        config_read_file(&l, source->file);
+    if (source->file && !config_read_file(&l, source->file)) {
+        config_free(cfg);
+        return false;
+    }
     config_read_environment(&l);
     for (size_t i = 0; i < source->n_sets; i++)
         config_read_set(&l, source->sets[i]);
@@ -107,6 +114,7 @@ bool config_load(const struct config_source *source, struct config **ret, struct
     if (ret_errors->n == before) /* values that could not be read would only make more noise */
         config_check_rules(&l);
     if (ret_errors->n != before) {
+        text_add_str(ret_errors, config_warnings(cfg)); /* they often explain the errors */
         config_free(cfg);
         return false;
     }
@@ -114,11 +122,17 @@ bool config_load(const struct config_source *source, struct config **ret, struct
     return true;
 }
 
+const char *config_warnings(const struct config *cfg)
+{
+    return text_span(&cfg->origins->warnings).p;
+}
+
 void config_free(struct config *cfg)
 {
     if (cfg == NULL)
         return;
     config_wipe_keys(cfg);
+    text_free(&cfg->origins->warnings);
     arena_free(cfg->origins->arena);
 }
 

@@ -72,6 +72,8 @@ struct config_source {
 /* False: ret_errors holds one line per error, all of them. */
 MUST_CHECK bool config_load(const struct config_source *source, struct config **ret,
                             struct text *ret_errors);
+/* Likely mistakes in the file, each on a line that ends in a newline; "" if none. Owned by cfg. */
+const char *config_warnings(const struct config *cfg);
 void config_free(struct config *cfg);
 void config_drop(struct config **cfg); /* for CLEANUP */
 

@@ -49,6 +49,7 @@ struct config_origin {
     struct setting *settings;
     size_t n;
     size_t cap;
+    struct text warnings; /* one per line */
 };
 
 /* What loading works on. Errors are lines. */
@@ -63,7 +64,14 @@ void config_error(struct loading *l, const char *origin, const char *format, ...
 void config_add_setting(struct loading *l, const char *section, const char *name, const char *value,
                         const char *origin);
 
-void config_read_file(struct loading *l, const char *path);
+/* False: the file is unreadable or beyond a limit, and loading should stop. */
+bool config_read_file(struct loading *l, const char *path);
+/* Whether quotes around this option's value belong to the value. */
+bool config_keeps_quotes(const char *name);
+/* NULL: no table has it. `section` is "lease" or "tool.pay". */
+const struct option *config_find_option(const char *section, const char *name);
+/* config_slurp with another limit. errno: EFBIG if too large, EINVAL for a NUL byte. */
+char *config_read_text(struct arena *arena, const char *path, size_t max_bytes);
 void config_read_environment(struct loading *l);
 void config_read_set(struct loading *l, const char *set);
 /* The whole file without trailing line ends; NULL with errno. Arena. */

@@ -77,7 +77,10 @@ static void collect_headers(struct loading *l, struct config_tool *tool)
     static const char prefix[] = "header.";
     const struct config_origin *o = l->cfg->origins;
     const char *section = arena_printf(l->arena, "tool.%s", tool->name);
-    struct config_header *headers = arena_array(l->arena, o->n, sizeof(*headers));
+    size_t most = 0;
+    for (size_t i = 0; i < o->n; i++)
+        most += strcmp(o->settings[i].section, section) == 0;
+    struct config_header *headers = arena_array(l->arena, most, sizeof(*headers));
     for (size_t i = 0; i < o->n; i++) {
         const struct setting *s = &o->settings[i];
         if (strcmp(s->section, section) != 0 || strncmp(s->name, prefix, strlen(prefix)) != 0 ||

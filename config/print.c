@@ -22,6 +22,18 @@ static bool is_header(const char *name)
     return strncmp(name, "header.", 7) == 0;
 }
 
+/* Quotes a value that would otherwise be read back differently. */
+static void add_value(struct text *t, const char *name, const char *value)
+{
+    char quote = strchr(value, '"') == NULL ? '"' : '\'';
+    bool cut = value[0] == ';' || strstr(value, " ;") != NULL || strstr(value, "\t;") != NULL;
+    if ((cut || value[0] == '"' || value[0] == '\'') && strchr(value, quote) == NULL &&
+        !config_keeps_quotes(name))
+        text_addf(t, "%c%s%c", quote, value, quote);
+    else
+        text_add_str(t, value);
+}
+
 static void add_line(struct text *t, const char *name, struct span value, bool secret,
                      const char *origin)
 {
@@ -30,7 +42,7 @@ static void add_line(struct text *t, const char *name, struct span value, bool s
     if (secret && value.n > 0)
         text_add_str(t, secret_mark);
     else
-        text_add_span(t, value);
+        add_value(t, name, value.p);
     size_t width = t->n - start;
     text_addf(t, "%*s ; %s\n", width < 40 ? (int)(40 - width) : 0, "", origin);
 }
@@ -114,6 +126,8 @@ void config_print_given(const struct config *cfg, struct text *t)
         if (strcmp(section, s->section) != 0)
             text_addf(t, "[%s]\n", s->section);
         section = s->section;
-        text_addf(t, "%s = %s\n", s->name, s->value);
+        text_addf(t, "%s = ", s->name);
+        add_value(t, s->name, s->value);
+        text_add_char(t, '\n');
     }
 }

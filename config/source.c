@@ -1,16 +1,11 @@
 #include <ctype.h>
 #include <errno.h>
-#include <ini.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/nearest.h"
 #include "config/config_int.h"
-
-/* inih's own limits, which it does not report: a longer line is read as two, a longer section is
- * cut. */
-enum { LONGEST_SECTION = 49 };
 
 void config_add_setting(struct loading *l, const char *section, const char *name, const char *value,
                         const char *origin)
@@ -29,116 +24,32 @@ void config_add_setting(struct loading *l, const char *section, const char *name
         arena_dup_text(l->arena, span_of(value)), arena_dup_text(l->arena, span_of(origin))};
 }
 
-struct file_reading {
-    struct loading *l;
-    const char *path;
-    FILE *file;
-    int line;
-    bool continues;    /* this line begins with a blank */
-    size_t first;      /* first setting of this file */
-    bool has_previous; /* a line that a continuation belongs to */
-    bool kept;         /* and that became the last setting */
-};
-
-static const char *origin_of(const struct file_reading *r)
+char *config_read_text(struct arena *arena, const char *path, size_t max_bytes)
 {
-    return arena_printf(r->l->arena, "%s:%d", r->path, r->line);
-}
-
-static char *read_line(char *buffer, int size, void *stream)
-{
-    struct file_reading *r = stream;
-    if (fgets(buffer, size, r->file) == NULL)
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
         return NULL;
-    r->line++;
-    size_t n = strlen(buffer);
-    if (n > 0 && buffer[n - 1] != '\n' && !feof(r->file)) {
-        config_error(r->l, origin_of(r),
-                     "the line is longer than %d bytes; go on in the next line, indented",
-                     size - 2);
-        int c;
-        while ((c = fgetc(r->file)) != EOF && c != '\n')
-            ;
-        buffer[0] = '\0';
-    }
-    r->continues = isblank((unsigned char)buffer[0]);
-    if (buffer[0] == '[') {
-        r->has_previous = false;
-        if (strcspn(buffer, "]") > LONGEST_SECTION) {
-            config_error(r->l, origin_of(r), "the name of the section is too long");
-            buffer[0] = '\0';
-        }
-    }
-    return buffer;
-}
-
-static bool is_again(const struct file_reading *r, const char *section, const char *name)
-{
-    const struct config_origin *o = r->l->cfg->origins;
-    for (size_t i = r->first; i < o->n; i++)
-        if (strcmp(o->settings[i].section, section) == 0 && strcmp(o->settings[i].name, name) == 0)
-            return true;
-    return false;
-}
-
-static int on_setting(void *user, const char *section, const char *name, const char *value)
-{
-    struct file_reading *r = user;
-    struct config_origin *o = r->l->cfg->origins;
-    if (r->continues && r->has_previous) {
-        if (r->kept) {
-            struct setting *previous = &o->settings[o->n - 1];
-            previous->value = arena_printf(r->l->arena, "%s %s", previous->value, value);
-        }
-        return 1;
-    }
-    r->has_previous = true;
-    r->kept = false;
-    if (section[0] == '\0') {
-        config_error(r->l, origin_of(r), "\"%s\" stands before any [section]", name);
-    } else if (is_again(r, section, name)) {
-        config_error(r->l, origin_of(r), "%s.%s is set a second time in this file", section, name);
-    } else {
-        config_add_setting(r->l, section, name, value, origin_of(r));
-        r->kept = true;
-    }
-    return 1;
-}
-
-void config_read_file(struct loading *l, const char *path)
-{
-    struct file_reading r = {
-        .l = l, .path = path, .file = fopen(path, "re"), .first = l->cfg->origins->n};
-    if (r.file == NULL) {
-        config_error(l, path, "%s", strerror(errno));
-        return;
-    }
-    int wrong = ini_parse_stream(read_line, &r, on_setting, &r);
-    if (wrong > 0)
-        config_error(l, arena_printf(l->arena, "%s:%d", path, wrong),
-                     "neither [section] nor name = value");
-    else if (wrong < 0 || ferror(r.file))
-        config_error(l, path, "cannot be read");
-    fclose(r.file);
+    struct text t = TEXT_EMPTY;
+    char piece[4096];
+    for (size_t n; t.n <= max_bytes && (n = fread(piece, 1, sizeof(piece), file)) > 0;)
+        text_add(&t, piece, n);
+    struct span all = text_span(&t);
+    int error = ferror(file) ? errno : all.n > max_bytes ? EFBIG : strlen(all.p) < all.n ? EINVAL : 0;
+    fclose(file);
+    while (all.n > 0 && (all.p[all.n - 1] == '\n' || all.p[all.n - 1] == '\r'))
+        all.n--;
+    char *text = error == 0 ? arena_dup_text(arena, all) : NULL;
+    explicit_bzero(piece, sizeof(piece)); /* it may be a key */
+    if (t.p != NULL)
+        explicit_bzero(t.p, t.n);
+    text_free(&t);
+    errno = error;
+    return text;
 }
 
 const char *config_slurp(struct arena *arena, const char *path)
 {
-    enum { LARGEST = 65536 };
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return NULL;
-    char *text = arena_alloc(arena, LARGEST + 1);
-    size_t n = fread(text, 1, LARGEST, file);
-    bool whole = !ferror(file) && feof(file);
-    fclose(file);
-    if (!whole || memchr(text, '\0', n)) {
-        errno = whole ? EINVAL : EFBIG;
-        return NULL;
-    }
-    while (n > 0 && (text[n - 1] == '\n' || text[n - 1] == '\r'))
-        text[--n] = '\0';
-    return text;
+    return config_read_text(arena, path, 65535);
 }
 
 static const char prefix[] = "HOLDFAST_";

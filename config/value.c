@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "config/config_int.h"
 
@@ -16,11 +17,65 @@ static bool parse_int(const char *s, int64_t *ret)
     return true;
 }
 
+/* How many of `unit` one `suffix` is; 0: not a suffix of that unit. */
+static int64_t scale_of(const char *unit, struct span suffix)
+{
+    static const struct {
+        const char *unit, *suffix;
+        int64_t scale;
+    } scales[] = {
+        {"ms", "ms", 1},           {"ms", "s", 1000},           {"ms", "m", 60000},
+        {"ms", "min", 60000},      {"ms", "h", 3600000},        {"ms", "d", 86400000},
+        {"bytes", "B", 1},         {"bytes", "kB", 1000},       {"bytes", "KB", 1000},
+        {"bytes", "MB", 1000000},  {"bytes", "GB", 1000000000}, {"bytes", "KiB", 1 << 10},
+        {"bytes", "MiB", 1 << 20}, {"bytes", "GiB", 1 << 30},
+    };
+    for (size_t i = 0; i < COUNT_OF(scales); i++)
+        if (strcmp(unit, scales[i].unit) == 0 && span_eq_text(suffix, scales[i].suffix))
+            return scales[i].scale;
+    return 0;
+}
+
+/* "30s", "1.5 MiB", "1h30m". False unless it is a whole number of `unit`. */
+static bool parse_quantity(const char *s, const char *unit, int64_t *ret)
+{
+    *ret = 0;
+    do {
+        int64_t number = 0, divisor = 1;
+        int digits = 0;
+        for (bool fraction = false; (*s >= '0' && *s <= '9') || (*s == '.' && !fraction); s++) {
+            if (*s == '.') {
+                fraction = true;
+                continue;
+            }
+            if (++digits > 18)
+                return false;
+            number = number * 10 + (*s - '0');
+            divisor *= fraction ? 10 : 1;
+        }
+        s += strspn(s, " ");
+        size_t n = strcspn(s, "0123456789 ");
+        int64_t scale = scale_of(unit, (struct span){s, n});
+        if (digits == 0 || scale == 0 || __builtin_mul_overflow(number, scale, &number) ||
+            number % divisor != 0 || __builtin_add_overflow(*ret, number / divisor, ret))
+            return false;
+        s += n + strspn(s + n, " ");
+    } while (*s != '\0');
+    return true;
+}
+
 static bool set_int(const struct option *o, char *to, const char *value, struct arena *arena,
                     const char **ret_reason)
 {
     int64_t v;
-    if (!parse_int(value, &v) || v < o->min || v > o->max) {
+    bool parsed = parse_int(value, &v) || parse_quantity(value, o->unit, &v);
+    if (!parsed && (strcmp(o->unit, "ms") == 0 || strcmp(o->unit, "bytes") == 0)) {
+        *ret_reason = arena_printf(arena, "\"%s\" is not a %s", value,
+                                   o->unit[0] == 'm' ? "duration such as 250ms, 30s, 5m, 2h or 7d"
+                                                     : "size such as 4096, 64kB or 1MiB");
+        return false;
+    }
+    if (!parsed || v < o->min || v > o->max) {
         *ret_reason =
             arena_printf(arena, "\"%s\" is no whole number from %" PRId64 " to %" PRId64 "%s%s",
                          value, o->min, o->max, o->unit[0] ? " " : "", o->unit);
@@ -35,8 +90,8 @@ static bool set_bool(char *to, const char *value, struct arena *arena, const cha
     static const char *const yes[] = {"true", "yes", "on", "1"}, *const no[] = {"false", "no",
                                                                                 "off", "0"};
     for (size_t i = 0; i < COUNT_OF(yes); i++) {
-        bool is_yes = strcmp(value, yes[i]) == 0;
-        if (is_yes || strcmp(value, no[i]) == 0) {
+        bool is_yes = strcasecmp(value, yes[i]) == 0;
+        if (is_yes || strcasecmp(value, no[i]) == 0) {
             memcpy(to, &is_yes, sizeof(is_yes));
             return true;
         }
@@ -52,7 +107,7 @@ static bool set_choice(const struct option *o, char *to, const char *value, stru
     int index = 0;
     for (const char *word = o->unit;; index++) {
         size_t length = strcspn(word, "|");
-        if (length == n && memcmp(word, value, n) == 0) {
+        if (length == n && strncasecmp(word, value, n) == 0) {
             memcpy(to, &index, sizeof(index));
             return true;
         }

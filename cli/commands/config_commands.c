@@ -8,12 +8,19 @@ static int print_text(const struct text *t)
     return EXIT_HOLDS;
 }
 
+static void print_warnings(const struct config *cfg)
+{
+    for (const char *line = config_warnings(cfg); *line != '\0'; line = strchr(line, '\n') + 1)
+        fprintf(stderr, "warning: %.*s\n", (int)strcspn(line, "\n"), line);
+}
+
 int command_config_print(struct invocation *inv)
 {
     struct config *cfg CLEANUP(config_drop) = session_config(inv, 0);
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    print_warnings(cfg);
     config_print(cfg, &t);
     return print_text(&t);
 }
@@ -25,6 +32,7 @@ int command_config_check(struct invocation *inv)
         session_config(inv, CONFIG_NEEDS_POSTGRES | CONFIG_NEEDS_KAFKA);
     if (cfg == NULL)
         return EXIT_HOLDS_NOT;
+    print_warnings(cfg);
     struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, NULL);
     if (broker == NULL)
         return EXIT_HOLDS_NOT;

@@ -114,9 +114,6 @@ static void long_values_go_on_in_the_next_line(void **state)
         NOTHING, NULL);
     assert_string_equal(cfg->postgres.dsn, "host=a port=5432 dbname=x");
     assert_string_equal(cfg->postgres.schema, "s");
-    char line[400];
-    snprintf(line, sizeof(line), "[postgres]\ndsn = %0300d\nschema = s\n", 7);
-    refused(line, "FILE:2: the line is longer than 198 bytes; go on in the next line, indented\n");
 }
 
 static void a_typo_names_the_nearest_option(void **state)
@@ -153,8 +150,8 @@ static void bad_values_say_what_is_good(void **state)
     (void)state;
     refused("[pool]\nworkers = many\n",
             "FILE:2: pool.workers: \"many\" is no whole number from 1 to 256\n");
-    refused("[lease]\nttl_ms = 5s\n",
-            "FILE:2: lease.ttl_ms: \"5s\" is no whole number from 500 to 600000 ms\n");
+    refused("[lease]\nttl_ms = 5h\n",
+            "FILE:2: lease.ttl_ms: \"5h\" is no whole number from 500 to 600000 ms\n");
     refused("[sweep]\nttl_ms = 2001\n",
             "FILE:2: sweep.ttl_ms: \"2001\" is no whole number from 100 to 2000 ms\n");
     refused("[relay]\nmode = maybe\n",

@@ -1,0 +1,253 @@
+// The configuration file's syntax. A line that 0.1.0 could use keeps its meaning; where that
+// meaning is probably not what the author intended, the reader adds a warning.
+#include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "config/config_int.h"
+
+enum {
+    MAX_FILE_BYTES = 1024 * 1024,
+    MAX_SECTION_BYTES = 64,
+    MAX_NAME_BYTES = 200,
+    MAX_SETTINGS = 10000,
+    MAX_ERRORS = 50,
+};
+
+#define BLANKS " \t\r\f\v"
+#define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.-"
+
+struct reader {
+    struct loading *l;
+    const char *path;
+    int line;
+    int errors;
+    const char *section;
+
+    // The current setting; indented lines may still continue it.
+    const char *name; // NULL: none
+    const char *origin;
+    struct text value;
+    const char *unquoted; // NULL unless the whole value is one quoted string
+    bool has_comment;
+    bool warned;
+};
+
+static const char *here(const struct reader *r)
+{
+    return arena_printf(r->l->arena, "%s:%d", r->path, r->line);
+}
+
+static void syntax_error(struct reader *r, const char *message)
+{
+    config_error(r->l, here(r), "%s", message);
+    r->errors++;
+}
+
+// Never quotes the value: it may be a secret.
+static void warn(struct reader *r, const char *origin, const char *message)
+{
+    text_addf(&r->l->cfg->origins->warnings, "%s: %s.%s: %s\n", origin, r->section, r->name,
+              message);
+}
+
+static char *trim(char *s)
+{
+    size_t n = strlen(s);
+    while (n > 0 && isspace((unsigned char)s[n - 1]))
+        s[--n] = '\0';
+    return s + strspn(s, BLANKS);
+}
+
+// The offset of the first `mark` that follows white space, or the length of s.
+static size_t comment_at(const char *s, char mark)
+{
+    size_t i = 0;
+    while (s[i] != '\0' && !(i > 0 && s[i] == mark && isspace((unsigned char)s[i - 1])))
+        i++;
+    return i;
+}
+
+static const char *unquote(const char *s, struct arena *arena)
+{
+    const char *close = *s == '"' || *s == '\'' ? strchr(s + 1, *s) : NULL;
+    if (close == NULL)
+        return NULL;
+    size_t blanks = strspn(close + 1, BLANKS);
+    char next = close[1 + blanks];
+    if (next != '\0' && (blanks == 0 || (next != ';' && next != '#')))
+        return NULL;
+    return arena_dup_text(arena, (struct span){s + 1, (size_t)(close - s - 1)});
+}
+
+static bool is_command(const struct reader *r)
+{
+    return strcmp(r->name, "command") == 0;
+}
+
+// Removing these quotes would change a working password, entity tag or consumer group.
+bool config_keeps_quotes(const char *name)
+{
+    return strncmp(name, "header.", 7) == 0 || strstr(name, "password") != NULL ||
+           strcmp(name, "token") == 0 || strcmp(name, "group") == 0;
+}
+
+// The shell needs the quotes around the path of a program.
+static bool is_one_program(const char *command)
+{
+    bool from_variable = command[0] == '$' && command[strcspn(command, "/ ")] != ' ';
+    return from_variable || access(command, X_OK) == 0;
+}
+
+// Whether " #" cannot be part of the value.
+static bool is_typed(const struct reader *r, const char *value, size_t hash)
+{
+    if (strcmp(r->section, "kafka") == 0)
+        return !config_keeps_quotes(r->name) && strspn(value, "-0123456789" BLANKS) == hash;
+    const struct option *o = config_find_option(r->section, r->name);
+    return o != NULL && o->kind != KIND_TEXT;
+}
+
+static const char *final_value(struct reader *r)
+{
+    if (r->unquoted != NULL && config_keeps_quotes(r->name))
+        warn(r, r->origin, "the quotes are part of this value; remove them if it has none");
+    else if (r->unquoted != NULL && !(is_command(r) && is_one_program(r->unquoted)))
+        return r->unquoted;
+
+    char *value = arena_dup_text(r->l->arena, text_span(&r->value));
+    size_t hash = comment_at(value, '#');
+    if (value[hash] != '\0' && is_typed(r, value, hash)) {
+        value[hash] = '\0';
+        return trim(value);
+    }
+    if (value[hash] != '\0')
+        warn(r, r->origin,
+             "\" #\" and the text after it are part of the value; start a comment with \" ;\"");
+    if (r->has_comment && is_command(r) && r->unquoted == NULL && value[0] != '\0')
+        warn(r, r->origin,
+             "\" ;\" starts a comment, so the command ends there; put the whole command in quotes");
+    return value;
+}
+
+static void finish_setting(struct reader *r)
+{
+    if (r->name == NULL)
+        return;
+    if (r->section[0] == '\0') {
+        config_error(r->l, r->origin, "\"%s\" stands before any [section]", r->name);
+        r->errors++;
+    } else if (config_setting(r->l->cfg, r->section, r->name) != NULL) {
+        config_error(r->l, r->origin, "%s.%s is set a second time in this file", r->section,
+                     r->name);
+        r->errors++;
+    } else {
+        const char *value = final_value(r);
+        if (!is_command(r) && strstr(value, "${") != NULL)
+            warn(r, r->origin,
+                 "${...} is not expanded; use a HOLDFAST_ environment variable, an option ending "
+                 "in _env, or --set");
+        if (strstr(value, "\xC2\xA0") != NULL)
+            warn(r, r->origin, "the value contains a no-break space (U+00A0); use a plain space");
+        config_add_setting(r->l, r->section, r->name, value, r->origin);
+    }
+    r->name = NULL;
+}
+
+static bool looks_like_setting(const struct reader *r, const char *line)
+{
+    if (line[0] == '[')
+        return strcmp(line + 1 + strspn(line + 1, NAME_CHARACTERS), "]") == 0;
+    size_t n = strspn(line, NAME_CHARACTERS);
+    if (n == 0 || n > MAX_NAME_BYTES || line[n + strspn(line + n, BLANKS)] != '=')
+        return false;
+    char name[MAX_NAME_BYTES + 1];
+    (void)snprintf(name, sizeof name, "%.*s", (int)n, line);
+    // A DSN is rightly continued with lines such as port=5432.
+    return strchr(name, '.') != NULL || config_find_option(r->section, name) != NULL;
+}
+
+static void continue_setting(struct reader *r, const char *line)
+{
+    if (!r->warned && looks_like_setting(r, line)) {
+        warn(r, here(r),
+             "this indented line continues the value; remove the indentation to make it a "
+             "separate setting");
+        r->warned = true;
+    }
+    text_add_char(&r->value, ' ');
+    text_add_str(&r->value, line);
+    r->unquoted = NULL;
+}
+
+static void begin_setting(struct reader *r, const char *name, char *value)
+{
+    if (strlen(name) > MAX_NAME_BYTES) {
+        syntax_error(r, "the name of the option is too long");
+        return;
+    }
+    r->name = name;
+    r->origin = here(r);
+    r->warned = false;
+    r->unquoted = unquote(value + strspn(value, BLANKS), r->l->arena);
+    size_t end = comment_at(value, ';');
+    r->has_comment = value[end] != '\0';
+    value[end] = '\0';
+    text_reset(&r->value);
+    text_add_str(&r->value, trim(value));
+}
+
+static void read_line(struct reader *r, char *raw)
+{
+    char *line = trim(raw);
+    if (line[0] == '\0' || line[0] == ';' || line[0] == '#')
+        return;
+    if (line > raw && r->name != NULL) {
+        continue_setting(r, line);
+        return;
+    }
+    finish_setting(r);
+    bool is_section = line[0] == '[';
+    size_t end = strcspn(line, is_section ? "]" : "=:");
+    if (end >= comment_at(line, ';')) {
+        syntax_error(r, "neither [section] nor name = value");
+        return;
+    }
+    line[end] = '\0';
+    if (!is_section)
+        begin_setting(r, trim(line), line + end + 1);
+    else if (end > MAX_SECTION_BYTES)
+        syntax_error(r, "the name of the section is too long");
+    else
+        r->section = trim(line + 1);
+}
+
+bool config_read_file(struct loading *l, const char *path)
+{
+    char *text = config_read_text(l->arena, path, MAX_FILE_BYTES);
+    if (text == NULL) {
+        config_error(l, path, "%s",
+                     errno == EFBIG    ? "the file is larger than 1 MiB"
+                     : errno == EINVAL ? "the file contains NUL bytes, as UTF-16 does; save it as "
+                                         "UTF-8"
+                                       : strerror(errno));
+        return false;
+    }
+    if (strncmp(text, "\xEF\xBB\xBF", 3) == 0)
+        text += 3;
+    const char *line_end = strchr(text, '\n') != NULL ? "\n" : "\r";
+    struct reader r = {.l = l, .path = path, .section = ""};
+    while (text != NULL && r.errors < MAX_ERRORS && l->cfg->origins->n <= MAX_SETTINGS) {
+        r.line++;
+        read_line(&r, strsep(&text, line_end));
+    }
+    finish_setting(&r);
+    text_free(&r.value);
+    if (l->cfg->origins->n > MAX_SETTINGS) {
+        config_error(l, path, "the file has more than %d settings", MAX_SETTINGS);
+        return false;
+    }
+    return r.errors < MAX_ERRORS;
+}

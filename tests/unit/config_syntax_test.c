@@ -1,0 +1,136 @@
+// The configuration file's syntax, warnings and limits.
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "config/config_int.h"
+
+static struct config *load(struct span file, struct text *errors)
+{
+    char path[64];
+    int fd = memfd_create("config", 0);
+    assert_int_equal(write(fd, file.p, file.n), file.n);
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    struct config *cfg = NULL;
+    bool loaded = config_load(&(struct config_source){.file = path}, &cfg, errors);
+    close(fd);
+    return loaded ? cfg : NULL;
+}
+
+static void assert_refused(struct span file, const char *words)
+{
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    assert_null(load(file, &errors));
+    if (strstr(errors.p, words) == NULL || errors.n > 8192)
+        fail_msg("expected a short error with \"%s\": %.300s", words, errors.p);
+}
+
+static void values_and_warnings(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *section, *name, *written, *value, *warning;
+    } cases[] = {
+        {"pod", "name", "\"east 1\"", "east 1", NULL},
+        {"pod", "name", "'a ; b # c' # comment", "a ; b # c", NULL},
+        {"pod", "name", "a;b#c ; comment", "a;b#c", NULL},
+        {"pod", "name", "a # b", "a # b", "part of the value"},
+        {"pod", "name", "\u00A0x", "\u00A0x", "no-break"},
+        {"pod", "development", "True # comment", "True", NULL},
+        {"kafka", "linger.ms", "5 # comment", "5", NULL},
+        {"kafka", "sasl.password", "5 #6", "5 #6", "part of the value"},
+        {"ingest", "group", "\"g\"", "\"g\"", "quotes"},
+        {"tool.t", "header.If-Match", "\"v1\"\nurl = 'http://x'", "\"v1\"", "quotes"},
+        {"postgres", "dsn", "${DSN}", "${DSN}", "not expanded"},
+        {"postgres", "dsn", "host=a\n  port=1", "host=a port=1", NULL},
+        {"handler.h", "command", "\"cd a ; ./b\"", "cd a ; ./b", NULL},
+        {"handler.h", "command", "cd a ; ./b", "cd a", "ends there"},
+        {"handler.h", "command", "\"a b\" \"${C}\"", "\"a b\" \"${C}\"", NULL},
+        {"handler.h", "command", "\"a b\"\n  -c", "\"a b\" -c", NULL},
+        {"handler.h", "command", "\"$HOME/a b\"", "\"$HOME/a b\"", NULL},
+        {"handler.h", "command", "\"/bin/sh\"", "\"/bin/sh\"", NULL},
+        {"handler.h", "command", "a\n  processes = 2", "a processes = 2", "indentation"},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct text file CLEANUP(text_free) = TEXT_EMPTY;
+        struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+        text_addf(&file, "\xEF\xBB\xBF[%s]\r\n%s = %s\r\n", cases[i].section, cases[i].name,
+                  cases[i].written);
+        struct config *cfg CLEANUP(config_drop) = load(text_span(&file), &errors);
+        assert_string_equal(text_span(&errors).p, "");
+        assert_string_equal(config_setting(cfg, cases[i].section, cases[i].name)->value,
+                            cases[i].value);
+        if (cases[i].warning == NULL)
+            assert_string_equal(config_warnings(cfg), "");
+        else
+            assert_non_null(strstr(config_warnings(cfg), cases[i].warning));
+    }
+}
+
+static void units(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *unit, *written;
+        int64_t value; // -1: refused
+    } cases[] = {
+        {"ms", "30s", 30000},    {"ms", "1.1 s", 1100}, {"ms", "1h30m", 5400000},
+        {"ms", "2d", 172800000}, {"ms", "250ms", 250},  {"bytes", "64MiB", 67108864},
+        {"bytes", "5 kB", 5000}, {"ms", "1.5ms", -1},   {"ms", "1m30", -1},
+        {"ms", "1M", -1},        {"ms", "1MiB", -1},    {"", "4s", -1},
+        {"ms", "", -1},          {"ms", "-1s", -1},     {"ms", "999999999999999999d", -1},
+    };
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        const struct option o = {.kind = KIND_INT, .max = INT64_MAX, .unit = cases[i].unit};
+        int64_t value = -1;
+        const char *reason = NULL;
+        assert_int_equal(config_set_value(&o, &value, cases[i].written, arena, &reason),
+                         cases[i].value >= 0);
+        assert_int_equal(value, cases[i].value);
+    }
+}
+
+static void long_values_survive_printing(void **state)
+{
+    (void)state;
+    struct text file CLEANUP(text_free) = TEXT_EMPTY;
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&file, "[postgres]\ndsn = \"%0100000d ; x\"\n", 7);
+    struct config *first CLEANUP(config_drop) = load(text_span(&file), &errors);
+    text_reset(&file);
+    config_print_given(first, &file);
+    struct config *again CLEANUP(config_drop) = load(text_span(&file), &errors);
+    assert_int_equal(strlen(config_setting(again, "postgres", "dsn")->value), 100004);
+}
+
+static void limits(void **state)
+{
+    (void)state;
+    struct text file CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&file, "%02000000d", 0);
+    assert_refused(text_span(&file), "larger than 1 MiB");
+    text_reset(&file);
+    for (int i = 0; i < 100000; i++)
+        text_add_str(&file, "x\n");
+    assert_refused(text_span(&file), "neither [section]");
+    assert_refused(SPAN_LIT("[\0p\0"), "UTF-8");
+    assert_refused(SPAN_LIT("[pool]\n workers = 2\n queue = 500\n"), "indentation");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(values_and_warnings),
+        cmocka_unit_test(units),
+        cmocka_unit_test(long_values_survive_printing),
+        cmocka_unit_test(limits),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
