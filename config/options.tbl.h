@@ -19,7 +19,8 @@ OPTION(postgres, pooler, BOOL, "false", 0, 0, "", 0,
        "Use only unnamed prepared statements, for a transaction pooler such as PgBouncer. Migrations need a direct connection")
 
 OPTION(redis, url, TEXT, "", 0, 0, "", SECRET,
-       "redis://[user:password@]host[:port][/database] or unix:///path. Empty: no pre-filter, PostgreSQL alone decides")
+       "redis://[user:password@]host[:port][/database], the same with rediss:// for TLS, or unix:///path. Empty: no pre-filter, PostgreSQL alone decides")
+OPTION(redis, ca_file, TEXT, "", 0, 0, "", 0, "Certificate authorities (PEM) to trust for rediss://. Empty: the system's")
 OPTION(redis, on_failure, CHOICE, "bypass", 0, 0, "bypass|hold", 0,
        "Behaviour when Redis is unavailable. bypass: request leases from PostgreSQL directly. hold: ignore wake-up hints and leave those runs to the sweep")
 OPTION(redis, timeout_ms, INT, "50", 1, 10000, "ms", 0, "Timeout of a Redis command")

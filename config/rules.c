@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "config/config_int.h"
 
@@ -54,10 +55,11 @@ static void check_topics(struct loading *l)
 static void check_redis(struct loading *l)
 {
     const char *url = l->cfg->redis.url;
-    if (strncmp(url, "rediss://", 9) == 0)
-        config_error(l, "redis", "url: TLS to Redis is not supported in this version");
-    else if (url[0] && strncmp(url, "redis://", 8) != 0 && strncmp(url, "unix://", 7) != 0)
-        config_error(l, "redis", "url is neither redis://… nor unix://…");
+    bool tls = strncmp(url, "rediss://", 9) == 0;
+    if (url[0] && !tls && strncmp(url, "redis://", 8) != 0 && strncmp(url, "unix://", 7) != 0)
+        config_error(l, "redis", "url must start with redis://, rediss:// or unix://");
+    if (tls && l->cfg->redis.ca_file[0] && access(l->cfg->redis.ca_file, R_OK) != 0)
+        config_error(l, "redis", "cannot read %s (ca_file)", l->cfg->redis.ca_file);
     /* heart lengthens the keys between two beats; a connection and an answer may each take that
      * long */
     if (l->cfg->redis.key_life == REDIS_KEYS_LEASE &&

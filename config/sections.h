@@ -21,6 +21,7 @@ enum config_on_failure { REDIS_BYPASS, REDIS_HOLD };
 enum config_key_life { REDIS_KEYS_SHORT, REDIS_KEYS_LEASE };
 struct config_redis {
     const char *url; /* "" : no pre-filter */
+    const char *ca_file;
     enum config_on_failure on_failure;
     int64_t timeout_ms;
     enum config_key_life key_life;

@@ -332,6 +332,8 @@ static bool front_redis(struct drill *d, const char **ret_url)
     *ret_url = NULL;
     if (*url == '\0')
         return true;
+    if (strncmp(url, "rediss://", 9) == 0)
+        return drill_fail(d, "the drill cannot proxy rediss://; run it with --set redis.url=");
     (void)!redis_ask(d->cfg, (const char *[]){"INFO", "server", NULL}, d->redis_version,
                      sizeof d->redis_version);
     if (!redis_place(d->cfg, host, sizeof host, port))

@@ -1,1 +1,1 @@
-holdfast_room(fence DEPENDS base config schemas db LIBS hiredis)
+holdfast_room(fence DEPENDS base config schemas db LIBS hiredis ssl crypto)

@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/text.h"
+#include "fence/redis_tls_int.h"
 
 /* After a failure Redis is left alone for this long, doubled at every further one. */
 #define BREAKER_FIRST_US (INT64_C(500) * CLOCK_MS)
@@ -38,6 +39,8 @@ struct prefilter {
     int64_t timeout_us, ttl_ms;
     enum config_on_failure on_failure;
     redisContext *redis;
+    struct redis_tls *tls; /* NULL: not encrypted */
+    struct text unsent;    /* commands waiting for tls */
     int64_t closed_until_us; /* breaker: no try before */
     int64_t breaker_us;      /* its next length */
     struct script drop, extend;
@@ -89,7 +92,7 @@ static bool parse_authority(struct prefilter *p, char *rest)
     return *rest != '\0';
 }
 
-static bool parse_url(struct prefilter *p, const char *url)
+static bool parse_url(struct prefilter *p, const char *url, const char *ca_file)
 {
     static const char plain[] = "redis://", local[] = "unix://";
     if (strncmp(url, local, sizeof(local) - 1) == 0) {
@@ -97,9 +100,11 @@ static bool parse_url(struct prefilter *p, const char *url)
         p->host = memory_copy_text(url + sizeof(local) - 1);
         return p->host[0] == '/';
     }
-    if (strncmp(url, plain, sizeof(plain) - 1) != 0)
+    if (strncmp(url, "rediss://", 9) == 0)
+        p->tls = redis_tls_new(ca_file);
+    if (p->tls == NULL && strncmp(url, plain, sizeof(plain) - 1) != 0)
         return false;
-    char *rest CLEANUP(memory_drop) = memory_copy_text(url + sizeof(plain) - 1);
+    char *rest CLEANUP(memory_drop) = memory_copy_text(strstr(url, "//") + 2);
     return parse_authority(p, rest);
 }
 
@@ -115,7 +120,7 @@ enum outcome prefilter_open(const struct config *cfg, struct prefilter **ret)
     p->drop.text = DROP_SCRIPT;
     p->extend.text = EXTEND_SCRIPT;
     p->off = cfg->redis.url[0] == '\0';
-    if (!p->off && !parse_url(p, cfg->redis.url)) {
+    if (!p->off && !parse_url(p, cfg->redis.url, cfg->redis.ca_file)) {
         prefilter_close(p);
         return OUTCOME_INVALID;
     }
@@ -128,6 +133,7 @@ static void disconnect(struct prefilter *p)
     if (p->redis != NULL)
         redisFree(p->redis);
     p->redis = NULL;
+    text_free(&p->unsent);
     p->drop.sha[0] = '\0';
     p->extend.sha[0] = '\0';
 }
@@ -137,6 +143,7 @@ void prefilter_close(struct prefilter *p)
     if (p == NULL)
         return;
     disconnect(p);
+    redis_tls_free(p->tls);
     free(p->host);
     free(p->user);
     free(p->password);
@@ -162,10 +169,36 @@ static void heal(struct prefilter *p)
     p->closed_until_us = 0;
 }
 
+/* Queues a formatted command and frees it. */
+static void append_formatted(struct prefilter *p, char *command, long long n)
+{
+    CHECK(n >= 0);
+    if (p->tls != NULL)
+        text_add(&p->unsent, command, (size_t)n);
+    else
+        redisAppendFormattedCommand(p->redis, command, (size_t)n);
+    redisFreeCommand(command);
+}
+
+static void append(struct prefilter *p, const char *format, ...)
+{
+    char *command = NULL;
+    va_list args;
+    va_start(args, format);
+    int n = redisvFormatCommand(&command, format, args);
+    va_end(args);
+    append_formatted(p, command, n);
+}
+
 /* NULL: no answer; the connection is of no use any more. */
 static redisReply *next_reply(struct prefilter *p)
 {
     void *reply = NULL;
+    if (p->redis != NULL && p->tls != NULL) {
+        reply = redis_tls_exchange(p->tls, text_span(&p->unsent), p->redis->reader);
+        text_reset(&p->unsent);
+        return reply;
+    }
     return p->redis != NULL && redisGetReply(p->redis, &reply) == REDIS_OK ? reply : NULL;
 }
 
@@ -182,13 +215,13 @@ static bool greet(struct prefilter *p)
     int asked = 0;
     if (p->password != NULL && p->password[0] != '\0') {
         if (p->user[0] != '\0')
-            redisAppendCommand(p->redis, "AUTH %s %s", p->user, p->password);
+            append(p, "AUTH %s %s", p->user, p->password);
         else
-            redisAppendCommand(p->redis, "AUTH %s", p->password);
+            append(p, "AUTH %s", p->password);
         asked++;
     }
     if (p->database != 0) {
-        redisAppendCommand(p->redis, "SELECT %d", p->database);
+        append(p, "SELECT %d", p->database);
         asked++;
     }
     for (int i = 0; i < asked; i++)
@@ -207,7 +240,7 @@ static bool connected(struct prefilter *p)
     p->redis = p->unix_socket ? redisConnectUnixWithTimeout(p->host, timeout)
                               : redisConnectWithTimeout(p->host, p->port, timeout);
     if (p->redis == NULL || p->redis->err != 0 || redisSetTimeout(p->redis, timeout) != REDIS_OK ||
-        !greet(p)) {
+        (p->tls != NULL && !redis_tls_connect(p->tls, p->redis->fd, p->host)) || !greet(p)) {
         trip(p);
         return false;
     }
@@ -226,7 +259,7 @@ static void key_text(const struct prefilter *p, const struct prefilter_key *key,
 static void ask_take(struct prefilter *p, const struct prefilter_key *key, struct text *t)
 {
     key_text(p, key, t);
-    redisAppendCommand(p->redis, "SET %b %b NX PX %lld", t->p, t->n, key->token.p, key->token.n,
+    append(p, "SET %b %b NX PX %lld", t->p, t->n, key->token.p, key->token.n,
                        (long long)p->ttl_ms);
 }
 
@@ -293,7 +326,7 @@ static bool load(struct prefilter *p, struct script *script)
 {
     if (script->sha[0] != '\0')
         return true;
-    redisAppendCommand(p->redis, "SCRIPT LOAD %s", script->text);
+    append(p, "SCRIPT LOAD %s", script->text);
     redisReply *reply = next_reply(p);
     bool ok =
         reply != NULL && reply->type == REDIS_REPLY_STRING && reply->len == sizeof(script->sha) - 1;
@@ -312,7 +345,7 @@ static bool run_once(struct prefilter *p, struct script *script, const struct pr
         return false;
     for (size_t i = 0; i < n; i++) {
         key_text(p, &keys[i], &t);
-        redisAppendCommand(p->redis, "EVALSHA %s 1 %b %b %lld", script->sha, t.p, t.n,
+        append(p, "EVALSHA %s 1 %b %b %lld", script->sha, t.p, t.n,
                            keys[i].token.p, keys[i].token.n, (long long)ttl_ms);
     }
     *ret_flushed = false;
@@ -390,7 +423,12 @@ bool redis_ask(const struct config *cfg, const char *argv[], char *ret, size_t s
     int argc = 0;
     while (argv[argc] != NULL)
         argc++;
-    redisReply *reply = connected(p) ? redisCommandArgv(p->redis, argc, argv, NULL) : NULL;
+    if (connected(p)) {
+        char *command = NULL;
+        long long n = redisFormatCommandArgv(&command, argc, argv, NULL);
+        append_formatted(p, command, n);
+    }
+    redisReply *reply = next_reply(p);
     prefilter_close(p);
     if (reply == NULL)
         return false;

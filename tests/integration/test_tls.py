@@ -2,6 +2,7 @@
 import http.server
 import os
 import pwd
+import re
 import shutil
 import ssl
 import subprocess
@@ -151,3 +152,23 @@ def test_kafka(build, certificates, secure_kafka):
     for word, process in refused:
         code, said = ended(process)
         assert code == 2 and word in said, (word, said)
+
+
+# ---- Redis
+
+@pytest.mark.parametrize("server,authority,host,problem", [
+    ("good", "ca", "localhost", None), ("good", "ca", "127.0.0.1", None), ("good", "other", "127.0.0.1", "issuer"),
+    ("name", "ca", "localhost", "mismatch"), ("name", "ca", "127.0.0.1", "mismatch"), ("old", "ca", "127.0.0.1", "expired")])
+def test_redis_over_tls(build, certificates, server, authority, host, problem):
+    port = stack.free_port()
+
+    class Encrypted(stack.Redis):
+        def command(self):
+            both = str(certificates / f"{server}.both")
+            return [*super().command(), "--tls-port", str(port), "--tls-cert-file", both, "--tls-key-file", both,
+                    "--tls-auth-clients", "no"]
+
+    with Encrypted():
+        _, said = ended(start(build, "doctor", **{"redis.url": f"rediss://{host}:{port}/2", "redis.timeout_ms": "10s",
+                                                  "redis.ca_file": certificates / f"{authority}.pem"}))
+    assert problem in said and "does not answer" in said if problem else re.search(r"redis +answers", said), said

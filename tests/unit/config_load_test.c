@@ -188,8 +188,8 @@ static void options_must_fit_together(void **state)
     refused("[admin]\nlisten = somewhere\n", "admin: listen \"somewhere\" is not host:port\n");
     refused("[topics]\nprefix = a/b\n",
             "topics: prefix \"a/b\" is no part of a Kafka topic's name\n");
-    refused("[redis]\nurl = rediss://x\n",
-            "redis: url: TLS to Redis is not supported in this version\n");
+    refused("[redis]\nurl = tcp://x\n",
+            "redis: url must start with redis://, rediss:// or unix://\n");
     refused(
         "[tool.t]\nurl = http://x\ntimeout_ms = 30000\n",
         "FILE:3: tool.t: timeout_ms (30000) must be less than dispatch.claim_ttl_ms (30000), or "
