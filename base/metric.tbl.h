@@ -67,6 +67,7 @@ METRIC(COUNTER, OPERATIONS_SETTLED, "holdfast_operations_settled_total", "tool,o
 METRIC(COUNTER, OPERATIONS_NOT_SENT, "holdfast_operations_not_sent_total", "tool", "Attempts known not to have been sent.")
 METRIC(COUNTER, RESULTS_LATE, "holdfast_results_late_total", "tool", "Tool responses that arrived after their claim ended.")
 METRIC(COUNTER, KEY_CONFLICTS, "holdfast_key_conflicts_total", "tool", "Tool responses reporting that an idempotency key was used with different parameters.")
+METRIC(COUNTER, TOOL_HOLDS, "holdfast_tool_holds_total", "tool,reason", "Times that all calls to a tool were held back: unauthorized, rate_limited.")
 METRIC(COUNTER, QUERIES, "holdfast_queries_total", "tool,outcome", "Status queries for unknown operations: succeeded, failed_final, absent, foreign, pending, unanswered.")
 METRIC(COUNTER, CONVERGED, "holdfast_converged_total", "tool,outcome", "Reports from status queries and completions, by outcome: settled, evidence_only, contradiction, digest_mismatch, missing.")
 METRIC(COUNTER, ESCALATED, "holdfast_operations_escalated_total", "", "Operations that need an operator: unknown past their tool's limit, or a refused compensation or remote cancellation.")

@@ -87,6 +87,16 @@ const struct config_tool *config_tool(const struct config *cfg, const char *name
 const struct config_handler *config_handler(const struct config *cfg, const char *name);
 const struct config_key *config_key(const struct config *cfg, const char *name);
 
+/* The value of header.NAME, ignoring case; NULL if it is not set or empty. */
+const char *config_tool_header(const struct config_tool *tool, const char *name);
+/* The current credential, valid as long as the arena. Reads credential_file; while that is missing
+ * or empty, returns the value read at start-up. */
+const char *config_tool_credential(const struct config_tool *tool, struct arena *arena);
+/* How long a claim of this tool lasts. */
+int64_t config_tool_claim_ms(const struct config *cfg, const struct config_tool *tool);
+/* The name in the first {name} of a URL, pointing into it; the null span if there is none. */
+struct span config_url_parameter(const char *url);
+
 /* "idempotency_key" &c. */
 struct span config_capability_word(enum config_capability capability);
 

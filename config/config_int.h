@@ -89,6 +89,8 @@ void config_value_text(const struct option *o, const void *base, struct text *t)
 
 bool config_is_named(const char *section, const char *kind); /* "tool.pay", "tool" */
 void config_apply_named(struct loading *l);
+/* Sets the defaults that depend on other options. */
+void config_tool_defaults(struct loading *l, struct config_tool *tool);
 void config_apply_kafka(struct loading *l);
 /* A variable of the environment that the configuration names; NULL: not set. */
 const char *config_variable(const struct loading *l, const char *name);

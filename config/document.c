@@ -86,7 +86,7 @@ static const char document_head[] =
     "\n"
     "These must fit together: `lease.ttl_ms` > 2 × (`lease.heartbeat_ms` + "
     "`lease.heartbeat_timeout_ms`);\n"
-    "`dispatch.claim_ttl_ms` > each tool's `timeout_ms`; `sweep.interval_ms` and "
+    "`sweep.interval_ms` and "
     "`relay.interval_ms` at most half of\n"
     "their leases; `admin.listen` beyond this machine needs `admin.token`.\n";
 
@@ -117,7 +117,7 @@ static const char tool_section[] =
     "([ENCRYPTION.md](ENCRYPTION.md)).\n"
     "None of them can be set from the environment; `--set tool.pay.url=…` works. What a tool's "
     "capability promises is in\n"
-    "[CAPABILITIES.md](CAPABILITIES.md).\n";
+    "[TOOLS.md](TOOLS.md).\n";
 
 void config_print_document(struct text *t)
 {

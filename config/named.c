@@ -144,6 +144,7 @@ static void apply_tools(struct loading *l, const char **names)
         tools[i].name = names[i];
         apply(l, "tool", names[i], &tools[i]);
         collect_headers(l, &tools[i]);
+        config_tool_defaults(l, &tools[i]);
         load_secrets(l, &tools[i]);
     }
     l->cfg->tools = tools;

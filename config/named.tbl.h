@@ -6,20 +6,32 @@
 /* clang-format off */
 
 NAMED(tool, kind, CHOICE, "http", 0, 0, "http|mcp|exec", SHOWN, "How the tool is called")
-NAMED(tool, url, TEXT, "", 0, 0, "", 0, "Address of a tool of kind http, or of an MCP server (streamable HTTP); no message can change it")
-NAMED(tool, method, CHOICE, "POST", 0, 0, "POST|PUT|PATCH|DELETE", 0, "HTTP method")
+NAMED(tool, url, TEXT, "", 0, 0, "", 0, "Address of a tool of kind http, or of an MCP server (streamable HTTP). For kind = http, {name} in the path or query is filled from the request; the host is fixed")
+NAMED(tool, method, CHOICE, "POST", 0, 0, "POST|PUT|PATCH|DELETE|GET", 0, "HTTP method")
+NAMED(tool, encoding, CHOICE, "auto", 0, 0, "auto|json|form|query", 0,
+      "kind = http: how the request is sent. auto: query for GET, form if header.Content-Type names a form, otherwise json")
+NAMED(tool, response, CHOICE, "auto", 0, 0, "auto|json|text|base64|ignore", 0,
+      "kind = http or exec: how a successful response becomes the result. auto: JSON, or a string for text/plain and program output")
 NAMED(tool, command, TEXT, "", 0, 0, "", 0,
       "kind = exec: the program that is run once an operation; kind = mcp without url: the MCP server (stdio). For /bin/sh")
 NAMED(tool, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that the program of kind exec, or the MCP server of a command, inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
 NAMED(tool, credential_env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the credential")
-NAMED(tool, credential_file, TEXT, "", 0, 0, "", 0, "File that holds the credential")
+NAMED(tool, credential_file, TEXT, "", 0, 0, "", 0, "File that holds the credential; read again for each call")
 NAMED(tool, credential_header, TEXT, "Authorization", 0, 0, "", 0, "Header in which the credential is sent")
 NAMED(tool, credential_prefix, TEXT, "Bearer", 0, 0, "", 0,
       "What stands before the credential in that header; a blank comes between when it ends with a letter or digit")
+NAMED(tool, oauth_token_url, TEXT, "", 0, 0, "", 0,
+      "OAuth2 token endpoint for the client credentials grant. The credential is then the client secret, and calls carry the access token")
+NAMED(tool, oauth_client_id, TEXT, "", 0, 0, "", 0, "OAuth2 client ID")
+NAMED(tool, oauth_scope, TEXT, "", 0, 0, "", 0, "OAuth2 scopes, separated by spaces")
+NAMED(tool, oauth_audience, TEXT, "", 0, 0, "", 0, "The audience parameter of the token request, if the provider needs one")
+NAMED(tool, oauth_auth, CHOICE, "basic", 0, 0, "basic|body", 0, "Send the client ID and secret with HTTP Basic authentication or in the form body")
 
-NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministic_id|query", DECLARED | SHOWN,
+NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministic_id|query|safe_to_repeat", DECLARED | SHOWN,
       "What makes a second attempt safe when the outcome of the first is unknown. none: nothing does; a person decides")
+NAMED(tool, max_attempts, INT, "5", 1, 1000, "", DECLARED,
+      "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count")
 NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
       "How long the remote remembers an idempotency key, counted from the first attempt that may have been sent")
 NAMED(tool, scope, CHOICE, "endpoint", 0, 0, "endpoint|account", DECLARED,
@@ -71,7 +83,7 @@ NAMED(tool, timeout_ms, INT, "10000", 10, 600000, "ms", DECLARED | SHOWN,
       "How long a request may take; then its outcome is unknown")
 NAMED(tool, connect_timeout_ms, INT, "3000", 10, 600000, "ms", 0, "How long connecting may take; then nothing was sent")
 NAMED(tool, max_response_bytes, INT, "262144", 1, 900000, "bytes", 0, "Largest answer that is read")
-NAMED(tool, final_statuses, STATUSES, "400-407,410-417,422", 100, 599, "", DECLARED,
+NAMED(tool, final_statuses, STATUSES, "400,402-407,410-417,422", 100, 599, "", DECLARED,
       "Statuses that are a definite refusal: the operation failed")
 NAMED(tool, not_acted_statuses, STATUSES, "429", 100, 599, "", DECLARED,
       "Statuses that are the remote's word that it did not act: tried again later. From 500 on only with not_acted_header")
@@ -93,6 +105,9 @@ NAMED(tool, remote_id, TEXT, "/id", 0, 0, "", DECLARED, "Where the remote's answ
 NAMED(tool, remote_cancel_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that asks this one's remote to stop")
 NAMED(tool, remote_cancel_request, TEXT, "", 0, 0, "", DECLARED, "What that tool is told, as compensate_request")
 NAMED(tool, ca_file, TEXT, "", 0, 0, "", 0, "Certificates (PEM) of who may have signed the remote's. Empty: the system's")
+NAMED(tool, cert_file, TEXT, "", 0, 0, "", 0, "Client certificate (PEM) for mutual TLS; read again for each connection")
+NAMED(tool, key_file, TEXT, "", 0, 0, "", 0, "Unencrypted private key (PEM) of the client certificate. Empty: it is in cert_file")
+NAMED(tool, proxy, TEXT, "", 0, 0, "", SECRET, "Proxy to tunnel through with CONNECT: http://[user:password@]host:port or https://. Proxy environment variables are ignored")
 NAMED(tool, allow_private, BOOL, "false", 0, 0, "", 0, "The address may be loopback, link-local or private")
 
 NAMED(tool, mask, TEXT, "", 0, 0, "", 0,
@@ -105,8 +120,8 @@ NAMED(tool, honest_errors, BOOL, "false", 0, 0, "", DECLARED,
       "kind = mcp: protocol errors by which a server refuses before it executes count: bad parameters as a refusal, no such method and the like as its word that it did not act. Without it every error is unknown")
 NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DECLARED,
       "kind = mcp: what a result with isError says: nothing certain (the tool ran, and may have acted before it failed), a definite refusal, or that it did not act")
-NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28", 0,
-      "kind = mcp: the protocol revision that is spoken. auto: the newest that the server speaks, too")
+NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28|2024-11-05", 0,
+      "kind = mcp: the protocol revision that is spoken. auto: the newest that the server speaks, too. 2024-11-05 is for stdio only")
 
 NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command", 0, "What executes a step; see HANDLERS.md")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")

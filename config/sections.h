@@ -161,12 +161,16 @@ struct config_key {
 
 /* [tool.NAME] */
 enum config_tool_kind { TOOL_HTTP, TOOL_MCP, TOOL_EXEC };
-enum config_method { METHOD_POST, METHOD_PUT, METHOD_PATCH, METHOD_DELETE };
+enum config_method { METHOD_POST, METHOD_PUT, METHOD_PATCH, METHOD_DELETE, METHOD_GET };
+enum config_request { REQUEST_AUTO, REQUEST_JSON, REQUEST_FORM, REQUEST_QUERY };
+enum config_response { RESPONSE_AUTO, RESPONSE_JSON, RESPONSE_TEXT, RESPONSE_BASE64, RESPONSE_IGNORE };
+enum config_oauth_auth { OAUTH_BASIC, OAUTH_BODY };
 enum config_capability {
     CAPABILITY_NONE,
     CAPABILITY_IDEMPOTENCY_KEY,
     CAPABILITY_DETERMINISTIC_ID,
-    CAPABILITY_QUERY
+    CAPABILITY_QUERY,
+    CAPABILITY_SAFE_TO_REPEAT
 };
 enum config_key_scope { KEY_SCOPE_RUN, KEY_SCOPE_SUBMISSION };
 enum config_on_cancel { ON_CANCEL_FINISH, ON_CANCEL_REMOTE_CANCEL, ON_CANCEL_COMPENSATE };
@@ -185,13 +189,16 @@ enum config_mcp_revision {
     REVISION_2025_03_26,
     REVISION_2025_06_18,
     REVISION_2025_11_25,
-    REVISION_2026_07_28
+    REVISION_2026_07_28,
+    REVISION_2024_11_05
 };
 struct config_tool {
     const char *name;
     enum config_tool_kind kind;
     const char *url;
     enum config_method method;
+    enum config_request encoding; /* never auto for kind = http */
+    enum config_response response;
     const char *command;
     const char *env;                     /* names of variables */
     const struct config_header *headers; /* header.X = … */
@@ -201,8 +208,14 @@ struct config_tool {
     const char *credential_header;
     const char *credential_prefix;
     const char *credential; /* what credential_env or credential_file held, "" : none. Secret */
+    const char *oauth_token_url;
+    const char *oauth_client_id;
+    const char *oauth_scope;
+    const char *oauth_audience;
+    enum config_oauth_auth oauth_auth;
 
     enum config_capability capability;
+    int64_t max_attempts;
     int64_t retention_ms;
     enum config_scope scope;
     enum config_key_scope key_scope;
@@ -254,6 +267,9 @@ struct config_tool {
     const char *remote_cancel_tool;
     const char *remote_cancel_request;
     const char *ca_file;
+    const char *cert_file;
+    const char *key_file;
+    const char *proxy;
     bool allow_private;
 
     const char *mcp_tool;

@@ -1,5 +1,6 @@
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -93,14 +94,68 @@ static void check_reach(const struct tool_check *c)
             wrong(c, "url", "url \"%s\" is neither http://… nor https://…", t->url);
         break;
     }
-    if (t->ca_file[0] != '\0' && access(t->ca_file, R_OK) != 0)
-        wrong(c, "ca_file", "cannot read %s: %s", t->ca_file, strerror(errno));
     if (t->kind != TOOL_MCP)
         check_no_mcp(c);
     else if (t->operation_argument[strcspn(t->operation_argument, "/~")] != '\0')
         wrong(c, "operation_argument", "operation_argument is a name, without / and ~");
     else if (t->operation_argument[0] != '\0' && t->key_field[0] != '\0')
         wrong(c, "key_field", "operation_argument and key_field are two places for one key");
+}
+
+static void check_request(const struct tool_check *c)
+{
+    const struct config_tool *t = c->t;
+    const char *host = is_web(t->url) ? strstr(t->url, "//") + 2 : "";
+    host += strspn(host, "/"); /* libcurl skips extra slashes */
+    const char *parameter = config_url_parameter(host).p;
+    if (parameter != NULL && parameter <= host + strcspn(host, "/?"))
+        wrong(c, "url", "a {parameter} may be in the path or query of url, not in its host or port");
+    if (t->kind != TOOL_HTTP && t->encoding != REQUEST_AUTO)
+        wrong(c, "encoding", "encoding is for kind = http");
+    if (t->method == METHOD_GET && t->encoding != REQUEST_QUERY)
+        wrong(c, "method", "GET has no body: it needs kind = http and encoding = query");
+    if (t->kind != TOOL_HTTP && t->kind != TOOL_EXEC && t->response != RESPONSE_AUTO)
+        wrong(c, "response", "response is for kind = http or exec");
+    if (t->mcp_revision == REVISION_2024_11_05 && t->url[0] != '\0')
+        wrong(c, "mcp_revision", "revision 2024-11-05 is supported over stdio only");
+    if (t->capability != CAPABILITY_NONE && t->capability != CAPABILITY_SAFE_TO_REPEAT &&
+        config_tool_header(t, t->idempotency_header) != NULL)
+        wrong(c, "capability", "header.%s would give every operation the same key; remove it",
+              t->idempotency_header);
+    if (t->capability != CAPABILITY_SAFE_TO_REPEAT &&
+        t->max_attempts != strtoll(config_find_option(c->section, "max_attempts")->preset, NULL, 10))
+        wrong(c, "max_attempts", "max_attempts is for capability = safe_to_repeat");
+    if (t->capability == CAPABILITY_SAFE_TO_REPEAT && t->on_cancel == ON_CANCEL_COMPENSATE)
+        wrong(c, "on_cancel", "a safe_to_repeat call may run many times but would be compensated once");
+}
+
+static void check_readable(const struct tool_check *c, const char *option, const char *path)
+{
+    if (path[0] != '\0' && access(path, R_OK) != 0)
+        wrong(c, option, "cannot read %s: %s", path, strerror(errno));
+}
+
+static void check_access(const struct tool_check *c)
+{
+    const struct config_tool *t = c->t;
+    check_readable(c, "ca_file", t->ca_file);
+    check_readable(c, "cert_file", t->cert_file);
+    check_readable(c, "key_file", t->key_file);
+    if (t->key_file[0] && !t->cert_file[0])
+        wrong(c, "key_file", "key_file needs cert_file");
+    if (t->proxy[0] && !is_web(t->proxy))
+        wrong(c, "proxy", "proxy must start with http:// or https://");
+    if ((t->proxy[0] || t->cert_file[0]) && !t->url[0] && !t->query_url[0])
+        wrong(c, "proxy", "proxy and cert_file are for a tool with a url");
+    if (!t->oauth_token_url[0] && !t->oauth_client_id[0] && !t->oauth_scope[0] &&
+        !t->oauth_audience[0])
+        return;
+    if (!is_web(t->oauth_token_url) || !t->oauth_client_id[0] || !t->url[0])
+        wrong(c, "oauth_token_url",
+              "OAuth2 needs url, oauth_client_id and an http:// or https:// oauth_token_url");
+    if (!t->credential[0] && !t->cert_file[0])
+        wrong(c, "oauth_token_url",
+              "OAuth2 needs the client secret in credential_env or credential_file, or a cert_file");
 }
 
 static void check_key(const struct tool_check *c)
@@ -250,18 +305,13 @@ static void check_undo(const struct tool_check *c)
 static void check_times(const struct tool_check *c)
 {
     const struct config_tool *t = c->t;
-    int64_t claim_ttl_ms = c->l->cfg->dispatch.claim_ttl_ms;
+    int64_t claim_ttl_ms = config_tool_claim_ms(c->l->cfg, t);
     if (t->connect_timeout_ms > t->timeout_ms)
         wrong(c, "connect_timeout_ms", "connect_timeout_ms is more than timeout_ms");
-    if (claim_ttl_ms <= t->timeout_ms)
-        wrong(c, "timeout_ms",
-              "timeout_ms (%" PRId64 ") must be less than dispatch.claim_ttl_ms (%" PRId64
-              "), or answers come after their claim",
-              t->timeout_ms, claim_ttl_ms);
     if (t->capability == CAPABILITY_IDEMPOTENCY_KEY && t->retention_ms != 0 &&
         t->retention_ms <= claim_ttl_ms)
         wrong(c, "retention_ms",
-              "retention_ms (%" PRId64 ") must be more than dispatch.claim_ttl_ms (%" PRId64
+              "retention_ms (%" PRId64 ") must be more than the claim duration (%" PRId64
               "): a key is repeated only when the whole claim lies inside it",
               t->retention_ms, claim_ttl_ms);
     if (t->rate_burst != 0 && t->rate_per_s == 0)
@@ -294,6 +344,8 @@ void config_check_tools(struct loading *l)
         const struct tool_check c = {
             .l = l, .t = t, .section = arena_printf(l->arena, "tool.%s", t->name)};
         check_reach(&c);
+        check_request(&c);
+        check_access(&c);
         check_key(&c);
         check_query(&c);
         check_comparison(&c);

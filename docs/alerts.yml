@@ -35,6 +35,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A report contradicts a settled operation of {{ $labels.tool }}: see the operation.contradiction event and holdfast op show"
+      - alert: HoldfastToolUnauthorized
+        expr: sum by (tool) (increase(holdfast_tool_holds_total{reason="unauthorized"}[10m])) > 3
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.tool }} rejects its credential; calls wait until it is replaced"
       - alert: HoldfastKeyConflict
         expr: sum by (tool) (increase(holdfast_key_conflicts_total[1h])) > 0
         labels: {severity: page}

@@ -67,9 +67,12 @@ struct http_request {
     int64_t timeout_ms;        // of the whole request, and TCP_USER_TIMEOUT of its connection
     int64_t send_before_us;    // clock_mono_us(): the hook refuses from then on
     int64_t late_after_us;     // clock_mono_us(): a write that ended later is reported as sent_late
-    size_t max_response_bytes; // of the body
+    size_t max_response_bytes; // of the body, after decompression
     bool own_connection;       // a connection that nobody used before and nobody will use after
     const char *ca_file;       // who may have signed its certificate; NULL or "": the system's
+    const char *cert_file;     // client certificate (PEM); NULL or "": none
+    const char *key_file;      // its key; NULL or "": in cert_file
+    const char *proxy;         // tunnel through it; it, not allow_private, then limits addresses
     bool allow_private;        // loopback, private and link-local addresses may be called
     http_enough_fn *enough;    // NULL: the answer ends where its body does
 };

@@ -208,7 +208,8 @@ static bool add_headers(struct http_exchange *x, const struct http_request *requ
 static bool set_method(struct http_exchange *x, const struct http_request *request)
 {
     bool post = strcmp(request->method, "POST") == 0;
-    if (post || request->body.n > 0) {
+    bool needs_length = strcmp(request->method, "PUT") == 0 || strcmp(request->method, "PATCH") == 0;
+    if (post || needs_length || request->body.n > 0) {
         SET(CURLOPT_POST, 1L);
         SET(CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)request->body.n);
         SET(CURLOPT_POSTFIELDS, request->body.n > 0 ? request->body.p : "");
@@ -268,6 +269,30 @@ static bool set_hooks(struct http_exchange *x)
     return true;
 }
 
+static bool is_given(const char *s)
+{
+    return s != NULL && s[0] != '\0';
+}
+
+static bool set_route(struct http_exchange *x, const struct http_request *request)
+{
+    if (is_given(request->cert_file)) {
+        SET(CURLOPT_SSLCERT, request->cert_file);
+        SET(CURLOPT_SSLKEY, is_given(request->key_file) ? request->key_file : request->cert_file);
+        SET(CURLOPT_KEYPASSWD, "");           // never prompt on the terminal
+        SET(CURLOPT_SSL_SESSIONID_CACHE, 0L); // a resumed session would keep a replaced certificate
+    }
+    // Always a tunnel: a forwarding proxy may retry, and a refused CONNECT has sent nothing.
+    if (is_given(request->proxy)) {
+        SET(CURLOPT_PROXY, request->proxy);
+        SET(CURLOPT_NOPROXY, "");
+        SET(CURLOPT_HTTPPROXYTUNNEL, 1L);
+        SET(CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
+        x->allow_private = true;
+    }
+    return true;
+}
+
 static bool set_request(struct http_exchange *x, const struct http_request *request)
 {
     SET(CURLOPT_URL, request->url);
@@ -286,7 +311,9 @@ static bool set_request(struct http_exchange *x, const struct http_request *requ
         SET(CURLOPT_FRESH_CONNECT, 1L);
         SET(CURLOPT_FORBID_REUSE, 1L);
     }
-    return set_method(x, request);
+    // Either value turns decoding on. Servers tend to buffer a stream that they compress.
+    SET(CURLOPT_ACCEPT_ENCODING, request->enough != NULL ? "identity" : "gzip");
+    return set_route(x, request) && set_method(x, request);
 }
 
 struct http_exchange *http_exchange_new(struct http_client *client, CURL *easy,
@@ -375,6 +402,13 @@ void http_exchange_answer(const struct http_exchange *x, CURLcode code, struct h
         .exchange = x,
     };
     ret->detail = ret->fault == HTTP_FAULT_NONE ? "" : x->error;
+    if (ret->fault == HTTP_FAULT_ADDRESS_DENIED) {
+        ret->detail = "the address is loopback or private; set allow_private = true to call it";
+    } else if (ret->fault == HTTP_FAULT_TOO_LARGE) {
+        ret->detail = "the response exceeds max_response_bytes, or its headers exceed 64 KiB";
+    } else if (strstr(ret->detail, "certificate required") != NULL) {
+        ret->detail = "the server requires a client certificate; set cert_file and key_file";
+    }
 }
 
 struct span http_answer_header(const struct http_answer *answer, const char *name)

@@ -50,6 +50,7 @@ static void begin_alarms(const struct config *config)
 {
     for (size_t i = 0; i < config->n_tools; i++) {
         const char *tool = config->tools[i].name;
+        metric_add(METRIC_TOOL_HOLDS, LABELS(tool, "unauthorized"), 0);
         metric_add(METRIC_KEY_CONFLICTS, LABELS(tool), 0);
         metric_add(METRIC_QUERIES, LABELS(tool, finding_word(FOUND_FOREIGN)), 0);
     }

@@ -19,6 +19,7 @@
 struct dispatch;
 struct programs;
 struct mcp;
+struct oauth;
 struct inbound;
 struct reconciler;
 struct relay;
@@ -49,6 +50,7 @@ struct outbox {
     struct mcp *mcp;            // NULL: no tool of kind mcp
     struct queue *mcp_answered; // questions, on their way back to thread reconcile
     struct http_client *query_http;
+    struct oauth *oauth;           // NULL: no tool uses OAuth2
     struct reconciler *reconciler; // lives on its thread
     pthread_t claim_thread, dispatch_thread, settle_thread, reconcile_thread;
     atomic_int_fast64_t in_flight; // claimed and not recorded yet

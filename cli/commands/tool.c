@@ -39,6 +39,8 @@ static const char *promise(const struct config_tool *tool, bool lowered)
     case CAPABILITY_DETERMINISTIC_ID:
         return "one resource of its name: it is looked up, and compared by tag, owner and "
                "specification before it counts as ours";
+    case CAPABILITY_SAFE_TO_REPEAT:
+        return "a result or a failure without an operator: the call may run up to max_attempts times";
     case CAPABILITY_QUERY:
         return tool->absent_is_final_after_ms > 0
                    ? "one effect in the end: the remote is asked, and its word that there is none "
@@ -62,42 +64,6 @@ static void on_answer(void *opaque, const struct http_answer *answer)
         text_addf(&p->said, "%s: %s", http_fault_word(answer->fault), answer->detail);
 }
 
-static int ask(const struct config_tool *tool, const char *method, const char *url, struct probe *p)
-{
-    struct http_client *http = NULL;
-    if (http_client_open(2, &http) != OUTCOME_OK)
-        return EXIT_CANNOT_RUN;
-    struct text credential CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&credential, "%s%s", tool->credential_prefix, tool->credential);
-    struct http_header headers[2] = {{"Accept", "application/json"}};
-    size_t n = 1;
-    if (tool->credential[0] != '\0')
-        headers[n++] = (struct http_header){tool->credential_header, credential.p};
-    const int64_t until = clock_deadline_us(tool->timeout_ms * CLOCK_MS);
-    const struct http_request request = {
-        .method = method,
-        .url = url,
-        .headers = headers,
-        .headers_n = n,
-        .body = SPAN_LIT(""),
-        .connect_timeout_ms = tool->connect_timeout_ms,
-        .timeout_ms = tool->timeout_ms,
-        .send_before_us = until,
-        .late_after_us = until,
-        .max_response_bytes = (size_t)tool->max_response_bytes,
-        .ca_file = tool->ca_file,
-        .allow_private = tool->allow_private,
-    };
-    if (http_client_start(http, &request, on_answer, p) != OUTCOME_OK) {
-        p->tried = true;
-        text_add_str(&p->said, "the address or a header cannot be used");
-    }
-    while (http_client_in_flight(http) > 0)
-        http_client_poll(http, CLOCK_SECOND);
-    http_client_close(http);
-    return EXIT_HOLDS;
-}
-
 // An operation that cannot exist: the remote must say so in the way that is declared.
 static void probe_query(const struct config_tool *tool, struct arena *arena, struct probe *p)
 {
@@ -109,7 +75,7 @@ static void probe_query(const struct config_tool *tool, struct arena *arena, str
     const char *at = strstr(tool->query_url, "{operation_id}");
     const char *url = arena_printf(arena, "%.*sholdfast-check-%s%s", (int)(at - tool->query_url),
                                    tool->query_url, nobody, at + strlen("{operation_id}"));
-    (void)ask(tool, "GET", url, p);
+    tool_check_http(tool, "GET", url, on_answer, p);
     int status = 0;
     if (!p->good || sscanf(p->said.p, "status %d", &status) != 1)
         return;
@@ -146,7 +112,7 @@ static void probe_reach(const struct config_tool *tool, struct arena *arena, str
 {
     if (tool->url[0] != '\0') {
         p->what = "its address (OPTIONS: asks for nothing)";
-        (void)ask(tool, "OPTIONS", tool->url, p);
+        tool_check_http(tool, "OPTIONS", tool->url, on_answer, p);
         return;
     }
     p->what = "its program";

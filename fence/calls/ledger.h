@@ -324,6 +324,15 @@ MUST_CHECK enum outcome ledger_gate_close(struct fence *lane, struct span by, st
 MUST_CHECK enum outcome ledger_facts(struct fence *lane, struct arena *arena,
                                      struct server_row *ret);
 
+// Stops all pods from claiming a tool's operations for a while (tool_pause.sql).
+struct ledger_hold {
+    struct span tool;
+    int64_t hold_ms;
+    struct span reason; // "unauthorized" or "rate_limited"
+};
+MUST_CHECK enum outcome ledger_hold_tool(struct fence *lane, const struct ledger_hold *hold,
+                                         struct arena *arena);
+
 // ledger_seal.c: the values of these calls. Not opened: why, else NULL.
 MUST_CHECK struct span ledger_open(const struct fence *lane, struct span operation_id,
                                    const char *what, struct span *value, struct arena *arena);

@@ -123,5 +123,21 @@ enum outcome ledger_converge(struct fence *lane, const struct ledger_fact *facts
     return fence_call(lane, &converge, NULL, &group, arena, ret_rows, ret_n);
 }
 
-const struct db_call *const ledger_fact_calls[] = {&claim_queries, &record_query, &converge};
+struct held {
+    enum outcome outcome;
+};
+#define HOLD(member) DB_SCALAR(struct ledger_hold, member)
+static const struct db_param hold_params[] = {HOLD(tool), HOLD(hold_ms), HOLD(reason)};
+static const struct db_column hold_columns[] = {DB_COLUMN(struct held, outcome)};
+static const struct db_call tool_hold = DB_CALL("tool_hold", hold_params, hold_columns, 0);
+
+enum outcome ledger_hold_tool(struct fence *lane, const struct ledger_hold *hold,
+                              struct arena *arena)
+{
+    struct held *rows = NULL;
+    size_t n = 0;
+    return fence_call(lane, &tool_hold, hold, NULL, arena, &rows, &n);
+}
+
+const struct db_call *const ledger_fact_calls[] = {&claim_queries, &record_query, &converge, &tool_hold};
 const size_t ledger_fact_call_n = COUNT_OF(ledger_fact_calls);

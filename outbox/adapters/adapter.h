@@ -10,6 +10,7 @@
 #ifndef HOLDFAST_OUTBOX_ADAPTERS_ADAPTER_H
 #define HOLDFAST_OUTBOX_ADAPTERS_ADAPTER_H
 
+#include "outbox/adapters/oauth_int.h"
 #include "outbox/dispatch/dispatch_int.h"
 
 struct adapter {
@@ -36,9 +37,15 @@ struct http_identities {
 struct http_header_list {
     struct http_header *headers; // with room for HTTP_HEADERS_MORE
     size_t n;
+    const char *no_token; // not NULL: why there is no access token; the request must not be sent
 };
 enum { HTTP_HEADERS_MORE = 4 + 16 }; // those of MCP, and arguments mirrored into headers
-struct http_header_list http_tool_headers(const struct config_tool *tool,
+struct http_header_list http_tool_headers(struct oauth *oauth, const struct config_tool *tool,
                                           const struct http_identities *who, struct arena *arena);
+
+// http_client_start with the tool's certificates, proxy and address policy.
+MUST_CHECK enum outcome http_tool_start(struct http_client *client, const struct config_tool *tool,
+                                        const struct http_request *request, http_done_fn *done,
+                                        void *opaque);
 
 #endif

@@ -13,7 +13,7 @@ const char *const *exec_server_environment(const struct config_tool *tool, struc
 {
     size_t m = 0;
     const char **made = environment_inherited(tool->env, 1, arena, &m);
-    set(&made[m], arena, "HOLDFAST_CREDENTIAL", span_of(tool->credential));
+    set(&made[m], arena, "HOLDFAST_CREDENTIAL", span_of(config_tool_credential(tool, arena)));
     return made;
 }
 
@@ -30,7 +30,8 @@ const char *const *exec_environment(const struct dispatch *d)
     made[m++] = arena_printf(d->arena, "HOLDFAST_EPOCH=%lld", (long long)c->epoch);
     made[m++] = arena_printf(d->arena, "HOLDFAST_ATTEMPT=%d", c->attempt);
     set(&made[m++], d->arena, "HOLDFAST_TRACEPARENT", c->traceparent);
-    set(&made[m++], d->arena, "HOLDFAST_CREDENTIAL", span_of(d->tool->config->credential));
+    set(&made[m++], d->arena, "HOLDFAST_CREDENTIAL",
+        span_of(config_tool_credential(d->tool->config, d->arena)));
     return made;
 }
 
@@ -41,11 +42,7 @@ static void judge_exit(struct dispatch *d, const struct config_tool *tool,
     struct json_error error;
     bool is_json = json_parse(end->output, NULL, d->arena, &body, &error);
     struct span result = is_json ? json_write(body, d->arena) : SPAN_LIT("null");
-    if (end->exit_code == 0 && (is_json || end->output.n == 0)) {
-        d->verdict = VERDICT_SUCCEEDED;
-        d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
-        d->result = result;
-    } else if (config_status_in(&tool->not_acted_exits, end->exit_code)) {
+    if (config_status_in(&tool->not_acted_exits, end->exit_code)) {
         judge_not_sent(d, 0);
     } else if (config_status_in(&tool->final_exits, end->exit_code)) {
         d->verdict = VERDICT_FAILED_FINAL;
@@ -75,6 +72,8 @@ void exec_judge(struct dispatch *d, const struct config_tool *tool, const struct
         judge_not_sent(d, 0);
     } else if (end->timed_out || end->too_large || end->exit_code < 0) {
         judge_unknown(d, 0);
+    } else if (end->exit_code == 0) {
+        judge_output(d, tool, end->output, true);
     } else {
         judge_exit(d, tool, end);
     }

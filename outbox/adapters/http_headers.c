@@ -1,4 +1,4 @@
-// outbox/adapters/http_headers.c: the headers of every request to a tool.
+// outbox/adapters/http_headers.c: the headers and route of every request to a tool.
 #include "outbox/adapters/adapter.h"
 
 #include <ctype.h>
@@ -34,30 +34,59 @@ static void add_identities(struct http_header_list *list, const struct config_to
 }
 
 // "Bearer" and a token are two words; a prefix that ends otherwise ("key=") is joined as it stands.
-static const char *credential_of(const struct config_tool *tool, struct arena *arena)
+static const char *credential_of(const struct config_tool *tool, const char *credential,
+                                 struct arena *arena)
 {
     size_t n = strlen(tool->credential_prefix);
     bool word = n > 0 && isalnum((unsigned char)tool->credential_prefix[n - 1]) != 0;
-    return arena_printf(arena, "%s%s%s", tool->credential_prefix, word ? " " : "",
-                        tool->credential);
+    return arena_printf(arena, "%s%s%s", tool->credential_prefix, word ? " " : "", credential);
 }
 
-struct http_header_list http_tool_headers(const struct config_tool *tool,
+struct http_header_list http_tool_headers(struct oauth *oauth, const struct config_tool *tool,
                                           const struct http_identities *who, struct arena *arena)
 {
     struct http_header_list list = {
         .headers = arena_array(arena, HEADERS_OF_OURS + HTTP_HEADERS_MORE + tool->n_headers,
                                sizeof *list.headers)};
-    add(&list, "Content-Type", "application/json");
+    if (tool->method != METHOD_GET) {
+        add(&list, "Content-Type",
+            tool->encoding == REQUEST_FORM ? "application/x-www-form-urlencoded" : "application/json");
+    }
+    bool json = tool->response == RESPONSE_AUTO || tool->response == RESPONSE_JSON;
     add(&list, "Accept",
-        tool->kind == TOOL_MCP ? "application/json, text/event-stream" : "application/json");
+        tool->kind == TOOL_MCP ? "application/json, text/event-stream"
+        : json                 ? "application/json"
+                               : "*/*");
     add(&list, "User-Agent", "holdfast/" HOLDFAST_VERSION);
     add_identities(&list, tool, who, arena);
-    if (tool->credential[0] != '\0') {
-        add(&list, tool->credential_header, credential_of(tool, arena));
+    const char *why = NULL;
+    const char *credential = oauth_credential(oauth, tool, arena, &why);
+    if (credential == NULL) {
+        list.no_token = why;
+    } else if (credential[0] != '\0') {
+        add(&list, tool->credential_header, credential_of(tool, credential, arena));
+    }
+    size_t built_in = list.n;
+    list.n = 0;
+    for (size_t i = 0; i < built_in; i++) {
+        if (config_tool_header(tool, list.headers[i].name) == NULL) {
+            list.headers[list.n++] = list.headers[i];
+        }
     }
     for (size_t i = 0; i < tool->n_headers; i++) {
         add(&list, tool->headers[i].name, tool->headers[i].value);
     }
     return list;
+}
+
+enum outcome http_tool_start(struct http_client *client, const struct config_tool *tool,
+                             const struct http_request *request, http_done_fn *done, void *opaque)
+{
+    struct http_request routed = *request;
+    routed.ca_file = tool->ca_file;
+    routed.cert_file = tool->cert_file;
+    routed.key_file = tool->key_file;
+    routed.proxy = tool->proxy;
+    routed.allow_private = tool->allow_private;
+    return http_client_start(client, &routed, done, opaque);
 }

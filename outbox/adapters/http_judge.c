@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/clock.h"
 #include "base/text.h"
@@ -52,19 +53,13 @@ static struct span refusal(const struct http_answer *answer, const struct json_v
     return arena_dup(arena, text_span(&t));
 }
 
-// A 2xx is a verified success when its body is empty or JSON: anything else came from something
-// other than the service that was declared (a captive page, a broken gateway).
-static void judge_success(struct dispatch *d, const struct http_answer *answer,
-                          const struct json_value *body, bool storable)
+// Other media types may be a captive page or a broken gateway, so they need the option `response`.
+// Many servers label JSON as text/plain; a damaged object must not pass as a string.
+static bool is_plain_text(const struct http_answer *answer)
 {
-    if (body == NULL && answer->body.n > 0) {
-        judge_unknown(d, 0);
-        return;
-    }
-    d->verdict = VERDICT_SUCCEEDED;
-    d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
-    // What jsonb or a later digest cannot hold stays in the evidence, as text.
-    d->result = body != NULL && storable ? json_write(body, d->arena) : SPAN_LIT("null");
+    struct span type = http_answer_header(answer, "content-type");
+    return type.n >= 10 && strncasecmp(type.p, "text/plain", 10) == 0 &&
+           !span_starts_with(answer->body, SPAN_LIT("{"));
 }
 
 // Taken, and not done yet: 202, or 409 to a key that it still works on. The end is learned by
@@ -154,26 +149,28 @@ void http_judge(struct dispatch *d, const struct http_answer *answer)
         return;
     }
     const struct config_tool *tool = d->declared;
+    int status = answer->status;
+    if (status / 100 == 2 && !config_status_in(&tool->in_progress_statuses, status)) {
+        judge_output(d, tool, answer->body, is_plain_text(answer));
+        return;
+    }
     struct json_error error;
     const struct json_value *body = NULL;
-    const struct json_limits any_number = {.any_number = true};
-    bool storable = json_parse(answer->body, NULL, d->arena, &body, &error);
-    if (!storable && !json_parse(answer->body, &any_number, d->arena, &body, &error)) {
+    if (!json_parse(answer->body, NULL, d->arena, &body, &error)) {
         body = NULL;
     }
-    int status = answer->status;
-    if (status >= 200 && status < 300 && config_status_in(&tool->in_progress_statuses, status)) {
+    if (status / 100 == 2) {
         d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
         judge_in_progress(d, answer);
-    } else if (status >= 200 && status < 300) {
-        judge_success(d, answer, body, storable);
-    } else if (did_not_act(answer, tool)) {
+    } else if (did_not_act(answer, tool) ||
+               (judge_is_turned_away(tool, status, http_retry_after_ms(answer)) &&
+                !is_replayed(answer, tool))) {
         judge_not_sent(d, http_retry_after_ms(answer));
-    } else if (judge_key(d, answer, tool, storable ? body : NULL)) {
+    } else if (judge_key(d, answer, tool, body)) {
         return;
     } else if (config_status_in(&tool->final_statuses, status)) {
         d->verdict = VERDICT_FAILED_FINAL;
-        d->result = refusal(answer, storable ? body : NULL, d->arena);
+        d->result = refusal(answer, body, d->arena);
     } else {
         // Its first error is what the remote will answer to this key again: no use in hurrying.
         judge_unknown(d, tool->replays_errors ? d->outbox->config->dispatch.retry_max_ms

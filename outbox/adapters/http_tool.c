@@ -4,13 +4,15 @@
 
 #include "base/clock.h"
 #include "base/metric.h"
+#include "outbox/adapters/http_encode_int.h"
 
 static const char *method_word(enum config_method method)
 {
     static const char *const words[] = {[METHOD_POST] = "POST",
                                         [METHOD_PUT] = "PUT",
                                         [METHOD_PATCH] = "PATCH",
-                                        [METHOD_DELETE] = "DELETE"};
+                                        [METHOD_DELETE] = "DELETE",
+                                        [METHOD_GET] = "GET"};
     return words[method];
 }
 
@@ -19,6 +21,9 @@ static void on_answer(void *opaque, const struct http_answer *answer)
     struct dispatch *d = opaque;
     const char *tool = d->tool->config->name;
     http_judge(d, answer);
+    if (answer->status == 401) {
+        oauth_rejected(d->outbox->oauth, d->declared, answer->took_us);
+    }
     if (answer->may_have_been_sent) {
         metric_add(METRIC_OPERATIONS_SENT, LABELS(tool), 1);
         metric_observe(METRIC_TOOL_SECONDS, LABELS(tool), (double)answer->took_us / 1e6);
@@ -32,6 +37,12 @@ static void http_tool_send(struct dispatch *d)
     if (!adapter_make_body(d, tool)) {
         return;
     }
+    struct http_encoded encoded;
+    const char *problem = http_encode(tool, d->body, d->arena, &encoded);
+    if (problem != NULL) {
+        dispatch_refuse(d, "request_refused", problem);
+        return;
+    }
     const struct ledger_claimed *c = &d->claim;
     const struct http_identities who = {.key = c->external_key,
                                         .operation_id = d->shown_id,
@@ -39,23 +50,25 @@ static void http_tool_send(struct dispatch *d)
                                         .epoch = c->epoch,
                                         .traceparent = c->traceparent,
                                         .tracestate = c->tracestate};
-    struct http_header_list list = http_tool_headers(tool, &who, d->arena);
+    struct http_header_list list = http_tool_headers(d->outbox->oauth, tool, &who, d->arena);
+    if (list.no_token != NULL) {
+        dispatch_not_sent(d, "unauthorized", list.no_token);
+        return;
+    }
     const struct http_request request = {
         .method = method_word(tool->method),
-        .url = tool->url,
+        .url = encoded.url,
         .headers = list.headers,
         .headers_n = list.n,
-        .body = d->body,
+        .body = encoded.body,
         .connect_timeout_ms = tool->connect_timeout_ms,
         .timeout_ms = tool->timeout_ms,
         .send_before_us = dispatch_send_before_us(d),
         .late_after_us = dispatch_until_us(d),
         .max_response_bytes = (size_t)tool->max_response_bytes,
         .own_connection = span_eq_text(d->claim.capability, "none"),
-        .ca_file = tool->ca_file,
-        .allow_private = tool->allow_private,
     };
-    if (http_client_start(d->outbox->http, &request, on_answer, d) != OUTCOME_OK) {
+    if (http_tool_start(d->outbox->http, tool, &request, on_answer, d) != OUTCOME_OK) {
         dispatch_not_sent(d, "not_a_request", "the tool's URL or headers cannot be used");
     }
 }

@@ -69,9 +69,45 @@ void tool_check_mcp(const struct config *config, const struct config_tool *tool,
         (void)snprintf(ret->why, sizeof ret->why, "too few descriptors");
         return;
     }
+    struct oauth *oauth = engine.oauth = oauth_open(tool, 1);
+    oauth_wait(oauth);
     mcp_server_take(mcp_engine_server(&engine, tool), &look.job);
     while (!look.over) { // opening has a time-out
         mcp_engine_turn(&engine, CLOCK_SECOND);
     }
     mcp_engine_close(&engine, CHILD_GRACE_MS * CLOCK_MS);
+    oauth_close(oauth);
+}
+
+void tool_check_http(const struct config_tool *tool, const char *method, const char *url,
+                     http_done_fn *done, void *opaque)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct oauth *oauth = oauth_open(tool, 1);
+    oauth_wait(oauth);
+    struct http_header_list list =
+        http_tool_headers(oauth, tool, &(struct http_identities){0}, arena);
+    oauth_close(oauth);
+    const struct http_request request = {
+        .method = method,
+        .url = url,
+        .headers = list.headers,
+        .headers_n = list.n,
+        .connect_timeout_ms = tool->connect_timeout_ms,
+        .timeout_ms = tool->timeout_ms,
+        .send_before_us = CLOCK_FOREVER,
+        .late_after_us = CLOCK_FOREVER,
+        .max_response_bytes = (size_t)tool->max_response_bytes,
+    };
+    struct http_client *http = NULL;
+    if (list.no_token != NULL || http_client_open(2, &http) != OUTCOME_OK ||
+        http_tool_start(http, tool, &request, done, opaque) != OUTCOME_OK) {
+        const char *why =
+            list.no_token != NULL ? list.no_token : "the address or a header cannot be used";
+        done(opaque, &(struct http_answer){.fault = HTTP_FAULT_OTHER, .detail = why});
+    }
+    while (http != NULL && http_client_in_flight(http) > 0) {
+        http_client_poll(http, CLOCK_SECOND);
+    }
+    http_client_close(http);
 }

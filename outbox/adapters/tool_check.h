@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "config/config.h"
+#include "net/http_client.h"
 
 struct tool_check {
     bool good;            // opened; the tool and the declared argument are there
@@ -22,5 +23,10 @@ struct tool_check {
 // as long as a child may take to start. Thread: any.
 void tool_check_mcp(const struct config *config, const struct config_tool *tool,
                     struct tool_check *ret);
+
+// Sends one request without a body, with the tool's credential, headers and route. Calls `done`
+// once before it returns. Thread: any.
+void tool_check_http(const struct config_tool *tool, const char *method, const char *url,
+                     http_done_fn *done, void *opaque);
 
 #endif

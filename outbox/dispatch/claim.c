@@ -25,6 +25,11 @@ int64_t claim_room(const struct outbox *outbox)
     return room > 0 && atomic_load(&outbox->can_record) ? room : 0;
 }
 
+bool claim_is_extended(const struct outbox *outbox, const struct tool *tool)
+{
+    return tool->config->timeout_ms >= outbox->config->dispatch.claim_ttl_ms;
+}
+
 // ---- one claim ----
 
 static bool any_busy(const struct ledger_claimed *rows, size_t n)
@@ -102,7 +107,6 @@ bool claim_ask(struct claimer *c, enum ledger_kind kind, struct ledger_claim *cl
     char token[UUID_TEXT_SIZE];
     claim->owner = span_of(arena_printf(c->arena, "%.*s/%s", SPAN_ARG(c->outbox->session),
                                         uuid_format(claim->token, token)));
-    claim->ttl_ms = c->outbox->config->dispatch.claim_ttl_ms;
     int64_t asked_us = clock_mono_us();
     enum outcome outcome = ask_until_answered(c, kind, claim, ret_rows, ret_n);
     if (outcome != OUTCOME_OK) {
@@ -138,6 +142,7 @@ static int64_t look(struct claimer *c, enum ledger_kind kind, const struct span 
 {
     struct ledger_claim claim = {
         .limit = (int32_t)limit,
+        .ttl_ms = config_tool_claim_ms(c->outbox->config, tools_find(c->outbox, tools[0])->config),
         .tools = {.v = tools, .n = n},
         .operation_ids = DB_TEXTS_NULL,
     };
@@ -173,8 +178,8 @@ static bool look_for(struct claimer *c, enum ledger_kind kind, bool all)
         if (!all && !tool->more[kind]) {
             continue;
         }
-        int64_t own = tool_room(tool), room = least(own, claim_room(outbox));
-        if (own >= batch) {
+        int64_t own = tool_room(tool), room = least(least(own, batch), claim_room(outbox));
+        if (own >= batch && !claim_is_extended(outbox, tool)) {
             wide[wide_n++] = name;
             tool->more[kind] = false;
         } else {

@@ -68,7 +68,7 @@ static bool read_hint(struct claimer *c, struct broker_record **record, struct h
     ret->tool = tool;
     // What is to be sent again goes first.
     bool room = tool->hinted++ < tool_room(tool) && !tool->more[LEDGER_AGAIN] &&
-                atomic_load(&c->outbox->can_record);
+                atomic_load(&c->outbox->can_record) && !claim_is_extended(c->outbox, tool);
     tool->more[LEDGER_FIRST] = tool->more[LEDGER_FIRST] || !room;
     return room;
 }
@@ -133,6 +133,7 @@ static void claim_named(struct claimer *c, const struct hint *hints, size_t n)
     }
     struct ledger_claim claim = {
         .limit = (int32_t)ids_n,
+        .ttl_ms = c->outbox->config->dispatch.claim_ttl_ms,
         .tools = {.v = tools, .n = c->outbox->tools_n},
         .operation_ids = {.v = ids, .n = ids_n},
     };

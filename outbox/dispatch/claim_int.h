@@ -39,5 +39,7 @@ void claim_hints_end(struct claimer *c);
 MUST_CHECK bool claim_ask(struct claimer *c, enum ledger_kind kind, struct ledger_claim *claim,
                           struct ledger_claimed **ret_rows, size_t *ret_n);
 int64_t claim_room(const struct outbox *outbox);
+// Whether the tool needs a longer claim than others, and so cannot share a call with them.
+bool claim_is_extended(const struct outbox *outbox, const struct tool *tool);
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/metric.h"
 #include "base/uuid.h"
 #include "outbox/spans_int.h"
+#include "outbox/adapters/oauth_int.h"
 #include "schemas/protect/tool_key.h"
 
 // ---- tools ----
@@ -18,14 +19,17 @@ void tools_open(struct outbox *outbox)
     const struct config *config = outbox->config;
     outbox->tools = memory_new(config->n_tools + 1, sizeof *outbox->tools);
     outbox->tools_n = config->n_tools;
+    outbox->oauth = oauth_open(config->tools, config->n_tools);
     for (size_t i = 0; i < config->n_tools; i++) {
         outbox->tools[i].config = &config->tools[i];
+        outbox->tools[i].oauth = outbox->oauth;
         atomic_init(&outbox->tools[i].in_flight, 0);
     }
 }
 
 void tools_close(struct outbox *outbox)
 {
+    oauth_close(outbox->oauth);
     free(outbox->tools);
     outbox->tools = NULL;
     outbox->tools_n = 0;
@@ -44,7 +48,7 @@ struct tool *tools_find(struct outbox *outbox, struct span name)
 int64_t tool_room(const struct tool *tool)
 {
     int64_t room = tool->config->max_in_flight - (int64_t)atomic_load(&tool->in_flight);
-    return room > 0 ? room : 0;
+    return room > 0 && !oauth_pending(tool->oauth, tool->config) ? room : 0;
 }
 
 // ---- one claim ----
@@ -134,6 +138,10 @@ int64_t dispatch_send_before_us(const struct dispatch *d)
     int64_t reserve_us = d->declared->timeout_ms * CLOCK_MS;
     if (reserve_us > ttl_us / 2) {
         reserve_us = ttl_us / 2;
+    }
+    int64_t extension_us = ttl_us - d->outbox->config->dispatch.claim_ttl_ms * CLOCK_MS;
+    if (reserve_us < extension_us) { // the claim was extended for the response, not for sending
+        reserve_us = extension_us;
     }
     return dispatch_until_us(d) - reserve_us;
 }

@@ -19,6 +19,11 @@ struct tool {
     int64_t questions; // in flight. Thread: reconcile
     int64_t hinted;    // by records of this round. Thread: claim, also of:
     bool more[2];      // by enum ledger_kind: the ledger may have more than there was room for
+    struct oauth *oauth;
+
+    // The latest hold after a 401 or 429, on the monotonic clock. Thread: settle
+    int64_t held_us, held_until_us;
+    int32_t holds; // since the tool last accepted a call
 };
 
 void tools_open(struct outbox *outbox);
@@ -52,6 +57,7 @@ struct dispatch {
     struct span evidence;  // JSON text
     struct span kept;      // what evidence holds of the result; null: all of it
     int64_t retry_ms;      // not again before
+    int64_t retry_after_ms; // not sent: the wait that the remote asked for, or 0
     unsigned record_tries; // by settle
     bool was_aside;        // see struct settler
     bool is_late;          // recorded after its claim: a fact that the ledger still has to judge
@@ -97,6 +103,12 @@ int64_t http_retry_after_ms(const struct http_answer *answer);
 // judge.c: the pieces that every adapter's judge is made of.
 void judge_not_sent(struct dispatch *d, int64_t at_least_ms);
 void judge_unknown(struct dispatch *d, int64_t at_least_ms);
+// Whether a status is a rejected credential or an exceeded quota: the call was not executed.
+bool judge_is_turned_away(const struct config_tool *tool, int status, int64_t retry_after_ms);
+// result.c: the call reported success. Succeeds with `output` read as the tool's `response` says,
+// or is unknown with the reason in the evidence. plain_text: output that is not JSON is expected.
+void judge_output(struct dispatch *d, const struct config_tool *tool, struct span output,
+                  bool plain_text);
 // Asks for a person's eyes: counted and logged under that word.
 void judge_alarm(struct dispatch *d, const char *what);
 // The remote's own name for it, at the declared place. One that is longer than the ledger takes is
@@ -105,6 +117,12 @@ struct span judge_remote_id(const struct json_value *body, struct span declarati
                             struct span *evidence, struct arena *arena);
 struct span judge_bounded_id(struct span id, struct span *evidence, struct arena *arena);
 bool judge_is_repeated(const struct dispatch *d); // an earlier attempt may have been sent
+
+enum { OVERSIZED_AGAIN_MS = 86400000 }; // the ledger's longest back-off
+// policy.c. False: max_attempts is used up, and the operation went to settle. Thread: dispatch.
+MUST_CHECK bool policy_admit(struct dispatch *d);
+// Adjusts verdict, back-off and evidence before they are recorded; may hold the tool. Thread: settle.
+void policy_apply(struct dispatch *d, struct fence *lane);
 
 // converged.c: counts and logs what the ledger made of a fact; tells the runs that it woke.
 void converged_note(const char *tool, const struct ledger_fact *fact,

@@ -16,7 +16,9 @@ static void start_claimed(struct outbox *outbox)
     while ((n = queue_pop_many(outbox->to_dispatch, taken, TAKEN_AT_ONCE, 0)) > 0) {
         for (size_t i = 0; i < n; i++) {
             struct dispatch *d = taken[i];
-            adapter_of(d->tool->config)->send(d);
+            if (policy_admit(d)) {
+                adapter_of(d->tool->config)->send(d);
+            }
         }
         http_client_poll(outbox->http, 0);
     }

@@ -12,9 +12,16 @@ bool judge_is_repeated(const struct dispatch *d)
     return d->claim.attempt - d->claim.attempts_not_sent > 1;
 }
 
+bool judge_is_turned_away(const struct config_tool *tool, int status, int64_t retry_after_ms)
+{
+    bool refusal = config_status_in(&tool->final_statuses, status);
+    return (status == 401 && !refusal) || (status == 403 && refusal && retry_after_ms > 0);
+}
+
 void judge_not_sent(struct dispatch *d, int64_t at_least_ms)
 {
     d->verdict = VERDICT_NOT_SENT;
+    d->retry_after_ms = at_least_ms;
     d->retry_ms =
         dispatch_back_off_ms(&d->outbox->config->dispatch, d->claim.attempts_not_sent + 1);
     if (d->retry_ms < at_least_ms) {

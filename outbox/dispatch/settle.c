@@ -320,6 +320,7 @@ static void settle(struct settler *s, void *const *taken, size_t n)
     for (size_t i = 0; i < n; i++) {
         struct dispatch *d = taken[i];
         const struct config_tool *tool = d->tool == NULL ? NULL : d->tool->config;
+        policy_apply(d, s->lane);
         d->evidence = mask_evidence(s->outbox->config, tool, d->evidence, d->arena);
         d->kept = mask_result(s->outbox->config, tool, d->result, d->arena);
         enum ledger_verb verb = verb_of(d->verdict);

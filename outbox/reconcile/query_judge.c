@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "outbox/adapters/http_encode_int.h"
 #include "schemas/codec/canon.h"
 
 const char *finding_word(enum finding finding)
@@ -18,19 +19,6 @@ const char *finding_word(enum finding finding)
 
 // ---- the address ----
 
-static void add_escaped(struct text *t, struct span value)
-{
-    static const char plain[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
-    for (size_t i = 0; i < value.n; i++) {
-        if (value.p[i] != '\0' && strchr(plain, value.p[i]) != NULL) {
-            text_add_char(t, value.p[i]);
-        } else {
-            text_addf(t, "%%%02X", (unsigned)(unsigned char)value.p[i]);
-        }
-    }
-}
-
 const char *query_url(const struct config_tool *tool, const struct ledger_question *row,
                       struct arena *arena)
 {
@@ -38,13 +26,13 @@ const char *query_url(const struct config_tool *tool, const struct ledger_questi
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     for (const char *at = tool->query_url; *at != '\0';) {
         if (strncmp(at, operation, sizeof operation - 1) == 0) {
-            add_escaped(&t, row->external_key);
+            url_add_escaped(&t, row->external_key);
             at += sizeof operation - 1;
         } else if (strncmp(at, remote, sizeof remote - 1) == 0) {
             if (span_is_null(row->remote_id)) {
                 return NULL;
             }
-            add_escaped(&t, row->remote_id);
+            url_add_escaped(&t, row->remote_id);
             at += sizeof remote - 1;
         } else {
             text_add_char(&t, *at++);
@@ -193,6 +181,9 @@ void query_judge(struct question *q, const struct http_answer *answer)
     q->evidence = evidence_of_answer(answer, q->arena);
     q->finding = FOUND_NOTHING;
     q->retry_ms = (struct db_int){.is_null = true};
+    if (answer->fault == HTTP_FAULT_TOO_LARGE && answer->status / 100 == 2) {
+        q->retry_ms = (struct db_int){.v = OVERSIZED_AGAIN_MS};
+    }
     if (answer->fault != HTTP_FAULT_NONE) {
         return;
     }

@@ -62,6 +62,9 @@ static void on_answer(void *opaque, const struct http_answer *answer)
         arena_free(q->arena);                    // asked again
         return;
     }
+    if (answer->status == 401) {
+        oauth_rejected(q->outbox->oauth, q->declared, answer->took_us);
+    }
     query_judge(q, answer);
     answered(q);
 }
@@ -116,7 +119,12 @@ static void ask(struct reconciler *r, struct question *q)
                                         .epoch = q->row.epoch,
                                         .traceparent = q->row.traceparent,
                                         .tracestate = q->row.tracestate};
-    struct http_header_list list = http_tool_headers(tool, &who, q->arena);
+    struct http_header_list list = http_tool_headers(r->outbox->oauth, tool, &who, q->arena);
+    if (list.no_token != NULL) {
+        not_asked(q, list.no_token);
+        return;
+    }
+    int64_t claim_ms = r->outbox->config->dispatch.claim_ttl_ms;
     const struct http_request request = {
         .method = "GET",
         .url = url,
@@ -124,14 +132,12 @@ static void ask(struct reconciler *r, struct question *q)
         .headers_n = list.n,
         .body = SPAN_LIT(""),
         .connect_timeout_ms = tool->connect_timeout_ms,
-        .timeout_ms = tool->timeout_ms,
+        .timeout_ms = tool->timeout_ms < claim_ms ? tool->timeout_ms : claim_ms,
         .send_before_us = q->until_us,
         .late_after_us = q->until_us,
         .max_response_bytes = (size_t)tool->max_response_bytes,
-        .ca_file = tool->ca_file,
-        .allow_private = tool->allow_private,
     };
-    if (http_client_start(r->http, &request, on_answer, q) != OUTCOME_OK) {
+    if (http_tool_start(r->http, tool, &request, on_answer, q) != OUTCOME_OK) {
         not_asked(q, "the tool's query_url or headers cannot be used");
     }
 }

@@ -1,7 +1,7 @@
 """Every capability against every fault: the final state in the ledger, and the remote's own count of effects.
 
     matrix.py --binary HOLDFAST_TEST [--only TEXT] [--keep]
-    matrix.py --table       what is promised, as it stands in docs/CAPABILITIES.md
+    matrix.py --table       what is promised, as it stands in docs/TOOLS.md
 
 Real PostgreSQL and Kafka, pods of the product (with stop points), and tests/lib/remote.py, whose ledger is the judge of
 what was executed. Each cell is a tool of its own and one plan with one step; of the last fault, also a tool that
@@ -43,18 +43,19 @@ CAPABILITIES = {
         "spec": "/spec", "absent_is_final_after_ms": 300}),
     "query": ("/plain", {"capability": "query"} | QUERY),
     "key_and_query": ("/idem", {"capability": "idempotency_key", "retention_ms": 3600000, "query": "true"} | QUERY),
+    "safe_to_repeat": ("/plain", {"capability": "safe_to_repeat"}),
 }
 # fault: (what the remote does to the first request, what it is called)
 FAULTS = {
     "before": (None, "timeout before send"),
     "after": ("hang", "timeout after send"),
     "reset": ("reset_after", "connection reset after the effect"),
-    "half": ("half", "half an answer"),
+    "half": ("half", "truncated response"),
     "5xx": ({"status": 500}, "5xx after the effect"),
-    "kill": (None, "process killed with the answer in hand"),
-    "late": (None, "answer after its claim had ended"),
+    "kill": (None, "process killed before recording"),
+    "late": (None, "response after the claim expired"),
     "lost": ("close_before", "closed without acting"),
-    "retention": ("hang", "retention passed in doubt"),
+    "retention": ("hang", "retention expired while unknown"),
     "undo": ("hang", "run cancelled; reset of its compensation"),
 }
 DONE, DOUBT = ("succeeded", 1), ("unknown", 1)
@@ -62,8 +63,12 @@ DONE, DOUBT = ("succeeded", 1), ("unknown", 1)
 
 def expected(capability, fault):
     """(status, executions); None: cannot happen."""
+    if (capability, fault) == ("safe_to_repeat", "undo"):
+        return None  # the configuration refuses to compensate it
     if fault == "retention":
         return {"idempotency_key": DOUBT, "key_and_query": DONE}.get(capability)
+    if capability == "safe_to_repeat" and fault not in ("before", "lost"):
+        return ("succeeded", 2)
     if capability != "none" or fault in ("before", "late"):
         return DONE
     return ("unknown", 0) if fault == "lost" else DOUBT
@@ -73,11 +78,12 @@ CELLS = [(c, f) for c in CAPABILITIES for f in FAULTS if expected(c, f)]
 
 
 PROMISES = {
-    "none": "at most one execution; a person ends a doubt",
+    "none": "at most one execution; an operator resolves an unknown outcome",
     "idempotency_key": "one effect, while the remote remembers the key",
-    "deterministic_id": "one resource of that name, ours",
-    "query": "one effect, as far as the remote tells",
-    "key_and_query": "one effect; after the retention, as far as the remote tells",
+    "deterministic_id": "one resource with that name",
+    "query": "one effect, if status queries are accurate",
+    "key_and_query": "one effect; after the retention, as for `query`",
+    "safe_to_repeat": "at most `max_attempts` executions",
 }
 
 
@@ -278,6 +284,9 @@ def play(house, cells, closing):
     expired = "SELECT count(DISTINCT operation_id) FROM holdfast.operation_evidence WHERE kind = 'expired' AND operation_id = ANY (%s)"
     late_ids = [house.operations()[tool_name(c)].operation_id for c in lates]
     wait_until(lambda: house.db.execute(expired, [late_ids]).fetchone()[0] == len(late_ids), 60, "their claims ended")
+    if ("safe_to_repeat", "late") in cells:  # otherwise its retry would race the late response
+        repeated = house.operations()["safe_to_repeat-late"].operation_id
+        wait_until(lambda: remote.ledger()["by_key"][repeated] == 2, 60, "the repeated call")
     pods[3].let_go(point)
     remote.ask("/_release", {})
 
@@ -310,7 +319,7 @@ def judge(house, cells, operations, counts):
         got = (row.status, counts.get(row.operation_id, 0))
         good = got == expected(*cell)
         wrong += not good
-        duplicates += max(0, got[1] - 1)
+        duplicates += max(0, got[1] - max(1, expected(*cell)[1]))  # beyond those that the tool allows
         print(f"{cell[0]:17} {FAULTS[cell[1]][1]:40} {got[0]:13} {got[1]:7} {row.attempts:8} "
               f"{row.attempts - row.attempts_not_sent:4}  {'yes' if good else 'NO: %s, %d' % expected(*cell)}")
         if not good:

@@ -54,6 +54,7 @@ static inline void fuzz_http(struct span bytes, struct arena *arena)
     struct http_exchange x;
     const struct http_answer answer = fuzz_answer(bytes, &x, arena);
     struct dispatch d = {.arena = arena, .outbox = &fuzz_outbox, .tool = &fuzz_tool};
+    fuzz_declared.response = (enum config_response)(bytes.n % 5);
     d.claim.declaration.text = span_of(declarations[bytes.n % 2]);
     d.declared = tool_declared(&fuzz_declared, d.claim.declaration.text, arena);
     d.claim.capability = bytes.n % 2 ? SPAN_LIT("idempotency_key") : SPAN_LIT("none");

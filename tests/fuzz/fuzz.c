@@ -5,6 +5,7 @@
 #include "tests/fuzz/config.h"
 #include "tests/fuzz/mcp.h"
 #include "tests/fuzz/plan.h"
+#include "tests/fuzz/request.h"
 #include "tests/fuzz/server.h"
 #include "tests/fuzz/targets.h"
 
@@ -18,7 +19,7 @@ static const struct {
     {"mcp", fuzz_mcp},       {"http", fuzz_http},
     {"query", fuzz_query},   {"completion", fuzz_completion},
     {"plan", fuzz_plan},     {"config", fuzz_config},
-    {"server", fuzz_server},
+    {"server", fuzz_server}, {"request", fuzz_request},
 };
 
 static fuzz_target *target;

@@ -1,4 +1,4 @@
-"""Cancelling on a real ledger, with two pods and a remote that counts: every cell of the table in docs/CAPABILITIES.md, and
+"""Cancelling on a real ledger, with two pods and a remote that counts: every cell of the table in docs/TOOLS.md, and
 what undoes an effect."""
 import os
 import re
@@ -41,9 +41,9 @@ WORDS = {
 
 
 def table():
-    """(row, policy) → (final status, kind of the undoing or None), as docs/CAPABILITIES.md has it."""
-    with open(os.path.join(ROOT, "docs", "CAPABILITIES.md"), encoding="utf-8") as page:
-        text = page.read().split("## When its run is cancelled")[1].split("\n## ")[0]
+    """(row, policy) → (final status, kind of the undoing or None), as docs/TOOLS.md has it."""
+    with open(os.path.join(ROOT, "docs", "TOOLS.md"), encoding="utf-8") as page:
+        text = page.read().split("## Cancellation and compensation")[1].split("\n## ")[0]
     cells = {}
     for line in text.splitlines():
         parts = [part.strip() for part in line.strip("|").split("|")]

@@ -208,7 +208,7 @@ def test_an_answer_as_json_alone(house, sdk):
 
 @pytest.mark.parametrize("transport,flags,members,words,said", [
     ("http", ["--revision", "2024-11-05"], {}, "offers protocol revision \"2024-11-05\"", None),
-    ("stdio", ["--revision", "2024-11-05"], {}, "offers protocol revision \"2024-11-05\"", None),
+    ("stdio", ["--revision", "2024-10-07"], {}, "offers protocol revision \"2024-10-07\"", None),
     ("http", [], {"mcp_revision": "2026-07-28"}, "server/discover: the server answered with error -32601", "no such method"),
     ("stdio", [], {"mcp_revision": "2025-11-25"}, "this tool speaks 2025-11-25", None),
     ("http", [], {"mcp_tool": "refund"}, "no tool \"refund\"", None),

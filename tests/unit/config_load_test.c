@@ -190,11 +190,6 @@ static void options_must_fit_together(void **state)
             "topics: prefix \"a/b\" is no part of a Kafka topic's name\n");
     refused("[redis]\nurl = tcp://x\n",
             "redis: url must start with redis://, rediss:// or unix://\n");
-    refused(
-        "[tool.t]\nurl = http://x\ntimeout_ms = 30000\n",
-        "FILE:3: tool.t: timeout_ms (30000) must be less than dispatch.claim_ttl_ms (30000), or "
-        "answers come after their "
-        "claim\n");
 }
 
 static void each_handler_kind_needs_its_options(void **state)
@@ -364,7 +359,7 @@ static void misdeclared_tools_are_refused(void **state)
         {"url = http://x\nretention_ms = 90000",
          "3: tool.t: retention_ms without capability = idempotency_key says nothing"},
         {"url = http://x\nretention_ms = 9000\ncapability = idempotency_key",
-         "3: tool.t: retention_ms (9000) must be more than dispatch.claim_ttl_ms (30000): a key is "
+         "3: tool.t: retention_ms (9000) must be more than the claim duration (30000): a key is "
          "repeated only when the whole claim lies inside it"},
         {"url = http://x\nretention_ms = 90000\ncapability = "
          "idempotency_key\nidempotency_header =",
@@ -414,8 +409,15 @@ static void misdeclared_tools_are_refused(void **state)
         {"kind = mcp\nurl = http://x\noperation_argument = a\nkey_field = /b",
          "5: tool.t: operation_argument and key_field are two places for one key"},
         {"kind = mcp\nurl = http://x\nmcp_revision = 2024-11-05",
-         "4: tool.t.mcp_revision: \"2024-11-05\" is none of: auto, 2025-03-26, 2025-06-18, "
-         "2025-11-25, 2026-07-28"},
+         "4: tool.t: revision 2024-11-05 is supported over stdio only"},
+        {"url = http://x{a}/b",
+         "2: tool.t: a {parameter} may be in the path or query of url, not in its host or port"},
+        {"url = http:///{a}/b",
+         "2: tool.t: a {parameter} may be in the path or query of url, not in its host or port"},
+        {"url = http://x\nmax_attempts = 2",
+         "3: tool.t: max_attempts is for capability = safe_to_repeat"},
+        {"url = http://x\ncapability = idempotency_key\nretention_ms = 1d\nheader.idempotency-key = k",
+         "3: tool.t: header.Idempotency-Key would give every operation the same key; remove it"},
         {"url = http://x\nkey_length = 12",
          "3: tool.t: key_length is 0, or 16 to 51: fewer characters could meet again\n"
          "FILE:3: tool.t: key_length needs a key_secret_env or a key_secret_file"},
@@ -481,6 +483,16 @@ static const char *const of_the_pod[] = {
     "mask",
     "url",
     "method",
+    "encoding",
+    "response",
+    "oauth_token_url",
+    "oauth_client_id",
+    "oauth_scope",
+    "oauth_audience",
+    "oauth_auth",
+    "cert_file",
+    "key_file",
+    "proxy",
     "command",
     "env",
     "credential_env",

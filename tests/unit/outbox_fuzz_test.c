@@ -10,12 +10,14 @@
 #include "tests/fuzz/answers.h"
 #include "tests/fuzz/mcp.h"
 #include "tests/fuzz/replay.h"
+#include "tests/fuzz/request.h"
 #include "tests/fuzz/server.h"
 
 static void http(void **state)
 {
     (void)state;
     fuzz_replay("http", fuzz_http, 2000);
+    fuzz_replay("request", fuzz_request, 2000);
 }
 
 static void query(void **state)

@@ -70,6 +70,7 @@ void mcp_engine_turn(struct mcp_engine *engine, int64_t timeout_us)
         mcp_stdio_turn(s);
         mcp_http_answer(s);
         mcp_server_expire_waiting(s);
+        mcp_server_restart(s);
     }
 }
 

@@ -32,7 +32,8 @@ static struct http_header_list headers_of(const struct mcp_exchange *x)
 {
     const struct mcp_server *server = x->server;
     bool modern = server->revision == MCP_2026_07_28;
-    struct http_header_list list = http_tool_headers(server->tool, &x->who, x->arena);
+    struct http_header_list list =
+        http_tool_headers(server->engine->oauth, server->tool, &x->who, x->arena);
     bool handshake = span_eq_text(span_of(x->method), "initialize");
     if (!handshake) {
         add(&list, "MCP-Protocol-Version", mcp_revision_word(server->revision));
@@ -122,6 +123,10 @@ static void judge_session(struct mcp_exchange *x, struct mcp_reply *reply)
 static void on_answer(void *opaque, const struct http_answer *answer)
 {
     struct mcp_exchange *x = opaque;
+    x->server->unauthorized = answer->status == 401;
+    if (answer->status == 401) {
+        oauth_rejected(x->server->engine->oauth, x->server->tool, answer->took_us);
+    }
     bool whole = answer->fault == HTTP_FAULT_NONE;
     struct mcp_reply reply = {
         .may_have_been_sent = answer->may_have_been_sent,
@@ -162,18 +167,20 @@ void mcp_http_send(struct mcp_exchange *x)
         .late_after_us = x->late_after_us,
         .max_response_bytes = x->max_bytes,
         .own_connection = x->own_connection,
-        .ca_file = tool->ca_file,
-        .allow_private = tool->allow_private,
         .enough = is_enough,
     };
     x->server->engine->flying++;
-    if (http_client_start(x->server->engine->http, &request, on_answer, x) != OUTCOME_OK) {
+    if (list.no_token != NULL ||
+        http_tool_start(x->server->engine->http, tool, &request, on_answer, x) != OUTCOME_OK) {
         x->server->engine->flying--;
-        const char *why = "the tool's URL or headers cannot be used";
+        x->server->unauthorized = list.no_token != NULL;
+        const char *fault = list.no_token != NULL ? "unauthorized" : "not_a_request";
+        const char *why =
+            list.no_token != NULL ? list.no_token : "the tool's URL or headers cannot be used";
         const struct mcp_reply reply = {
-            .fault = "not_a_request",
+            .fault = fault,
             .detail = why,
-            .evidence = evidence_of_fault("not_a_request", why, x->arena),
+            .evidence = evidence_of_fault(fault, why, x->arena),
         };
         x->done(x, &reply);
     }
@@ -206,10 +213,9 @@ static void say_aside(struct mcp_server *server, struct http_client *http, const
         .send_before_us = until_us,
         .late_after_us = until_us,
         .max_response_bytes = ASIDE_BYTES,
-        .ca_file = server->tool->ca_file,
-        .allow_private = server->tool->allow_private,
     };
-    if (http_client_start(http, &request, forget, arena) != OUTCOME_OK) {
+    if (list.no_token != NULL ||
+        http_tool_start(http, server->tool, &request, forget, arena) != OUTCOME_OK) {
         arena_free(arena);
     }
 }

@@ -133,6 +133,10 @@ struct mcp_server {
     char why[300];      // it could not be opened
     char said[150];     // its words to that; "": none
     struct arena *page; // of tools/list; NULL: none is asked for
+    bool unauthorized;  // the last request got a 401, or had no access token
+    bool skip_discover; // stdio: server/discover made the child hang or exit
+    bool fell_back;     // that has happened before: it may only be slow to start
+    bool restart;       // start a new child in the next turn
     int listed_pages;
     size_t listed_bytes;
     struct mcp_job *waiting, *waiting_last;
@@ -144,6 +148,8 @@ bool mcp_is_http(const struct mcp_server *server);
 void mcp_server_take(struct mcp_server *server, struct mcp_job *job);
 // That session is over: the next job opens a new one.
 void mcp_server_lost(struct mcp_server *server, unsigned session);
+// Starts the new child that a fallback to `initialize` needs.
+void mcp_server_restart(struct mcp_server *server);
 // Those whose time is over.
 void mcp_server_expire_waiting(struct mcp_server *server);
 void mcp_server_refuse_waiting(struct mcp_server *server, const char *fault, const char *why);
@@ -153,6 +159,7 @@ void mcp_server_refuse_waiting(struct mcp_server *server, const char *fault, con
 struct mcp_engine {
     const struct config *config;
     struct http_client *http;
+    struct oauth *oauth; // borrowed; set after mcp_engine_open
     struct mcp_server *servers;
     size_t flying; // exchanges sent and not done
 };

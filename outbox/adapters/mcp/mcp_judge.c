@@ -177,7 +177,8 @@ void mcp_judge(struct dispatch *d, const struct config_tool *tool, const struct 
     } else if (result != NULL) {
         judge_result(d, tool, result);
     } else if (reply->status < 500 && // a gateway's word, not the server's
-               config_status_in(&tool->not_acted_statuses, reply->status)) {
+               (config_status_in(&tool->not_acted_statuses, reply->status) ||
+                judge_is_turned_away(tool, reply->status, reply->retry_after_ms))) {
         judge_not_sent(d, reply->retry_after_ms);
     } else if (reply->message != NULL && !reply->no_session) {
         judge_error(d, tool, json_get(reply->message, "error"));

@@ -11,6 +11,7 @@
 
 // Protocol revisions that are spoken; all but the last begin with `initialize`.
 enum mcp_revision {
+    MCP_2024_11_05, // stdio only: its HTTP transport is a different one
     MCP_2025_03_26,
     MCP_2025_06_18,
     MCP_2025_11_25, // the newest that is offered by `initialize`

@@ -19,6 +19,7 @@ enum {
     CURSOR_MAX = 4096,
     SESSION_ID_MAX = 512,
     START_MS = 30000, // for opening a child: interpreters take their time
+    DISCOVER_MS = 15000, // then a silent child is taken for an older server
 };
 
 bool mcp_is_http(const struct mcp_server *server)
@@ -97,12 +98,14 @@ static void refuse(struct mcp_server *server)
 {
     log_event(LOG_WARN, "mcp.not_open", LOG_TEXT("tool", server->tool->name),
               LOG_TEXT("detail", server->why));
+    server->skip_discover = false;
     server->again_us = clock_deadline_us(AGAIN_MS * CLOCK_MS);
     mcp_server_lost(server, server->session);
     if (server->stdio.child.pid > 0) {
         mcp_stdio_end(server, "closed", server->why, 0);
     }
-    mcp_server_refuse_waiting(server, "no_session", server->why);
+    mcp_server_refuse_waiting(server, server->unauthorized ? "unauthorized" : "no_session",
+                              server->why);
 }
 
 static void PRINTF_LIKE(2, 3) fail(struct mcp_server *server, const char *format, ...)
@@ -274,7 +277,7 @@ static bool is_pinned(const struct mcp_server *server, enum mcp_revision *ret)
     static const enum mcp_revision pinned[] = {
         [REVISION_AUTO] = MCP_2025_11_25,       [REVISION_2025_03_26] = MCP_2025_03_26,
         [REVISION_2025_06_18] = MCP_2025_06_18, [REVISION_2025_11_25] = MCP_2025_11_25,
-        [REVISION_2026_07_28] = MCP_2026_07_28,
+        [REVISION_2026_07_28] = MCP_2026_07_28, [REVISION_2024_11_05] = MCP_2024_11_05,
     };
     *ret = pinned[server->tool->mcp_revision];
     return server->tool->mcp_revision != REVISION_AUTO;
@@ -301,7 +304,7 @@ static void on_initialize(struct mcp_exchange *x, const struct mcp_reply *reply)
     bool pinned = is_pinned(server, &wanted);
     struct span word = json_text(json_get(result, "protocolVersion"));
     if (!mcp_revision_of(word, &offered) || offered == MCP_2026_07_28 ||
-        (pinned && offered != wanted)) {
+        (offered == MCP_2024_11_05 && mcp_is_http(server)) || (pinned && offered != wanted)) {
         word = is_date(word) ? word : SPAN_LIT("no date");
         fail(server, "the server offers protocol revision \"%.*s\", and this tool speaks %s",
              SPAN_ARG(word),
@@ -358,6 +361,14 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
     if (lists_revision(json_pointer(reply->message, SPAN_LIT("/result/supportedVersions"), NULL),
                        true)) {
         list(server, SPAN_NULL);
+    } else if (!pinned && !mcp_is_http(server) &&
+               (strcmp(reply->fault, "timeout") == 0 || strcmp(reply->fault, "closed") == 0)) {
+        // Older SDKs stop reading, or exit, after an unknown method.
+        server->skip_discover = server->fell_back = server->restart = true;
+        mcp_server_lost(server, server->session);
+        if (server->stdio.child.pid > 0) {
+            mcp_stdio_end(server, "closed", "no response to server/discover", 0);
+        }
     } else if (pinned || !reply->whole) {
         if (result_or_fail(x, "server/discover", reply) != NULL) {
             fail(server, "the server does not speak protocol revision 2026-07-28");
@@ -374,6 +385,9 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
 static void discover(struct mcp_server *server)
 {
     struct mcp_exchange *x = step(server, on_discover);
+    if (!mcp_is_http(server) && server->tool->mcp_revision == REVISION_AUTO && !server->fell_back) {
+        x->deadline_us = clock_deadline_us(DISCOVER_MS * CLOCK_MS);
+    }
     server->revision = MCP_2026_07_28;
     struct mcp_draft draft = mcp_draft(MCP_2026_07_28, false, server->arena);
     x->id = ++server->last_id;
@@ -396,12 +410,20 @@ static void begin(struct mcp_server *server)
         clock_deadline_us((mcp_is_http(server) ? server->tool->timeout_ms : START_MS) * CLOCK_MS);
     if (!mcp_is_http(server) && !mcp_stdio_start(server)) {
         fail(server, "the server's command could not be started");
-    } else if (!pinned || wanted == MCP_2026_07_28) {
+    } else if (pinned ? wanted == MCP_2026_07_28 : !server->skip_discover) {
         discover(server);
     } else {
         server->revision = wanted;
         initialize(server);
     }
+}
+
+void mcp_server_restart(struct mcp_server *server)
+{
+    if (server->restart && server->state == MCP_CLOSED && server->waiting != NULL) {
+        begin(server);
+    }
+    server->restart = false;
 }
 
 void mcp_server_take(struct mcp_server *server, struct mcp_job *job)

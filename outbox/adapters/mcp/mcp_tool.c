@@ -73,6 +73,7 @@ struct mcp *mcp_open(struct outbox *outbox)
         free(mcp);
         return NULL;
     }
+    mcp->engine.oauth = outbox->oauth;
     outbox_thread(&mcp->thread, "mcp", mcp_thread, mcp);
     return mcp;
 }

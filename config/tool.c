@@ -1,0 +1,61 @@
+// Values derived from a tool's options.
+#include <ctype.h>
+#include <strings.h>
+
+#include "config/config_int.h"
+
+enum { MAX_CLAIM_MS = 600000 }; // control.max_claim_ttl_ms
+
+const char *config_tool_header(const struct config_tool *tool, const char *name)
+{
+    for (size_t i = 0; i < tool->n_headers; i++)
+        if (strcasecmp(tool->headers[i].name, name) == 0 && tool->headers[i].value[0] != '\0')
+            return tool->headers[i].value;
+    return NULL;
+}
+
+void config_tool_defaults(struct loading *l, struct config_tool *tool)
+{
+    const char *section = arena_printf(l->arena, "tool.%s", tool->name);
+    if (tool->connect_timeout_ms > tool->timeout_ms &&
+        config_setting(l->cfg, section, "connect_timeout_ms") == NULL)
+        tool->connect_timeout_ms = tool->timeout_ms;
+    if (tool->encoding != REQUEST_AUTO || tool->kind != TOOL_HTTP)
+        return;
+    const char *type = config_tool_header(tool, "Content-Type");
+    if (tool->method == METHOD_GET)
+        tool->encoding = REQUEST_QUERY;
+    else if (type != NULL && strcasestr(type, "application/x-www-form-urlencoded") != NULL)
+        tool->encoding = REQUEST_FORM;
+    else
+        tool->encoding = REQUEST_JSON;
+}
+
+const char *config_tool_credential(const struct config_tool *tool, struct arena *arena)
+{
+    const char *now =
+        tool->credential_file[0] != '\0' ? config_slurp(arena, tool->credential_file) : NULL;
+    return now != NULL && now[0] != '\0' ? now : tool->credential;
+}
+
+int64_t config_tool_claim_ms(const struct config *cfg, const struct config_tool *tool)
+{
+    int64_t ms = cfg->dispatch.claim_ttl_ms;
+    if (tool->timeout_ms >= ms)
+        ms += tool->timeout_ms;
+    return ms < MAX_CLAIM_MS ? ms : MAX_CLAIM_MS;
+}
+
+struct span config_url_parameter(const char *url)
+{
+    for (const char *at = url; *at != '\0' && *at != '#'; at++) {
+        if (*at != '{' || (at > url && at[-1] == '$'))
+            continue;
+        size_t n = 1;
+        while (isalnum((unsigned char)at[n]) || at[n] == '_' || at[n] == '-')
+            n++;
+        if (n > 1 && at[n] == '}')
+            return (struct span){at + 1, n - 1};
+    }
+    return SPAN_NULL;
+}

@@ -1,0 +1,158 @@
+// Retry rules common to all adapters: attempt limits, oversized responses, and holding a whole tool
+// after a 401 or 429. They read the attempt's evidence, so an adapter needs no code for them.
+#include "outbox/dispatch/dispatch_int.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/metric.h"
+
+enum { MAX_HOLD_MS = 300000 }; // tool_hold() accepts no more
+
+struct attempt {
+    const struct json_value *evidence;
+    struct span fault;
+    int64_t status; // 0: none
+};
+
+// Including the current one.
+static int32_t attempts_sent(const struct dispatch *d)
+{
+    return d->claim.attempt - d->claim.attempts_not_sent;
+}
+
+static bool is_repeatable(const struct dispatch *d)
+{
+    return span_eq_text(d->claim.capability, "safe_to_repeat");
+}
+
+static void give_up(struct dispatch *d, const char *error, int32_t attempts, int64_t status)
+{
+    struct json_builder *b = json_builder_new(d->arena);
+    struct json_node *result = json_new_object(b);
+    json_put_text(b, result, "error", span_of(error));
+    json_put_integer(b, result, "attempts", attempts);
+    if (status != 0)
+        json_put_integer(b, result, "status", status);
+    d->verdict = VERDICT_FAILED_FINAL;
+    d->result = json_build(b, result);
+}
+
+bool policy_admit(struct dispatch *d)
+{
+    if (!is_repeatable(d) || attempts_sent(d) <= d->declared->max_attempts)
+        return true;
+    d->evidence =
+        evidence_of_fault("attempts_exhausted", "the last of max_attempts was lost", d->arena);
+    give_up(d, "attempts_exhausted", attempts_sent(d) - 1, 0);
+    CHECK(queue_force_push(d->outbox->to_settle, d));
+    return false;
+}
+
+static void explain(struct dispatch *d, const struct attempt *a, const char *detail)
+{
+    struct json_builder *b = json_builder_new(d->arena);
+    struct json_node *evidence = json_new_copy(b, a->evidence);
+    json_set(b, evidence, SPAN_LIT("detail"), json_new_text(b, span_of(detail)));
+    d->evidence = json_build(b, evidence);
+}
+
+static void hold_tool(struct dispatch *d, struct fence *lane, bool unauthorized)
+{
+    struct tool *tool = d->tool;
+    int64_t now = clock_mono_us();
+    int64_t ms = d->retry_after_ms < MAX_HOLD_MS ? d->retry_after_ms : MAX_HOLD_MS;
+    // Calls that were already in flight extend the hold only if they ask for clearly more.
+    if (d->claimed_us < tool->held_us &&
+        (ms == 0 || now + ms * CLOCK_MS < tool->held_until_us + CLOCK_SECOND))
+        return;
+    if (ms == 0)
+        ms = dispatch_back_off_ms(&d->outbox->config->dispatch, ++tool->holds);
+    const struct ledger_hold hold = {
+        .tool = span_of(tool->config->name),
+        .hold_ms = ms < MAX_HOLD_MS ? ms : MAX_HOLD_MS,
+        .reason = span_of(unauthorized ? "unauthorized" : "rate_limited"),
+    };
+    // Best effort: if it fails, the next call is rejected too and tries again.
+    enum outcome outcome = ledger_hold_tool(lane, &hold, d->arena);
+    tool->held_us = clock_mono_us();
+    tool->held_until_us = tool->held_us + hold.hold_ms * CLOCK_MS;
+    metric_add(METRIC_TOOL_HOLDS, LABELS(hold.tool.p, hold.reason.p), 1);
+    log_event(unauthorized ? LOG_ERROR : LOG_WARN, "dispatch.tool_held",
+              LOG_SPAN("tool", hold.tool), LOG_SPAN("reason", hold.reason),
+              LOG_INT("hold_ms", hold.hold_ms), LOG_OUTCOME(outcome));
+}
+
+static void after_not_sent(struct dispatch *d, const struct attempt *a, struct fence *lane)
+{
+    if (a->status == 401)
+        explain(d, a, "status 401: calls to this tool wait until its credential is accepted");
+    if (a->status == 401 || span_eq_text(a->fault, "unauthorized"))
+        hold_tool(d, lane, true);
+    else if (a->status == 429 || (a->status == 403 && d->retry_after_ms > 0))
+        hold_tool(d, lane, false);
+}
+
+static void after_oversized(struct dispatch *d, const struct attempt *a)
+{
+    const struct config_tool *tool = d->declared;
+    explain(d, a,
+            arena_printf(d->arena, "the response exceeds the tool's max_response_bytes (%lld)",
+                         (long long)tool->max_response_bytes));
+    // One long line from a stdio server ends all its calls, so this one may not be the cause.
+    if (tool->kind == TOOL_MCP && tool->url[0] == '\0' && attempts_sent(d) < 3)
+        return;
+    // A status query may get a smaller response, so it has its turn before the long wait.
+    if (is_repeatable(d))
+        give_up(d, "response_too_large", attempts_sent(d), a->status);
+    else if (tool->capability == CAPABILITY_IDEMPOTENCY_KEY &&
+             (!tool->query || judge_is_repeated(d)))
+        d->retry_ms = OVERSIZED_AGAIN_MS;
+}
+
+static void after_unknown(struct dispatch *d, const struct attempt *a)
+{
+    const char *advice =
+        span_eq_text(d->claim.capability, "none")
+            ? "; if repeating the call is harmless, set capability = safe_to_repeat"
+            : "";
+    if (span_eq_text(a->fault, "too_large") && a->status < 300)
+        after_oversized(d, a);
+    else if (span_eq_text(a->fault, "timeout"))
+        explain(d, a,
+                arena_printf(d->arena, "no complete response within timeout_ms (%lld)%s",
+                             (long long)d->declared->timeout_ms, advice));
+    else if (json_get(a->evidence, "detail") == NULL && json_get(a->evidence, "reading") == NULL) {
+        int64_t code = 0;
+        if (a->status >= 300)
+            explain(d, a,
+                    arena_printf(d->arena, "status %lld is not in final_statuses%s",
+                                 (long long)a->status, advice));
+        else if (json_integer(json_get(a->evidence, "exit"), &code))
+            explain(d, a,
+                    arena_printf(d->arena, "exit code %lld is not in final_exits%s",
+                                 (long long)code, advice));
+    }
+    if (d->verdict == VERDICT_UNKNOWN && is_repeatable(d) &&
+        attempts_sent(d) >= d->declared->max_attempts)
+        give_up(d, "attempts_exhausted", attempts_sent(d), a->status);
+}
+
+void policy_apply(struct dispatch *d, struct fence *lane)
+{
+    if (d->tool == NULL)
+        return;
+    if (d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL || d->taken)
+        d->tool->holds = 0;
+    struct attempt a = {0};
+    struct json_error error;
+    if ((d->verdict != VERDICT_NOT_SENT && d->verdict != VERDICT_UNKNOWN) ||
+        !json_parse(d->evidence, NULL, d->arena, &a.evidence, &error))
+        return;
+    a.fault = json_text(json_get(a.evidence, "fault"));
+    if (!json_integer(json_get(a.evidence, "status"), &a.status))
+        a.status = 0;
+    if (d->verdict == VERDICT_NOT_SENT)
+        after_not_sent(d, &a, lane);
+    else
+        after_unknown(d, &a);
+}

@@ -1,0 +1,67 @@
+// Turns the output of a successful call into the operation's result.
+#include "outbox/dispatch/dispatch_int.h"
+
+#include "schemas/protect/seal.h"
+
+enum { MAX_STRING_BYTES = 900000 }; // the ceiling of max_response_bytes, which base64 can exceed
+
+static bool is_text(struct span s)
+{
+    for (size_t i = 0, n = 0; i < s.n; i += n) {
+        n = utf8_length((const unsigned char *)s.p + i, s.n - i);
+        if (n == 0 || s.p[i] == '\0')
+            return false;
+    }
+    return true;
+}
+
+static const char *string_result(struct dispatch *d, struct span s)
+{
+    if (s.n > MAX_STRING_BYTES)
+        return "the encoded response exceeds 900000 bytes; set response = ignore";
+    if (!is_text(s))
+        return "the response is not UTF-8 text; set response = base64 or ignore";
+    struct json_builder *b = json_builder_new(d->arena);
+    d->result = json_build(b, json_new_text(b, s));
+    return NULL;
+}
+
+// NULL, or why there is no result. The reason is logged, so it quotes nothing of the output.
+static const char *read_result(struct dispatch *d, enum config_response format, struct span output,
+                               bool plain_text)
+{
+    d->result = SPAN_LIT("null");
+    if (format == RESPONSE_TEXT)
+        return string_result(d, output);
+    if (format == RESPONSE_BASE64)
+        return string_result(d, to_base64(output, d->arena));
+    if (format == RESPONSE_IGNORE || output.n == 0)
+        return NULL;
+    const struct json_value *body = NULL;
+    struct json_error error;
+    if (json_parse(output, NULL, d->arena, &body, &error)) {
+        d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
+        d->result = json_write(body, d->arena);
+        return NULL;
+    }
+    if (format == RESPONSE_AUTO && plain_text)
+        return string_result(d, output);
+    bool json_like = output.p[0] == '{' || output.p[0] == '[';
+    return arena_printf(d->arena, "%s (%s); set response = text to receive it as a string",
+                        json_like ? "the response's JSON is invalid or cannot be stored, as with "
+                                    "NaN, U+0000 or a lone surrogate"
+                                  : "the response is not JSON",
+                        error.reason);
+}
+
+void judge_output(struct dispatch *d, const struct config_tool *tool, struct span output,
+                  bool plain_text)
+{
+    const char *problem =
+        read_result(d, tool->response, output.n > 0 ? output : SPAN_LIT(""), plain_text);
+    d->verdict = VERDICT_SUCCEEDED;
+    if (problem != NULL) {
+        d->evidence = evidence_with(d->evidence, "detail", span_of(problem), d->arena);
+        judge_unknown(d, 0);
+    }
+}
