@@ -68,7 +68,7 @@ static const char *variable_of(struct arena *arena, const struct option *o)
 static bool is_service_link(const char *name)
 {
     const char *port = strstr(name, "_PORT");
-    return strstr(name, "_SERVICE_") != NULL ||
+    return strstr(name, "_SERVICE_HOST") != NULL ||
            (port != NULL && (port[5] == '\0' || port[5] == '_'));
 }
 

@@ -140,9 +140,13 @@ static void other_programs_variables_are_left_alone(void **state)
     (void)state;
     const char *const environment[] = {"HOLDFAST_REDIS_SERVICE_HOST=10.0.0.1",
                                        "HOLDFAST_REDIS_PORT=tcp://10.0.0.1:6379",
+                                       "HOLDFAST_KAFKA_SERVICE_PORT_TLS=9093",
+                                       "HOLDFAST_KAFKA_SASL_KERBEROS_SERVICE_NAME=k",
                                        "HOLDFAST_TEST_DSN=x", "HOLDFAST_STOP_DIR=/tmp", NULL};
     struct config *cfg CLEANUP(config_drop) = must_load(NULL, environment, NULL);
     assert_string_equal(cfg->redis.url, "");
+    assert_int_equal(cfg->n_kafka, 1);
+    assert_string_equal(cfg->kafka[0].name, "sasl.kerberos.service.name");
 }
 
 static void bad_values_say_what_is_good(void **state)
