@@ -178,10 +178,7 @@ static bool add_references(struct edges *e, const struct json_value *v, struct s
     while (json_next(&it)) {
         if (!json_is(it.value, JSON_ARRAY) && !json_is(it.value, JSON_OBJECT))
             continue;
-        struct span at =
-            span_is_null(it.key)
-                ? span_of(arena_printf(e->arena, "%.*s/%zu", SPAN_ARG(place), it.index))
-                : json_pointer_append(place, it.key, e->arena);
+        struct span at = json_ref_place(place, &it, e->arena);
         if (!add_references(e, it.value, at))
             return false;
     }

@@ -14,6 +14,16 @@ struct span json_ref_pointer(const struct json_value *v)
     return json_count(v) == 1 ? json_text(json_get(v, "$ref")) : SPAN_NULL;
 }
 
+struct span json_ref_place(struct span parent, const struct json_iter *child, struct arena *arena)
+{
+    enum { LONGEST_PARENT = 256 };
+    if (parent.n > LONGEST_PARENT)
+        return parent;
+    return span_is_null(child->key)
+               ? span_of(arena_printf(arena, "%.*s/%zu", SPAN_ARG(parent), child->index))
+               : json_pointer_append(parent, child->key, arena);
+}
+
 static struct json_node *fill_children(struct json_builder *b, const struct json_value *v,
                                        struct span place, json_ref_fn *fn, void *opaque,
                                        struct arena *arena, struct json_ref_fault *ret_fault)
@@ -22,8 +32,7 @@ static struct json_node *fill_children(struct json_builder *b, const struct json
     struct json_node *to = array ? json_new_array(b) : json_new_object(b);
     struct json_iter it = json_iter(v);
     while (json_next(&it)) {
-        struct span at = array ? span_of(arena_printf(arena, "%.*s/%zu", SPAN_ARG(place), it.index))
-                               : json_pointer_append(place, it.key, arena);
+        struct span at = json_ref_place(place, &it, arena);
         struct json_node *child = json_ref_fill(b, it.value, at, fn, opaque, arena, ret_fault);
         if (child == NULL)
             return NULL;

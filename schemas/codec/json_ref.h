@@ -27,4 +27,8 @@ struct json_node *json_ref_fill(struct json_builder *b, const struct json_value 
                                 struct span place, json_ref_fn *fn, void *opaque,
                                 struct arena *arena, struct json_ref_fault *ret_fault);
 
+/* The JSON pointer to a child, for error messages. Stops at a very long parent: copying it for
+ * every child would take quadratic memory. */
+struct span json_ref_place(struct span parent, const struct json_iter *child, struct arena *arena);
+
 #endif

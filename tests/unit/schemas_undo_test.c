@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "base/text.h"
+#include "schemas/codec/json_ref.h"
 #include "schemas/messages/undo.h"
 #include "schemas/protect/tool_key.h"
 
@@ -103,9 +104,24 @@ static void a_key_is_hashed(void **state)
     assert_false(span_eq(tool_key_mark("a", arena), tool_key_mark("b", arena)));
 }
 
+static void a_long_key_is_not_copied_for_each_item(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *root = json_new_object(b), *items = json_new_array(b);
+    for (int i = 0; i < 1000; i++)
+        json_push(b, items, json_new_null(b));
+    json_put_node(b, root, arena_printf(arena, "%050000d", 0), items);
+    struct json_ref_fault fault;
+    assert_non_null(json_ref_fill(b, json_seal(b, root), SPAN_LIT(""), NULL, NULL, arena, &fault));
+    assert_true(arena_size(arena) < 5000000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_long_key_is_not_copied_for_each_item),
         cmocka_unit_test(templates_are_filled_in),
         cmocka_unit_test(templates_are_checked),
         cmocka_unit_test(what_is_not_known_is_null),
