@@ -13,14 +13,14 @@ NAMED(tool, encoding, CHOICE, "auto", 0, 0, "auto|json|form|query", 0,
 NAMED(tool, response, CHOICE, "auto", 0, 0, "auto|json|text|base64|ignore", 0,
       "kind = http or exec: how a successful response becomes the result. auto: JSON, or a string for text/plain and program output")
 NAMED(tool, command, TEXT, "", 0, 0, "", 0,
-      "kind = exec: the program that is run once an operation; kind = mcp without url: the MCP server (stdio). For /bin/sh")
+      "Shell command. kind = exec: run for each attempt. kind = mcp: starts the stdio server")
 NAMED(tool, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that the program of kind exec, or the MCP server of a command, inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
 NAMED(tool, credential_env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the credential")
 NAMED(tool, credential_file, TEXT, "", 0, 0, "", 0, "File that holds the credential; read again for each call")
 NAMED(tool, credential_header, TEXT, "Authorization", 0, 0, "", 0, "Header in which the credential is sent")
 NAMED(tool, credential_prefix, TEXT, "Bearer", 0, 0, "", 0,
-      "What stands before the credential in that header; a blank comes between when it ends with a letter or digit")
+      "Text before the credential in that header. A space is added if it ends with a letter or digit")
 NAMED(tool, oauth_token_url, TEXT, "", 0, 0, "", 0,
       "OAuth2 token endpoint for the client credentials grant. The credential is then the client secret, and calls carry the access token")
 NAMED(tool, oauth_client_id, TEXT, "", 0, 0, "", 0, "OAuth2 client ID")
@@ -29,97 +29,97 @@ NAMED(tool, oauth_audience, TEXT, "", 0, 0, "", 0, "The audience parameter of th
 NAMED(tool, oauth_auth, CHOICE, "basic", 0, 0, "basic|body", 0, "Send the client ID and secret with HTTP Basic authentication or in the form body")
 
 NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministic_id|query|safe_to_repeat", DECLARED | SHOWN,
-      "What makes a second attempt safe when the outcome of the first is unknown. none: nothing does; a person decides")
+      "How an unknown outcome is resolved. none: by an operator")
 NAMED(tool, max_attempts, INT, "5", 1, 1000, "", DECLARED,
       "capability = safe_to_repeat: attempts before the operation fails. Attempts that were not executed (no connection, 401, 429) do not count")
 NAMED(tool, retention_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
       "How long the remote remembers an idempotency key, counted from the first attempt that may have been sent")
 NAMED(tool, scope, CHOICE, "endpoint", 0, 0, "endpoint|account", DECLARED,
-      "Within what the remote tells keys apart; recorded for people: our keys are unique within both")
+      "Scope in which the service deduplicates keys. Informational: holdfast's keys are unique in both")
 NAMED(tool, key_scope, CHOICE, "run", 0, 0, "run|submission", DECLARED | SHOWN,
-      "submission: where an effect of an earlier run is in doubt, a retried run uses its key, and meets it. What was not sent, was refused or is done anew has a key of its own")
-NAMED(tool, idempotency_header, TEXT, "Idempotency-Key", 0, 0, "", DECLARED, "Header in which the key is sent. Empty: in none")
-NAMED(tool, key_quoted, BOOL, "false", 0, 0, "", DECLARED, "The key in double quotes, as the IETF draft has it")
+      "submission: a retried run reuses the key of an earlier operation whose outcome is unknown. Other operations get new keys")
+NAMED(tool, idempotency_header, TEXT, "Idempotency-Key", 0, 0, "", DECLARED, "Header that carries the key. Empty: no header")
+NAMED(tool, key_quoted, BOOL, "false", 0, 0, "", DECLARED, "Put the key in double quotes, as the IETF draft specifies")
 NAMED(tool, key_field, TEXT, "", 0, 0, "", DECLARED,
-      "JSON pointer to a member of the request in which the key is sent, too (/metadata/name); it must not be in the request yet")
+      "JSON pointer at which the key is added to the request, such as /metadata/name. The field must not exist yet")
 NAMED(tool, key_length, INT, "0", 0, 51, "characters", DECLARED,
-      "0: the key is sent as it is, up to 200 characters. 16 and more: instead of it, and of the operation's name in headers and environment, so many characters (a to z, 2 to 7) of its HMAC-SHA-256, for remotes whose limit is lower and for names that must not leave the house")
-NAMED(tool, key_secret_env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the secret of key_length. It must never change: a mark of it is stored with each operation, and nothing is sent under another")
-NAMED(tool, key_secret_file, TEXT, "", 0, 0, "", 0, "File that holds it")
+      "0: send the key itself (up to 200 characters). 16 or more: replace the key and operation ID with this many base32 characters of the key's HMAC-SHA-256")
+NAMED(tool, key_secret_env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the HMAC secret for key_length. Never change it: existing operations are not sent under a different secret")
+NAMED(tool, key_secret_file, TEXT, "", 0, 0, "", 0, "File that holds the HMAC secret for key_length")
 NAMED(tool, replays_errors, BOOL, "false", 0, 0, "", DECLARED,
-      "The remote answers a repeated key with its first answer even if that was an error: then an error is not asked for again soon")
+      "The service replays its first response to a key even if it was an error, so errors are retried at the maximum back-off")
 NAMED(tool, replayed_header, TEXT, "", 0, 0, "", DECLARED,
-      "Header by which it marks such a repeated answer (Idempotent-Replayed): a refusal that carries it was the answer to every attempt under the key, and settles")
+      "Header that marks a replayed response, such as Idempotent-Replayed. A marked refusal applies to all attempts and fails the operation")
 NAMED(tool, conflict_statuses, STATUSES, "422", 100, 599, "", DECLARED,
-      "What the remote answers to a known key with other parameters: on a repeated key an alarm, never a refusal")
+      "Statuses for a key reused with different parameters. On a repeated key they raise an alert and settle nothing")
 NAMED(tool, in_progress_statuses, STATUSES, "202,409", 100, 599, "", DECLARED,
-      "Taken, and not done yet: the outcome is unknown until the remote is asked, completes it, or answers the same key. Without 202: taken is done")
+      "Statuses for a request that is accepted but unfinished; the operation stays unknown. Omit 202 to treat it as success")
 
 NAMED(tool, query_url, TEXT, "", 0, 0, "", 0,
-      "Where the remote is asked by GET what became of an operation; {operation_id} is the key it was sent under, {remote_id} the remote's own")
-NAMED(tool, query, BOOL, "false", 0, 0, "", DECLARED, "A tool with idempotency keys is asked before a key is repeated")
-NAMED(tool, query_found_statuses, STATUSES, "200-299", 100, 599, "", DECLARED, "Statuses of an answer that may have found it")
+      "URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID")
+NAMED(tool, query, BOOL, "false", 0, 0, "", DECLARED, "capability = idempotency_key: query the status before repeating a key")
+NAMED(tool, query_found_statuses, STATUSES, "200-299", 100, 599, "", DECLARED, "Statuses of a query response that may contain the operation")
 NAMED(tool, query_absent_statuses, STATUSES, "404,410", 100, 599, "", DECLARED, "Statuses that say that there is no such operation")
 NAMED(tool, query_found, TEXT, "", 0, 0, "", DECLARED,
-      "JSON pointer into a found answer to what was found, which is the result; null, false or an empty list: not found")
+      "JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not found")
 NAMED(tool, query_absent, TEXT, "", 0, 0, "", DECLARED,
-      "JSON pointer that, when it leads to something else than null, false or an empty list, says that there is no such operation")
-NAMED(tool, state, TEXT, "", 0, 0, "", DECLARED, "JSON pointer into what was found to its state. Empty: found is succeeded")
+      "JSON pointer into a query response. Any value there except null, false or [] means not found")
+NAMED(tool, state, TEXT, "", 0, 0, "", DECLARED, "JSON pointer to the resource's state. Empty: being found means success")
 NAMED(tool, state_succeeded, TEXT, "succeeded,completed", 0, 0, "", DECLARED, "States that are a success")
-NAMED(tool, state_failed, TEXT, "failed,rejected", 0, 0, "", DECLARED, "States that are a definite failure; any other state is asked again")
+NAMED(tool, state_failed, TEXT, "failed,rejected", 0, 0, "", DECLARED, "States that are a definite failure. Other states are queried again")
 NAMED(tool, absent_is_final_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
-      "How long after an attempt could last arrive \"there is none\" is a fact, and the operation may be sent again. 0: it never is")
+      "Time after an attempt could last arrive from which not found is trusted and the operation may be sent again. 0: never")
 NAMED(tool, escalate_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
-      "How long an operation may be unknown before a person is called. 0: never")
+      "How long an operation may be unknown before it raises an alert. 0: never")
 NAMED(tool, tag, TEXT, "", 0, 0, "", DECLARED,
-      "deterministic_id: JSON pointer into what was found to the key it was created under")
-NAMED(tool, owner, TEXT, "", 0, 0, "", DECLARED, "deterministic_id: JSON pointer into what was found to its owner")
-NAMED(tool, owner_is, TEXT, "", 0, 0, "", DECLARED, "What that owner must be")
-NAMED(tool, spec, TEXT, "", 0, 0, "", DECLARED, "deterministic_id: JSON pointer into what was found to its specification")
+      "deterministic_id: JSON pointer to the key in the resource")
+NAMED(tool, owner, TEXT, "", 0, 0, "", DECLARED, "deterministic_id: JSON pointer to the resource's owner")
+NAMED(tool, owner_is, TEXT, "", 0, 0, "", DECLARED, "Required value of owner")
+NAMED(tool, spec, TEXT, "", 0, 0, "", DECLARED, "deterministic_id: JSON pointer to the resource's specification")
 NAMED(tool, spec_is, TEXT, "", 0, 0, "", DECLARED,
-      "JSON pointer into the request to what that specification must contain. Empty: the whole request")
+      "JSON pointer to the part of the request that the specification must contain. Empty: the whole request")
 
 NAMED(tool, timeout_ms, INT, "10000", 10, 600000, "ms", DECLARED | SHOWN,
       "How long a request may take; then its outcome is unknown")
 NAMED(tool, connect_timeout_ms, INT, "3000", 10, 600000, "ms", 0, "How long connecting may take; then nothing was sent")
-NAMED(tool, max_response_bytes, INT, "262144", 1, 900000, "bytes", 0, "Largest answer that is read")
+NAMED(tool, max_response_bytes, INT, "262144", 1, 900000, "bytes", 0, "Maximum response size after decompression")
 NAMED(tool, final_statuses, STATUSES, "400,402-407,410-417,422", 100, 599, "", DECLARED,
       "Statuses that are a definite refusal: the operation failed")
 NAMED(tool, not_acted_statuses, STATUSES, "429", 100, 599, "", DECLARED,
-      "Statuses that are the remote's word that it did not act: tried again later. From 500 on only with not_acted_header")
+      "Statuses that mean the call was not executed, so it is retried. 5xx also needs not_acted_header")
 NAMED(tool, not_acted_header, TEXT, "", 0, 0, "", DECLARED,
-      "Header by which the tool itself marks a status from 500 on in not_acted_statuses. Without the mark a gateway may have said it after the tool acted: unknown")
+      "Header that shows a 5xx in not_acted_statuses came from the service and not from a gateway")
 NAMED(tool, final_exits, STATUSES, "64,65", 1, 255, "", DECLARED, "kind = exec: exit codes that are a definite refusal")
 NAMED(tool, not_acted_exits, STATUSES, "75", 1, 255, "", DECLARED,
       "kind = exec: exit codes by which the program says that it did not act. Any other but 0: unknown")
-NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", 0, "Requests to this tool in flight at most, per pod")
-NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL, "The same over all pods. 0: no limit")
+NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", 0, "Maximum number of concurrent calls to this tool per pod")
+NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL, "Maximum number of concurrent calls across all pods. 0: no limit")
 NAMED(tool, rate_per_s, INT, "0", 0, 1000000, "/s", OVERALL, "Requests per second over all pods. 0: no limit")
-NAMED(tool, rate_burst, INT, "0", 0, 1000000, "", OVERALL, "How many of them at once. 0: as many as a second's")
+NAMED(tool, rate_burst, INT, "0", 0, 1000000, "", OVERALL, "Burst size of the rate limit. 0: equal to rate_per_s")
 NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN,
       "What happens to an operation in flight when its run is cancelled")
 NAMED(tool, compensate_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that undoes an effect of this one")
 NAMED(tool, compensate_request, TEXT, "", 0, 0, "", DECLARED,
-      "What that tool is told: a JSON object in which {\"$ref\": \"/request/…\"} stands for a value of the undone operation: operation_id, key, run_id, tenant_id, task_id, step_id, remote_id, request, result. Empty: operation_id, key, remote_id and result")
-NAMED(tool, remote_id, TEXT, "/id", 0, 0, "", DECLARED, "Where the remote's answer has its own name for the effect: a JSON pointer (RFC 6901)")
-NAMED(tool, remote_cancel_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that asks this one's remote to stop")
-NAMED(tool, remote_cancel_request, TEXT, "", 0, 0, "", DECLARED, "What that tool is told, as compensate_request")
-NAMED(tool, ca_file, TEXT, "", 0, 0, "", 0, "Certificates (PEM) of who may have signed the remote's. Empty: the system's")
+      "JSON template of the compensation request. $ref can name the original's operation_id, key, run_id, tenant_id, task_id, step_id, remote_id, request and result. Empty: operation_id, key, remote_id and result")
+NAMED(tool, remote_id, TEXT, "/id", 0, 0, "", DECLARED, "JSON pointer (RFC 6901) to the service's own ID in the response")
+NAMED(tool, remote_cancel_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that cancels a call of this one")
+NAMED(tool, remote_cancel_request, TEXT, "", 0, 0, "", DECLARED, "JSON template of the cancellation request, as for compensate_request")
+NAMED(tool, ca_file, TEXT, "", 0, 0, "", 0, "Certificate authorities (PEM) to trust. Empty: the system's")
 NAMED(tool, cert_file, TEXT, "", 0, 0, "", 0, "Client certificate (PEM) for mutual TLS; read again for each connection")
 NAMED(tool, key_file, TEXT, "", 0, 0, "", 0, "Unencrypted private key (PEM) of the client certificate. Empty: it is in cert_file")
 NAMED(tool, proxy, TEXT, "", 0, 0, "", SECRET, "Proxy to tunnel through with CONNECT: http://[user:password@]host:port or https://. Proxy environment variables are ignored")
 NAMED(tool, allow_private, BOOL, "false", 0, 0, "", 0, "The address may be loopback, link-local or private")
 
 NAMED(tool, mask, TEXT, "", 0, 0, "", 0,
-      "JSON pointers into requests and answers of this tool, separated by commas: not shown to people, and not kept in evidence")
+      "Comma-separated JSON pointers into requests and responses. These values are hidden from operators and omitted from evidence")
 
-NAMED(tool, mcp_tool, TEXT, "", 0, 0, "", 0, "kind = mcp: name of the tool at the server. Empty: as here")
+NAMED(tool, mcp_tool, TEXT, "", 0, 0, "", 0, "kind = mcp: the tool's name on the server. Empty: the section's name")
 NAMED(tool, operation_argument, TEXT, "", 0, 0, "", DECLARED,
       "kind = mcp: argument in which the key is sent; _meta has it always. It must not be in the request yet")
 NAMED(tool, honest_errors, BOOL, "false", 0, 0, "", DECLARED,
-      "kind = mcp: protocol errors by which a server refuses before it executes count: bad parameters as a refusal, no such method and the like as its word that it did not act. Without it every error is unknown")
+      "kind = mcp: trust protocol errors. Invalid parameters fail the operation; errors such as method not found mean not executed. Otherwise all errors are unknown")
 NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DECLARED,
-      "kind = mcp: what a result with isError says: nothing certain (the tool ran, and may have acted before it failed), a definite refusal, or that it did not act")
+      "kind = mcp: whether a result with isError is an unknown outcome, a definite refusal, or not executed")
 NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28|2024-11-05", 0,
       "kind = mcp: the protocol revision that is spoken. auto: the newest that the server speaks, too. 2024-11-05 is for stdio only")
 
