@@ -198,7 +198,8 @@ def test_a_program_is_told_its_operation_and_its_exit_code_decides(house, progra
                                   "HOLDFAST_CREDENTIAL": "s3cret"}, "and nothing of the pod's own"
     assert house.await_status(ids["refuse"], "failed_final").result == {"exit": 64, "body": {"why": "closed"}}
     assert house.await_status(ids["later"], "succeeded").attempts == 2
-    for act in ("crash", "other", "hang", "flood", "chatter"):
+    assert isinstance(house.await_status(ids["chatter"], "succeeded").result, str)
+    for act in ("crash", "other", "hang", "flood"):
         house.await_status(ids[act], "unknown")
         assert len(program.runs(act)) == 1, f"{act}: of capability none, never again"
     faults = {act: house.evidence(ids[act])[-1].detail["evidence"] for act in ("crash", "hang", "flood")}
