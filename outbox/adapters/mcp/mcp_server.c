@@ -19,7 +19,6 @@ enum {
     CURSOR_MAX = 4096,
     SESSION_ID_MAX = 512,
     START_MS = 30000, // for opening a child: interpreters take their time
-    DISCOVER_MS = 15000, // then a silent child is taken for an older server
 };
 
 bool mcp_is_http(const struct mcp_server *server)
@@ -364,7 +363,7 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
     } else if (!pinned && !mcp_is_http(server) &&
                (strcmp(reply->fault, "timeout") == 0 || strcmp(reply->fault, "closed") == 0)) {
         // Older SDKs stop reading, or exit, after an unknown method.
-        server->skip_discover = server->fell_back = server->restart = true;
+        server->skip_discover = server->restart = true;
         mcp_server_lost(server, server->session);
         if (server->stdio.child.pid > 0) {
             mcp_stdio_end(server, "closed", "no response to server/discover", 0);
@@ -385,9 +384,6 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
 static void discover(struct mcp_server *server)
 {
     struct mcp_exchange *x = step(server, on_discover);
-    if (!mcp_is_http(server) && server->tool->mcp_revision == REVISION_AUTO && !server->fell_back) {
-        x->deadline_us = clock_deadline_us(DISCOVER_MS * CLOCK_MS);
-    }
     server->revision = MCP_2026_07_28;
     struct mcp_draft draft = mcp_draft(MCP_2026_07_28, false, server->arena);
     x->id = ++server->last_id;
