@@ -3,8 +3,8 @@ info:
   title: holdfast on Kafka
   version: 1.0.0
   description: |
-    What producers may write and consumers will read. Topic names carry the installation's prefix (default `holdfast.`).
-    Schemas describe the JSON form; MessagePack has the same members. Unknown members are refused, not ignored.
+    The records that holdfast consumes and produces. Topic names carry the installation's prefix (default `holdfast.`).
+    Schemas describe the JSON form; MessagePack has the same fields. Unknown fields are rejected by default.
   license:
     name: Apache 2.0
     url: https://www.apache.org/licenses/LICENSE-2.0
@@ -24,20 +24,20 @@ channels:
       task: {$ref: '#/components/messages/task'}
   intents:
     address: holdfast.intents
-    description: Between pods; hints without authority, and claims for the audit.
+    description: Internal. Notifications of new operations, and claims for the failover audit.
     messages:
       intent: {$ref: '#/components/messages/intent'}
       claimed: {$ref: '#/components/messages/claimed'}
   completions:
     address: holdfast.completions
     description: |
-      What remotes say later about operations, where `dispatch.completions` is set. Who may write it is Kafka's ACL; the
-      same body goes to `POST /v1/completions`.
+      Callbacks that report the outcome of an operation, read if `dispatch.completions` is set. Restrict writers with ACLs. The
+      same body can be sent to `POST /v1/completions`.
     messages:
       completion: {$ref: '#/components/messages/completion'}
   wakeups:
     address: holdfast.wakeups
-    description: Between pods; hints.
+    description: Internal. Notifications that a run is ready.
     messages:
       wakeup: {$ref: '#/components/messages/wakeup'}
   results:
@@ -66,7 +66,7 @@ channels:
       deadLetter: {$ref: '#/components/messages/deadLetter'}
   relay:
     address: holdfast.relay
-    description: The relay's own memory; compacted, partition = shard. Not for other readers.
+    description: Internal. The relay's recovery state; compacted, with one partition per shard.
     messages:
       identity: {$ref: '#/components/messages/identity'}
 
@@ -110,7 +110,7 @@ operations:
   readIdentity:
     action: receive
     channel: {$ref: '#/channels/relay'}
-    summary: The relay, at start and after an unclear commit.
+    summary: The relay, at start and after a commit with an unknown outcome.
 
 components:
   schemas:
@@ -149,7 +149,7 @@ components:
           key: {type: string, description: run_id}
     completion:
       name: completion
-      title: A remote's later word about an operation
+      title: A callback that reports an operation's outcome
       payload:
         schemaFormat: application/schema+json;version=draft-2020-12
         schema: {$ref: './json/completion.schema.json'}
@@ -324,7 +324,7 @@ components:
     deadLetter:
       name: deadLetter
       title: A refused record
-      description: The payload is the record as it came, in whatever form.
+      description: The payload is the original record, unchanged.
       headers:
         schemaFormat: application/schema+json;version=draft-2020-12
         schema: {$ref: './json/dead-letter.headers.schema.json'}
