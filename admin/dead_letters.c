@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "schemas/codec/msgpack.h"
 #include "schemas/protect/mask.h"
 
 enum { SCAN_MS = 30000, DEFAULT_PAGE = 50, MAX_DIGITS = 18 };
@@ -194,13 +193,11 @@ bool admin_read_letter(struct admin *a, struct span id, struct stored_letter *re
                    "there is no dead letter %.*s", SPAN_ARG(id));
         return false;
     }
-    struct span bytes = ret->record.value;
-    struct json_error problem;
-    if (bytes.n == 0 ||
-        !(msgpack_is_map(bytes) ? msgpack_parse : json_parse)(bytes, NULL, a->arena, &ret->parsed,
-                                                              &problem) ||
-        !json_is(ret->parsed, JSON_OBJECT))
-        ret->parsed = NULL;
+    ret->parsed = envelope_object(ret->record.value, a->arena);
+    // Masks must also reach an input that was sent as a string.
+    const struct json_value *input = envelope_object(value_text(ret->parsed, "input"), a->arena);
+    if (input != NULL)
+        ret->parsed = value_with(a->arena, ret->parsed, "input", input);
     return true;
 }
 

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "pool/ingest/ingest.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/source.h"
 
 enum { FLUSH_MS = 30000, CONFIRM_MS = 5000, HASH_CHARS = 32 };
 static const char id_prefix[] = "replay-";
@@ -64,19 +65,22 @@ static const char *original_hash(const struct stored_letter *letter, struct aren
         strspn(id.p + strlen(id_prefix), "0123456789abcdef") == HASH_CHARS)
         return id.p + strlen(id_prefix);
     const struct dead_letter_facts *f = &letter->facts;
+    bool has_id =
+        id.n > 0 || json_is(json_get(letter->parsed, id_field(letter->parsed)), JSON_NUMBER);
     struct span identity =
-        !span_is_null(id) ? canon_write(letter->parsed, arena)
-                          : span_of(arena_printf(arena, "%s/%d/%lld/%lld", f->topic.p, f->partition,
-                                                 (long long)f->offset, (long long)f->timestamp_ms));
+        has_id ? canon_write(letter->parsed, arena)
+               : span_of(arena_printf(arena, "%s/%d/%lld/%lld", f->topic.p, f->partition,
+                                      (long long)f->offset, (long long)f->timestamp_ms));
     struct span digest = digest_span(identity, arena);
     return digest.p + digest.n - HASH_CHARS;
 }
 
 static struct admin_reply replay_request(struct admin *a, const struct stored_letter *letter,
-                                         const struct json_value *record)
+                                         const struct json_value *record, const char *hash)
 {
-    const char *hash = original_hash(letter, a->arena);
-    const struct message_limits limits = {.tenant = tenant_of(a->cfg, letter->facts.topic)};
+    const struct message_limits limits = {.tenant = tenant_of(a->cfg, letter->facts.topic),
+                                          .ignore_unknown_fields =
+                                              a->cfg->ingest.ignore_unknown_fields};
     struct raw_record raw = {.cluster = SPAN_LIT(""),
                              .topic = letter->facts.topic,
                              .key = value_text(record, "task_id")};
@@ -91,6 +95,8 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
         if (!message_decode(&raw, &limits, a->arena, &message, &reject))
             return admin_fail(a, OUTCOME_INVALID, pass_record, "the record is still invalid: %s",
                               reject.detail.p);
+        if (!span_eq_text(message.request_key, arena_printf(a->arena, "r:%s", id)))
+            return admin_fail(a, OUTCOME_INVALID, pass_record, "the record has too many envelopes");
         const struct json_value *query =
             value_with_text(a->arena, NULL, "tenant", message.tenant_id);
         query = value_with_text(a->arena, query, "key", message.request_key);
@@ -99,13 +105,46 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
             return found;
         const struct json_value *earlier = json_get(found.value, "request");
         if (!json_is(earlier, JSON_OBJECT))
-            return produce(a, letter, raw.key, raw.value)
+            return produce(a, letter, raw.key, message_record(&message, a->arena))
                        ? admin_await_request(a, query, clock_deadline_us(CONFIRM_MS * CLOCK_MS))
                        : a->failure;
         if (outcome_class(admin_request_reply(a, earlier).outcome) == CLASS_DONE)
             return admin_request_reply(
                 a, value_with_text(a->arena, earlier, "outcome", SPAN_LIT("duplicate")));
     }
+}
+
+// Other systems read a source's topic too, so the event goes to the tasks topic as a submission.
+static struct admin_reply replay_event(struct admin *a, struct stored_letter letter,
+                                       struct span corrected)
+{
+    struct raw_record event = letter.record;
+    event.topic = letter.facts.topic;
+    event.partition = letter.facts.partition;
+    event.offset = letter.facts.offset;
+    event.timestamp_ms = letter.facts.timestamp_ms;
+    struct message message;
+    struct reject reject;
+    enum source_result result = source_decode(a->cfg, &event, a->arena, &message, &reject);
+    letter.parsed = result == SOURCE_ACCEPTED
+                        ? envelope_object(message_record(&message, a->arena), a->arena)
+                        : NULL;
+    if (!span_is_null(corrected)) {
+        struct raw_header *headers = arena_array(a->arena, event.n_headers + 1, sizeof *headers);
+        memcpy(headers, event.headers, event.n_headers * sizeof *headers);
+        headers[event.n_headers++] =
+            (struct raw_header){SPAN_LIT("content-type"), SPAN_LIT("application/json")};
+        event.headers = headers;
+        event.value = corrected;
+        result = source_decode(a->cfg, &event, a->arena, &message, &reject);
+    }
+    if (result != SOURCE_ACCEPTED)
+        return admin_fail(a, OUTCOME_INVALID, pass_record, "the event is still invalid: %s",
+                          result == SOURCE_REJECTED ? reject.detail.p : "no source selects it");
+    const char *hash = original_hash(&letter, a->arena);
+    letter.facts.topic = span_of(arena_printf(a->arena, "%stasks", a->cfg->topics.prefix));
+    return replay_request(a, &letter, envelope_object(message_record(&message, a->arena), a->arena),
+                          hash);
 }
 
 struct admin_reply admin_replay(struct admin *a, struct span id, const struct json_value *corrected)
@@ -123,16 +162,21 @@ struct admin_reply admin_replay(struct admin *a, struct span id, const struct js
         return admin_fail(a, OUTCOME_INVALID, "restore the real values",
                           "the corrected record contains \"[masked]\"");
 
+    for (size_t i = 0; i < a->cfg->n_sources; i++)
+        if (span_eq_text(letter.facts.topic, a->cfg->sources[i].topic))
+            return replay_event(a, letter, corrected != NULL ? json : SPAN_NULL);
+
     // The topic comes from a header, so accept only this installation's own.
     const char *topics[INGEST_TOPICS_MAX];
     for (size_t n = ingest_topics(a->cfg, topics, a->arena); n-- > 0;)
         if (span_eq_text(letter.facts.topic, topics[n]))
-            return replay_request(a, &letter, record);
+            return replay_request(a, &letter, envelope_object(json, a->arena),
+                                  original_hash(&letter, a->arena));
     if (!span_eq_text(letter.facts.topic,
                       arena_printf(a->arena, "%scompletions", a->cfg->topics.prefix)))
-        return admin_fail(
-            a, OUTCOME_NOT_ALLOWED, NULL,
-            "only records of the tasks, control, tenant and completions topics can be replayed");
+        return admin_fail(a, OUTCOME_NOT_ALLOWED, NULL,
+                          "only records of the tasks, control, tenant, source and completions "
+                          "topics can be replayed");
     if (!produce(a, &letter, letter.record.key, json))
         return a->failure;
     return admin_request_reply(a, value_with_text(a->arena, NULL, "outcome", SPAN_LIT("ok")));

@@ -146,6 +146,15 @@ static bool open_cloud_event(struct envelope *e, struct arena *arena, struct rej
                        ret_reject);
 }
 
+const struct json_value *envelope_object(struct span bytes, struct arena *arena)
+{
+    const struct raw_record record = {.value = bytes};
+    struct envelope e;
+    struct reject ignored;
+    bool ok = envelope_open(&record, bytes.n, arena, &e, &ignored);
+    return ok && json_is(e.value, JSON_OBJECT) ? e.value : NULL;
+}
+
 bool envelope_open(const struct raw_record *record, size_t max_bytes, struct arena *arena,
                    struct envelope *ret, struct reject *ret_reject)
 {

@@ -146,6 +146,9 @@ struct reject {
 MUST_CHECK bool message_decode(const struct raw_record *record, const struct message_limits *limits,
                                struct arena *arena, struct message *ret, struct reject *ret_reject);
 
+/* The object in a record's value, without envelopes and not validated; NULL if there is none. */
+const struct json_value *envelope_object(struct span bytes, struct arena *arena);
+
 /* The record itself in canonical form with its defaults: decodes to the same message again. */
 struct span message_record(const struct message *m, struct arena *arena);
 

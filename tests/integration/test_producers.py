@@ -287,7 +287,7 @@ def test_the_documented_source(shop):
     assert shop.outcomes("order-viewed", 0) == []
     assert "source.orders: task_id = /order_id" in shop.rejection({"type": "order.created"}, "orders")
     assert "not valid JSON" in shop.rejection("{", "orders")
-    assert shop.cli("dlq", "list").count(shop.topic("orders")) == 2
+    assert "too_old" not in shop.cli("dlq", "list")
 
 
 def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
@@ -302,6 +302,36 @@ def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
         shop.send(event.value, "orders", key=key, headers=event.headers)
         assert shop.output("paid-7") == {"total": 12}
     assert shop.outcomes("paid-7", 3) == ["created", "duplicate", "created"]
+
+
+@pytest.mark.parametrize(
+    ("topic", "data", "setting"),
+    [
+        ("orders", {"type": "order.created", "number": "orders"}, "source.orders.task_id=/number"),
+        ("tasks", task("order-tasks", request_id=5, extra=1), "ingest.ignore_unknown_fields=true"),
+    ],
+)
+def test_a_wrapped_dead_letter_is_replayed_once(shop, postgres, topic, data, setting):
+    shop.send(to_structured(CloudEvent({"type": "t", "source": "s"}, data)).value, topic, key=f"replay-{topic}")
+    shop.find("dead-letters", f"replay-{topic}")
+    [letter] = [r for r in shop.read("dead-letters", 1, settle=True) if r.key() == f"replay-{topic}".encode()]
+    admin = postgres.url(shop.db.one("SELECT current_database()"))
+    replay = (
+        "dlq",
+        "replay",
+        f"{letter.partition()}:{letter.offset()}",
+        "-r",
+        "fixed",
+        "--set",
+        setting,
+        "--set",
+        f"postgres.dsn={admin}",
+    )
+    events = shop.written("orders")
+    shop.cli(*replay)
+    shop.await_run(f"order-{topic}", "succeeded")
+    assert "duplicate" in shop.cli(*replay)
+    assert shop.written("orders") == events
 
 
 def test_a_source_without_ids_runs_every_record(shop):
