@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "pool/ingest/ingest.h"
 #include "schemas/messages/message.h"
 
 enum { FLUSH_MS = 30000, POLL_MS = 100 };
@@ -35,7 +36,9 @@ static const char *decode(const struct config *cfg, const char *dedup, struct sp
                           struct arena *arena, struct message *m)
 {
     struct raw_record raw = {.value = *record};
-    struct message_limits limits = {.ignore_unknown_fields = cfg->ingest.ignore_unknown_fields};
+    struct message_limits limits = {
+        .tenant = tenant_of(cfg, span_of(arena_printf(arena, "%stasks", cfg->topics.prefix))),
+        .ignore_unknown_fields = cfg->ingest.ignore_unknown_fields};
     struct reject reject;
     if (!message_decode(&raw, &limits, arena, m, &reject))
         return reject.detail.p;
