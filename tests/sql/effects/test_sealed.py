@@ -34,7 +34,7 @@ def test_the_same_value_sealed_again_is_the_same(db):
 
 def test_signals_whose_ids_contain_slashes_are_encrypted_again(db):
     for task, signal in (("a/b", "c"), ("a", "b/c"), ("a~1b", "c")):
-        db.sql("INSERT INTO @schema@.agent_tasks (tenant_id, task_id) VALUES ('t', %s)", task)
+        db.submit(tenant="t", task=task)
         db.sql("INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, payload, created_at) "
                "VALUES ('t', %s, %s, 'go', %s, now())", task, signal, Jsonb(sealed("p", "x")))
     after = None

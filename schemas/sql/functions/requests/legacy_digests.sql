@@ -10,7 +10,7 @@
 CREATE OR REPLACE FUNCTION @iface@.legacy_digests(p_tenant text[], p_run_id uuid[], p_key text[], p_version integer[],
                                                   p_digest text[])
 RETURNS TABLE (item integer)
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
 SET plan_cache_mode = force_generic_plan
@@ -21,6 +21,7 @@ DECLARE
     v_until timestamptz := (SELECT v.applied_at + interval '7 days' FROM @schema@.schema_version v
                              WHERE v.version = 14 AND EXISTS (SELECT FROM @schema@.registry g WHERE g.first_at < v.applied_at));
 BEGIN
+    PERFORM @schema@.read_committed('legacy_digests');
     RETURN QUERY
     SELECT i.n::integer
       FROM unnest(p_tenant, p_run_id, p_key, p_version, p_digest) WITH ORDINALITY AS i(tenant, run_id, key, version, digest, n)
