@@ -82,7 +82,7 @@ static int64_t pod_max_connections(const struct config *cfg)
     int64_t n = *cfg->admin.listen != '\0' ? 1 : 0; // metrics
     if (cfg->pool.enabled || cfg->ingest.enabled || cfg->sweep.enabled)
         n += 4 + cfg->pool.enabled + cfg->ingest.enabled; // 4: heartbeat, sweep, two for commits
-    if (cfg->dispatch.enabled && cfg->n_tools > 0)
+    if (cfg->dispatch.enabled && cfg->n_tools + cfg->n_workers > 0)
         n += 3; // claim, settle, reconcile
     if (cfg->relay.enabled)
         n += cfg->relay.lanes + 1; // 1: renewal of shard leases

@@ -1,6 +1,6 @@
 # The program: holdfast, and where tests are built holdfast-test with stop points. Everything but main is a room, so
 # that unit tests can link it.
-holdfast_room(cli DEPENDS base config net schemas db broker fence pool outbox admin console drill)
+holdfast_room(cli DEPENDS base config net schemas db broker fence worker pool outbox admin console drill)
 
 add_executable(holdfast main.c)
 target_link_libraries(holdfast PRIVATE room_cli)

@@ -25,6 +25,7 @@
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
 #include "pool/pool.h"
+#include "worker/worker.h"
 
 enum {
     TRY_US = 500 * 1000,           // one look at a service that is not up yet
@@ -36,6 +37,7 @@ struct pod {
     const struct config *cfg;
     struct lock lock;    // over what the console's thread reads while main starts and stops
     const char *waiting; // a sentence while starting or stopping, NULL when it runs
+    struct workers *workers;
     struct pool *pool;
     struct outbox *outbox;
     struct console *console;
@@ -95,6 +97,7 @@ static bool pod_ready(void *opaque, struct text *why)
         text_addf(why, "%s\n", pod->waiting);
     } else {
         ready = pod->pool == NULL || pool_ready(pod->pool, why);
+        ready = workers_ready(pod->workers, why) && ready;
         struct outbox_health health = {.ledger_connected = true, .relay_connected = true};
         if (pod->outbox != NULL)
             outbox_health(pod->outbox, &health);
@@ -298,14 +301,15 @@ static bool start_rooms(struct pod *pod)
     struct outbox *outbox = NULL;
     enum outcome outcome = OUTCOME_OK;
     if (pod->cfg->dispatch.enabled || pod->cfg->relay.enabled)
-        outcome = outbox_start(pod->cfg, pod->broker, pod->embedded_broker, &outbox, &reason);
+        outcome = outbox_start(pod->cfg, pod->broker, pod->embedded_broker, pod->workers, &outbox,
+                               &reason);
     if (outcome != OUTCOME_OK) {
         say_error("holdfast config check", "outbox: %s",
                   reason != NULL ? reason : outcome_sentence(outcome));
         return false;
     }
     if (pod->cfg->pool.enabled || pod->cfg->ingest.enabled || pod->cfg->sweep.enabled)
-        outcome = pool_start(pod->cfg, pod->broker,
+        outcome = pool_start(pod->cfg, pod->broker, pod->workers,
                              outbox != NULL
                                  ? &(struct pool_told){outbox, events_committed, intents_committed}
                                  : NULL,
@@ -365,6 +369,12 @@ static bool start_console(struct pod *pod)
 // Returns 0, also when it was asked to end before it ran, or 2 when it cannot run as configured.
 static int start(struct pod *pod, const sigset_t *signals)
 {
+    if (pod->cfg->n_workers > 0) {
+        pod->workers = session_workers(pod->cfg);
+        if (pod->workers == NULL)
+            return EXIT_CANNOT_RUN;
+        pod->cfg = workers_config(pod->workers);
+    }
     if (!start_console(pod))
         return EXIT_CANNOT_RUN;
     if (!wait_for_postgres(pod, signals) || !wait_for_kafka(pod, signals))
@@ -411,6 +421,7 @@ int pod_run(const struct config *cfg)
     console_stop(pod.console);
     trace_stop();
     broker_close(pod.broker);
+    workers_stop(pod.workers);
     lock_destroy(&pod.lock);
     log_event(LOG_INFO, "pod.ended", LOG_INT("code", code));
     return code;

@@ -67,6 +67,32 @@ struct config *session_config(const struct invocation *inv, unsigned needs)
     return session_config_with(inv, needs, NULL, 0);
 }
 
+struct workers *session_workers(const struct config *cfg)
+{
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    struct workers *workers = workers_start(cfg, &errors);
+    if (workers == NULL)
+        print_lines(&errors, "correct the application; its output is logged as worker.output");
+    return workers;
+}
+
+static void stop_workers(void *workers)
+{
+    workers_stop(workers);
+}
+
+bool session_add_workers(struct admin *a)
+{
+    if (a->cfg->n_workers == 0)
+        return true;
+    struct workers *workers = session_workers(a->cfg);
+    if (workers == NULL)
+        return false;
+    arena_defer(a->arena, stop_workers, workers);
+    a->cfg = workers_config(workers);
+    return true;
+}
+
 static void free_config(void *cfg)
 {
     config_free(cfg);

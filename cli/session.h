@@ -15,12 +15,18 @@
 #include "cli/command.h"
 #include "config/config.h"
 #include "schemas/codec/json.h"
+#include "worker/worker.h"
 
 // NULL: errors are printed. `needs` as in config_has().
 MUST_CHECK struct config *session_config(const struct invocation *inv, unsigned needs);
 // With more settings than --set gives.
 MUST_CHECK struct config *session_config_with(const struct invocation *inv, unsigned needs,
                                               const char *const *sets, size_t n);
+
+// Starts the configured workers, which declare their handlers and tools. NULL: errors are printed.
+MUST_CHECK struct workers *session_workers(const struct config *cfg);
+// Adds those declarations to a->cfg. The workers run until admin_close().
+MUST_CHECK bool session_add_workers(struct admin *a);
 
 // Loads the configuration for requests to admin/; admin_close() frees it. False: errors are
 // printed.

@@ -89,37 +89,68 @@ static void name_pod(struct loading *l)
     l->cfg->pod.name = arena_printf(l->arena, "%s-%d", host, (int)getpid());
 }
 
-bool config_load(const struct config_source *source, struct config **ret, struct text *ret_errors)
+static struct loading begin_loading(const char *const *environment, struct text *errors)
 {
     struct arena *arena = arena_new();
     struct config *cfg = arena_alloc(arena, sizeof(*cfg));
     cfg->origins = arena_alloc(arena, sizeof(*cfg->origins));
     cfg->origins->arena = arena;
-    struct loading l = {cfg, arena, ret_errors, source->environment};
+    return (struct loading){
+        .cfg = cfg, .arena = arena, .errors = errors, .environment = environment};
+}
+
+static bool finish_loading(struct loading *l, size_t before)
+{
+    refuse_unknown(l);
+    apply_options(l);
+    name_pod(l);
+    config_apply_kafka(l);
+    config_apply_named(l);
+    if (l->errors->n == before) /* values that could not be read would only make more noise */
+        config_check_rules(l);
+    if (l->errors->n != before) {
+        text_add_str(l->errors, config_warnings(l->cfg)); /* they often explain the errors */
+        config_free(l->cfg);
+        return false;
+    }
+    return true;
+}
+
+bool config_load(const struct config_source *source, struct config **ret, struct text *ret_errors)
+{
+    struct loading l = begin_loading(source->environment, ret_errors);
     size_t before = ret_errors->n;
 
     if (source->file && !config_read_file(&l, source->file)) {
-        config_free(cfg);
+        config_free(l.cfg);
         return false;
     }
     config_read_environment(&l);
     for (size_t i = 0; i < source->n_sets; i++)
         config_read_set(&l, source->sets[i]);
 
-    refuse_unknown(&l);
-    apply_options(&l);
-    name_pod(&l);
-    config_apply_kafka(&l);
-    config_apply_named(&l);
-    if (ret_errors->n == before) /* values that could not be read would only make more noise */
-        config_check_rules(&l);
-    if (ret_errors->n != before) {
-        text_add_str(ret_errors, config_warnings(cfg)); /* they often explain the errors */
-        config_free(cfg);
+    if (!finish_loading(&l, before))
         return false;
-    }
-    *ret = cfg;
+    *ret = l.cfg;
     return true;
+}
+
+struct config *config_extend(const struct config *cfg,
+                             const struct config_declaration *declarations, size_t n,
+                             const char *const *environment, struct text *ret_errors)
+{
+    struct loading l = begin_loading(environment, ret_errors);
+    l.workers_known = true;
+    l.declarations = declarations;
+    l.n_declarations = n;
+    for (size_t i = 0; i < n; i++)
+        config_add_setting(&l, declarations[i].section, declarations[i].name, declarations[i].value,
+                           arena_printf(l.arena, "worker %s", declarations[i].worker));
+    for (size_t i = 0; i < cfg->origins->n; i++) {
+        const struct setting *s = &cfg->origins->settings[i];
+        config_add_setting(&l, s->section, s->name, s->value, s->origin);
+    }
+    return finish_loading(&l, ret_errors->n) ? l.cfg : NULL;
 }
 
 const char *config_warnings(const struct config *cfg)

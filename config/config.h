@@ -56,6 +56,8 @@ struct config {
     size_t n_sources;
     const struct config_handler *handlers; /* "plan" is always among them */
     size_t n_handlers;
+    const struct config_worker *workers;
+    size_t n_workers;
     const struct config_key *keys; /* wiped by config_free */
     size_t n_keys;
 
@@ -74,6 +76,15 @@ MUST_CHECK bool config_load(const struct config_source *source, struct config **
                             struct text *ret_errors);
 /* Likely mistakes in the file, each on a line that ends in a newline; "" if none. Owned by cfg. */
 const char *config_warnings(const struct config *cfg);
+/* An option that a worker's code sets for one of its handlers or tools. */
+struct config_declaration {
+    const char *worker, *section, *name, *value;
+};
+/* A new configuration with the settings of `cfg` on top of the declarations of all its workers.
+ * Returns NULL on errors, which it reports as config_load() does. */
+MUST_CHECK struct config *config_extend(const struct config *cfg,
+                                        const struct config_declaration *declarations, size_t n,
+                                        const char *const *environment, struct text *ret_errors);
 void config_free(struct config *cfg);
 void config_drop(struct config **cfg); /* for CLEANUP */
 

@@ -58,6 +58,9 @@ struct loading {
     struct arena *arena;
     struct text *errors;
     const char *const *environment;
+    bool workers_known; /* config_extend(): the declarations are complete */
+    const struct config_declaration *declarations;
+    size_t n_declarations;
 };
 
 void config_error(struct loading *l, const char *origin, const char *format, ...) PRINTF_LIKE(3, 4);
@@ -91,6 +94,8 @@ bool config_is_named(const char *section, const char *kind); /* "tool.pay", "too
 void config_apply_named(struct loading *l);
 /* Sets the defaults that depend on other options. */
 void config_tool_defaults(struct loading *l, struct config_tool *tool);
+void config_apply_worker_handler(struct loading *l, struct config_handler *h);
+void config_apply_worker_tool(struct loading *l, struct config_tool *t);
 void config_apply_kafka(struct loading *l);
 /* A variable of the environment that the configuration names; NULL: not set. */
 const char *config_variable(const struct loading *l, const char *name);

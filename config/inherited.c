@@ -43,6 +43,8 @@ void config_check_inherited(struct loading *l)
 {
     for (size_t i = 0; i < l->cfg->n_handlers; i++)
         check(l, "handler", l->cfg->handlers[i].name, l->cfg->handlers[i].env);
+    for (size_t i = 0; i < l->cfg->n_workers; i++)
+        check(l, "worker", l->cfg->workers[i].name, l->cfg->workers[i].env);
     for (size_t i = 0; i < l->cfg->n_tools; i++)
         check(l, "tool", l->cfg->tools[i].name, l->cfg->tools[i].env);
 }

@@ -143,6 +143,7 @@ static void apply_tools(struct loading *l, const char **names)
     for (size_t i = 0; i < n; i++) {
         tools[i].name = names[i];
         apply(l, "tool", names[i], &tools[i]);
+        config_apply_worker_tool(l, &tools[i]);
         collect_headers(l, &tools[i]);
         config_tool_defaults(l, &tools[i]);
         load_secrets(l, &tools[i]);
@@ -164,6 +165,7 @@ static void apply_handlers(struct loading *l, const char **names)
         if (is_plan && config_setting(l->cfg, "handler.plan", "kind") == NULL)
             handlers[i].kind = HANDLER_PLAN;
         config_apply_handler_kind(l, &handlers[i]);
+        config_apply_worker_handler(l, &handlers[i]);
         has_plan |= is_plan;
     }
     if (!has_plan) {
@@ -194,6 +196,20 @@ static void apply_sources(struct loading *l, const char **names)
     l->cfg->n_sources = n;
 }
 
+static void apply_workers(struct loading *l, const char **names)
+{
+    size_t n = collect_names(l, "worker", names);
+    struct config_worker *workers = arena_array(l->arena, n + 1, sizeof(*workers));
+    for (size_t i = 0; i < n; i++) {
+        workers[i].name = names[i];
+        apply(l, "worker", names[i], &workers[i]);
+        if (workers[i].command[0] == '\0')
+            config_error(l, arena_printf(l->arena, "worker.%s", names[i]), "command is not set");
+    }
+    l->cfg->workers = workers;
+    l->cfg->n_workers = n;
+}
+
 static void apply_keys(struct loading *l, const char **names)
 {
     size_t n = collect_names(l, "key", names);
@@ -210,6 +226,7 @@ void config_apply_named(struct loading *l)
 {
     const char **names = arena_array(l->arena, l->cfg->origins->n + 1, sizeof(*names));
     apply_sources(l, names);
+    apply_workers(l, names);
     apply_tools(l, names);
     apply_handlers(l, names);
     apply_keys(l, names);

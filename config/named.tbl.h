@@ -5,7 +5,7 @@
  * stored also where it is the default. */
 /* clang-format off */
 
-NAMED(tool, kind, CHOICE, "http", 0, 0, "http|mcp|exec", SHOWN, "How the tool is called")
+NAMED(tool, kind, CHOICE, "http", 0, 0, "http|mcp|exec|worker", SHOWN, "How the tool is called")
 NAMED(tool, url, TEXT, "", 0, 0, "", 0, "Address of a tool of kind http, or of an MCP server (streamable HTTP). For kind = http, {name} in the path or query is filled from the request; the host is fixed")
 NAMED(tool, method, CHOICE, "POST", 0, 0, "POST|PUT|PATCH|DELETE|GET", 0, "HTTP method")
 NAMED(tool, encoding, CHOICE, "auto", 0, 0, "auto|json|form|query", 0,
@@ -123,7 +123,7 @@ NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DEC
 NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28|2024-11-05", 0,
       "kind = mcp: the protocol revision that is spoken. auto: the newest that the server speaks, too. 2024-11-05 is for stdio only")
 
-NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command", 0, "What executes a step; see HANDLERS.md")
+NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes a step; see HANDLERS.md")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
@@ -133,7 +133,7 @@ NAMED(handler, secret_env, TEXT, "", 0, 0, "", 0, "kind = http: environment vari
 NAMED(handler, secret_file, TEXT, "", 0, 0, "", 0, "kind = http: file that holds the signing secret")
 NAMED(handler, ca_file, TEXT, "", 0, 0, "", 0, "kind = http: CA certificates that verify the service. Empty: those of the system")
 NAMED(handler, allow_private, BOOL, "true", 0, 0, "", 0, "kind = http: the address may be loopback, link-local or private")
-NAMED(handler, max_in_flight, INT, "500", 1, 100000, "", 0, "kind = http: concurrent requests per pod, also limited by pool.max_running")
+NAMED(handler, max_in_flight, INT, "500", 1, 100000, "", 0, "kind = http, or worker (default 1000): concurrent steps per pod, also limited by pool.max_running")
 NAMED(handler, library, TEXT, "", 0, 0, "", 0, "kind = plugin: path of the shared object")
 NAMED(handler, argument, TEXT, "", 0, 0, "", 0, "kind = plugin: text passed to the plugin's open function")
 NAMED(handler, threads, INT, "16", 1, 1000, "", 0, "kind = plugin: concurrent steps per pod")
@@ -163,6 +163,13 @@ NAMED(source, filter_value, TEXT, "", 0, 0, "", 0, "The value that selects an ev
 NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. Empty: start at the oldest event")
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
 NAMED(source, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails")
+
+NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see SDK.md")
+NAMED(worker, env, TEXT, "", 0, 0, "", 0,
+      "Comma-separated environment variables that it inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ")
+NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each executes many runs at once")
+NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")
+NAMED(worker, heartbeat_timeout_ms, INT, "30000", 100, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced")
 
 NAMED(key, env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the key: 32 bytes in base64 or hexadecimal")
 NAMED(key, file, TEXT, "", 0, 0, "", 0, "File that holds the key: 32 bytes in base64 or hexadecimal")

@@ -108,6 +108,8 @@ void config_print(const struct config *cfg, struct text *t)
         print_named(cfg, t, "tool", cfg->tools[i].name, &cfg->tools[i]);
     for (size_t i = 0; i < cfg->n_handlers; i++)
         print_named(cfg, t, "handler", cfg->handlers[i].name, &cfg->handlers[i]);
+    for (size_t i = 0; i < cfg->n_workers; i++)
+        print_named(cfg, t, "worker", cfg->workers[i].name, &cfg->workers[i]);
     for (size_t i = 0; i < cfg->n_keys; i++)
         print_named(cfg, t, "key", cfg->keys[i].name, &cfg->keys[i]);
 }
@@ -119,7 +121,7 @@ void config_print_given(const struct config *cfg, struct text *t)
     for (size_t i = 0; i < all->n; i++) {
         const struct setting *s = &all->settings[i];
         if (strncmp(s->section, "tool.", 5) == 0 || strncmp(s->section, "handler.", 8) == 0 ||
-            config_setting(cfg, s->section, s->name) != s)
+            config_is_named(s->section, "worker") || config_setting(cfg, s->section, s->name) != s)
             continue;
         if (config_is_named(s->section, "source")) /* its handler is left out */
             continue;

@@ -160,7 +160,7 @@ struct config_key {
 };
 
 /* [tool.NAME] */
-enum config_tool_kind { TOOL_HTTP, TOOL_MCP, TOOL_EXEC };
+enum config_tool_kind { TOOL_HTTP, TOOL_MCP, TOOL_EXEC, TOOL_WORKER };
 enum config_method { METHOD_POST, METHOD_PUT, METHOD_PATCH, METHOD_DELETE, METHOD_GET };
 enum config_request { REQUEST_AUTO, REQUEST_JSON, REQUEST_FORM, REQUEST_QUERY };
 enum config_response { RESPONSE_AUTO, RESPONSE_JSON, RESPONSE_TEXT, RESPONSE_BASE64, RESPONSE_IGNORE };
@@ -195,6 +195,7 @@ enum config_mcp_revision {
 struct config_tool {
     const char *name;
     enum config_tool_kind kind;
+    const char *worker; /* that declares it; "" before config_extend() */
     const char *url;
     enum config_method method;
     enum config_request encoding; /* never auto for kind = http */
@@ -282,12 +283,30 @@ struct config_tool {
     struct config_masks masks;
 };
 
+/* [worker.NAME] */
+struct config_worker {
+    const char *name;
+    const char *command;
+    const char *env; /* names of variables */
+    int64_t processes;
+    int64_t start_timeout_ms;
+    int64_t heartbeat_timeout_ms;
+};
+
 /* [handler.NAME] */
-enum config_handler_kind { HANDLER_PLAN, HANDLER_EXEC, HANDLER_HTTP, HANDLER_PLUGIN, HANDLER_COMMAND };
+enum config_handler_kind {
+    HANDLER_PLAN,
+    HANDLER_EXEC,
+    HANDLER_HTTP,
+    HANDLER_PLUGIN,
+    HANDLER_COMMAND,
+    HANDLER_WORKER
+};
 enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
 struct config_handler {
     const char *name;
     enum config_handler_kind kind;
+    const char *worker; /* that declares it; "" before config_extend() */
     enum config_signals signals;
     const char *command;
     const char *env; /* names of variables */

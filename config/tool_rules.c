@@ -87,6 +87,8 @@ static void check_reach(const struct tool_check *c)
         if (t->url[0] != '\0')
             wrong(c, "url", "kind = exec has no url");
         break;
+    case TOOL_WORKER:
+        break;
     case TOOL_MCP:
         if ((t->url[0] == '\0') == (t->command[0] == '\0'))
             wrong(c, "kind", "kind = mcp needs a url (streamable HTTP) or a command (stdio)");
@@ -343,6 +345,8 @@ void config_check_tools(struct loading *l)
         const struct config_tool *t = &l->cfg->tools[i];
         const struct tool_check c = {
             .l = l, .t = t, .section = arena_printf(l->arena, "tool.%s", t->name)};
+        if (t->kind == TOOL_WORKER && !l->workers_known)
+            continue; /* its code has yet to supply the other options */
         check_reach(&c);
         check_request(&c);
         check_access(&c);

@@ -1,1 +1,1 @@
-holdfast_room(outbox DEPENDS base config broker fence net schemas)
+holdfast_room(outbox DEPENDS base config broker fence net schemas worker)

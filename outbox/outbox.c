@@ -112,12 +112,13 @@ static enum outcome refuse(struct outbox *outbox, const char **ret_reason, const
 }
 
 enum outcome outbox_start(const struct config *config, struct broker *broker, bool embedded_broker,
-                          struct outbox **ret, const char **ret_reason)
+                          struct workers *workers, struct outbox **ret, const char **ret_reason)
 {
     static _Thread_local struct broker_error error;
     struct outbox *outbox = memory_new(1, sizeof *outbox);
     outbox->config = config;
     outbox->broker = broker;
+    outbox->workers = workers;
     name_things(outbox);
     if (embedded_broker && config->relay.enabled && config->relay.mode == RELAY_EXACTLY_ONCE) {
         return refuse(outbox, ret_reason,

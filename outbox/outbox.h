@@ -28,6 +28,7 @@ struct config;
 struct broker;
 struct outbox;
 struct fence;
+struct workers;
 
 // What the pod tells about this half of it.
 struct outbox_health {
@@ -49,10 +50,10 @@ MUST_CHECK enum outcome outbox_check(struct fence *lane);
 // Starts the threads. `embedded_broker`: the broker is librdkafka's mock cluster, on which
 // exactly_once is refused. OUTCOME_OK, or OUTCOME_INVALID with a sentence in ret_reason (static or
 // owned by the configuration): the configuration cannot be honoured. Configuration and broker must
-// outlive the outbox.
+// outlive the outbox, as must `workers` (may be NULL).
 MUST_CHECK enum outcome outbox_start(const struct config *config, struct broker *broker,
-                                     bool embedded_broker, struct outbox **ret,
-                                     const char **ret_reason);
+                                     bool embedded_broker, struct workers *workers,
+                                     struct outbox **ret, const char **ret_reason);
 
 // Something was committed in this process that wants to be published, or that may be claimed: look
 // at once instead of at the next poll. Only saves latency. Thread: any.

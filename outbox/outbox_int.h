@@ -49,6 +49,8 @@ struct outbox {
     struct programs *programs;  // NULL: no tool of kind exec
     struct mcp *mcp;            // NULL: no tool of kind mcp
     struct queue *mcp_answered; // questions, on their way back to thread reconcile
+    struct workers *workers;    // borrowed; NULL without [worker.NAME]
+    atomic_int worker_calls;    // not yet handed to settle
     struct http_client *query_http;
     struct oauth *oauth;           // NULL: no tool uses OAuth2
     struct reconciler *reconciler; // lives on its thread

@@ -1,4 +1,4 @@
-holdfast_room(pool DEPENDS base config broker fence net schemas)
+holdfast_room(pool DEPENDS base config broker fence net schemas worker)
 
 configure_file("${CMAKE_SOURCE_DIR}/cmake/holdfast.pc.in" holdfast.pc @ONLY)
 install(DIRECTORY include/holdfast DESTINATION include COMPONENT plugin)

@@ -38,6 +38,8 @@ static const char *handler_kind_word(enum config_handler_kind kind)
         return "exec";
     case HANDLER_COMMAND:
         return "command";
+    case HANDLER_WORKER:
+        return "worker";
     case HANDLER_HTTP:
         return "http";
     case HANDLER_PLUGIN:

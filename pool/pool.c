@@ -158,12 +158,13 @@ static bool start_threads(struct pool *p)
     return fine;
 }
 
-enum outcome pool_start(const struct config *cfg, struct broker *broker,
+enum outcome pool_start(const struct config *cfg, struct broker *broker, struct workers *workers,
                         const struct pool_told *told, struct pool **ret)
 {
     struct pool *p = memory_new(1, sizeof(*p));
     p->cfg = cfg;
     p->broker = broker;
+    p->sdk_workers = workers;
     if (told != NULL)
         p->told = *told;
     struct broker_error error;

@@ -24,6 +24,7 @@
 #include "config/config.h"
 
 struct pool;
+struct workers;
 
 /* What the pool tells the rest of its pod, so that nobody there waits for his next look. Each may
  * be NULL. Thread: any of the pool's, right after a commit; must not block. */
@@ -34,9 +35,10 @@ struct pool_told {
 };
 
 /* Starts all threads and returns at once; connections are made by the threads. `told` (NULL:
- * nobody) is copied; what it points to must outlive the pool. */
+ * nobody) is copied; what it points to must outlive the pool, as must `workers` (may be NULL). */
 MUST_CHECK enum outcome pool_start(const struct config *cfg, struct broker *broker,
-                                   const struct pool_told *told, struct pool **ret);
+                                   struct workers *workers, const struct pool_told *told,
+                                   struct pool **ret);
 
 /* Graceful end: stops consuming, lets handlers finish within `grace_ms`, tells the rest to stop,
  * hands their runs back (release, so that others take them at once), flushes hints, stores offsets,

@@ -42,6 +42,8 @@ struct pool {
     struct commit_lane *commits[COMMIT_LANES];
     struct capacity *capacity;
     struct exec *exec;
+    struct workers *sdk_workers; /* borrowed; NULL without [worker.NAME] */
+    struct worker_suspects *suspects;
     struct runner *commands; /* these three arrays are parallel to the configured handlers */
     struct http_handler *http_handlers;
     struct plugin *plugins;

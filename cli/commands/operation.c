@@ -240,7 +240,7 @@ int command_op_compensate(struct invocation *inv)
 {
     struct json_span body;
     struct admin a CLEANUP(admin_close) = {0};
-    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a) ||
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a) || !session_add_workers(&a) ||
         !json_option(inv, "request", a.arena, &body))
         return EXIT_CANNOT_RUN;
     struct op_act item = {.operation_id = span_of(invocation_argument(inv, 0)),

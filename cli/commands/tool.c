@@ -161,6 +161,11 @@ int command_tool_check(struct invocation *inv)
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
     const struct config_tool *tool = config_tool(cfg, name);
+    if (tool != NULL && tool->kind == TOOL_WORKER) {
+        say_error("test it with the SDK's test runner", "tool \"%s\" is a function of a worker",
+                  name);
+        return EXIT_CANNOT_RUN;
+    }
     if (tool == NULL) {
         say_error("declare it: a section [tool.NAME]", "there is no tool \"%s\"", name);
         return EXIT_CANNOT_RUN;

@@ -11,6 +11,8 @@ const struct adapter *adapter_of(const struct config_tool *tool)
         return &http_adapter;
     case TOOL_EXEC:
         return &exec_adapter;
+    case TOOL_WORKER:
+        return &worker_adapter;
     case TOOL_MCP:
         return &mcp_adapter;
     }

@@ -22,6 +22,10 @@ extern const struct adapter http_adapter; // http_tool.c: one request
 extern const struct adapter exec_adapter; // exec_tool.c: one program, run once
 extern const struct adapter mcp_adapter;  // mcp_tool.c: tools/call of an MCP server
 
+extern const struct adapter worker_adapter; // worker_tool.c: a function of an SDK application
+// Waits for its calls until that monotonic time; the rest become unknown. Thread: dispatch
+void worker_tools_drain(struct outbox *outbox, int64_t until_us);
+
 const struct adapter *adapter_of(const struct config_tool *tool);
 
 // For adapters: makes d->body. False: it ended here, refused or not sent.

@@ -11,6 +11,7 @@
 #include "outbox/spans_int.h"
 #include "outbox/adapters/oauth_int.h"
 #include "schemas/protect/tool_key.h"
+#include "worker/worker.h"
 
 // ---- tools ----
 
@@ -23,6 +24,7 @@ void tools_open(struct outbox *outbox)
     for (size_t i = 0; i < config->n_tools; i++) {
         outbox->tools[i].config = &config->tools[i];
         outbox->tools[i].oauth = outbox->oauth;
+        outbox->tools[i].workers = outbox->workers;
         atomic_init(&outbox->tools[i].in_flight, 0);
     }
 }
@@ -47,6 +49,10 @@ struct tool *tools_find(struct outbox *outbox, struct span name)
 
 int64_t tool_room(const struct tool *tool)
 {
+    if (tool->config->kind == TOOL_WORKER &&
+        !workers_available(tool->workers, tool->config->worker)) {
+        return 0;
+    }
     int64_t room = tool->config->max_in_flight - (int64_t)atomic_load(&tool->in_flight);
     return room > 0 && !oauth_pending(tool->oauth, tool->config) ? room : 0;
 }

@@ -15,6 +15,7 @@
 // A tool that this pod can call.
 struct tool {
     const struct config_tool *config;
+    const struct workers *workers;
     atomic_int_fast64_t in_flight;
     int64_t questions; // in flight. Thread: reconcile
     int64_t hinted;    // by records of this round. Thread: claim, also of:

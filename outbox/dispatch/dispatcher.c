@@ -47,6 +47,7 @@ static void drain(struct outbox *outbox)
         http_client_poll(outbox->http, left);
     }
     http_client_cancel(outbox->http);
+    worker_tools_drain(outbox, until);
     programs_stop(outbox->programs, until);
     outbox->programs = NULL;
     mcp_end(outbox->mcp);

@@ -208,6 +208,28 @@ struct span failure_json(const struct session *s, const struct failure *f, struc
     return json_build(b, failure);
 }
 
+static struct json_node *redact(struct json_builder *b, const struct secrets *secrets,
+                                const struct json_value *failure)
+{
+    struct json_node *copy = json_new_copy(b, failure);
+    for (struct json_iter it = json_iter(failure); json_is(failure, JSON_OBJECT) && json_next(&it);)
+        if (span_eq_text(it.key, "cause"))
+            json_set(b, copy, it.key, redact(b, secrets, it.value));
+        else if (json_text(it.value).n > 0 &&
+                 (span_eq_text(it.key, "detail") || span_eq_text(it.key, "traceback")))
+            json_set(b, copy, it.key, json_new_text(b, excerpt(secrets, json_text(it.value))));
+    return copy;
+}
+
+struct span failure_redact(const struct session *s, struct span failure, struct arena *arena)
+{
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct secrets secrets = {.arena = scratch};
+    find_secrets(s, &secrets);
+    struct json_builder *b = json_builder_new(arena);
+    return secrets.n == 0 ? failure : json_build(b, redact(b, &secrets, parse(failure, scratch)));
+}
+
 void failure_set(struct session *s, const struct failure *f)
 {
     s->answer = failure_json(s, f, session_step(s));

@@ -48,6 +48,9 @@ struct failure {
 /* Returns the failure as JSON in `arena`. Each text is redacted and cut to its last 4 KiB. */
 struct span failure_json(const struct session *s, const struct failure *f, struct arena *arena);
 
+/* Redacts the "detail" and "traceback" texts in a failure that an SDK built from an exception. */
+struct span failure_redact(const struct session *s, struct span failure, struct arena *arena);
+
 /* Marks the attempt as failed; the caller then passes the session to step_push(). Resets the step
  * arena, so `f` must not point into it. */
 void failure_set(struct session *s, const struct failure *f);

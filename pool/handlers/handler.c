@@ -1,11 +1,9 @@
 #include "pool/handlers/handler_int.h"
 
 static const struct handler_kind *const kinds[] = {
-    [HANDLER_PLAN] = &plan_handler_kind,
-    [HANDLER_EXEC] = &exec_handler_kind,
-    [HANDLER_HTTP] = &http_handler_kind,
-    [HANDLER_PLUGIN] = &plugin_handler_kind,
-    [HANDLER_COMMAND] = &command_handler_kind,
+    [HANDLER_PLAN] = &plan_handler_kind,       [HANDLER_EXEC] = &exec_handler_kind,
+    [HANDLER_HTTP] = &http_handler_kind,       [HANDLER_PLUGIN] = &plugin_handler_kind,
+    [HANDLER_COMMAND] = &command_handler_kind, [HANDLER_WORKER] = &worker_handler_kind,
 };
 
 const struct handler_kind *handler_kind_of(const struct config_handler *config)

@@ -21,7 +21,7 @@ struct handler_kind {
     void (*close)(struct pool *p);
 };
 
-extern const struct handler_kind plan_handler_kind, exec_handler_kind;
+extern const struct handler_kind plan_handler_kind, exec_handler_kind, worker_handler_kind;
 extern const struct handler_kind command_handler_kind, http_handler_kind, plugin_handler_kind;
 
 const struct handler_kind *handler_kind_of(const struct config_handler *config);

@@ -7,6 +7,7 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "pool/handlers/exec_int.h"
+#include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/run/followups_int.h"
 #include "pool/spans_int.h"
@@ -343,6 +344,9 @@ static void offer_answer(struct pool *p, struct session *s)
     /* the handler has decided: that is offered once, whatever the local clock says; the database
      * judges */
     if (answer_read(p, s, s->step, &d, &why)) {
+        if (s->config->kind == HANDLER_WORKER &&
+            (!d.retry_ms.is_null || span_eq_text(d.finish, "failed")))
+            d.output.text = failure_redact(s, d.output.text, s->step);
         step_decide(p, s, &d);
     } else {
         fail_attempt(p, s, decision_failure(s->step, "decision_refused", why));

@@ -8,6 +8,7 @@
 #include "tests/fuzz/request.h"
 #include "tests/fuzz/server.h"
 #include "tests/fuzz/targets.h"
+#include "tests/fuzz/worker.h"
 
 int LLVMFuzzerInitialize(int *argc, char ***argv);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -20,6 +21,7 @@ static const struct {
     {"query", fuzz_query},   {"completion", fuzz_completion},
     {"plan", fuzz_plan},     {"config", fuzz_config},
     {"server", fuzz_server}, {"request", fuzz_request},
+    {"worker", fuzz_worker},
 };
 
 static fuzz_target *target;

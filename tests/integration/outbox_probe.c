@@ -55,7 +55,7 @@ int main(int argc, char **argv)
     struct broker_error error;
     const char *reason = error.text;
     if (broker_open_config(config, NULL, NULL, &broker, &error) != BROKER_OK ||
-        outbox_start(config, broker, false, &outbox, &reason) != OUTCOME_OK) {
+        outbox_start(config, broker, false, NULL, &outbox, &reason) != OUTCOME_OK) {
         printf("{\"refused\":\"%s\"}\n", reason == NULL ? "" : reason);
         broker_close(broker);
         config_free(config);

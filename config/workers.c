@@ -1,0 +1,52 @@
+/* [worker.NAME], and the handlers and tools that workers declare. */
+#include <string.h>
+
+#include "config/config_int.h"
+
+enum { DEFAULT_MAX_IN_FLIGHT = 1000 };
+
+/* Returns the worker that declares the section, or "". */
+static const char *owner(struct loading *l, const char *section, bool is_worker_kind)
+{
+    const char *worker = "";
+    for (size_t i = 0; i < l->n_declarations; i++) {
+        const struct config_declaration *d = &l->declarations[i];
+        if (strcmp(d->section, section) != 0)
+            continue;
+        if (worker[0] != '\0' && strcmp(worker, d->worker) != 0)
+            config_error(l, section, "workers %s and %s both declare it", worker, d->worker);
+        if (strcmp(d->name, "mask") == 0)
+            config_error(l, section,
+                         "set mask in the configuration file, where holdfast show can read it");
+        worker = d->worker;
+    }
+    if (worker[0] != '\0' && !is_worker_kind)
+        config_error(l, section, "worker %s declares this name too; rename one of them", worker);
+    if (worker[0] == '\0' && is_worker_kind && (l->workers_known || l->cfg->n_workers == 0))
+        config_error(l, section, "kind = worker, but no [worker.NAME] declares it");
+    if (is_worker_kind && (config_setting(l->cfg, section, "command") != NULL ||
+                           config_setting(l->cfg, section, "url") != NULL))
+        config_error(l, section, "a worker's task or tool takes no command or url");
+    return arena_dup_text(l->arena, span_of(worker));
+}
+
+void config_apply_worker_handler(struct loading *l, struct config_handler *h)
+{
+    const char *section = arena_printf(l->arena, "handler.%s", h->name);
+    h->worker = owner(l, section, h->kind == HANDLER_WORKER);
+    if (h->kind != HANDLER_WORKER)
+        return;
+    h->prefetch_ms = 0; /* every leased run starts at once */
+    if (config_setting(l->cfg, section, "max_in_flight") == NULL)
+        h->max_in_flight = DEFAULT_MAX_IN_FLIGHT;
+}
+
+void config_apply_worker_tool(struct loading *l, struct config_tool *t)
+{
+    const char *section = arena_printf(l->arena, "tool.%s", t->name);
+    t->worker = owner(l, section, t->kind == TOOL_WORKER);
+    if (t->kind == TOOL_WORKER && t->absent_is_final_after_ms != 0)
+        config_error(
+            l, section,
+            "absent_is_final_after_ms is unsafe for a function, which may send at any later time");
+}

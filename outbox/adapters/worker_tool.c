@@ -1,0 +1,189 @@
+/* Tools of kind worker: functions of an SDK application. Once the process may have read a call,
+ * only its own report makes the outcome anything other than unknown. */
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "base/metric.h"
+#include "outbox/adapters/adapter.h"
+#include "worker/worker.h"
+
+#define LATE_RESULT_US (600 * CLOCK_SECOND)
+enum { DRAIN_POLL_US = 10000, RETRY_AFTER_MAX_MS = 86400000 };
+
+struct invocation {
+    struct worker_call call; /* first, so that a call converts to its invocation */
+    struct dispatch *d;      /* after the timeout, a copy that waits for a late result */
+    int64_t started_us, deadline_us;
+};
+
+static void add_evidence(struct invocation *in, struct evidence_output seen)
+{
+    seen.took_us = clock_mono_us() - in->started_us;
+    seen.exit_code = -1;
+    in->d->evidence = evidence_of_output(&seen, in->d->arena);
+}
+
+/* Hands in->d to the settle thread. */
+static void settle(const struct invocation *in)
+{
+    struct dispatch *d = in->d;
+    if (!d->is_copy) {
+        atomic_fetch_sub(&d->outbox->worker_calls, 1);
+        if (d->verdict != VERDICT_NOT_SENT) {
+            metric_add(METRIC_OPERATIONS_SENT, LABELS(d->tool->config->name), 1);
+            metric_observe(METRIC_TOOL_SECONDS, LABELS(d->tool->config->name),
+                           (double)(clock_mono_us() - in->started_us) / (double)CLOCK_SECOND);
+        }
+    }
+    if (!d->is_copy || d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL)
+        CHECK(queue_force_push(d->outbox->to_settle, d));
+    else
+        dispatch_free(d);
+}
+
+static void finish(struct invocation *in)
+{
+    worker_finish(&in->call);
+    settle(in);
+    free(in);
+}
+
+static void judge_fault(struct invocation *in, const char *fault, const char *detail, bool sent)
+{
+    add_evidence(
+        in, (struct evidence_output){.fault = fault, .detail = detail, .may_have_been_sent = sent});
+    if (sent)
+        judge_unknown(in->d, 0);
+    else
+        judge_not_sent(in->d, 0);
+}
+
+static void on_begin(struct worker_call *call)
+{
+    struct invocation *in = (struct invocation *)call;
+    struct dispatch *d = in->d;
+    const struct ledger_claimed *c = &d->claim;
+    int64_t wall_us = clock_wall_us(); /* first: a pause must not extend the time to start */
+    int64_t before_us = dispatch_send_before_us(d);
+    int64_t left_us = (before_us < in->deadline_us ? before_us : in->deadline_us) - clock_mono_us();
+    if (left_us <= 0) {
+        judge_fault(in, "deadline", "the claim expired before the call could start", false);
+        finish(in);
+        return;
+    }
+    char run_id[UUID_TEXT_SIZE];
+    struct json_builder *b = json_builder_new(d->arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "tool", c->tool_name);
+    json_put_raw(b, o, "request", d->body);
+    json_put_text(b, o, "operation_id", d->shown_id);
+    json_put_text(b, o, "key", c->external_key);
+    json_put_text(b, o, "tenant_id", c->tenant_id);
+    json_put_text(b, o, "task_id", c->task_id);
+    json_put_text(b, o, "run_id", span_of(uuid_format(c->run_id, run_id)));
+    json_put_integer(b, o, "attempt", c->attempt);
+    json_put_text(b, o, "traceparent", c->traceparent);
+    json_put_integer(b, o, "start_before_ms", (wall_us + left_us) / CLOCK_MS);
+    worker_send(call, "invoke", json_build(b, o));
+}
+
+static void judge_report(struct invocation *in, struct span verb, struct span body,
+                         const struct json_value *value)
+{
+    struct dispatch *d = in->d;
+    bool not_sent = span_eq_text(verb, "not_sent");
+    bool replayed = span_eq_text(verb, "rejected_again");
+    add_evidence(
+        in, (struct evidence_output){
+                .fault = "none", .detail = "", .may_have_been_sent = !not_sent, .output = body});
+    if (span_eq_text(verb, "succeeded")) {
+        d->verdict = VERDICT_SUCCEEDED;
+        d->result = json_write(value, d->arena);
+        d->remote_id = judge_remote_id(value, d->claim.declaration.text, &d->evidence, d->arena);
+    } else if (replayed || span_eq_text(verb, "rejected")) {
+        d->verdict = VERDICT_FAILED_FINAL;
+        d->result = json_write(value, d->arena);
+        d->for_key = replayed && d->declared->replays_errors;
+    } else if (not_sent) {
+        int64_t ms = 0;
+        if (json_integer(json_get(value, "retry_after_ms"), &ms) && ms > RETRY_AFTER_MAX_MS)
+            ms = RETRY_AFTER_MAX_MS;
+        judge_not_sent(d, ms);
+    } else {
+        judge_unknown(d, 0);
+    }
+}
+
+static void on_message(struct worker_call *call, struct span verb, struct span body)
+{
+    struct invocation *in = (struct invocation *)call;
+    const struct json_value *value;
+    struct json_error error;
+    if (body.n > (size_t)in->d->declared->max_response_bytes) {
+        judge_fault(in, "too_large", "the result exceeds the tool's max_response_bytes", true);
+        in->d->retry_ms = OVERSIZED_AGAIN_MS;
+    } else if (!json_parse(body, NULL, in->d->arena, &value, &error)) {
+        judge_fault(in, "invalid_result", error.reason, true);
+    } else {
+        judge_report(in, verb, body, value);
+    }
+    finish(in);
+}
+
+static void on_tick(struct worker_call *call, int64_t now_us)
+{
+    struct invocation *in = (struct invocation *)call;
+    if (now_us < in->deadline_us)
+        return;
+    judge_fault(in, "timeout", "the function did not return within the tool's timeout", true);
+    if (in->d->is_copy) {
+        finish(in);
+        return;
+    }
+    struct dispatch *copy = dispatch_copy(in->d);
+    settle(in);
+    in->d = copy;
+    in->deadline_us = now_us + LATE_RESULT_US;
+}
+
+static void on_lost(struct worker_call *call, const struct worker_loss *loss)
+{
+    struct invocation *in = (struct invocation *)call;
+    judge_fault(in, "worker_lost", loss->detail, loss->delivered);
+    finish(in);
+}
+
+static const struct worker_call_ops ops = {on_begin, on_message, on_tick, on_lost};
+
+static void submit(void *argument)
+{
+    struct invocation *in = argument;
+    in->started_us = clock_mono_us();
+    in->deadline_us = in->started_us + in->d->declared->timeout_ms * CLOCK_MS;
+    worker_submit(in->d->outbox->workers, &in->call);
+}
+
+static void send_call(struct dispatch *d)
+{
+    if (!adapter_make_body(d, d->declared))
+        return;
+    struct invocation *in = memory_new(1, sizeof(*in));
+    in->call = (struct worker_call){.ops = &ops, .worker = d->tool->config->worker};
+    in->d = d;
+    uuid_random_bytes(&in->call.affinity, sizeof(in->call.affinity));
+    atomic_fetch_add(&d->outbox->worker_calls, 1);
+    workers_post(d->outbox->workers, submit, in);
+}
+
+void worker_tools_drain(struct outbox *outbox, int64_t until_us)
+{
+    if (outbox->workers == NULL)
+        return;
+    while (atomic_load(&outbox->worker_calls) > 0 && clock_mono_us() < until_us)
+        usleep(DRAIN_POLL_US);
+    workers_abort(outbox->workers, &ops);
+}
+
+const struct adapter worker_adapter = {.kind = "worker", .send = send_call};

@@ -1,0 +1,276 @@
+/* Handlers of kind worker: steps that an SDK application executes. Everything here except the
+ * members of worker_handler_kind runs as a callback of the worker module. */
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "pool/handlers/exec_int.h"
+#include "pool/handlers/handler_int.h"
+#include "worker/worker.h"
+
+enum { SUSPECTS_MAX = 4096, ISOLATION_SPLIT = 4 };
+
+/* A run that was in a process when it crashed. After a second crash, suspects run in ever smaller
+ * groups. Only a run that crashes a process by itself is charged an attempt. */
+struct suspect {
+    struct uuid run_id;
+    size_t isolation;
+};
+
+struct worker_suspects {
+    size_t n;
+    struct suspect runs[SUSPECTS_MAX];
+};
+
+enum save_state { SAVE_NONE, SAVE_WAITING, SAVE_COMMITTING };
+
+struct step {
+    struct worker_call call; /* first, so that a call converts to its step */
+    struct pool *pool;
+    struct session *session;
+    int64_t deadline_us;
+    enum save_state save;
+    bool abandoned; /* the call ended while the commit lane had the session */
+};
+
+static struct suspect *find_suspect(const struct step *step)
+{
+    struct worker_suspects *all = step->pool->suspects;
+    for (size_t i = 0; i < all->n; i++)
+        if (uuid_eq(all->runs[i].run_id, step->session->run_id))
+            return &all->runs[i];
+    return NULL;
+}
+
+static void add_suspect(const struct step *step, size_t calls)
+{
+    struct worker_suspects *all = step->pool->suspects;
+    struct suspect *known = find_suspect(step);
+    if (known != NULL) {
+        known->isolation = (calls + ISOLATION_SPLIT - 1) / ISOLATION_SPLIT;
+        return;
+    }
+    if (all->n == SUSPECTS_MAX) /* runs that moved to another pod are never cleared */
+        memmove(all->runs, all->runs + 1, --all->n * sizeof(all->runs[0]));
+    all->runs[all->n++] = (struct suspect){.run_id = step->session->run_id};
+}
+
+static void clear_suspect(const struct step *step)
+{
+    struct worker_suspects *all = step->pool->suspects;
+    struct suspect *known = find_suspect(step);
+    if (known != NULL)
+        *known = all->runs[--all->n];
+}
+
+/* Returns the session to the pool. The database fences the run, so nothing waits for the worker. */
+static void finish(struct step *step, enum session_phase phase)
+{
+    struct session *s = step->session;
+    if (phase != SESSION_ANSWERED)
+        worker_send(&step->call, "stop", SPAN_LIT("{}"));
+    worker_finish(&step->call);
+    if (step->save == SAVE_COMMITTING) {
+        step->abandoned = true;
+        return;
+    }
+    s->phase = phase;
+    s->child = NULL;
+    s->handler_us = clock_mono_us() - s->step_started_us + 1;
+    step_push(step->pool, s);
+    free(step);
+}
+
+static void fail(struct step *step, const char *reason, struct span detail)
+{
+    struct session *s = step->session;
+    if (step->save != SAVE_COMMITTING) /* `detail` may be in the step's arena */
+        s->answer = decision_failure(s->step != NULL ? s->step : session_step(s), reason, detail);
+    finish(step, SESSION_FAILED);
+}
+
+static void restart_timeout(struct step *step)
+{
+    step->deadline_us = clock_deadline_us(step->session->config->timeout_ms * CLOCK_MS);
+}
+
+static void save_refused(struct step *step, const struct commit_request *r)
+{
+    struct session *s = step->session;
+    enum outcome_class class = outcome_class(r->outcome);
+    bool refused = class == CLASS_REFUSED || class == CLASS_BUG;
+    if (refused)
+        step_refused(s, r);
+    if (!refused || r->outcome == OUTCOME_LEASE_LOST || r->outcome == OUTCOME_SUPERSEDED ||
+        r->outcome == OUTCOME_NOT_RUNNING) {
+        struct fence_lease lease = {s->run_id, s->owner, s->epoch};
+        (void)sessions_stop(step->pool->sessions, &lease, SESSION_LOST, step->pool->steps);
+        finish(step, SESSION_START);
+    } else if (r->outcome == OUTCOME_REVISION_CONFLICT) {
+        finish(step, SESSION_REPEAT);
+    } else {
+        fail(step, outcome_word(r->outcome),
+             span_is_null(r->detail) ? span_of(outcome_sentence(r->outcome)) : r->detail);
+    }
+}
+
+static void saved(void *argument)
+{
+    struct step *step = argument;
+    struct session *s = step->session;
+    const struct commit_request *r = &s->commit;
+    step->save = SAVE_NONE;
+    if (outcome_class(r->outcome) != CLASS_DONE) {
+        save_refused(step, r);
+        return;
+    }
+    session_advance(s, r->new_revision, r->decision.checkpoint.text);
+    if (r->decision.intent_n + r->decision.event_n > 0)
+        step_hints(step->pool, s, r);
+    if (step->abandoned) {
+        finish(step, SESSION_REPEAT);
+        return;
+    }
+    restart_timeout(step);
+    worker_send(&step->call, "saved",
+                span_of(atomic_load(&step->pool->stopping) ? "{\"drain\":true}" : "{}"));
+}
+
+/* Thread: commit. */
+static void committed(struct commit_request *r)
+{
+    struct step *step = ((struct session *)r->opaque)->child;
+    workers_post(step->pool->sdk_workers, saved, step);
+}
+
+/* Commits a decision but keeps the lease. A lease in doubt waits for its next renewal. */
+static void try_save(struct step *step)
+{
+    struct session *s = step->session;
+    struct decision d;
+    struct span why;
+    if (session_stopped(s) == SESSION_DOUBT)
+        return;
+    if (!answer_read(step->pool, s, s->step, &d, &why)) {
+        fail(step, "decision_refused", why);
+        return;
+    }
+    d.release = false;
+    if (decision_ends_lease(&d) || !d.retry_ms.is_null) {
+        fail(step, "decision_refused", SPAN_LIT("a save cannot wait, succeed or fail"));
+        return;
+    }
+    d.word = "save";
+    step->save = SAVE_COMMITTING;
+    step_commit(step->pool, s, &d, committed);
+}
+
+static void on_begin(struct worker_call *call)
+{
+    struct step *step = (struct step *)call;
+    struct text line CLEANUP(text_free) = TEXT_EMPTY;
+    if (session_stopped(step->session) != SESSION_GOES || !session_is_valid(step->session)) {
+        finish(step, SESSION_START);
+        return;
+    }
+    context_write(step->session, &line);
+    restart_timeout(step);
+    worker_send(call, "start", (struct span){line.p, line.n - 1});
+}
+
+static void on_message(struct worker_call *call, struct span verb, struct span body)
+{
+    struct step *step = (struct step *)call;
+    bool decided = span_eq_text(verb, "decide");
+    if (step->save != SAVE_NONE || (!decided && !span_eq_text(verb, "save"))) {
+        fail(step, "output_refused", SPAN_LIT("expected one \"save\" or \"decide\" message"));
+        return;
+    }
+    step->session->answer = arena_dup(session_step(step->session), body);
+    if (decided) {
+        clear_suspect(step);
+        finish(step, SESSION_ANSWERED);
+    } else {
+        step->save = SAVE_WAITING;
+        try_save(step);
+    }
+}
+
+static void on_tick(struct worker_call *call, int64_t now_us)
+{
+    struct step *step = (struct step *)call;
+    if (step->save == SAVE_COMMITTING)
+        return;
+    if (session_stopped(step->session) > SESSION_DOUBT)
+        finish(step, SESSION_START);
+    else if (step->save == SAVE_WAITING)
+        try_save(step);
+    else if (now_us >= step->deadline_us)
+        fail(step, "timeout", SPAN_LIT("the task recorded nothing within its timeout"));
+}
+
+static void on_lost(struct worker_call *call, const struct worker_loss *loss)
+{
+    struct step *step = (struct step *)call;
+    if (loss->delivered)
+        add_suspect(step, loss->calls);
+    if (loss->delivered && loss->calls == 1)
+        fail(step, "process_ended", span_of(loss->detail));
+    else
+        finish(step, SESSION_REPEAT);
+}
+
+static void submit(void *argument)
+{
+    struct step *step = argument;
+    const struct suspect *suspect = find_suspect(step);
+    step->call.isolation = suspect != NULL ? suspect->isolation : 0;
+    worker_submit(step->pool->sdk_workers, &step->call);
+}
+
+static void start_step(struct pool *p, struct session *s)
+{
+    static const struct worker_call_ops ops = {on_begin, on_message, on_tick, on_lost};
+    struct step *step = memory_new(1, sizeof(*step));
+    *step = (struct step){
+        .call = {.ops = &ops, .worker = s->config->worker, .affinity = s->run_id.b[14]},
+        .pool = p,
+        .session = s,
+        .deadline_us = CLOCK_FOREVER,
+    };
+    s->child = step;
+    workers_post(p->sdk_workers, submit, step);
+}
+
+static size_t count_slots(const struct pool *p, const struct config_handler *config)
+{
+    return workers_available(p->sdk_workers, config->worker) ? (size_t)config->max_in_flight : 0;
+}
+
+static void on_available(void *hints)
+{
+    hints_nudge(hints);
+}
+
+static enum outcome open_kind(struct pool *p)
+{
+    if (p->sdk_workers != NULL) {
+        p->suspects = memory_new(1, sizeof(*p->suspects));
+        workers_watch(p->sdk_workers, on_available, p->hints);
+    }
+    return OUTCOME_OK;
+}
+
+static void close_kind(struct pool *p)
+{
+    if (p->sdk_workers != NULL)
+        workers_watch(p->sdk_workers, NULL, NULL);
+    free(p->suspects);
+}
+
+const struct handler_kind worker_handler_kind = {
+    .open = open_kind,
+    .slots = count_slots,
+    .start = start_step,
+    .close = close_kind,
+};

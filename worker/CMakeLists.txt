@@ -1,0 +1,1 @@
+holdfast_room(worker DEPENDS base config schemas)

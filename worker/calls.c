@@ -1,0 +1,112 @@
+/* The calls that a worker process has or is about to receive. */
+#include <inttypes.h>
+
+#include "worker/worker_int.h"
+
+static void append(struct call_list *list, struct worker_call *call)
+{
+    call->previous = list->last;
+    call->next = NULL;
+    *(list->last != NULL ? &list->last->next : &list->first) = call;
+    list->last = call;
+    list->n++;
+}
+
+static void detach(struct call_list *list, struct worker_call *call)
+{
+    *(call->previous != NULL ? &call->previous->next : &list->first) = call->next;
+    *(call->next != NULL ? &call->next->previous : &list->last) = call->previous;
+    list->n--;
+}
+
+void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct span body)
+{
+    size_t before = p->input.n;
+    text_addf(&p->input, "%" PRIu64 " %s ", id, verb);
+    text_add_span(&p->input, body);
+    text_add_char(&p->input, '\n');
+    p->input_total += p->input.n - before;
+}
+
+void worker_send(struct worker_call *call, const char *verb, struct span body)
+{
+    if (call->process != NULL && call->id != 0)
+        calls_write(call->process, call->id, verb, body);
+}
+
+void worker_finish(struct worker_call *call)
+{
+    struct worker_process *p = call->process;
+    if (p == NULL)
+        return;
+    call->process = NULL;
+    detach(call->id == 0 ? &p->queued : &p->active, call);
+    if (call->id == 0)
+        return;
+    struct worker_call **link = &p->buckets[call->id % CALL_BUCKETS];
+    while (*link != call)
+        link = &(*link)->same_bucket;
+    *link = call->same_bucket;
+}
+
+void calls_queue(struct worker_process *p, struct worker_call *call)
+{
+    call->process = p;
+    append(&p->queued, call);
+}
+
+static bool has_room(const struct worker_process *p, const struct worker_call *call)
+{
+    if (!p->on_demand)
+        return true;
+    for (const struct worker_call *other = p->active.first; other != NULL; other = other->next)
+        if (p->active.n >= other->isolation)
+            return false;
+    return p->active.n < call->isolation;
+}
+
+void calls_begin(struct worker_process *p)
+{
+    while (atomic_load(&p->ready) && p->queued.first != NULL && has_room(p, p->queued.first)) {
+        struct worker_call *call = p->queued.first;
+        detach(&p->queued, call);
+        append(&p->active, call);
+        call->id = ++p->last_id;
+        call->offset = p->input_total;
+        call->same_bucket = p->buckets[call->id % CALL_BUCKETS];
+        p->buckets[call->id % CALL_BUCKETS] = call;
+        call->ops->begin(call);
+    }
+}
+
+struct worker_call *calls_find(const struct worker_process *p, uint64_t id)
+{
+    struct worker_call *call = p->buckets[id % CALL_BUCKETS];
+    while (call != NULL && call->id != id)
+        call = call->same_bucket;
+    return call;
+}
+
+void calls_tick(struct worker_process *p, int64_t now_us)
+{
+    struct worker_call *const heads[] = {p->active.first, p->queued.first};
+    for (size_t i = 0; i < COUNT_OF(heads); i++)
+        for (struct worker_call *call = heads[i], *next; call != NULL; call = next) {
+            next = call->next;
+            call->ops->tick(call, now_us);
+        }
+}
+
+void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uint64_t bytes_read,
+                const char *detail)
+{
+    struct worker_loss loss = {.detail = detail, .calls = p->active.n};
+    struct worker_call *const heads[] = {p->active.first, p->queued.first};
+    for (size_t i = 0; i < COUNT_OF(heads); i++)
+        for (struct worker_call *call = heads[i], *next; call != NULL; call = next) {
+            next = call->next;
+            loss.delivered = call->id != 0 && call->offset < bytes_read;
+            if (ops == NULL || call->ops == ops)
+                call->ops->lost(call, &loss);
+        }
+}

@@ -1,0 +1,93 @@
+/* Parses message frames and the declarations in `hello`. */
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/memory.h"
+#include "schemas/codec/json.h"
+#include "worker/worker_int.h"
+
+enum { ID_DIGITS = 18 };
+
+bool worker_parse_message(struct span line, struct worker_message *ret)
+{
+    size_t at = 0;
+    ret->id = 0;
+    for (; at < line.n && at < ID_DIGITS && line.p[at] >= '0' && line.p[at] <= '9'; at++)
+        ret->id = ret->id * 10 + (uint64_t)(line.p[at] - '0');
+    if (at == 0 || at == line.n || line.p[at] != ' ')
+        return false;
+    const char *verb = line.p + at + 1;
+    const char *end = line.p + line.n;
+    const char *space = memchr(verb, ' ', (size_t)(end - verb));
+    if (space == NULL)
+        return false;
+    ret->verb = (struct span){verb, (size_t)(space - verb)};
+    ret->body = (struct span){space + 1, (size_t)(end - space - 1)};
+    return ret->verb.n > 0 && ret->body.n > 0;
+}
+
+struct declarations {
+    struct arena *arena;
+    const char *worker;
+    struct config_declaration *items;
+    size_t n;
+};
+
+static void add(struct declarations *d, const char *section, struct span name, struct span value)
+{
+    d->items = memory_resize(d->items, d->n + 1, sizeof(*d->items));
+    d->items[d->n++] = (struct config_declaration){
+        d->worker, section, arena_dup_text(d->arena, name), arena_dup_text(d->arena, value)};
+}
+
+static bool add_sections(struct declarations *d, const char *kind, const struct json_value *named)
+{
+    if (!json_is(named, JSON_OBJECT))
+        return false;
+    for (struct json_iter it = json_iter(named); json_next(&it);) {
+        if (!json_is(it.value, JSON_OBJECT))
+            return false;
+        const char *section = arena_printf(d->arena, "%s.%.*s", kind, SPAN_ARG(it.key));
+        add(d, section, SPAN_LIT("kind"), SPAN_LIT("worker"));
+        for (struct json_iter option = json_iter(it.value); json_next(&option);)
+            add(d, section, option.key,
+                json_is(option.value, JSON_STRING) ? json_text(option.value)
+                                                   : json_write(option.value, d->arena));
+    }
+    return true;
+}
+
+/* Returns the problem, or NULL. */
+static const char *add_hello(struct declarations *d, struct span text)
+{
+    const struct json_value *hello;
+    struct json_error error;
+    int64_t protocol = 0;
+    if (!json_parse(text, NULL, d->arena, &hello, &error))
+        return error.detail.p;
+    if (!json_integer(json_get(hello, "protocol"), &protocol) || protocol != WORKER_PROTOCOL)
+        return "unsupported protocol version; use the SDK of this holdfast release";
+    if (!add_sections(d, "handler", json_get(hello, "tasks")) ||
+        !add_sections(d, "tool", json_get(hello, "tools")))
+        return "\"tasks\" and \"tools\" must map names to objects";
+    return NULL;
+}
+
+struct config *worker_apply_hellos(const struct config *cfg, const struct worker *workers,
+                                   struct text *errors)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct declarations d = {.arena = arena};
+    const char *problem = NULL;
+    for (size_t i = 0; i < cfg->n_workers && problem == NULL; i++) {
+        d.worker = cfg->workers[i].name;
+        problem = add_hello(&d, text_span(&workers[i].hello));
+    }
+    struct config *extended = NULL;
+    if (problem != NULL)
+        text_addf(errors, "worker %s: invalid hello: %s\n", d.worker, problem);
+    else
+        extended = config_extend(cfg, d.items, d.n, (const char *const *)environ, errors);
+    free(d.items);
+    return extended;
+}

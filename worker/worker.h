@@ -1,0 +1,79 @@
+/* Worker processes: applications that execute many steps and tool calls over one pair of pipes
+ * (docs/WORKER-PROTOCOL.md). This module supervises the processes and routes their messages. The
+ * pool and the outbox interpret them.
+ *
+ * Threads: one of its own. Callbacks never run concurrently and must not block. */
+#ifndef HOLDFAST_WORKER_WORKER_H
+#define HOLDFAST_WORKER_WORKER_H
+
+#include "config/config.h"
+
+struct workers;
+struct worker_process;
+struct worker_call;
+
+/* Why a call cannot continue. */
+struct worker_loss {
+    const char *detail;
+    bool delivered; /* the process may have read the call */
+    size_t calls;   /* calls that the process had, this one included */
+};
+
+/* Any callback may call worker_finish() on its own call; lost() must. */
+struct worker_call_ops {
+    /* The call has a process: send its first message. */
+    void (*begin)(struct worker_call *call);
+    /* The spans are valid until the callback returns. `body` has not been validated. */
+    void (*message)(struct worker_call *call, struct span verb, struct span body);
+    /* About every 100 ms, also before begin(). `now_us` is monotonic. */
+    void (*tick)(struct worker_call *call, int64_t now_us);
+    void (*lost)(struct worker_call *call, const struct worker_loss *loss);
+};
+
+/* One step or tool call. The caller allocates it zeroed and keeps it until worker_finish(). */
+struct worker_call {
+    const struct worker_call_ops *ops;
+    const char *worker; /* NAME of [worker.NAME] */
+    unsigned affinity;  /* equal values prefer the same process */
+    /* If not 0, the call runs in the worker's isolation process, among at most this many calls. */
+    size_t isolation;
+
+    /* Private. */
+    struct worker_process *process;
+    struct worker_call *previous, *next, *same_bucket;
+    uint64_t id;     /* 0 before begin() */
+    uint64_t offset; /* of its first message in the process's input */
+};
+
+/* Starts the configured workers and waits for their declarations. `cfg` must outlive the result.
+ * Returns NULL and appends lines to `errors` if a worker fails. */
+MUST_CHECK struct workers *workers_start(const struct config *cfg, struct text *errors);
+/* The configuration with the declared handlers and tools. Valid until workers_stop(). */
+const struct config *workers_config(const struct workers *all);
+/* Ends the processes. No call may be left. Accepts NULL. */
+void workers_stop(struct workers *all);
+
+/* Whether a process of this worker accepts calls. Thread: any. */
+bool workers_available(const struct workers *all, const char *worker);
+/* Whether every worker is available; otherwise appends a line per worker. Thread: any. */
+bool workers_ready(const struct workers *all, struct text *why);
+/* Runs fn(argument) as a callback, in order of posting. Thread: any. */
+void workers_post(struct workers *all, void (*fn)(void *), void *argument);
+
+/* These two wait for running callbacks, so a callback must not use them. */
+
+/* Sets the callback for a process becoming available; NULL removes it. */
+void workers_watch(struct workers *all, void (*fn)(void *), void *argument);
+/* Runs what was posted, then reports every call with these `ops` as lost. */
+void workers_abort(struct workers *all, const struct worker_call_ops *ops);
+
+/* Only callbacks may use the rest. */
+
+/* Queues the call. It is lost, possibly at once, if the worker is unavailable. */
+void worker_submit(struct workers *all, struct worker_call *call);
+/* `body` is JSON without a newline. Does nothing before begin() or after worker_finish(). */
+void worker_send(struct worker_call *call, const char *verb, struct span body);
+/* Stops callbacks for this call. May be repeated. */
+void worker_finish(struct worker_call *call);
+
+#endif

@@ -1,0 +1,72 @@
+#ifndef HOLDFAST_WORKER_WORKER_INT_H
+#define HOLDFAST_WORKER_WORKER_INT_H
+
+#include <poll.h>
+#include <stdatomic.h>
+
+#include "base/child.h"
+#include "base/line_stream.h"
+#include "worker/worker.h"
+
+enum { WORKER_PROTOCOL = 1, CALL_BUCKETS = 1024 };
+enum process_fd { FD_MESSAGES, FD_INPUT, FD_OUTPUT, FD_EXIT, PROCESS_FDS };
+
+struct call_list {
+    struct worker_call *first, *last;
+    size_t n;
+};
+
+struct worker {
+    const struct config_worker *config;
+    struct worker_process *processes; /* config->processes, then the isolation process */
+    struct text hello;                /* the first one; later processes must repeat it */
+    struct text failure;              /* why a process ended before the first hello */
+};
+
+struct worker_process {
+    struct worker *worker;
+    bool on_demand; /* the isolation process */
+    atomic_bool ready;
+    struct child child;
+    int output_fd, exit_fd;
+    struct line_stream messages, output;
+    struct text input;
+    size_t input_written;
+    uint64_t input_total; /* bytes ever appended to `input` */
+    uint64_t last_id;
+    /* Monotonic times. */
+    int64_t started_us, restart_us, ping_us, used_us;
+    bool ping_pending;
+    struct call_list queued, active;
+    struct worker_call *buckets[CALL_BUCKETS]; /* active calls by ID */
+};
+
+/* process.c */
+void worker_process_init(struct worker_process *p, struct worker *worker, bool on_demand);
+void worker_process_close(struct worker_process *p, int64_t deadline_us);
+void worker_process_fds(const struct worker_process *p, struct pollfd fds[PROCESS_FDS]);
+void worker_process_serve(struct worker_process *p, const struct pollfd fds[PROCESS_FDS]);
+void worker_process_tick(struct worker_process *p, int64_t now_us);
+void worker_process_flush(struct worker_process *p);
+
+/* calls.c */
+void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct span body);
+void calls_queue(struct worker_process *p, struct worker_call *call);
+void calls_begin(struct worker_process *p);
+void calls_tick(struct worker_process *p, int64_t now_us);
+struct worker_call *calls_find(const struct worker_process *p, uint64_t id);
+/* `ops` NULL: every call. The process has read at most `bytes_read` of its input. */
+void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uint64_t bytes_read,
+                const char *detail);
+
+/* protocol.c */
+struct worker_message {
+    uint64_t id;
+    struct span verb, body;
+};
+MUST_CHECK bool worker_parse_message(struct span line, struct worker_message *ret);
+/* Returns `cfg` extended by the hello of each of its workers, or NULL with lines in `errors`. */
+MUST_CHECK struct config *worker_apply_hellos(const struct config *cfg,
+                                              const struct worker *workers, struct text *errors);
+
+#endif
