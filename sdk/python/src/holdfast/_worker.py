@@ -1,0 +1,170 @@
+"""The worker's side of the protocol (docs/WORKER-PROTOCOL.md)."""
+
+import asyncio
+import functools
+import inspect
+import json
+import os
+import time
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Any
+
+import pydantic
+
+from . import _loop, errors
+from ._replay import Run, log
+from ._values import Object, convert, dumps, plain
+from .app import App, Operation, Task, Tool
+from .context import Context, SyncContext
+
+PROTOCOL = 1
+INPUT_FD, OUTPUT_FD = 3, 4
+_KEPT_RUNS = 1000
+_KEPT_SECONDS = 600
+_MAX_LINE_BYTES = 1 << 30
+
+
+def _problems(error: pydantic.ValidationError) -> str:
+    return "; ".join(f"{'.'.join(map(str, e['loc'])) or 'value'}: {e['msg']}" for e in error.errors())
+
+
+async def run_task(task: Task[Any, Any], run: Run) -> Any:
+    try:
+        args = [convert(task.function, name, run.context["input"]) for name in task.signature.parameters]
+    except pydantic.ValidationError as error:
+        raise errors.Fail(_problems(error), reason="invalid_input") from None
+    is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
+    return await _loop.invoke(task.function, Context(run) if is_async else SyncContext(run), *args)
+
+
+def _arguments(tool: Tool[..., Any], request: Any) -> Object:
+    try:
+        tool.signature.bind(**request)
+        return {name: convert(tool.function, name, value) for name, value in request.items()}
+    except TypeError as error:
+        raise errors.Rejected(f"invalid request: {error}") from None
+    except pydantic.ValidationError as error:
+        raise errors.Rejected(f"invalid request: {_problems(error)}") from None
+
+
+async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
+    """Return the verb and body that report the outcome."""
+    op = Operation(
+        call["operation_id"],
+        call["key"],
+        call["attempt"],
+        call["tenant_id"],
+        call["task_id"],
+        call["run_id"],
+        call.get("traceparent"),
+    )
+
+    def enter() -> Any:
+        arguments = _arguments(tool, call["request"])
+        if time.time() * 1000 >= call["start_before_ms"]:
+            raise errors.NotSent("the call reached the function after its deadline")
+        return tool.function(op, **arguments)
+
+    try:
+        result = await (enter() if inspect.iscoroutinefunction(tool.function) else _loop.invoke(enter))
+        return "succeeded", plain(f"the result of {tool.name}", result)
+    except errors.Rejected as error:
+        return "rejected_again" if error.replayed else "rejected", errors.describe(error)
+    except errors.NotSent as error:
+        return "not_sent", {"detail": errors.describe(error)["detail"], "retry_after_ms": error.retry_after_ms}
+    except BaseException as error:
+        log.warning("tool %s raised an exception, so the outcome of %s is unknown", tool.name, op.id, exc_info=error)
+        return "unknown", {"detail": errors.describe(error)["detail"]}
+
+
+class Worker:
+    def __init__(self, app: App, send: Callable[[int, str, Any], None]) -> None:
+        self._app = app
+        self._send = send
+        self._active: dict[int, Run] = {}
+        self._parked: OrderedDict[str, tuple[Run, float]] = OrderedDict()
+        self._tools: set[asyncio.Task[None]] = set()
+
+    def hello(self) -> None:
+        tasks = {name: task.options for name, task in sorted(self._app.tasks.items())}
+        tools = {name: tool.options for name, tool in sorted(self._app.tools.items())}
+        self._send(0, "hello", {"protocol": PROTOCOL, "tasks": tasks, "tools": tools})
+
+    def receive(self, call_id: int, verb: str, body: Object) -> None:
+        if verb == "start":
+            self._start(call_id, body["context"])
+        elif verb == "saved" and call_id in self._active:
+            self._active[call_id].saved(body.get("drain", False))
+        elif verb == "stop" and call_id in self._active:
+            self._active.pop(call_id).close()
+        elif verb == "invoke":
+            task = asyncio.create_task(self._invoke(call_id, body))
+            self._tools.add(task)
+            task.add_done_callback(self._tools.remove)
+        elif verb == "ping":
+            self._send(0, "pong", {})
+            self._evict()
+
+    def close(self) -> None:
+        for run in [*self._active.values(), *(run for run, _ in self._parked.values())]:
+            run.close()
+
+    async def _invoke(self, call_id: int, call: Object) -> None:
+        self._send(call_id, *await run_tool(self._app.tools[call["tool"]], call))
+
+    def _start(self, call_id: int, context: Object) -> None:
+        run, _ = self._parked.pop(context["run_id"], (None, 0))
+        if run and not (context.get("since_epoch") in (None, run.context["epoch"]) and run.journal.catch_up(context)):
+            run.close()
+            run = None
+        if run is None and "since_epoch" in context:
+            self._send(call_id, "decide", {"decision": "reload"})
+            return
+        run = self._active[call_id] = run or Run(
+            context, functools.partial(run_task, self._app.tasks[context["handler"]])
+        )
+        run.resume(context, functools.partial(self._reply, call_id))
+
+    def _reply(self, call_id: int, verb: str, body: Object) -> None:
+        self._send(call_id, verb, body)
+        if verb == "decide" and not (run := self._active.pop(call_id)).closed:
+            if replaced := self._parked.pop(run.context["run_id"], None):
+                replaced[0].close()
+            self._parked[run.context["run_id"]] = run, time.monotonic()
+            self._evict()
+
+    def _evict(self) -> None:
+        while self._parked:
+            run, since = next(iter(self._parked.values()))
+            if len(self._parked) <= _KEPT_RUNS and time.monotonic() - since < _KEPT_SECONDS:
+                return
+            self._parked.popitem(last=False)
+            run.close()
+
+
+async def serve(app: App) -> None:
+    """Serve the pod until it closes the input pipe."""
+    loop = asyncio.get_running_loop()
+    reader = asyncio.StreamReader(_MAX_LINE_BYTES)
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), os.fdopen(INPUT_FD, "rb", 0))
+    output, _ = await loop.connect_write_pipe(asyncio.Protocol, os.fdopen(OUTPUT_FD, "wb", 0))
+    lines: list[str] = []
+
+    def flush() -> None:
+        output.write("".join(lines).encode())
+        lines.clear()
+
+    def send(call_id: int, verb: str, body: Any) -> None:
+        if not lines:
+            loop.call_soon(flush)
+        lines.append(f"{call_id} {verb} {dumps(body)}\n")
+
+    worker = Worker(app, send)
+    worker.hello()
+    try:
+        while (line := await reader.readline()).endswith(b"\n"):
+            call_id, verb, body = line.split(b" ", 2)
+            worker.receive(int(call_id), verb.decode(), json.loads(body))
+    finally:
+        worker.close()

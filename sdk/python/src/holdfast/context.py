@@ -1,0 +1,311 @@
+"""The first argument of a task function."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import inspect
+import uuid
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
+
+from . import _loop
+from ._replay import Action, Handle, Retry, Run
+from ._values import Duration, epoch_ms, identifier, milliseconds, plain, plain_object
+from .errors import Fail
+
+if TYPE_CHECKING:
+    from .app import Task, Tool
+
+T = TypeVar("T")
+U = TypeVar("U")
+V = TypeVar("V")
+P = ParamSpec("P")
+Args = TypeVarTuple("Args")
+_DEFAULT_RETRY = Retry()
+
+
+class ChildOptions(TypedDict, total=False):
+    priority: int
+    max_attempts: int
+    concurrency_key: str
+
+
+class _Common:
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self.tenant_id: str = run.context["tenant_id"]
+        self.task_id: str = run.context["task_id"]
+        self.run_id: str = run.context["run_id"]
+        """Changes when the task is retried, so keep it out of tool requests."""
+        self.traceparent: str | None = run.context.get("traceparent")
+
+    @property
+    def replaying(self) -> bool:
+        """True while recorded work is being replayed. Use it only to suppress repeated log lines."""
+        return self._run.journal.replaying
+
+    @property
+    def stopped(self) -> bool:
+        """True once this execution was cancelled, timed out or moved. Long synchronous steps should poll it."""
+        return self._run.closed
+
+
+class Context(_Common):
+    """Durable operations for `async def` tasks. Each starts when it is called, not when it is awaited."""
+
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[[*Args], Awaitable[T]],
+        *args: *Args,
+        retry: Retry = ...,
+        timeout: Duration | None = ...,
+    ) -> Handle[T]: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[[*Args], T],
+        *args: *Args,
+        retry: Retry = ...,
+        timeout: Duration | None = ...,
+    ) -> Handle[T]: ...
+    def step(
+        self,
+        name: str,
+        function: Callable[[*Args], Any],
+        *args: *Args,
+        retry: Retry = _DEFAULT_RETRY,
+        timeout: Duration | None = None,
+    ) -> Handle[Any]:
+        """Run a function and record its result. It can run again if a crash comes before the record. Raises StepFailed."""
+        if not isinstance(name, str) or not callable(function):
+            raise TypeError('a step takes a name and a function, as in ctx.step("load", load, user_id)')
+        seconds = None if timeout is None else milliseconds(timeout) / 1000
+        action = self._run.create("step", name)
+        action.function = function
+        return self._run.add_step(action, lambda: asyncio.wait_for(_loop.invoke(function, *args), seconds), retry)
+
+    @overload
+    def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Handle[T]: ...
+    @overload
+    def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Handle[Any]: ...
+    def call(self, name: str, tool: Tool[..., Any] | str, /, *args: Any, **kwargs: Any) -> Handle[Any]:
+        """Cause a side effect through the ledger. Waits while the outcome is unknown. Raises CallFailed.
+
+        `tool` is an @app.tool function or the name of a configured tool. `name` must be unique within the run.
+        """
+        if isinstance(tool, str):
+            if len(args) + bool(kwargs) > 1:
+                raise TypeError("pass the request either as one argument or as keyword arguments")
+            target, request, function = tool, args[0] if args else kwargs, None
+        elif hasattr(tool, "request"):
+            target, request, function = tool.name, tool.request(*args, **kwargs), tool.function
+        else:
+            raise TypeError(
+                f'call "{name}" needs a function decorated with @app.tool, or the name of a configured tool'
+            )
+        request = plain(f'the request of "{name}"', request)
+        action = self._run.create("call", identifier("call name", name))
+        action.function = function
+        return self._run.add_call(action, {"tool": target, "request": request})
+
+    @overload
+    def child(self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]) -> Handle[T]: ...
+    @overload
+    def child(self, name: str, task: str, input: object = ..., **options: Unpack[ChildOptions]) -> Handle[Any]: ...
+    def child(
+        self, name: str, task: Task[Any, Any] | str, input: object = None, **options: Unpack[ChildOptions]
+    ) -> Handle[Any]:
+        """Run another task exactly once. It is cancelled if this run fails or is cancelled. Raises ChildFailed."""
+        return self._child(name, task, input, **options)
+
+    def spawn(
+        self, name: str, task: Task[U, Any] | str, input: U | None = None, **options: Unpack[ChildOptions]
+    ) -> Handle[None]:
+        """Start a task that outlives this run. The handle completes once the task exists."""
+        return self._child(name, task, input, detached=True, **options)
+
+    def _child(self, name: str, task: Task[Any, Any] | str, input: object, **options: object) -> Handle[Any]:
+        request = {
+            "handler": task if isinstance(task, str) else task.name,
+            "input": plain_object(f'the input of "{name}"', input),
+        }
+        action = self._run.create("child", identifier("child name", name))
+        action.function = None if isinstance(task, str) else task.function
+        return self._run.add_call(action, request, **options)
+
+    def sleep(self, time: Duration | datetime) -> Handle[None]:
+        """Wait for a duration, or until a time, without occupying a worker."""
+        until = epoch_ms(time) if isinstance(time, datetime) else self._run.now_ms() + milliseconds(time)
+        return self._run.add_wait(self._run.create("sleep", "$sleep"), until)
+
+    def signal(self, name: str, *, timeout: Duration | None = None) -> Handle[Any]:
+        """Wait for the next signal of this name, which may have arrived already, and return its payload. Raises SignalTimeout."""
+        until = None if timeout is None else self._run.now_ms() + milliseconds(timeout)
+        action = self._run.create("signal", "$signal:" + identifier("signal name", name))
+        action.signal = name
+        return self._run.add_wait(action, until)
+
+    def emit(self, type: str, data: object = None) -> None:
+        """Publish an event on the results topic, once."""
+        if identifier("event type", type).lower().startswith(("run.", "operation.", "submission.")):
+            raise ValueError(f'event type "{type}" is reserved')
+        event = {"type": type, "body": plain_object(f'event "{type}"', data)}
+        self._run.start(self._run.create("event", "$event:" + type), events=event)
+
+    def now(self) -> datetime:
+        """Return the database's current time, recorded for replay."""
+        return datetime.fromtimestamp(
+            self._run.start(self._run.create("value", "$now"), self._run.now_ms()) / 1000, UTC
+        )
+
+    def uuid(self) -> str:
+        """Return a random UUID, recorded for replay."""
+        return str(self._run.start(self._run.create("value", "$uuid"), str(uuid.uuid4())))
+
+    def patched(self, change: str) -> bool:
+        """Return False in runs that passed this point before the check was added, otherwise True."""
+        name = "$patch:" + change
+        if name not in self._run.actions:
+            action = self._run.create("value", name)
+            if name in self._run.journal.starts or not self.replaying:
+                action.value = self._run.start(action, True)
+        return bool(self._run.actions[name].value)
+
+    @overload
+    async def all(self, a: Awaitable[T], b: Awaitable[U], /) -> tuple[T, U]: ...
+    @overload
+    async def all(self, a: Awaitable[T], b: Awaitable[U], c: Awaitable[V], /) -> tuple[T, U, V]: ...
+    @overload
+    async def all(self, *work: Awaitable[T]) -> tuple[T, ...]: ...
+    async def all(self, *work: Awaitable[Any]) -> tuple[Any, ...]:
+        """Wait until every handle or coroutine has finished, then return the results or raise the first failure."""
+        failures: list[Exception] = []
+        unhandled: list[Action] = []
+
+        async def settle(branch: Awaitable[Any]) -> Any:
+            try:
+                return await branch
+            except Exception as error:
+                failures.append(error)
+                cause = self._run.cause_of(error)
+                if cause and cause.position == len(self._run.actions):
+                    unhandled.append(cause)
+
+        results = await asyncio.gather(*map(settle, work))
+        for action in unhandled:  # what other branches did meanwhile was no response to the failure
+            action.position = len(self._run.actions)
+        if failures:
+            raise failures[0]
+        return tuple(results)
+
+    async def race(self, **work: Awaitable[Any]) -> tuple[str, Any]:
+        """Return the keyword and result of the first to finish. Losing calls continue; a losing signal wait consumes nothing."""
+
+        async def watch(branch: Awaitable[Any]) -> Any:
+            return await branch
+
+        branches = {key: asyncio.create_task(watch(branch)) for key, branch in work.items()}
+        try:
+            await asyncio.wait(branches.values(), return_when=asyncio.FIRST_COMPLETED)
+            return next((key, branch.result()) for key, branch in branches.items() if branch.done())
+        finally:
+            for branch in branches.values():
+                branch.cancel()
+
+
+class _Starter:
+    def __init__(self, on_loop: Callable[[Callable[[Context], Any]], Any]) -> None:
+        self._on_loop = on_loop
+
+    def __getattr__(self, method: str) -> Callable[..., Any]:
+        # The list keeps the handle from being awaited.
+        return lambda *args, **kwargs: self._on_loop(lambda ctx: [getattr(ctx, method)(*args, **kwargs)])[0]
+
+
+class SyncContext(_Common):
+    """Context for `def` tasks, which run in a thread. The methods are those of Context, but block."""
+
+    def __init__(self, run: Run) -> None:
+        super().__init__(run)
+        self._async = Context(run)
+        self._loop = asyncio.get_running_loop()
+        self.start = cast(Context, _Starter(self._on_loop))
+        """Starts work without blocking: `ctx.all(ctx.start.step(...), ctx.start.call(...))`."""
+
+    def _on_loop(self, operation: Callable[[Context], Any]) -> Any:
+        if _loop.current.get() is not self._run.activity:
+            raise Fail(
+                "ctx cannot be used inside a step or another thread; move this to the task function",
+                reason="invalid_use",
+            )
+
+        async def perform() -> Any:
+            result = operation(self._async)
+            return await result if inspect.isawaitable(result) else result
+
+        try:
+            return asyncio.run_coroutine_threadsafe(perform(), self._loop).result()
+        except concurrent.futures.CancelledError:
+            raise asyncio.CancelledError from None  # `except Exception` must not catch it
+
+    def step(
+        self,
+        name: str,
+        function: Callable[[*Args], T],
+        *args: *Args,
+        retry: Retry = _DEFAULT_RETRY,
+        timeout: Duration | None = None,
+    ) -> T:
+        return cast(T, self._on_loop(lambda ctx: ctx.step(name, function, *args, retry=retry, timeout=timeout)))
+
+    @overload
+    def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    @overload
+    def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Any: ...
+    def call(self, name: str, tool: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return self._on_loop(lambda ctx: ctx.call(name, tool, *args, **kwargs))
+
+    @overload
+    def child(self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]) -> T: ...
+    @overload
+    def child(self, name: str, task: str, input: object = ..., **options: Unpack[ChildOptions]) -> Any: ...
+    def child(self, name: str, task: Any, input: object = None, **options: Unpack[ChildOptions]) -> Any:
+        return self._on_loop(lambda ctx: ctx.child(name, task, input, **options))
+
+    def spawn(
+        self, name: str, task: Task[U, Any] | str, input: U | None = None, **options: Unpack[ChildOptions]
+    ) -> None:
+        self._on_loop(lambda ctx: ctx.spawn(name, task, input, **options))
+
+    def sleep(self, time: Duration | datetime) -> None:
+        self._on_loop(lambda ctx: ctx.sleep(time))
+
+    def signal(self, name: str, *, timeout: Duration | None = None) -> Any:
+        return self._on_loop(lambda ctx: ctx.signal(name, timeout=timeout))
+
+    def emit(self, type: str, data: object = None) -> None:
+        self.start.emit(type, data)
+
+    def now(self) -> datetime:
+        return self.start.now()
+
+    def uuid(self) -> str:
+        return self.start.uuid()
+
+    def patched(self, change: str) -> bool:
+        return self.start.patched(change)
+
+    def wait(self, handle: Handle[T]) -> T:
+        """Return the result of work that was started through `start`."""
+        return cast(T, self._on_loop(lambda _: handle))
+
+    def all(self, *work: Handle[T]) -> tuple[T, ...]:
+        return tuple(self._on_loop(lambda ctx: ctx.all(*work)))
+
+    def race(self, **work: Handle[Any]) -> tuple[str, Any]:
+        return cast(tuple[str, Any], self._on_loop(lambda ctx: ctx.race(**work)))

@@ -1,0 +1,383 @@
+"""Runs tasks in unit tests, without a pod or any service.
+
+The runner replaces the database with a model and uses the real worker code. It replays the function after every wait,
+so code that is not deterministic fails here first.
+"""
+
+import asyncio
+import functools
+import itertools
+import json
+import math
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Generic, TypeVar, cast, overload
+
+from . import _loop, _replay, _worker
+from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_object
+from .app import App, Task, Tool
+from .errors import HoldfastError, TaskFailed
+
+In = TypeVar("In")
+Out = TypeVar("Out")
+_OPEN = ("prepared", "dispatching", "unknown")
+_MAX_SENDS = 10
+
+
+class Blocked(HoldfastError):
+    """The run cannot finish until the test sends a signal or resolves an unknown outcome."""
+
+
+@dataclass
+class Call:
+    """A tool call or child task in the simulated ledger."""
+
+    name: str
+    tool: str
+    request: Any
+    key: str
+    status: str = "prepared"
+    result: Any = None
+    executions: int = 0
+    child: "Run[Any] | None" = None
+
+
+@functools.cache
+def _event_loop() -> asyncio.AbstractEventLoop:
+    # One loop for all tests, because async clients at module level stay bound to the first.
+    loop = _loop.Loop()
+    threading.Thread(target=loop.run_forever, name="holdfast-testing", daemon=True).start()
+    return loop
+
+
+class Run(Generic[Out]):
+    """A task under test. `status` is "running", "succeeded", "failed" or "cancelled"."""
+
+    def __init__(self, runner: "Runner", task: Task[Any, Out], input: object, task_id: str, max_attempts: int) -> None:
+        self.task_id = task_id
+        self.events: list[tuple[str, Object]] = []
+        self._runner, self._task, self._max_attempts = runner, task, max_attempts
+        self._input = plain_object("the input", input)
+        self._journal: list[Object] = []
+        self._signals: list[Object] = []
+        self._adoptable: dict[str, Call] = {}
+        self._begin()
+
+    def _begin(self) -> None:
+        self.status = "running"
+        self.calls: dict[str, Call] = {}
+        self._outcome: Any = None
+        self._run_id = str(uuid.uuid4())
+        self._revision = self._failures = 0
+        self._wake_ms: float = 0
+        self._awaited_calls: list[str] = []
+        self._awaited_signals: list[str] = []
+
+    def result(self) -> Out:
+        """Skip time until the run ends, and return its output. Raises TaskFailed or Blocked."""
+        while self.status == "running":
+            if not self._runner._skip(math.inf):
+                waits = [f'signal "{name}"' for name in self._awaited_signals]
+                waits += [f'"{name}" ({self.calls[name].status})' for name in self._awaited_calls]
+                raise Blocked(f"{self.task_id} waits for {', '.join(waits)}")
+        if self.status != "succeeded":
+            raise TaskFailed(self.task_id, self.status, self._outcome)
+        return cast(Out, convert_result(self._task.function, self._outcome))
+
+    def signal(self, name: str, payload: object = None) -> None:
+        self._signals.append(
+            {
+                "signal_id": str(uuid.uuid4()),
+                "name": name,
+                "payload": plain("the payload", payload),
+                "at": self._runner.now.isoformat(),
+            }
+        )
+        self._runner._settle()
+
+    def resolve(self, name: str, result: object = None, *, succeeded: bool = True) -> None:
+        """Decide an unknown outcome, as an operator would."""
+        call = self.calls[name]
+        if call.status != "unknown":
+            raise ValueError(f'call "{name}" is {call.status}, not unknown')
+        call.status, call.result = "succeeded" if succeeded else "failed_final", plain("the result", result)
+        if succeeded and self.status == "cancelled":
+            self._compensate(call)
+        self._runner._settle()
+
+    def cancel(self) -> None:
+        self._end("cancelled", {"reason": "cancelled"})
+        self._runner._settle()
+
+    def retry(self) -> None:
+        """Continue from the recorded steps, like `holdfast retry`."""
+        if self.status == "running" or any(call.status == "unknown" for call in self.calls.values()):
+            raise ValueError("only a run that has ended without unknown outcomes can be retried")
+        self._adoptable = {
+            n: c
+            for n, c in (self._adoptable | self.calls).items()
+            if c.status == "succeeded" and f"{n}.compensate" not in self.calls
+        }
+        self._begin()
+        self._runner._settle()
+
+    def _end(self, status: str, outcome: Any) -> None:
+        if self.status != "running":
+            return
+        self.status, self._outcome, self._signals = status, outcome, []
+        for call in self.calls.values():
+            if call.status == "prepared":
+                call.status = "cancelled"
+            elif call.child and call.status in _OPEN and status != "succeeded":
+                call.child._end("cancelled", {"reason": "cancelled"})
+
+    def _compensate(self, call: Call) -> None:
+        tool, name = self._runner._app.tools.get(call.tool), f"{call.name}.compensate"
+        if tool and tool.options.get("on_cancel") == "compensate" and name not in self.calls:
+            request = {part: getattr(call, part) for part in json.loads(tool.options["compensate_request"])}
+            self._register({"id": name, "tool": tool.options["compensate_tool"], "request": request})
+
+    def _register(self, intent: Object) -> None:
+        name = intent["id"]
+        call = Call(
+            name,
+            intent.get("tool", "holdfast.task"),
+            intent.get("request", intent.get("input")),
+            f"default/{self._run_id}/{name}/1",
+        )
+        self.calls[name] = self._adoptable.get(name, call)
+        if "handler" in intent and name not in self._adoptable:
+            call.child = self._runner._create(
+                intent["handler"], call.request, f"{self.task_id}:{name}", intent.get("max_attempts", 3)
+            )
+            call.status = "succeeded" if intent.get("detached") else "dispatching"
+
+    def _apply(self, decision: Object) -> None:
+        self._revision += 1
+        self._journal.append(
+            {"run_id": self._run_id, "revision": self._revision, "entries": decision.get("journal", [])}
+        )
+        self.events += [(event["type"], event["body"]) for event in decision.get("events", ())]
+        self._signals = [s for s in self._signals if s["signal_id"] not in decision.get("consume", ())]
+        for intent in decision.get("intents", ()):
+            self._register(intent)
+        self._wake_ms, self._awaited_calls, self._awaited_signals = 0, [], decision.get("signals", [])
+        if decision["decision"] == "succeed":
+            self._end("succeeded", decision["output"])
+        elif decision["decision"] == "fail":
+            self._failures += 1
+            self._wake_ms = self._runner._now_ms + decision.get("retry_after_ms", 0)
+            if "retry_after_ms" not in decision or self._failures >= self._max_attempts:
+                self._end("failed", decision["failure"])
+        elif decision.get("wait") == "any":
+            self._failures = 0
+            self._wake_ms = self._runner._now_ms + decision.get("ms", math.inf)
+            self._awaited_calls = [o.split("/")[2] for o in decision["operations"]] + [
+                i["id"] for i in decision.get("intents", ())
+            ]
+
+    def _is_due(self) -> bool:
+        return self.status == "running" and (
+            self._wake_ms <= self._runner._now_ms
+            or any(self.calls[name].status not in _OPEN for name in self._awaited_calls)
+            or any(signal["name"] in self._awaited_signals for signal in self._signals)
+        )
+
+    async def _execute(self) -> None:
+        context = json.loads(
+            dumps(
+                {
+                    "tenant_id": "default",
+                    "task_id": self.task_id,
+                    "run_id": self._run_id,
+                    "revision": self._revision,
+                    "failures": self._failures,
+                    "now": self._runner.now,
+                    "input": self._input,
+                    "journal": self._journal,
+                    "signals": self._signals,
+                    "operations": [
+                        {"step_id": c.name, "status": c.status, "result": c.result, "unsent": False}
+                        for c in self.calls.values()
+                    ],
+                }
+            )
+        )
+        messages: asyncio.Queue[tuple[str, Object]] = asyncio.Queue()
+        run = _Execution(context, functools.partial(_worker.run_task, self._task))
+        run.resume(context, lambda verb, body: messages.put_nowait((verb, json.loads(dumps(body)))))
+        try:
+            while True:
+                verb, decision = await messages.get()
+                if self._runner._crashes():
+                    return
+                self._runner._now_ms = run.now_ms()
+                self._apply(decision)
+                if verb == "decide" or self._runner._crashes():
+                    return
+                run.saved(drain=False)
+        finally:
+            run.close()
+
+    async def _progress(self) -> bool:
+        """Do what is possible without time passing. Return whether there was anything."""
+        before = [call.status for call in self.calls.values()]
+        for call in list(self.calls.values()):
+            if call.status == "prepared":
+                await self._runner._dispatch(self, call)
+            elif call.child and call.status in _OPEN and call.child.status != "running":
+                call.status, call.result = (
+                    "succeeded" if call.child.status == "succeeded" else "failed_final",
+                    call.child._outcome,
+                )
+        if self._is_due():
+            await self._execute()
+            return True
+        return before != [call.status for call in self.calls.values()]
+
+
+class _Execution(_replay.Run):
+    """Its clock stands still, except that a timer which expires during a step moves it."""
+
+    _expired_ms = 0
+
+    def now_ms(self) -> int:
+        return max(self._context_ms, self._expired_ms)
+
+    def _on_timer(self, until: int) -> None:
+        self._expired_ms = until
+        super()._on_timer(until)
+
+
+class Runner:
+    """Executes an app's tasks. Every method returns once all runs have ended or are waiting.
+
+    `tools` replaces tool functions by name and supplies configured tools: each is `function(op, **request)`.
+    `crash_at` simulates one crash; see each_crash().
+    """
+
+    def __init__(
+        self, app: App, *, tools: Mapping[str, Callable[..., Any]] | None = None, crash_at: int | None = None
+    ) -> None:
+        self.crashed = False
+        self._app, self._crash_at, self._points = app, crash_at, itertools.count()
+        self._tools = dict(app.tools)
+        for name, function in (tools or {}).items():
+            self._tools[name] = Tool(name, function, app.tools[name].options if name in app.tools else {})
+        self._now_ms = int(time.time() * 1000)
+        self._runs: list[Run[Any]] = []
+        self._unknown: dict[str, bool] = {}
+
+    @property
+    def now(self) -> datetime:
+        return datetime.fromtimestamp(self._now_ms / 1000, UTC)
+
+    @overload
+    def start(
+        self, task: Task[In, Out], input: In = ..., *, task_id: str | None = ..., max_attempts: int = ...
+    ) -> Run[Out]: ...
+    @overload
+    def start(
+        self, task: str, input: object = ..., *, task_id: str | None = ..., max_attempts: int = ...
+    ) -> Run[Any]: ...
+    def start(
+        self, task: Task[Any, Any] | str, input: object = None, *, task_id: str | None = None, max_attempts: int = 3
+    ) -> Run[Any]:
+        run = self._create(
+            task if isinstance(task, str) else task.name, input, task_id or f"task-{len(self._runs) + 1}", max_attempts
+        )
+        self._settle()
+        return run
+
+    def advance(self, duration: Duration) -> None:
+        """Let time pass."""
+        end = self._now_ms + milliseconds(duration)
+        while self._skip(end + 1):
+            pass
+        self._now_ms = max(self._now_ms, end)
+
+    def inject_unknown(self, name: str, *, executed: bool = True) -> None:
+        """Lose the response of the next call with this name, or with `executed=False` its request."""
+        self._unknown[name] = executed
+
+    def _create(self, name: str, input: object, task_id: str, max_attempts: int) -> Run[Any]:
+        if name not in self._app.tasks:
+            raise LookupError(f'the app has no task "{name}"')
+        self._runs.append(Run(self, self._app.tasks[name], input, task_id, max_attempts))
+        return self._runs[-1]
+
+    def _crashes(self) -> bool:
+        crashes = next(self._points) == self._crash_at
+        self.crashed |= crashes
+        return crashes
+
+    def _skip(self, before_ms: float) -> bool:
+        wake_ms = min((run._wake_ms for run in self._runs if run.status == "running"), default=math.inf)
+        if wake_ms >= before_ms:
+            return False
+        self._now_ms = max(self._now_ms, int(wake_ms))
+        self._settle()
+        return True
+
+    def _settle(self) -> None:
+        async def settle() -> None:
+            while sum([await run._progress() for run in self._runs]):
+                pass
+
+        asyncio.run_coroutine_threadsafe(settle(), _event_loop()).result()
+
+    async def _dispatch(self, run: Run[Any], call: Call) -> None:
+        if call.tool not in self._tools:
+            raise LookupError(f'the app has no tool "{call.tool}"; pass Runner(app, tools={{"{call.tool}": function}})')
+        tool = self._tools[call.tool]
+        capability = tool.options.get("capability")
+        repeatable = capability in ("idempotency_key", "safe_to_repeat")
+        identity = {
+            "operation_id": call.key,
+            "key": call.key,
+            "tenant_id": "default",
+            "task_id": run.task_id,
+            "run_id": run._run_id,
+        }
+        call.status, in_doubt = "unknown", False
+        for attempt in range(1, _MAX_SENDS + 1):
+            executed, verb, body = self._unknown.pop(call.name, None), "unknown", None
+            if executed is not False:
+                call.executions += 1
+                verb, body = await _worker.run_tool(
+                    tool,
+                    {
+                        **identity,
+                        "request": plain("the request", call.request),
+                        "attempt": attempt,
+                        "start_before_ms": math.inf,
+                    },
+                )
+            if executed or verb == "unknown" or (repeatable and self._crashes()):
+                in_doubt = capability != "safe_to_repeat"
+                if not repeatable:
+                    return
+            elif verb != "not_sent":
+                if (
+                    verb == "succeeded"
+                    or not in_doubt
+                    or (verb == "rejected_again" and tool.options.get("replays_errors"))
+                ):
+                    call.status, call.result = "succeeded" if verb == "succeeded" else "failed_final", body
+                return
+
+
+def each_crash(app: App, *, tools: Mapping[str, Callable[..., Any]] | None = None) -> Iterator[Runner]:
+    """Yield a runner for each point at which the loop's body can crash, and last one that does not crash.
+
+    The points are before and after each commit, and after each execution of a tool that may be resent.
+    """
+    for point in itertools.count():
+        runner = Runner(app, tools=tools, crash_at=point)
+        yield runner
+        if not runner.crashed:
+            return
