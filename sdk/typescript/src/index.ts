@@ -1,0 +1,21 @@
+export { App } from "./app.js";
+export type { Operation, Schema, Task, TaskOptions, Tool, ToolOptions } from "./app.js";
+export { Client } from "./client.js";
+export type { ClientOptions, Submission, SubmitOptions } from "./client.js";
+export type { ChildOptions, Context, StepOptions } from "./context.js";
+export {
+  ActionFailed,
+  CallFailed,
+  ChildFailed,
+  Fail,
+  HoldfastError,
+  NotSent,
+  Rejected,
+  RetryAfter,
+  SignalTimeout,
+  StepFailed,
+  TaskFailed,
+} from "./errors.js";
+export type { ResultEvent } from "./events.js";
+export type { Handle, Retry } from "./replay.js";
+export type { Duration } from "./values.js";

@@ -1,0 +1,369 @@
+// Runs tasks in unit tests, without a pod or any service. The runner replaces the database with a model and uses the
+// real worker code. It replays the function after every wait, so code that is not deterministic fails here first.
+import { randomUUID } from "node:crypto";
+import type { App, Task, Tool } from "./app.js";
+import { HoldfastError, TaskFailed } from "./errors.js";
+import type { Decision, Intent, JournalRow, Signal, StepContext } from "./protocol.js";
+import { Run } from "./replay.js";
+import { type Duration, milliseconds, plain, plainObject } from "./values.js";
+import { runTask, runTool } from "./worker.js";
+
+const MAX_SENDS = 10;
+
+/** The run cannot finish until the test sends a signal or resolves an unknown outcome. */
+export class Blocked extends HoldfastError {}
+
+/** A tool call or child task in the simulated ledger. */
+export interface Call {
+  name: string;
+  tool: string;
+  request: unknown;
+  key: string;
+  status: "prepared" | "dispatching" | "unknown" | "succeeded" | "failed_final" | "cancelled";
+  result?: unknown;
+  executions: number;
+  child?: TestRun;
+}
+
+export interface RunnerOptions {
+  /** Replaces tool functions by name, and supplies configured tools. */
+  tools?: Record<string, Tool["run"]>;
+  /** Simulates one crash; see eachCrash(). */
+  crashAt?: number;
+}
+
+const isOpen = (call: Call) => ["prepared", "dispatching", "unknown"].includes(call.status);
+
+/** Its clock stands still, except that a timer which expires during a step moves it. */
+class Execution extends Run {
+  private expiredMs = 0;
+
+  override nowMs(): number {
+    return Math.max(this.contextMs, this.expiredMs);
+  }
+
+  protected override onTimer(until: number): void {
+    this.expiredMs = until;
+    super.onTimer(until);
+  }
+}
+
+/** A task under test. */
+export class TestRun<Out = unknown> {
+  status: "running" | "succeeded" | "failed" | "cancelled" = "running";
+  readonly events: [type: string, data: unknown][] = [];
+  readonly calls = new Map<string, Call>();
+  runId: string = randomUUID();
+  /** @internal */
+  wakeMs = 0;
+  private outcome: unknown;
+  private failures = 0;
+  private readonly journal: JournalRow[] = [];
+  private signals: Signal[] = [];
+  private readonly adoptable = new Map<string, Call>();
+  private awaitedCalls: Call[] = [];
+  private awaitedSignals: string[] = [];
+
+  constructor(
+    private readonly runner: Runner,
+    private readonly task: Task,
+    private readonly input: unknown,
+    readonly taskId: string,
+    private readonly maxAttempts: number,
+  ) {}
+
+  /** Skips time until the run ends, and returns its output. Throws TaskFailed or Blocked. */
+  async result(): Promise<Out> {
+    while (this.status === "running") {
+      if (await this.runner.skip(Infinity)) continue;
+      const waits = [
+        ...this.awaitedSignals.map((name) => `signal "${name}"`),
+        ...this.awaitedCalls.map((call) => `"${call.name}" (${call.status})`),
+      ];
+      throw new Blocked(`${this.taskId} waits for ${waits.join(", ")}`);
+    }
+    if (this.status !== "succeeded") throw new TaskFailed(this.taskId, this.status, this.outcome);
+    return this.outcome as Out;
+  }
+
+  async signal(name: string, payload?: unknown): Promise<void> {
+    this.signals.push({
+      signal_id: randomUUID(),
+      name,
+      payload: plain("the payload", payload),
+      at: this.runner.now.toISOString(),
+    });
+    await this.runner.settle();
+  }
+
+  /** Decides an unknown outcome, as an operator would. */
+  async resolve(name: string, result?: unknown, { succeeded = true } = {}): Promise<void> {
+    const call = this.calls.get(name);
+    if (call?.status !== "unknown") throw new RangeError(`call "${name}" is ${call?.status}, not unknown`);
+    call.status = succeeded ? "succeeded" : "failed_final";
+    call.result = plain("the result", result);
+    if (succeeded && this.status === "cancelled") this.compensate(call);
+    await this.runner.settle();
+  }
+
+  async cancel(): Promise<void> {
+    this.end("cancelled", { reason: "cancelled" });
+    await this.runner.settle();
+  }
+
+  /** Continues from the recorded steps, like `holdfast retry`. */
+  async retry(): Promise<void> {
+    if (this.status === "running" || [...this.calls.values()].some(isOpen))
+      throw new RangeError("only a run that has ended without unknown outcomes can be retried");
+    for (const [name, call] of this.calls) {
+      if (call.status === "succeeded" && !this.calls.has(`${name}.compensate`)) this.adoptable.set(name, call);
+      else this.adoptable.delete(name);
+    }
+    this.calls.clear();
+    this.status = "running";
+    this.runId = randomUUID();
+    this.failures = this.wakeMs = 0;
+    await this.runner.settle();
+  }
+
+  private end(status: TestRun["status"], outcome: unknown): void {
+    if (this.status !== "running") return;
+    this.status = status;
+    this.outcome = outcome;
+    this.signals = [];
+    for (const call of this.calls.values()) {
+      if (call.status === "prepared") call.status = "cancelled";
+      else if (isOpen(call) && status !== "succeeded") call.child?.end("cancelled", { reason: "cancelled" });
+    }
+  }
+
+  private compensate({ name, tool, request, result }: Call): void {
+    const options = this.runner.app.tools.get(tool)?.options;
+    const id = `${name}.compensate`;
+    if (options?.on_cancel === "compensate" && !this.calls.has(id))
+      this.register({ id, tool: String(options.compensate_tool), request: { request, result } });
+  }
+
+  private register(intent: Intent): Call {
+    const name = intent.id;
+    const call = this.adoptable.get(name) ?? {
+      name,
+      tool: intent.tool ?? "holdfast.task",
+      request: intent.input ?? intent.request,
+      key: `default/${this.runId}/${name}/1`,
+      status: "prepared",
+      executions: 0,
+    };
+    this.calls.set(name, call);
+    if (intent.handler && !call.child) {
+      call.child = this.runner.create(intent.handler, intent.input, `${this.taskId}:${name}`, intent.max_attempts);
+      call.status = intent.detached ? "succeeded" : "dispatching";
+    }
+    return call;
+  }
+
+  private apply(decision: Decision): void {
+    this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
+    for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
+    this.signals = this.signals.filter((signal) => !decision.consume?.includes(signal.signal_id));
+    this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
+    this.awaitedCalls.push(...(decision.operations ?? []).map((id) => this.calls.get(id.split("/")[2]!)!));
+    this.awaitedSignals = decision.signals ?? [];
+    this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? 0);
+    if (decision.decision === "succeed") {
+      this.end("succeeded", decision.output);
+    } else if (decision.decision === "fail") {
+      if (++this.failures >= this.maxAttempts || decision.retry_after_ms === undefined)
+        this.end("failed", decision.failure);
+    } else if (decision.wait === "any") {
+      this.failures = 0;
+      this.wakeMs += decision.ms ?? Infinity;
+    }
+  }
+
+  private async execute(): Promise<void> {
+    const context: StepContext = structuredClone({
+      tenant_id: "default",
+      task_id: this.taskId,
+      run_id: this.runId,
+      handler: this.task.name,
+      epoch: 0,
+      revision: this.journal.length,
+      failures: this.failures,
+      now: this.runner.now.toISOString(),
+      input: this.input,
+      journal: this.journal,
+      signals: this.signals,
+      operations: [...this.calls.values()].map(({ name, status, result = null }) => ({
+        step_id: name,
+        status,
+        result,
+        unsent: false,
+      })),
+    });
+    const run = new Execution(context, (started) => runTask(this.task, started));
+    let receive: (message: [string, Decision]) => void;
+    run.resume(context, (verb, decision) => receive([verb, JSON.parse(JSON.stringify(decision))]));
+    try {
+      for (;;) {
+        const [verb, decision] = await new Promise<[string, Decision]>((resolve) => (receive = resolve));
+        if (this.runner.crashes()) return;
+        this.runner.nowMs = run.nowMs();
+        this.apply(decision);
+        if (verb === "decide" || this.runner.crashes()) return;
+        run.saved(false);
+      }
+    } finally {
+      run.close();
+    }
+  }
+
+  /** @internal Does what is possible without time passing. Returns whether there was anything. */
+  async progress(): Promise<boolean> {
+    for (const call of this.calls.values()) {
+      if (call.status === "prepared") await this.runner.dispatch(this, call);
+      if (call.child && isOpen(call) && call.child.status !== "running") {
+        call.status = call.child.status === "succeeded" ? "succeeded" : "failed_final";
+        call.result = call.child.outcome;
+      }
+    }
+    const due =
+      this.wakeMs <= this.runner.nowMs ||
+      !this.awaitedCalls.every(isOpen) ||
+      this.signals.some((signal) => this.awaitedSignals.includes(signal.name));
+    if (this.status !== "running" || !due) return false;
+    await this.execute();
+    return true;
+  }
+}
+
+/** Executes an app's tasks. Every method resolves once all runs have ended or are waiting. */
+export class Runner {
+  crashed = false;
+  /** @internal */
+  nowMs = Date.now();
+  private points = 0;
+  private settled: Promise<void> = Promise.resolve();
+  private readonly runs: TestRun[] = [];
+  private readonly unknown = new Map<string, boolean>();
+
+  constructor(
+    readonly app: App,
+    private readonly options: RunnerOptions = {},
+  ) {}
+
+  get now(): Date {
+    return new Date(this.nowMs);
+  }
+
+  async start<In, Out>(
+    task: Task<In, Out> | string,
+    input?: NoInfer<In>,
+    options: { taskId?: string; maxAttempts?: number } = {},
+  ): Promise<TestRun<Out>> {
+    const run = this.create<Out>(
+      typeof task === "string" ? task : task.name,
+      input,
+      options.taskId,
+      options.maxAttempts,
+    );
+    await this.settle();
+    return run;
+  }
+
+  /** Lets time pass. */
+  async advance(duration: Duration): Promise<void> {
+    const end = this.nowMs + milliseconds(duration);
+    while (await this.skip(end + 1));
+    this.nowMs = Math.max(this.nowMs, end);
+  }
+
+  /** Loses the response of the next call with this name, or with `executed: false` its request. */
+  injectUnknown(name: string, { executed = true } = {}): void {
+    this.unknown.set(name, executed);
+  }
+
+  /** @internal */
+  create<Out>(name: string, input: unknown, taskId = `task-${this.runs.length + 1}`, maxAttempts = 3): TestRun<Out> {
+    const task = this.app.tasks.get(name);
+    if (!task) throw new RangeError(`the app has no task "${name}"`);
+    const run = new TestRun<Out>(this, task, plainObject("the input", input), taskId, maxAttempts);
+    this.runs.push(run);
+    return run;
+  }
+
+  /** @internal */
+  crashes(): boolean {
+    const crashes = this.points++ === this.options.crashAt;
+    this.crashed ||= crashes;
+    return crashes;
+  }
+
+  /** @internal */
+  async skip(beforeMs: number): Promise<boolean> {
+    const wakeMs = Math.min(...this.runs.filter((run) => run.status === "running").map((run) => run.wakeMs));
+    if (wakeMs >= beforeMs) return false;
+    this.nowMs = Math.max(this.nowMs, wakeMs);
+    await this.settle();
+    return true;
+  }
+
+  /** @internal Concurrent callers take turns, so that no run executes twice at once. */
+  settle(): Promise<void> {
+    return (this.settled = this.settled.then(async () => {
+      for (let progressed = true; progressed;) {
+        progressed = false;
+        for (const run of this.runs) progressed = (await run.progress()) || progressed;
+      }
+    }));
+  }
+
+  /** @internal */
+  async dispatch(owner: TestRun, call: Call): Promise<void> {
+    const declared = this.app.tools.get(call.tool);
+    const run = this.options.tools?.[call.tool] ?? declared?.run;
+    if (!run) throw new RangeError(`the app has no tool "${call.tool}"; supply it in the runner's "tools" option`);
+    const options = declared?.options ?? {};
+    const repeatable = options.capability === "idempotency_key" || options.capability === "safe_to_repeat";
+    const identity = {
+      tool: call.tool,
+      operation_id: call.key,
+      key: call.key,
+      tenant_id: "default",
+      task_id: owner.taskId,
+      run_id: owner.runId,
+    };
+    let inDoubt = false;
+    call.status = "unknown";
+    for (let attempt = 1; attempt <= MAX_SENDS; attempt++) {
+      const executed = this.unknown.get(call.name);
+      this.unknown.delete(call.name);
+      if (executed !== false) call.executions++;
+      const invocation = { ...identity, request: structuredClone(call.request), attempt, start_before_ms: Infinity };
+      const [verb, body] =
+        executed === false ? ["unknown"] : await runTool({ name: call.tool, options, run }, invocation);
+      if (executed || verb === "unknown" || (repeatable && this.crashes())) {
+        inDoubt = options.capability !== "safe_to_repeat";
+        if (!repeatable) return;
+      } else if (verb !== "not_sent") {
+        if (verb === "succeeded" || !inDoubt || (verb === "rejected_again" && options.replays_errors)) {
+          call.status = verb === "succeeded" ? "succeeded" : "failed_final";
+          call.result = body;
+        }
+        return;
+      }
+    }
+  }
+}
+
+/**
+ * Yields a runner for each point at which the loop's body can crash, and last one that does not crash.
+ * The points are before and after each commit, and after each execution of a tool that may be resent.
+ */
+export function* eachCrash(app: App, options: Omit<RunnerOptions, "crashAt"> = {}): Generator<Runner> {
+  for (let crashAt = 0; ; crashAt++) {
+    const runner = new Runner(app, { ...options, crashAt });
+    yield runner;
+    if (!runner.crashed) return;
+  }
+}

@@ -1,0 +1,77 @@
+// Conversion and validation of names, durations and payloads.
+
+/** Milliseconds, or text such as "250ms", "1h30m" or "14d". */
+export type Duration = string | number;
+
+export const MAX_PAYLOAD_BYTES = 800_000;
+export const MAX_TIMER_MS = 2 ** 31 - 1;
+const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
+
+export function milliseconds(duration: Duration): number {
+  if (typeof duration === "number" && Number.isFinite(duration)) return Math.max(0, Math.round(duration));
+  if (typeof duration !== "string" || !duration || duration.replace(DURATION_PART, "")) {
+    throw new RangeError(`invalid duration "${duration}"; use a form such as "250ms", "1h30m" or "14d"`);
+  }
+  let total = 0;
+  for (const [, n, unit] of duration.matchAll(DURATION_PART))
+    total += Number(n) * UNIT_MS[unit as keyof typeof UNIT_MS];
+  return Math.round(total);
+}
+
+export function optionalMs(duration: Duration | undefined): number | undefined {
+  return duration === undefined ? undefined : milliseconds(duration);
+}
+
+export function identifier(what: string, name: string): string {
+  if (typeof name === "string" && /^[\w.:-]{1,64}$/.test(name)) return name;
+  throw new RangeError(`${what} "${name}" must be 1 to 64 characters of A-Z a-z 0-9 _ . : -`);
+}
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** JSON.stringify would silently turn these into {} or null. */
+function refuseLossy(_key: string, value: unknown): unknown {
+  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`it contains ${value}`);
+  if (value instanceof Map || value instanceof Set) throw new TypeError("it contains a Map or Set");
+  if (isObject(value) && typeof value.then === "function")
+    throw new TypeError("it contains a promise; is an await missing?");
+  return value;
+}
+
+/** Returns JSON text, or throws an error that names `what`. */
+export function encode(what: string, value: unknown): string {
+  let text: string;
+  try {
+    text = JSON.stringify(value, refuseLossy) ?? "null";
+  } catch (cause) {
+    throw new TypeError(`${what} cannot be stored as JSON: ${(cause as Error).message}`, { cause });
+  }
+  if (Buffer.byteLength(text) <= MAX_PAYLOAD_BYTES) return text;
+  throw new RangeError(`${what} exceeds ${MAX_PAYLOAD_BYTES} bytes; store it elsewhere and pass a reference`);
+}
+
+export function plain(what: string, value: unknown): unknown {
+  return JSON.parse(encode(what, value));
+}
+
+export function plainObject(what: string, value: unknown): Record<string, unknown> {
+  const copy = plain(what, value ?? {});
+  if (isObject(copy)) return copy;
+  throw new TypeError(`${what} must be an object`);
+}
+
+export function sortedJson(value: unknown): string {
+  return JSON.stringify(value, (_key, item) =>
+    isObject(item) ? Object.fromEntries(Object.entries(item).sort(([a], [b]) => (a < b ? -1 : 1))) : item,
+  );
+}
+
+/** Renames camelCase options to the snake_case that holdfast uses. */
+export function snakeCase(options: object): Record<string, unknown> {
+  return Object.fromEntries(
+    Object.entries(options).map(([key, value]) => [key.replace(/[A-Z]/g, "_$&").toLowerCase(), value]),
+  );
+}

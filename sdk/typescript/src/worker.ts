@@ -1,0 +1,130 @@
+// The worker's side of the protocol (docs/WORKER-PROTOCOL.md).
+import { Socket } from "node:net";
+import type { App, Task, Tool } from "./app.js";
+import { Context } from "./context.js";
+import { ActionFailed, describe, Fail, NotSent, Rejected } from "./errors.js";
+import type { Invocation, StepContext } from "./protocol.js";
+import { Run } from "./replay.js";
+import { plain } from "./values.js";
+
+const PROTOCOL = 1;
+const INPUT_FD = 3;
+const OUTPUT_FD = 4;
+const KEPT_RUNS = 1000;
+const KEPT_MS = 600_000;
+
+export function runTask(task: Task, run: Run): unknown {
+  let { input } = run.context;
+  try {
+    if (task.input) input = task.input.parse(input);
+  } catch (error) {
+    throw new Fail(String(error), { reason: "invalid_input" });
+  }
+  return task.run(new Context(run), input as never);
+}
+
+/** Returns the verb and body that report the outcome. */
+export async function runTool(tool: Tool, call: Invocation): Promise<[string, unknown]> {
+  const op = {
+    id: call.operation_id,
+    key: call.key,
+    attempt: call.attempt,
+    tenantId: call.tenant_id,
+    taskId: call.task_id,
+    runId: call.run_id,
+    traceparent: call.traceparent ?? undefined,
+  };
+  try {
+    if (Date.now() >= call.start_before_ms) throw new NotSent("the call reached the function after its deadline");
+    return ["succeeded", plain(`the result of ${tool.name}`, await tool.run(op, call.request as never))];
+  } catch (error) {
+    const failure = describe(error);
+    if (error instanceof Rejected) return [error.replayed ? "rejected_again" : "rejected", failure];
+    if (error instanceof NotSent) return ["not_sent", { detail: failure.detail, retry_after_ms: error.retryAfterMs }];
+    console.warn("tool %s threw an error, so the outcome of %s is unknown:", tool.name, op.id, error);
+    return ["unknown", { detail: failure.detail }];
+  }
+}
+
+class Worker {
+  private readonly active = new Map<string, Run>();
+  private readonly parked = new Map<string, { run: Run; since: number }>();
+
+  constructor(
+    private readonly app: App,
+    private readonly send: (id: string, verb: string, body: unknown) => void,
+  ) {}
+
+  hello(): void {
+    const declare = (items: Map<string, Task | Tool>) =>
+      Object.fromEntries([...items.keys()].sort().map((name) => [name, items.get(name)?.options]));
+    this.send("0", "hello", { protocol: PROTOCOL, tasks: declare(this.app.tasks), tools: declare(this.app.tools) });
+  }
+
+  receive(line: string): void {
+    const [id = "", verb = ""] = line.split(" ", 2);
+    const body = JSON.parse(line.slice(id.length + verb.length + 2));
+    if (verb === "start") {
+      this.start(id, body.context);
+    } else if (verb === "saved") {
+      this.active.get(id)?.saved(body.drain === true);
+    } else if (verb === "stop") {
+      this.active.get(id)?.close();
+      this.active.delete(id);
+    } else if (verb === "invoke") {
+      void runTool(this.app.tools.get(body.tool)!, body).then((report) => this.send(id, ...report));
+    } else if (verb === "ping") {
+      this.send("0", "pong", {});
+      this.evict();
+    }
+  }
+
+  private start(id: string, context: StepContext): void {
+    const kept = this.parked.get(context.run_id)?.run;
+    this.parked.delete(context.run_id);
+    const usable =
+      kept && (context.since_epoch ?? kept.context.epoch) === kept.context.epoch && kept.journal.catchUp(context);
+    if (!usable && context.since_epoch !== undefined) return this.send(id, "decide", { decision: "reload" });
+    const run = usable ? kept : new Run(context, (started) => runTask(this.app.tasks.get(context.handler)!, started));
+    this.active.set(id, run);
+    run.resume(context, (verb, decision) => {
+      this.send(id, verb, decision);
+      if (verb !== "decide") return;
+      this.active.delete(id);
+      if (!run.closed) this.parked.set(context.run_id, { run, since: performance.now() });
+      this.evict();
+    });
+  }
+
+  private evict(): void {
+    for (const [runId, { since }] of this.parked) {
+      if (this.parked.size <= KEPT_RUNS && performance.now() - since < KEPT_MS) return;
+      this.parked.delete(runId);
+    }
+  }
+}
+
+/** Serves the pod, and exits when it closes the input pipe. */
+export function serve(app: App): void {
+  const input = new Socket({ fd: INPUT_FD, readable: true, writable: false }).setEncoding("utf8");
+  const output = new Socket({ fd: OUTPUT_FD, readable: false, writable: true });
+  const lines: string[] = [];
+  const worker = new Worker(app, (id, verb, body) => {
+    if (!lines.length) setImmediate(() => output.write(lines.splice(0).join("")));
+    lines.push(`${id} ${verb} ${JSON.stringify(body)}\n`);
+  });
+  // Not node:readline, which also ends a line at U+2028 inside a JSON string.
+  let partial = "";
+  input.on("data", (chunk: string) => {
+    const parts = chunk.split("\n");
+    parts[0] = partial + parts[0];
+    partial = parts.pop()!;
+    for (const line of parts) worker.receive(line);
+  });
+  input.on("end", () => process.exit());
+  // Node's default would end every run in the process because one branch of one task failed before it was awaited.
+  process.on("unhandledRejection", (error) => {
+    if (!(error instanceof ActionFailed)) console.error("unhandled rejection:", error);
+  });
+  setImmediate(() => worker.hello());
+}
