@@ -33,7 +33,7 @@
 // clang-format on
 
 const struct command command_table[] = {
-    {"up", "", 0, 0, command_up, "start a whole local stack in the foreground, for development",
+    {"up", "[APP]", 0, 1, command_up, "start a whole local stack in the foreground, for development",
      "Starts a private PostgreSQL, a private Redis, an embedded mock broker (or uses --broker), "
      "migrates,\n"
      "makes the topics and starts pods with all roles. Ctrl-C stops everything it started. The "
@@ -50,6 +50,7 @@ const struct command command_table[] = {
          {"holdfast up --pods 3 --dir ./stack --set lease.ttl_ms=3000 --set lease.heartbeat_ms=500 "
           "--set lease.heartbeat_timeout_ms=500",
           "three pods whose leases run out after three seconds"},
+         {"holdfast up app.py", "run an SDK application, reload it on edits, and keep data in .holdfast"},
          {"holdfast up --broker localhost:9092", "the same on a real Kafka"})},
     {"run", "", 0, 0, command_run, "run a production pod in the foreground",
      "Waits, saying so, for services that are down at the start. SIGTERM or SIGINT: takes nothing "

@@ -2,17 +2,20 @@
 #include "cli/dev/stack.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <glob.h>
 #include <pwd.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "cli/command.h"
+#include "cli/dev/ports.h"
 
 enum { START_US = 60 * 1000 * 1000, STOP_US = 15 * 1000 * 1000, LOOK_US = 50 * 1000 };
 
@@ -50,6 +53,17 @@ static bool make_dir(struct stack *stack, const char *dir)
         return false;
     }
     return true;
+}
+
+// The lock lasts until the process ends.
+static bool lock_dir(const struct stack *stack)
+{
+    int fd = open(stack->dir, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
+        return true;
+    close(fd);
+    say_error("stop it, or choose another --dir", "another holdfast up is using %s", stack->dir);
+    return false;
 }
 
 static bool find_postgres(struct stack *stack, const char *given)
@@ -157,7 +171,7 @@ static bool start_postgres(struct stack *stack)
     stack->postgres_user = geteuid() == 0 ? "postgres" : NULL;
     if (!make_cluster(stack, data, log))
         return false;
-    stack->postgres_port = process_free_port();
+    stack->postgres_port = ports_choose(stack, "postgres");
     snprintf(port, sizeof port, "%u", stack->postgres_port);
     const char *const argv[] = {program,
                                 "-D",
@@ -191,7 +205,7 @@ static bool start_redis(struct stack *stack)
 {
     char log[PATH_MAX], port[8];
     stack_path(stack, "redis.log", log, sizeof log);
-    stack->redis_port = process_free_port();
+    stack->redis_port = ports_choose(stack, "redis");
     snprintf(port, sizeof port, "%u", stack->redis_port);
     const char *const argv[] = {"redis-server", "--port", port,       "--bind",
                                 "127.0.0.1",    "--save", "",         "--appendonly",
@@ -206,8 +220,8 @@ static bool start_redis(struct stack *stack)
 
 bool stack_start(struct stack *stack, const char *dir, const char *postgres_bin)
 {
-    return make_dir(stack, dir) && find_postgres(stack, postgres_bin) && start_postgres(stack) &&
-           start_redis(stack);
+    return make_dir(stack, dir) && lock_dir(stack) && find_postgres(stack, postgres_bin) &&
+           start_postgres(stack) && start_redis(stack);
 }
 
 bool stack_make_logins(struct stack *stack, const char *role_prefix)

@@ -2,6 +2,8 @@
 // run`, so that a person can stop, kill and replace them; the mock broker, if no Kafka is given,
 // lives in this process.
 #include "cli/commands.h"
+#include "cli/dev/app.h"
+#include "cli/dev/ports.h"
 #include "cli/dev/stack.h"
 #include "cli/session.h"
 
@@ -27,6 +29,7 @@ enum {
     READY_US = 90 * 1000 * 1000,
     PROGRESS_US = 10 * 1000 * 1000,
     LOOK_US = 100 * 1000,
+    WATCH_US = 300 * 1000,
 };
 
 struct pod_process {
@@ -34,6 +37,7 @@ struct pod_process {
     char name[16], log[PATH_MAX];
     uint16_t admin_port;
     bool told_ready, told_end;
+    long log_offset; // how much of the log has been shown
 };
 
 struct up {
@@ -44,6 +48,9 @@ struct up {
     struct config *api_cfg;
     struct api *api;
     struct broker_mock *mock; // NULL: a Kafka was given
+    struct forwarder *forwarder;
+    const char *app; // its source file; NULL: none
+    uint64_t app_fingerprint;
     const char *bootstrap;
     struct pod_process pods[MAX_PODS];
     long pod_n;
@@ -71,6 +78,13 @@ static bool open_broker(struct up *up)
         return false;
     }
     up->bootstrap = broker_mock_bootstrap(up->mock);
+    if (up->app != NULL) {
+        uint16_t port = ports_choose(&up->stack, "kafka");
+        up->forwarder =
+            forwarder_start(port, (uint16_t)strtoul(strrchr(up->bootstrap, ':') + 1, NULL, 10));
+        if (up->forwarder != NULL)
+            up->bootstrap = arena_printf(up->arena, "127.0.0.1:%u", port);
+    }
     char path[PATH_MAX];
     stack_path(&up->stack, "bootstrap", path, sizeof path);
     if (broker_mock_write(up->mock, path, &error) == BROKER_OK)
@@ -102,8 +116,7 @@ static bool write_config(struct up *up, char *path, size_t size)
 {
     size_t before = up->set_n;
     stack_sets(up, "holdfast_person");
-    struct config *cfg CLEANUP(config_drop) =
-        session_config_with(up->inv, 0, up->sets + before, up->set_n - before);
+    struct config *cfg CLEANUP(config_drop) = session_config_with(up->inv, 0, up->sets, up->set_n);
     up->set_n = before;
     if (cfg == NULL)
         return false;
@@ -139,7 +152,7 @@ static bool start_api(struct up *up)
             keep_set("api.listen=127.0.0.1:0", up);
         }
         config_free(up->api_cfg);
-        up->api_cfg = session_config_with(up->inv, 0, up->sets + before, up->set_n - before);
+        up->api_cfg = session_config_with(up->inv, 0, up->sets, up->set_n);
         if (up->api_cfg == NULL)
             return false;
         up->api = api_start(up->api_cfg, &error);
@@ -194,7 +207,10 @@ static bool start_pod(struct up *up, struct pod_process *pod, int number)
     snprintf(pod->name, sizeof pod->name, "p%d", number);
     pod->process.name = pod->name;
     stack_path(&up->stack, arena_printf(up->arena, "%s.log", pod->name), pod->log, sizeof pod->log);
-    pod->admin_port = process_free_port();
+    pod->admin_port = ports_choose(&up->stack, pod->name);
+    pod->told_ready = pod->told_end = false;
+    struct stat log;
+    pod->log_offset = stat(pod->log, &log) == 0 ? log.st_size : 0;
     const char *argv[2 * MAX_SETS + 16];
     size_t n = 0;
     argv[n++] = "/proc/self/exe";
@@ -266,7 +282,10 @@ static void tell_ends(struct up *up)
     char how[64];
     for (long i = 0; i < up->pod_n; i++) {
         struct pod_process *pod = &up->pods[i];
-        if (pod->told_end || !process_ended(&pod->process))
+        bool ended = process_ended(&pod->process);
+        if (up->app != NULL)
+            app_print_log(pod->log, &pod->log_offset);
+        if (pod->told_end || !ended)
             continue;
         pod->told_end = true;
         printf("%s ended: %s; its log is %s\n", pod->name,
@@ -330,6 +349,15 @@ static void print_welcome(const struct up *up, const char *conf)
     for (long i = 0; i < up->pod_n; i++)
         printf("  %-4s pid %-7d http://127.0.0.1:%u/metrics\n", up->pods[i].name,
                (int)up->pods[i].process.pid, up->pods[i].admin_port);
+    if (up->app != NULL) {
+        printf("\n%s reloads when you save. Kafka is at %s. In another terminal:\n"
+               "  export HOLDFAST_CONFIG=%s\n"
+               "  holdfast submit --task t1 --handler TASK_NAME --input '{}' --wait\n"
+               "  holdfast show t1\n\nCtrl-C stops everything.\n",
+               up->app, up->bootstrap, conf);
+        fflush(stdout);
+        return;
+    }
     printf("\nIn another terminal:\n"
            "  echo 't1:{\"task_id\":\"t1\",\"dedup\":\"task_id\","
            "\"handler\":\"plan\",\"input\":{\"steps\":[]}}' | kcat "
@@ -341,10 +369,8 @@ static void print_welcome(const struct up *up, const char *conf)
     fflush(stdout);
 }
 
-static void stop_all(struct up *up)
+static void stop_pods(struct up *up)
 {
-    api_stop(up->api);
-    config_free(up->api_cfg);
     int64_t patience = (up->cfg->pool.grace_ms + 5000) * CLOCK_MS;
     for (long i = 0; i < up->pod_n; i++) // all at once, then wait for each
         if (!process_ended(&up->pods[i].process)) {
@@ -357,27 +383,91 @@ static void stop_all(struct up *up)
             usleep(LOOK_US);
         process_stop(&up->pods[i].process, SIGKILL, 0);
     }
+}
+
+static void stop_all(struct up *up)
+{
+    api_stop(up->api);
+    config_free(up->api_cfg);
+    stop_pods(up);
     stack_stop(&up->stack);
+    forwarder_stop(up->forwarder);
     broker_mock_close(up->mock);
+}
+
+static bool start_pods(struct up *up)
+{
+    for (int i = 0; i < up->pod_n; i++)
+        if (!start_pod(up, &up->pods[i], i + 1))
+            return false;
+    return true;
+}
+
+// Declarations are part of a pod's configuration, so an edit restarts the pods and not only their
+// workers. Returns false if the user asked to stop meanwhile.
+static bool reload_if_edited(struct up *up, const sigset_t *signals, const char *conf)
+{
+    if (up->app == NULL || app_fingerprint(up->app) == up->app_fingerprint)
+        return true;
+    printf("reloading %s\n", up->app);
+    fflush(stdout);
+    stop_pods(up);
+    for (long i = 0; i < up->pod_n; i++)
+        app_print_log(up->pods[i].log, &up->pods[i].log_offset);
+    up->app_fingerprint = app_fingerprint(up->app);
+    bool asked = false;
+    if (start_pods(up) && wait_ready(up, signals, &asked) && write_facts(up, conf))
+        printf("reloaded %s\n", up->app);
+    else if (!asked)
+        printf("waiting for the next edit\n");
+    fflush(stdout);
+    return !asked;
+}
+
+static bool add_app(struct up *up)
+{
+    up->app = invocation_argument(up->inv, 0);
+    if (up->app == NULL)
+        return true;
+    const char *command = app_command(up->app, up->arena);
+    if (command != NULL)
+        keep_set(arena_printf(up->arena, "worker.app.command=%s", command), up);
+    return command != NULL;
+}
+
+static bool start_stack(struct up *up)
+{
+    const char *dir = invocation_value(up->inv, "dir");
+    bool in_project = dir == NULL && up->app != NULL;
+    if (!stack_start(&up->stack, in_project ? ".holdfast" : dir,
+                     invocation_value(up->inv, "postgres-bin")))
+        return false;
+    FILE *ignore = in_project ? fopen(".holdfast/.gitignore", "we") : NULL;
+    if (ignore != NULL) {
+        fputs("*\n", ignore);
+        fclose(ignore);
+    }
+    return true;
 }
 
 static bool start_all(struct up *up, char *conf, size_t size)
 {
     printf("starting PostgreSQL and Redis\n");
     fflush(stdout);
-    if (!stack_start(&up->stack, invocation_value(up->inv, "dir"),
-                     invocation_value(up->inv, "postgres-bin")))
+    if (!start_stack(up))
         return false;
     if (!open_broker(up) || !write_config(up, conf, size) || !migrate(up) || !make_topics(up))
         return false;
+    if (up->app != NULL) {
+        keep_set(arena_printf(up->arena, "worker.app.env=%s", app_environment(up->cfg, up->arena)),
+                 up);
+        up->app_fingerprint = app_fingerprint(up->app);
+    }
     invocation_each(up->inv, "set", keep_set, up);
     stack_sets(up, "holdfast_pod");
     printf("starting %ld pod%s\n", up->pod_n, up->pod_n == 1 ? "" : "s");
     fflush(stdout);
-    for (int i = 0; i < up->pod_n; i++)
-        if (!start_pod(up, &up->pods[i], i + 1))
-            return false;
-    return start_api(up);
+    return start_pods(up) && start_api(up);
 }
 
 static int run_up(struct up *up, const sigset_t *signals)
@@ -388,7 +478,7 @@ static int run_up(struct up *up, const sigset_t *signals)
     if (start_all(up, conf, sizeof conf) && wait_ready(up, signals, &asked) &&
         write_facts(up, conf)) {
         print_welcome(up, conf);
-        while (!asked_to_end(signals, LOOK_US))
+        while (!asked_to_end(signals, WATCH_US) && reload_if_edited(up, signals, conf))
             tell_ends(up);
         code = EXIT_HOLDS;
     }
@@ -407,7 +497,9 @@ int command_up(struct invocation *inv)
     struct up up = {.inv = inv, .pod_n = 1};
     if (!invocation_integer(inv, "pods", 1, MAX_PODS, &up.pod_n))
         return EXIT_CANNOT_RUN;
-    up.cfg = session_config(inv, 0);
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    up.arena = arena;
+    up.cfg = add_app(&up) ? session_config_with(inv, 0, up.sets, up.set_n) : NULL;
     if (up.cfg == NULL)
         return EXIT_CANNOT_RUN;
     sigset_t signals;
@@ -417,9 +509,7 @@ int command_up(struct invocation *inv)
     sigaddset(&signals, SIGHUP);
     sigprocmask(SIG_BLOCK, &signals, NULL); // before the mock broker starts its threads
     signal(SIGPIPE, SIG_IGN);
-    up.arena = arena_new();
     int code = run_up(&up, &signals);
-    arena_free(up.arena);
     config_free(up.cfg);
     return code;
 }
