@@ -229,6 +229,7 @@ def stages(full):
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan, slots=2),
+        Stage("sdk", f"{pytest} tests/sdk", ["build asan"], count_summary, 3000, environment=asan),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),

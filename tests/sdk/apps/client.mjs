@@ -1,0 +1,33 @@
+// Exercises the client against a pod that serves the conformance tasks.
+import assert from "node:assert/strict";
+import { Client } from "holdfast-sdk";
+
+const client = new Client({ tenantId: "js" });
+const result = async (submission) => (await submission).result({ timeout: "120s" });
+
+assert.equal(await result(client.submit("square", { n: 3 }, { taskId: "once" })), 9);
+assert.equal(await result(client.submit("square", { n: 4 }, { taskId: "once" })), 9);
+assert.equal(await result(client.task("once")), 9);
+await assert.rejects(result(client.submit("square", {}, { priority: 5000 })), { status: "rejected" });
+
+const task = await client.submit("replay", { text: "hi" }, { labels: { myLabel: "a" } });
+for await (const event of client.events({ taskId: task.taskId })) {
+  if (event.type === "emitted") assert.equal(event.name, "drawn");
+  if (event.type === "operation.succeeded") break;
+}
+await assert.rejects(task.result({ timeout: 10 }), { name: "TimeoutError" });
+await client.cancel(task.taskId, "changed my mind");
+await assert.rejects(result(task), { status: "cancelled" });
+const retried = await client.retry(task.taskId);
+await client.signal(task.taskId, "go");
+assert.equal((await result(retried)).at(-1), "hi");
+
+async function readTwo() {
+  const types = [];
+  for await (const event of client.events({ group: `g-${task.taskId}`, taskId: "once" })) {
+    if (types.push(event.type) === 2) return types;
+  }
+}
+assert.deepEqual(await readTwo(), ["run.started", "run.succeeded"]);
+assert.deepEqual(await readTwo(), ["run.succeeded", "submission.duplicate"]);
+await client.close();

@@ -1,0 +1,85 @@
+"""Pods with an SDK worker."""
+
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import holdfast
+from tests.integration.outbox_stack import FullPods
+from tests.lib.pod import Pod
+from tests.lib.stack import wait_until
+
+ROOT = Path(__file__).parents[2]
+APPS = Path(__file__).with_name("apps")
+PIP_OFFLINE = ("--quiet", "--no-index", "--no-deps", "--no-build-isolation", "--disable-pip-version-check")
+PATIENCE = 120
+
+
+def run(*command, **options):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False, **options)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def python_worker(site, app):
+    return f"PYTHONPATH={site} exec {sys.executable} -m holdfast {app}"
+
+
+class Cluster(FullPods):
+    def __init__(self, build, postgres, kafka, folder, command):
+        super().__init__(build, postgres, kafka, folder)
+        self.client = holdfast.Client(kafka.bootstrap, topic_prefix=self.prefix)
+        self.settings = {
+            "postgres.dsn": self.pod_dsn,
+            "kafka.bootstrap.servers": kafka.bootstrap,
+            "topics.prefix": self.prefix,
+            "ingest.group": self.prefix + "pods",
+            "dispatch.group": self.prefix + "dispatch",
+            "pod.development": "true",
+            "dispatch.retry_ms": 50,
+            "dispatch.interval_ms": 100,
+            "sweep.interval_ms": 100,
+            "lease.heartbeat_ms": 500,
+            "worker.app.command": f"D={folder} {command}",
+        }
+
+    def command(self, *words, settings=None):
+        flags = [
+            word for name, value in (self.settings | (settings or {})).items() for word in ("--set", f"{name}={value}")
+        ]
+        return [f"{self.build}/cli/holdfast-test", *words, *flags]
+
+    def start(self, settings=None, flags=(), stop_at=None):
+        name = f"p{len(self.pods) + 1}"
+        pod = Pod(name, f"{self.folder}/{name}.log", f"{self.stops}/{name}")
+        if stop_at:
+            Path(pod.stops, f"{stop_at}.stop").touch()
+        self.pods.append(pod)
+        return pod.launch(self.command("run", "--name", name, *flags, settings=settings))
+
+    def finish(self):
+        """Checks that the pods shut down cleanly, which includes leak detection in a sanitizer build."""
+        try:
+            alive = [pod for pod in self.pods if pod.alive()]
+            for pod in alive:
+                if not pod.events("pod.signal"):
+                    pod.signal(signal.SIGTERM)
+                pod.signal(signal.SIGCONT)
+            for pod in alive:
+                assert pod.wait(PATIENCE) == 0, pod.tail()
+        finally:
+            self.client.close()
+            self.close()
+
+
+def worker_pid(pod):
+    return [event["pid"] for event in pod.await_events("worker.started", PATIENCE) if not event["isolation"]][-1]
+
+
+def replace_worker(pod):
+    """Forces every run to be replayed from its journal."""
+    pid = worker_pid(pod)
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: worker_pid(pod) != pid, PATIENCE, "a new worker process")

@@ -1,0 +1,38 @@
+"""Workers run from built packages that are installed outside the checkout."""
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.integration.conftest import build, kafka, postgres  # noqa: F401
+from tests.sdk.cluster import APPS, PIP_OFFLINE, ROOT, run
+
+NODE_MODULES = Path(os.environ.get("HOLDFAST_DEPS", ROOT / ".deps"), "typescript/node_modules").resolve()
+
+
+@pytest.fixture(scope="session")
+def python_site(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("python")
+    run(sys.executable, "-m", "pip", "wheel", *PIP_OFFLINE, ROOT / "sdk/python", cwd=folder)
+    run(sys.executable, "-m", "pip", "install", *PIP_OFFLINE, "--target", "site", *folder.glob("*.whl"), cwd=folder)
+    return folder / "site"
+
+
+@pytest.fixture(scope="session")
+def node_project(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("node")
+    source = shutil.copytree(
+        ROOT / "sdk/typescript", folder / "source", ignore=shutil.ignore_patterns("node_modules", "dist", "*.tgz")
+    )
+    (source / "node_modules").symlink_to(NODE_MODULES)
+    run("npm", "pack", "--offline", cwd=source)
+    project = shutil.copytree(APPS, folder / "project")
+    (project / "package.json").write_text('{"type": "module"}')
+    kafkajs = shutil.make_archive(folder / "kafkajs", "gztar", NODE_MODULES, "kafkajs")
+    run("npm", "install", "--offline", "--no-audit", "--ignore-scripts", kafkajs, *source.glob("*.tgz"), cwd=project)
+    for name in ("tsx", "typescript", "@types"):
+        (project / "node_modules" / name).symlink_to(NODE_MODULES / name)
+    return project
