@@ -1,0 +1,129 @@
+"""The Kafka clients, and what a pod says about a worker that cannot start."""
+
+import asyncio
+import contextlib
+import json
+import os
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+import holdfast
+from holdfast import events
+from tests.lib.stack import wait_until
+from tests.sdk.cluster import APPS, PATIENCE, PIP_OFFLINE, ROOT, Cluster, python_worker, run
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture(scope="module")
+def cluster(build, postgres, kafka, python_site, tmp_path_factory):
+    made = Cluster(
+        build, postgres, kafka, tmp_path_factory.mktemp("cluster"), python_worker(python_site, APPS / "conformance.py")
+    )
+    made.start().await_events("pod.running", PATIENCE)
+    yield made
+    made.finish()
+
+
+def test_a_resent_submission_returns_the_first_result(cluster):
+    assert cluster.client.submit("square", {"n": 5}, task_id="once").result(PATIENCE) == 25
+    with holdfast.Client(cluster.kafka.bootstrap, topic_prefix=cluster.prefix) as client:
+        assert client.submit("square", {"n": 6}, task_id="once").result(PATIENCE) == 25
+        assert client.task("once").result(PATIENCE) == 25
+        for expected in ([events.RunStarted, events.RunSucceeded], [events.RunSucceeded, events.SubmissionDuplicate]):
+            with contextlib.closing(client.events(task_id="once", group=cluster.prefix)) as stream:
+                assert [type(next(stream)), type(next(stream))] == expected
+
+
+def test_a_rejected_submission_can_be_corrected(cluster):
+    with pytest.raises(holdfast.TaskFailed, match="rejected.*priority"):
+        cluster.client.submit("square", task_id="typo", priority=5000).result(PATIENCE)
+    assert cluster.client.submit("square", {"n": 2}, task_id="typo").result(PATIENCE) == 4
+    with pytest.raises(TimeoutError):
+        cluster.client.task("nobody").result("10ms")
+
+
+def test_the_async_client(cluster):
+    async def use():
+        async with holdfast.AsyncClient(cluster.kafka.bootstrap, topic_prefix=cluster.prefix, tenant_id="a") as client:
+            tasks = await asyncio.gather(*(client.submit("square", {"n": n}, task_id="x" * n) for n in range(1, 9)))
+            assert await asyncio.gather(*tasks) == [n * n for n in range(1, 9)]
+            task = await client.submit("replay", {"text": ""})
+            async for event in client.events():
+                if isinstance(event, events.Emitted):
+                    await client.signal(event.task_id, "go")
+                    return await task, event.data["value"]
+
+    output, emitted = asyncio.run(asyncio.wait_for(use(), PATIENCE))
+    assert output == emitted
+
+
+def test_the_typescript_client(cluster, node_project):
+    address = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": cluster.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": cluster.prefix}
+    run("node", "client.mjs", cwd=node_project, env=os.environ | address)
+
+
+def test_python_installs_from_a_git_url(tmp_path):
+    repository = tmp_path / "repository"
+    shutil.copytree(ROOT / "sdk/python", repository / "sdk/python")
+    run(
+        "git init -q && git add . && git -c user.name=test -c user.email=test@example.invalid commit -qm SDK",
+        shell=True,
+        cwd=repository,
+    )
+    run(
+        sys.executable,
+        "-m",
+        "pip",
+        "install",
+        *PIP_OFFLINE,
+        "--target",
+        tmp_path / "site",
+        f"git+file://{repository}#subdirectory=sdk/python",
+    )
+    found = run(sys.executable, "-c", "import holdfast.testing; print(holdfast.__file__)", cwd=tmp_path / "site")
+    assert Path(found.strip()).is_relative_to(tmp_path) and (tmp_path / "site/holdfast/py.typed").exists()
+
+
+def hello(**fields):
+    return (
+        f"echo {shlex.quote('0 hello ' + json.dumps({'protocol': 1, 'tasks': {}, 'tools': {}} | fields))} >&4; cat <&3"
+    )
+
+
+@pytest.mark.parametrize(
+    ("command", "settings", "message"),
+    [
+        ("printf 'no module named x'; exit 1", {}, "no module named x"),
+        ("exit 7", {}, "worker app ended with exit code 7"),
+        ("cat <&3", {"worker.app.start_timeout_ms": 100}, "within start_timeout_ms"),
+        ("echo nonsense >&4; cat <&3", {}, "ID VERB JSON"),
+        (hello(protocol=2), {}, "unsupported protocol version"),
+        (hello(tasks=[]), {}, "must map names to objects"),
+        (hello(tools={"pay": {"capability": "idempotency_key"}}), {}, "needs retention_ms"),
+        (hello(tools={"pay": {"timeot_ms": 1}}), {}, "did you mean tool.pay.timeout_ms"),
+        (hello(tools={"pay": {"absent_is_final_after_ms": 1}}), {}, "unsafe for a function"),
+        (hello(tasks={"a": {"mask": "/x"}}), {}, "set mask in the configuration file"),
+        (hello(tasks={"a": {}}), {"worker.b.command": hello(tasks={"a": {}})}, "workers app and b both declare"),
+        (hello(tasks={"a": {}}), {"handler.a.command": "true"}, "takes no command"),
+        (hello(), {"handler.a.kind": "worker"}, "no [worker.NAME] declares it"),
+    ],
+)
+def test_a_pod_refuses_a_broken_worker(cluster, command, settings, message):
+    pod = cluster.start({"worker.app.command": command} | settings)
+    assert pod.wait(PATIENCE) == 2
+    assert message in pod.tail()
+
+
+def test_a_restarted_worker_cannot_change_its_declarations(cluster, tmp_path):
+    command = f"if mkdir {tmp_path}/started; then {hello()}; else {hello(tasks={'new': {}})}; fi"
+    pod = cluster.start(
+        {"worker.app.command": command, "worker.app.heartbeat_timeout_ms": 100, "ingest.enabled": "false"}
+    )
+    wait_until(lambda: len(pod.events("worker.ended")) > 1, PATIENCE, "two worker processes ended")
+    first, second, *_ = (event["detail"] for event in pod.events("worker.ended"))
+    assert "did not respond" in first and "restart the pod" in second
