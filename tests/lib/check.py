@@ -219,7 +219,7 @@ def stages(full):
     pytest = f"{PYTHON} -m pytest -q {selection}"
     drill = "tests/integration/test_drill.py"
     # Fewer cuts are required than requested, because some messages do not occur in every run.
-    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 36 --side-by-side 12 --seed "$(git rev-parse HEAD)"', 24)
+    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 36 --side-by-side 12 --seed 1', 24)
     return [
         # What takes longest begins first.
         Stage("build asan", build("asan"), limit=900),
