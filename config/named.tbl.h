@@ -91,7 +91,7 @@ NAMED(tool, not_acted_header, TEXT, "", 0, 0, "", DECLARED,
       "Header that shows a 5xx in not_acted_statuses came from the service and not from a gateway")
 NAMED(tool, final_exits, STATUSES, "64,65", 1, 255, "", DECLARED, "kind = exec: exit codes that are a definite refusal")
 NAMED(tool, not_acted_exits, STATUSES, "75", 1, 255, "", DECLARED,
-      "kind = exec: exit codes by which the program says that it did not act. Any other but 0: unknown")
+      "kind = exec: exit codes that mean the call was not executed. Other non-zero codes are an unknown outcome")
 NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", 0, "Maximum number of concurrent calls to this tool per pod")
 NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL, "Maximum number of concurrent calls across all pods. 0: no limit")
 NAMED(tool, rate_per_s, INT, "0", 0, 1000000, "/s", OVERALL, "Requests per second over all pods. 0: no limit")
@@ -121,7 +121,7 @@ NAMED(tool, honest_errors, BOOL, "false", 0, 0, "", DECLARED,
 NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DECLARED,
       "kind = mcp: whether a result with isError is an unknown outcome, a definite refusal, or not executed")
 NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28|2024-11-05", 0,
-      "kind = mcp: the protocol revision that is spoken. auto: the newest that the server speaks, too. 2024-11-05 is for stdio only")
+      "kind = mcp: the protocol revision. auto: the newest that the server supports. 2024-11-05 is for stdio only")
 
 NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes a step; see HANDLERS.md")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
@@ -151,7 +151,7 @@ NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-
 NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", 0,
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the step after a wait_signal for its name. next_decision: by the first step that sees it")
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
-      "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas: not shown to people")
+      "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 
 NAMED(source, topic, TEXT, "", 0, 0, "", REQUIRED, "Full name of an existing topic whose events become tasks; see [SOURCES.md](SOURCES.md)")
 NAMED(source, handler, TEXT, "", 0, 0, "", REQUIRED, "The handler that receives each event as its input")
