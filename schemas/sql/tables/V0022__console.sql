@@ -1,7 +1,9 @@
 -- None of these indexes covers a column that a plain run updates, so its updates stay HOT.
-CREATE INDEX IF NOT EXISTS agent_runs_created_idx ON @schema@.agent_runs (created_at, run_id);
-CREATE INDEX IF NOT EXISTS agent_runs_waiting_idx ON @schema@.agent_runs (wait_mode) WHERE wait_mode IS NOT NULL;
-CREATE INDEX IF NOT EXISTS run_history_ended_idx ON @schema@.run_history (kind, at, run_id)
+-- A plan cached on empty tables may scan any index that it can use. These omit run_id, and num_nulls() is a predicate that
+-- only the operator queries state, so the protocol's lookups by run cannot use them.
+CREATE INDEX IF NOT EXISTS agent_runs_created_idx ON @schema@.agent_runs (created_at);
+CREATE INDEX IF NOT EXISTS agent_runs_waiting_idx ON @schema@.agent_runs (wait_mode) WHERE num_nulls(wait_mode) = 0;
+CREATE INDEX IF NOT EXISTS run_history_ended_idx ON @schema@.run_history (kind, at)
     WHERE kind IN ('succeeded', 'failed', 'cancelled');
 CREATE INDEX IF NOT EXISTS requests_task_idx ON @schema@.requests (task_id);
 

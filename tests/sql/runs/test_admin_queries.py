@@ -103,3 +103,16 @@ def test_activity_counts_each_run_once(db):
     assert [sum(p[k] for p in points) for k in ("submitted", "succeeded", "failed", "cancelled")] == [3, 2, 1, 0]
     db.sql("SELECT @schema@.sample_activity(now() + interval '2 days')")
     assert db.one("SELECT count(*) FROM @schema@.activity") == 1
+
+
+def test_the_protocol_does_not_scan_the_listing_indexes(db):
+    db.begin()
+    for n in range(8):  # enough calls for PostgreSQL to cache generic plans
+        [got] = db.acquire("p1/x", db.submit(task=f"t{n}")[0].run_id)
+        assert db.commit(item(got, "p1/x", wait_until="2000-01-01Z", release=True))[0].outcome == "ok"
+        db.sweep()
+        [got] = db.acquire("p1/x", got.run_id)
+        assert db.commit(item(got, "p1/x", finish="succeeded"))[0].outcome == "ok"
+    for index in ("agent_runs_created_idx", "agent_runs_waiting_idx", "run_history_ended_idx"):
+        assert db.one(f"SELECT pg_stat_get_xact_numscans('@schema@.{index}'::regclass)") == 0, index
+    db.end()

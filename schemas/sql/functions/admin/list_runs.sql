@@ -24,7 +24,7 @@ BEGIN
     ELSIF v_status IN ('pending', 'running', 'unfinished') THEN
         v_ids := ARRAY(SELECT y.run_id FROM @schema@.ready y
                        UNION SELECT l.run_id FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL
-                       UNION SELECT r.run_id FROM @schema@.agent_runs r WHERE r.wait_mode IS NOT NULL);
+                       UNION SELECT r.run_id FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0);
     END IF;
 
     IF v_ids IS NOT NULL THEN

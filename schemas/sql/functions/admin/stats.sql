@@ -82,7 +82,7 @@ BEGIN
         END IF;
     END IF;
     SELECT count(*) INTO parked FROM @schema@.agent_runs r
-     WHERE r.wait_mode IS NOT NULL AND r.status IN ('pending', 'running') AND r.woke_reason IS NULL;
+     WHERE num_nulls(r.wait_mode) = 0 AND r.status IN ('pending', 'running') AND r.woke_reason IS NULL;
     v_from := coalesce(g.checked_up_to, '00000000-0000-0000-0000-000000000000');
     SELECT r.run_id INTO v_to FROM @schema@.agent_runs r WHERE r.run_id > v_from ORDER BY r.run_id OFFSET 9999 LIMIT 1;
     SELECT coalesce(g.stranded_so_far, 0) + count(*) INTO v_found FROM @schema@.stranded s

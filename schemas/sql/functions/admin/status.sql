@@ -57,7 +57,7 @@ BEGIN
                'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
                'runs', (SELECT jsonb_build_object('ready', coalesce(sum(h.ready), 0), 'running', coalesce(sum(h.running), 0),
                                    'waiting', (SELECT count(*) FROM @schema@.agent_runs r
-                                                WHERE r.wait_mode IS NOT NULL AND r.woke_reason IS NULL)) FROM handlers h),
+                                                WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL)) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
