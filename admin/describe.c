@@ -62,6 +62,8 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
     struct admin_reply details = read_details(a, stored, with_input);
     if (details.outcome == OUTCOME_CHECK_FAILED) // an input is nested too deeply to embed
         details = read_details(a, stored, false);
+    if (details.outcome == OUTCOME_DB_DRIFT && !with_input) // show also works before a migration
+        return task;
     if (details.error != NULL)
         return details;
     struct json_builder *b = json_builder_new(a->arena);
