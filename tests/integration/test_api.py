@@ -45,6 +45,7 @@ def test_wait_prints_the_output_of_its_own_submission(stack):
     assert json.loads(stack.cli("wait", "reused", "--json").stdout)["output"] == {"n": 2}
     failed = submit_and_wait(stack, "reused", FAIL, code=1)
     assert failed.stdout == "" and "out_of_stock" in failed.stderr
+    assert "out_of_stock" not in json.dumps(stack.call("getTask", "reused", token=VIEWER))
     assert "does not exist" in stack.cli("wait", "nothing", "--timeout", "1", code=2).stderr
 
 
@@ -177,7 +178,10 @@ def test_a_replay_takes_effect_once(stack):
 def test_replaying_a_corrected_record(stack, kafka):
     producer = Producer({"bootstrap.servers": kafka.bootstrap})
     producer.produce(stack.facts["topic_prefix"] + "tasks", key=b"bad\xff", value=b'{"card": "4111"\x00')
+    twice = json.dumps({"task_id": "twice", "handler": "job", "input": '{"card": "4111"}'})
+    producer.produce(stack.facts["topic_prefix"] + "tasks", key="twice", value=twice)
     assert producer.flush(60) == 0
+    assert stack.call("getDeadLetter", dead_letter(stack, "twice")["id"])["record"]["input"] == "[masked]"
     key = dead_letter(stack, "bad?")["id"]
     assert stack.call("getDeadLetter", key)["text"] is None, "it cannot be masked"
     assert "4111" in stack.cli("dlq", "show", key, "--set", "privacy.mask=").stdout
