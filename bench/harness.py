@@ -225,8 +225,17 @@ class ScaleOut:
         return scale_out.measure(HOLDFAST, repetitions)
 
 
+class Console:
+    """List, overview and /metrics with 1,000,000 runs, against twice their time with 100,000."""
+
+    @staticmethod
+    def measure(repetitions):
+        import console
+        return console.measure(HOLDFAST, repetitions)
+
+
 BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls, "takeover": Takeover,
-           "long-run": LongRun, "scale-out": ScaleOut}
+           "long-run": LongRun, "scale-out": ScaleOut, "console": Console}
 
 
 def table(rows):

@@ -1,0 +1,102 @@
+"""Response times of the API and /metrics with 1,000,000 finished runs, against the times with 100,000.
+
+Two installations run side by side and are measured in turn. Both have the same unfinished work. The finished runs are
+inserted with SQL. BENCH_RUNS changes the larger number.
+"""
+
+# mypy: allow-untyped-calls
+
+import contextlib
+import json
+import os
+import pathlib
+import statistics
+import subprocess
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import psycopg
+import stack as servers
+
+ALLOWED_SLOWDOWN = 2.0
+# Name: the API paths that are requested, each with a field that must not be empty.
+PAGES = {
+    "list": [("runs", "items")],
+    "list failed": [("runs?status=failed", "items")],
+    "list pending": [("runs?status=pending", "items")],
+    "list by handler": [("runs?handler=h3", "items")],
+    "list by label": [("runs?label=customer%3D7", "items")],
+    "find task": [("runs?task=task-1", "items")],
+    "task page": [("tasks/task-1", "runs")],
+    "overview": [("status", "pods"), ("activity", "points")],
+}
+
+
+@dataclass
+class Installation:
+    db: "psycopg.Connection[Any]"
+    api: str
+    metrics: str
+
+
+@contextlib.contextmanager
+def installation(holdfast: str, runs: int) -> Iterator[Installation]:
+    with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as folder:
+        path = pathlib.Path(folder, "stack.json")
+        path.parent.chmod(0o755)
+        command = [holdfast, "up", "--dir", folder, "--set", "api.listen=127.0.0.1:0"]
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as up:
+            try:
+                servers.wait_until(path.exists, 180, "holdfast up")
+                facts = json.loads(path.read_text())
+                with psycopg.connect(facts["admin_dsn"], autocommit=True) as db:
+                    db.execute("SELECT set_config('bench.runs', %s, false)", [str(runs)])
+                    db.execute(pathlib.Path(__file__).with_suffix(".sql").read_bytes())
+                    db.execute("VACUUM ANALYZE")
+                    yield Installation(
+                        db, facts["console_url"], f"http://127.0.0.1:{facts['pods'][0]['admin_port']}/metrics"
+                    )
+            finally:
+                up.terminate()
+
+
+def fetch(url: str) -> bytes:
+    with urllib.request.urlopen(url, timeout=60) as response:
+        return bytes(response.read())
+
+
+def milliseconds(target: Installation, name: str) -> float:
+    if name not in PAGES:  # defeat the caches of the pod and the database
+        time.sleep(0.6)
+        target.db.execute("UPDATE holdfast.gauges SET took = '0'")
+    start = time.perf_counter()
+    if name == "/metrics":
+        valid = b"\nholdfast_runs_parked 500" in fetch(target.metrics)
+    elif name == "stats()":  # /metrics waits only 0.5 s for this, which could hide a slow query
+        valid = target.db.execute("SELECT parked, stranded FROM holdfast_v1.stats()").fetchone() == (500, 0)
+    else:
+        valid = all(json.loads(fetch(f"{target.api}/api/v1/{path}"))[field] for path, field in PAGES[name])
+    if not valid:
+        raise RuntimeError(f"{name} returned no data")
+    return (time.perf_counter() - start) * 1000
+
+
+def measure(holdfast: str, repetitions: int) -> int:
+    """Prints a table, then the result as JSON. Returns 0 if no request takes more than twice as long, otherwise 1."""
+    runs = int(os.environ.get("BENCH_RUNS", "1000000"))
+    slowdowns = {}
+    with installation(holdfast, runs // 10) as small, installation(holdfast, runs) as large:
+        print(f"{'median ms':16} {runs // 10:>9} {runs:>9}")
+        for name in [*PAGES, "stats()", "/metrics"]:
+            count = repetitions * (7 if name in PAGES else 3)
+            pairs = [(milliseconds(small, name), milliseconds(large, name)) for _ in range(count)]
+            before, after = (statistics.median(side) for side in zip(*pairs, strict=True))
+            slowdowns[name] = round(after / before, 2)
+            print(f"{name:16} {before:9.1f} {after:9.1f}", flush=True)
+    ratio = ALLOWED_SLOWDOWN / max(slowdowns.values())
+    print(json.dumps({"name": "console", "runs": runs, "ratio": round(ratio, 2), "bar": 1.0, "slowdowns": slowdowns}))
+    return 0 if ratio >= 1 else 1
