@@ -8,10 +8,17 @@ install(TARGETS holdfast RUNTIME DESTINATION bin)
 install(FILES "${CMAKE_SOURCE_DIR}/config/holdfast.conf" DESTINATION share/doc/holdfast/examples OPTIONAL)
 install(DIRECTORY "${CMAKE_SOURCE_DIR}/docs/" DESTINATION share/doc/holdfast OPTIONAL
         FILES_MATCHING PATTERN "*.md")
-install(CODE "execute_process(COMMAND \"$<TARGET_FILE:holdfast>\" completion bash
-    OUTPUT_FILE \"${CMAKE_CURRENT_BINARY_DIR}/holdfast.bash\")")
-install(FILES "${CMAKE_CURRENT_BINARY_DIR}/holdfast.bash" DESTINATION share/bash-completion/completions
-        RENAME holdfast)
+
+# Installs the output of `holdfast ARGUMENTS` as DESTINATION/NAME.
+function(install_output arguments destination name)
+    set(output "${CMAKE_CURRENT_BINARY_DIR}/${name}.out")
+    install(CODE "execute_process(COMMAND \"$<TARGET_FILE:holdfast>\" ${arguments} OUTPUT_FILE \"${output}\")")
+    install(FILES "${output}" DESTINATION "${destination}" RENAME "${name}")
+endfunction()
+install_output("completion bash" share/bash-completion/completions holdfast)
+install_output("completion zsh" share/zsh/site-functions _holdfast)
+install_output("completion fish" share/fish/vendor_completions.d holdfast.fish)
+install_output("man" share/man/man1 holdfast.1)
 
 if(HOLDFAST_TESTS)
     add_executable(holdfast-test main.c)

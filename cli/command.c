@@ -29,11 +29,21 @@ struct invocation {
 const struct option_row command_common_options[] = {
     {"config", 'c', "FILE", "read configuration from FILE (default: $HOLDFAST_CONFIG, else none)"},
     {"set", 's', "SECTION.NAME=VALUE",
-     "set one option; may be repeated; wins over file and environment"},
-    {"json", 'j', NULL, "print JSON for scripts (where the command has it)"},
+     "set one option; may be repeated; overrides the file and environment"},
+    {"json", 'j', NULL, "print JSON, if the command supports it"},
     {"help", 'h', NULL, "show this help"},
     {0},
 };
+
+const struct option_row *command_option(const struct command *command, size_t index)
+{
+    const struct option_row *lists[] = {command->options, command_common_options};
+    for (size_t l = 0; l < 2; l++)
+        for (const struct option_row *row = lists[l]; row != NULL && row->name != NULL; row++)
+            if ((command->json || strcmp(row->name, "json") != 0) && index-- == 0)
+                return row;
+    return NULL;
+}
 
 void print_safely(FILE *out, const char *text)
 {

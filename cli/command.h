@@ -44,6 +44,7 @@ struct command {
     bool json; // has a form for scripts; where not, --json is refused
     // Of a command whose last line of standard output is always JSON: prints that it could not run.
     void (*cannot)(const char *why);
+    const char *section; // heading in the help, for this row and the following ones
 };
 
 // The rows, in the order in which the help shows them. Ends with a row whose name is NULL.
@@ -72,7 +73,9 @@ void help_overview(FILE *out);
 void help_group(FILE *out, const char *group);
 void help_command(FILE *out, const struct command *command);
 void help_markdown(FILE *out);
-void help_completion_bash(FILE *out);
+extern const char help_exit_codes[];
+// The command's own options followed by the common ones that it accepts; NULL after the last.
+const struct option_row *command_option(const struct command *command, size_t index);
 
 // Prints user text with control characters replaced, so that a terminal does not act on them.
 void print_safely(FILE *out, const char *text);

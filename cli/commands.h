@@ -52,6 +52,7 @@ int command_gate_status(struct invocation *inv);
 int command_gate_open(struct invocation *inv);
 int command_gate_close(struct invocation *inv);
 int command_dlq_list(struct invocation *inv);
+int command_man(struct invocation *inv);
 int command_docs(struct invocation *inv);
 int command_completion(struct invocation *inv);
 

@@ -46,9 +46,9 @@ static void print_answer(const struct admin_reply *r)
     for (struct json_iter it = json_iter(json_get(r->value, list)); json_next(&it);)
         printf("  %s: %.*s\n", list, SPAN_ARG(json_text(it.value)));
     if (r->outcome == OUTCOME_UNSETTLED_OPERATIONS)
-        printf("  look at the remote and say what you found (holdfast op resolve, or op undone), "
-               "then ask again;\n"
-               "  with --allow-unsettled it is done again although it may have happened\n");
+        printf("  check the remote system and record the result (holdfast op resolve, or op undone), "
+               "then retry;\n"
+               "  --allow-unsettled repeats the call although it may have been executed\n");
 }
 
 static int control(struct invocation *inv, const char *type)
@@ -94,6 +94,6 @@ int command_signal(struct invocation *inv)
 int command_retry(struct invocation *inv)
 {
     if (invocation_flag(inv, "allow-unsettled") && invocation_value(inv, "reason") == NULL)
-        return say_usage(inv, "--allow-unsettled needs --reason: it is kept with who and why");
+        return say_usage(inv, "--allow-unsettled needs --reason: it is recorded with your name");
     return control(inv, "retry");
 }

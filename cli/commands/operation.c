@@ -8,7 +8,7 @@
 
 enum { LIST_LIMIT = 50, LIST_LIMIT_MAX = 10000 };
 
-#define EVIDENCE_IS_MISSING "--evidence is missing: what you saw, and where"
+#define EVIDENCE_IS_MISSING "--evidence is missing: describe what you checked, and where"
 
 // ---- reading ----
 
@@ -43,21 +43,21 @@ static void print_story(const struct admin_reply *r)
         {"capability", "capability"},
         {"task_id", "task"},
         {"run_id", "run"},
-        {"run_status", "run is"},
+        {"run_status", "run status"},
         {"revision", "revision"},
         {"attempts", "attempts"},
-        {"attempts_not_sent", "of these not sent"},
-        {"queries", "questions asked"},
+        {"attempts_not_sent", "attempts not sent"},
+        {"queries", "status queries"},
         {"first_sent_at", "first sent"},
         {"key_remembered_until", "key remembered until"},
-        {"absent_final_at", "absence is a fact from"},
+        {"absent_final_at", "absence final after"},
         {"escalated_at", "escalated"},
         {"when_cancelled", "when cancelled"},
         {"remote_id", "remote id"},
         {"request_digest", "request digest"},
-        {"compensates", "undoes"},
-        {"undo", "to be undone by"},
-        {"undo_state", "undoing is"},
+        {"compensates", "compensates"},
+        {"undo", "undo method"},
+        {"undo_state", "undo status"},
         {"undone_by", "undone by"},
         {"result", "result"},
     };
@@ -100,7 +100,7 @@ static void print_listed(void *opaque, const struct json_value *v, struct span u
                strcmp(state, "accepted") == 0 ? "PERHAPS " : "", field_text(v, "undo_failed"),
                state, field_text(v, "undone_by"));
     else
-        printf("%s  %s by %s, %lld attempts, %lld questions, since %.19s%s%s%.*s\n",
+        printf("%s  %s by %s, %lld attempts, %lld status queries, since %.19s%s%s%.*s\n",
                field_text(v, "operation_id"), field_text(v, "capability"), field_text(v, "tool"),
                field_integer(v, "attempts"), field_integer(v, "queries"),
                *since == '\0' ? "?" : since,
@@ -121,7 +121,7 @@ int command_op_list(struct invocation *inv)
     if (reply.error != NULL)
         return session_finish(inv, reply, NULL);
     if (field_integer(reply.value, "total") == 0 && !invocation_flag(inv, "json"))
-        puts("no operation is in doubt");
+        puts("no operation has an unknown outcome");
     return EXIT_HOLDS;
 }
 
@@ -149,7 +149,7 @@ static bool who_and_why(const struct invocation *inv, struct op_act *ret)
 {
     long revision = 0;
     if (invocation_value(inv, "reason") == NULL) {
-        say_usage(inv, "--reason is missing: it is kept with who and when");
+        say_usage(inv, "--reason is missing: it is recorded with your name");
         return false;
     }
     if (invocation_value(inv, "revision") == NULL) {
@@ -183,7 +183,7 @@ int command_op_resolve(struct invocation *inv)
     struct op_act item = {0};
     bool succeeded = invocation_flag(inv, "succeeded");
     if (succeeded == invocation_flag(inv, "failed"))
-        return say_usage(inv, "say --succeeded or --failed");
+        return say_usage(inv, "pass --succeeded or --failed");
     const char *evidence = invocation_value(inv, "evidence");
     if (evidence == NULL)
         return say_usage(inv, EVIDENCE_IS_MISSING);
@@ -205,7 +205,7 @@ int command_op_undone(struct invocation *inv)
     struct op_act item = {.result.text = SPAN_NULL};
     bool gone = invocation_flag(inv, "gone");
     if (gone == invocation_flag(inv, "stands"))
-        return say_usage(inv, "say --gone or --stands: whether a new run has to do it again");
+        return say_usage(inv, "pass --gone (a new run repeats the effect) or --stands");
     const char *evidence = invocation_value(inv, "evidence");
     if (evidence == NULL)
         return say_usage(inv, EVIDENCE_IS_MISSING);

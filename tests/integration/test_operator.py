@@ -79,7 +79,7 @@ def test_what_a_person_does_about_operations(house):
     assert (story["status"], story["remote_id"], story["result"]) == ("succeeded", "p-7", {"paid": 7})
     [kept] = [e["detail"] for e in story["evidence"] if e["kind"] == "manual"]
     assert (kept["who"], kept["why"], kept["evidence"]) == ("ann", "asked them", {"seen": "ledger line 7"})
-    assert "no operation is in doubt" in house.command("op", "list")
+    assert "no operation has an unknown outcome" in house.command("op", "list")
 
     # Undone once its run has ended, as an operation of its own; the remote refuses, and a person closes it.
     house.command("op", "compensate", doubt, code=1)
@@ -96,7 +96,7 @@ def test_what_a_person_does_about_operations(house):
         act(house, "undone", doubt, *word, code=2)
     assert "NOT UNDONE" in house.command("op", "list")
     act(house, "undone", doubt, "--gone", "--evidence", "ledger line 9")
-    assert "no operation is in doubt" in house.command("op", "list")
+    assert "no operation has an unknown outcome" in house.command("op", "list")
     story = shown(house, doubt)
     assert story["undo_state"] == "gone"
     assert [(e["detail"]["who"], e["detail"]["evidence"]) for e in story["evidence"] if e["detail"].get("verb") == "close_undo"] == [

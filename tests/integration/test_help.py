@@ -1,0 +1,41 @@
+"""The completion scripts in their shells, and the manual page in groff."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+# Each prints the candidates for $LINE. zsh completes only in a terminal, so its output function is replaced.
+DRIVERS = {
+    "bash": 'source ./script; read -ra COMP_WORDS <<<"$LINE"; COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _holdfast;'
+    'printf "%s\\n" "${COMPREPLY[@]}"',
+    "zsh": "autoload compinit; compinit -Du; source ./script; words=(${=LINE}); CURRENT=$#words; PREFIX=$words[-1];"
+    "_describe() { print -rl -- ${(M)${(P)2}:#$PREFIX*} }; $_comps[holdfast]",
+    "fish": "function holdfast; end; source ./script; complete -C $LINE",
+}
+
+
+def run(*command, **options):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False, **options)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout
+
+
+@pytest.mark.parametrize("shell", DRIVERS)
+def test_completion(build, tmp_path, shell):
+    (tmp_path / "script").write_text(run(Path(build, "cli/holdfast"), "completion", shell))
+    for line, expected in {
+        "to": ["tool", "topics"],
+        "dlq r": ["replay"],
+        "bulk retry --all --dr": ["--dry-run"],
+    }.items():
+        output = run("env", f"HOME={tmp_path}", f"LINE=holdfast {line}", shell, "-c", DRIVERS[shell], cwd=tmp_path)
+        assert sorted(re.findall(r"(?m)^[\w-]+", output)) == expected
+
+
+def test_the_manual_page_has_every_command_and_example(build):
+    program = Path(build, "cli/holdfast")
+    page = run("groff", "-man", "-Kutf8", "-Tutf8", "-ww", "-P-cbou", input=run(program, "man"))
+    lines = re.findall(r"(?m)^(?:### )?(holdfast .*)$", re.sub(r"(?s)\n\n[A-Z].*?\n\n", "\n", run(program, "docs")))
+    assert len(lines) > 80 and [line for line in lines if line not in page] == []
