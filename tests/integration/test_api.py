@@ -106,6 +106,16 @@ def test_payloads_are_masked_and_hidden_from_viewers(stack):
         assert json.loads(response.text)["code"] == "misconfigured"
 
 
+def test_ids_with_reserved_characters(stack):
+    task = "größe 100%/a+b?c='<d>'/cancel"
+    stack.submit(task, WAIT)
+    run = stack.await_run(task, "signal")["run_id"]
+    assert [r["run_id"] for r in stack.pages("listRuns", task=task)] == [run]
+    assert [r["task_id"] for r in stack.pages("listRuns", search=run)] == [task]
+    stack.call("cancelTask", task)
+    assert "cancelled" in stack.cli("wait", task, code=1).stderr
+
+
 def test_list_and_bulk(stack):
     for n in range(6):
         stack.submit(f"batch-{n}", FAIL if n < 3 else WAIT, labels={"batch": "7"} if n % 3 else {})
@@ -207,7 +217,7 @@ def test_gate_status_and_activity(stack):
     wait_until(lambda: any(p["p50_ms"] for p in stack.call("getActivity")["points"]), 60, "a sample")
 
 
-@pytest.mark.parametrize(("kind", "name", "reason"), [("handler", "plan", "paused")])
+@pytest.mark.parametrize(("kind", "name", "reason"), [("handler", "plan", "paused"), ("tool", "pay", "tool_paused")])
 def test_pause_and_resume(stack, kind, name, reason):
     stack.cli(kind, "pause", "typo", "-r", "x", code=1)
     stack.cli(kind, "pause", name, "-r", "outage", "--by", "oncall")

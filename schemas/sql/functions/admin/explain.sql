@@ -33,6 +33,7 @@ CREATE OR REPLACE FUNCTION @schema@.explain_operations(p_ids text[]) RETURNS jso
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     o @schema@.tool_operations;
+    p record;
 BEGIN
     SELECT x.* INTO o FROM @schema@.tool_operations x
      WHERE x.operation_id = ANY (p_ids) AND x.status IN ('prepared', 'dispatching', 'unknown')
@@ -50,7 +51,14 @@ BEGIN
             CASE WHEN o.capability <> 'none' AND o.escalated_at IS NULL THEN 'It may still settle automatically. ' ELSE '' END
             || format('Read holdfast op show %s, check the remote system, then use holdfast op resolve.', o.operation_id));
     END IF;
+    SELECT * INTO p FROM @iface@.tool_pauses() x WHERE x.tool_name = o.tool_name;
     RETURN coalesce(@schema@.explain_gate(), CASE
+        WHEN p.paused THEN @schema@.wait_reason('tool_paused',
+            concat('Tool ', o.tool_name, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
+            'Resume it with holdfast tool resume ' || o.tool_name)
+        WHEN p.held_until IS NOT NULL THEN @schema@.wait_reason('tool_held',
+            format('Calls to tool %s are on hold until %s (%s).', o.tool_name, date_trunc('second', p.held_until), p.hold_reason),
+            'Wait, or fix the cause and run holdfast tool resume ' || o.tool_name)
         WHEN NOT EXISTS (SELECT FROM @schema@.registry g
                           WHERE g.kind = 'tool' AND g.name = o.tool_name AND g.seen_at > now() - interval '90 s')
             THEN @schema@.wait_reason('no_tool_pod', format('No running pod declares tool %s.', o.tool_name),

@@ -49,8 +49,8 @@ BEGIN
                           FROM slots s WHERE s.handler = b.handler) u),
     tools AS (
         SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
-               coalesce(o.unknown, 0) AS unknown, false AS paused, NULL AS paused_by, NULL AS pause_reason, NULL AS held_until, NULL AS hold_reason
-          FROM (SELECT name AS tool_name FROM @schema@.registry WHERE kind = 'tool') p
+               coalesce(o.unknown, 0) AS unknown, p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason
+          FROM @iface@.tool_pauses() p
           LEFT JOIN jsonb_to_recordset(v_operations.tools) o (tool text, prepared int, unsent int, dispatching int, unknown int)
             ON o.tool = p.tool_name)
     SELECT jsonb_build_object(
