@@ -219,7 +219,7 @@ static const struct json_value *mask_record(struct admin *a, const struct json_v
         if (json_is(v, JSON_OBJECT) || json_is(v, JSON_ARRAY))
             v = mask_tool_value(a->cfg, NULL, mask_run_value(a->cfg, SPAN_NULL, v, a->arena),
                                 a->arena);
-        // JSON that was encoded twice is a common reason for rejection, and masks cannot reach it.
+        // Masks cannot reach JSON inside a string.
         bool hidden = has_masks(a->cfg) && span_starts_with(json_text(v), SPAN_LIT("{"));
         json_put(b, masked, it.key,
                  hidden ? json_new_text(b, SPAN_LIT("[masked]")) : json_new_copy(b, v));

@@ -188,10 +188,10 @@ def test_a_replay_takes_effect_once(stack):
 def test_replaying_a_corrected_record(stack, kafka):
     producer = Producer({"bootstrap.servers": kafka.bootstrap})
     producer.produce(stack.facts["topic_prefix"] + "tasks", key=b"bad\xff", value=b'{"card": "4111"\x00')
-    twice = json.dumps({"task_id": "twice", "handler": "job", "input": '{"card": "4111"}'})
+    twice = json.dumps({"task_id": "twice", "handler": "job", "inptu": '{"card": "4111"}'})
     producer.produce(stack.facts["topic_prefix"] + "tasks", key="twice", value=twice)
     assert producer.flush(60) == 0
-    assert stack.call("getDeadLetter", dead_letter(stack, "twice")["id"])["record"]["input"] == "[masked]"
+    assert stack.call("getDeadLetter", dead_letter(stack, "twice")["id"])["record"]["inptu"] == "[masked]"
     key = dead_letter(stack, "bad?")["id"]
     assert stack.call("getDeadLetter", key)["text"] is None, "it cannot be masked"
     assert "4111" in stack.cli("dlq", "show", key, "--set", "privacy.mask=").stdout
