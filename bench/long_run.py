@@ -23,7 +23,17 @@ STEPS = 1000
 WINDOW = 100
 MAX_GROWTH = 1.5
 LIMIT_S = 600
-HANDLERS = ("plan",)
+HANDLERS = ("plan", "python")
+SDK = pathlib.Path(__file__).resolve().parents[1] / "sdk/python/src"
+APP = """\
+import holdfast
+app = holdfast.App()
+
+@app.task
+async def python(ctx, work):
+    for step in work["steps"]:
+        await ctx.call(step["id"], "text")
+"""
 calls: list[float] = []
 
 
@@ -43,7 +53,9 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
     """Returns the mean milliseconds between tool calls in the first and last WINDOW steps."""
     name = f"long{uuid.uuid4().hex[:8]}"
     dsn = stack.pg.create_database(name)
+    (folder / "app.py").write_text(APP)
     settings = {
+        "worker.app.command": f"env PYTHONPATH={SDK}:{folder} {sys.executable} -m holdfast app",
         "postgres.dsn": dsn,
         "kafka.bootstrap.servers": stack.kafka.bootstrap,
         "topics.prefix": f"{name}.",
@@ -51,7 +63,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
         "ingest.group": name,
         "dispatch.group": f"{name}-dispatch",
         "tool.text.url": url,
-        "tool.text.capability": "none",
+        "tool.text.capability": "safe_to_repeat",
         "tool.text.allow_private": "true",
     }
     flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
