@@ -343,6 +343,8 @@ static void print_welcome(const struct up *up, const char *conf)
            up->mock != NULL
                ? ", embedded mock broker (development only: at least once, forgets at exit)"
                : "");
+    if (up->mock != NULL)
+        printf("  Kafka clients   must be based on librdkafka; for others, use --broker HOST:PORT\n");
     printf("  console and API %s\n", api_url(up->api));
     printf("  logs and data   %s%s\n", up->stack.dir,
            up->stack.temporary ? " (removed at the end)" : "");
