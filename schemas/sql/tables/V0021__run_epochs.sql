@@ -10,3 +10,6 @@ CREATE TABLE @schema@.run_epochs (
     cause             text,                 -- taken_over, retry or a woke_reason; NULL after a plain release
     PRIMARY KEY (run_id, slot)
 );
+
+-- Places the named steps of a durable function on the timeline.
+ALTER TABLE @schema@.run_journal ADD COLUMN at timestamptz NOT NULL DEFAULT statement_timestamp();

@@ -97,6 +97,17 @@ AS $$
                               'epoch', e.epoch, 'owner', e.pod, 'at', e.at, 'cause', e.cause, 'ready_at', e.ready_at,
                               'previous_ended_at', e.previous_ended_at) ORDER BY e.epoch)
                      FROM @schema@.run_epochs e WHERE e.run_id = r.run_id), '[]'),
+               -- The SDK's named steps, without their values. An encrypted journal yields none.
+               'steps', coalesce((
+                   SELECT jsonb_agg(jsonb_build_object(
+                              'name', s.entry ->> 'name', 'at', j.at,
+                              'status', CASE WHEN s.entry ->> 'type' = 'attempt' THEN 'attempt_failed'
+                                             WHEN s.entry ? 'error' THEN 'failed' ELSE 'succeeded' END) ORDER BY j.revision, s.n)
+                     FROM (SELECT * FROM @schema@.run_journal x WHERE p_values AND x.run_id = r.run_id
+                            ORDER BY x.revision DESC LIMIT 200) j,
+                          jsonb_path_query(j.entries, '$[*] ? (@.type == "attempt" || @.type == "done" && @.kind == "step")')
+                              WITH ORDINALITY AS s(entry, n)
+                    WHERE jsonb_typeof(s.entry -> 'name') = 'string'), '[]'),
                'refusals', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(
                               'verb', f.verb, 'reason', f.reason, 'epoch', f.epoch, 'current_epoch', f.current_epoch,

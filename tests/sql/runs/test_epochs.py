@@ -42,3 +42,18 @@ def test_long_run_keeps_its_last_hundred_epochs(db):
     for _ in range(104):
         step(db, run_id, "a/1", release=True)
     assert [e["epoch"] for e in story(db, run_id)["epochs"]] == list(range(5, 105))
+
+
+def test_named_steps_are_listed_without_their_values(db):
+    run_id = db.submit(task="t")[0].run_id
+    entries = [
+        {"type": "start", "kind": "step", "name": "a"},
+        {"type": "attempt", "name": "a"},
+        {"type": "done", "kind": "step", "name": "a", "value": "secret"},
+        {"type": "done", "kind": "step", "name": "b", "error": "secret"},
+        "another format",
+    ]
+    step(db, run_id, "a/1", release=True, journal=entries)
+    run = story(db, run_id)
+    assert [(s["name"], s["status"]) for s in run["steps"]] == [("a", "attempt_failed"), ("a", "succeeded"), ("b", "failed")]
+    assert "secret" not in str(run)
