@@ -77,6 +77,13 @@ def count_cmocka(text, code):
     return passed, failed
 
 
+def count_tap(text, code):
+    """The totals of Node's test runner."""
+    totals = {name: int(n) for name, n in re.findall(r"^# (pass|fail) (\d+)$", text, re.M)}
+    passed = totals.get("pass", 0)
+    return passed, totals.get("fail") or int(code != 0 or not passed)
+
+
 def count_mutants(text, code):
     """A guard whose absence was noticed is a test passed; the last line is the JSON of scripts/mutants."""
     try:
@@ -232,6 +239,8 @@ def stages(full):
         Stage("sdk", f"{pytest} tests/sdk", ["build asan"], count_summary, 3000, environment=asan),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
+        Stage("browser", "node --test-reporter=tap tests/browser/console.test.mjs", ["build asan"], count_tap, 900, environment=asan,
+              slots=2),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
         Stage("unit tsan", unit("tsan"), ["build tsan"], count_cmocka, 1200, full=True),
         Stage("threads", f"{PYTHON} tests/scenario/run.py --binary build/tsan/cli/holdfast-test {THREADS}", ["build tsan"],

@@ -55,5 +55,9 @@ def test_named_steps_are_listed_without_their_values(db):
     ]
     step(db, run_id, "a/1", release=True, journal=entries)
     run = story(db, run_id)
-    assert [(s["name"], s["status"]) for s in run["steps"]] == [("a", "attempt_failed"), ("a", "succeeded"), ("b", "failed")]
+    assert [(s["name"], s["status"]) for s in run["steps"]] == [
+        ("a", "attempt_failed"),
+        ("a", "succeeded"),
+        ("b", "failed"),
+    ]
     assert "secret" not in str(run)

@@ -1,0 +1,126 @@
+// Operator actions. Each opens a dialog that asks for a reason.
+import { JsonText, Problem, isOperator, path, post, withQuery } from "./api.js";
+import { errorNotice, small } from "./components.js";
+import { byId, h, patch, submitTo } from "./dom.js";
+import { capitalize } from "./format.js";
+
+const TOAST_MS = 6000;
+let toastTimer = 0;
+
+/** @param {string} message */
+function toast(message) {
+  patch(byId("toast"), message);
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => patch(byId("toast"), null), TOAST_MS);
+}
+
+/** @param {string} label @param {string} name @param {Attributes} attributes @param {string} [hint] */
+export const field = (label, name, attributes = {}, hint) =>
+  h("label.field", {}, label, h("input", { name, autocomplete: "off", ...attributes }), small(hint));
+
+/** @param {string} label @param {string} name @param {string} [hint] */
+export const jsonField = (label, name, hint) =>
+  h("label.field", {}, `${label} (JSON)`, h("textarea", { name, rows: 3, spellcheck: "false" }), small(hint));
+
+/** @param {string} label @param {string} hint @param {Attributes} attributes */
+const choice = (label, hint, attributes) => h("label.choice", {}, h("input", attributes), h("span", {}, label, small(hint)));
+
+/** @param {string} label @param {string} name @param {string} hint */
+export const checkbox = (label, name, hint) => choice(label, hint, { type: "checkbox", name });
+
+/** @param {string} name @param {Record<string, [label: string, hint: string]>} options @param {string} [initial] */
+export function radios(name, options, initial) {
+  const inputs = Object.entries(options).map(([value, [label, hint]]) =>
+    choice(label, hint, { type: "radio", name, value, required: true, checked: value === initial }),
+  );
+  return h("fieldset", { "aria-label": capitalize(name) }, inputs);
+}
+
+/** Leaves out empty fields. @param {HTMLFormElement} form */
+function readForm(form) {
+  /** @type {Record<string, unknown>} */
+  const values = {};
+  for (const [name, entry] of new FormData(form)) {
+    const text = String(entry).trim();
+    const { type, required } = /** @type {HTMLInputElement} */ (form.elements.namedItem(name));
+    if (!text && required) throw new Problem(400, `The ${name} must not be blank.`);
+    try {
+      if (text) values[name] = type === "textarea" ? new JsonText(text) : type === "checkbox" || text;
+    } catch (error) {
+      throw new Problem(400, `The ${name} is not valid JSON.`, String(error));
+    }
+  }
+  return values;
+}
+
+/**
+ * @typedef {object} Dialog
+ * @property {string} title
+ * @property {Child} text
+ * @property {string} confirm the label of the submit button
+ * @property {Child} [fields]
+ * @property {boolean} [danger]
+ * @property {(closed: AbortSignal) => Promise<boolean>} [prepare] the submit button is enabled if this returns true
+ * @property {(values: Record<string, unknown>, context: {requestId: string, closed: AbortSignal}) => Promise<string>} run
+ *   performs the action and returns the confirmation to show
+ */
+
+const newRequestId = () => `console-${crypto.getRandomValues(new BigUint64Array(2)).join("-")}`;
+
+/** @param {Dialog} options */
+function openDialog({ title, text, confirm, fields, danger, prepare, run }) {
+  const closing = new AbortController();
+  const errors = h("div", { role: "alert" });
+  const submit = h("button", { class: danger ? "danger" : "primary", disabled: Boolean(prepare) }, confirm);
+  const dialog = /** @type {HTMLDialogElement} */ (h("dialog", { "aria-label": title }));
+  let requestId = newRequestId();
+
+  const fail = (/** @type {unknown} */ error) => (dialog.open ? patch(errors, errorNotice(error)) : toast(String(error)));
+  const onsubmit = submitTo(async (form) => {
+    submit.toggleAttribute("disabled", true);
+    patch(errors, null);
+    try {
+      toast(await run(readForm(form), { requestId, closed: closing.signal }));
+      dialog.close();
+    } catch (error) {
+      // A refusal is final for its ID. After any other error, the same ID makes a second try safe.
+      if (error instanceof Problem && error.status === 409) requestId = newRequestId();
+      fail(error);
+    }
+    submit.removeAttribute("disabled");
+    if (dialog.open) submit.focus();
+    dispatchEvent(new Event("refresh"));
+  });
+  const reason = field("Reason", "reason", { required: true, maxlength: 1000 }, "Recorded in the audit log.");
+  const buttons = h("div.buttons", {}, h("button", { type: "button", onclick: () => dialog.close() }, "Back"), submit);
+  dialog.append(h("form", { onsubmit }, h("h2", {}, title), h("p.muted", {}, text), fields, reason, errors, buttons));
+  dialog.onclose = () => {
+    closing.abort();
+    dialog.remove();
+  };
+  document.body.append(dialog);
+  dialog.showModal();
+  prepare?.(closing.signal).then((ready) => submit.toggleAttribute("disabled", !ready), fail);
+}
+
+/** A button that only operators see. @param {string} label @param {() => Dialog} dialog @param {Attributes} [attributes] */
+export const action = (label, dialog, attributes) =>
+  isOperator() && h("button", { ...attributes, onclick: () => openDialog(dialog()) }, label);
+
+const PAUSE_EFFECTS = {
+  handler: "While a handler is paused, its steps in progress finish and no pod starts new ones.",
+  tool: "While a tool is paused, its calls in progress finish and new ones wait.",
+  schedule: "While a schedule is paused, it creates no tasks.",
+};
+
+/** @param {keyof typeof PAUSE_EFFECTS} kind @param {string} name @param {boolean} paused @param {string} [tenant] */
+export function pauseAction(kind, name, paused, tenant) {
+  const verb = paused ? "resume" : "pause";
+  const title = `${capitalize(verb)} ${kind} ${name}`;
+  /** @type {Dialog["run"]} */
+  const run = (values) =>
+    post(withQuery(path`/${kind}s/${name}/${verb}`, { tenant }), values).then(() => `${capitalize(verb)}d ${name}.`);
+  return action(capitalize(verb), () => ({ title, text: PAUSE_EFFECTS[kind], confirm: capitalize(verb), run }), {
+    "aria-label": title,
+  });
+}

@@ -1,0 +1,93 @@
+// The HTTP API client and the signed-in session.
+
+const TOKEN = "holdfast.token";
+const TIMEOUT_MS = 30000;
+
+export class Problem extends Error {
+  /** @param {number} status 0 if there was no response @param {string} detail @param {string} [advice] */
+  constructor(status, detail, advice) {
+    super(detail);
+    this.status = status;
+    this.advice = advice;
+  }
+}
+
+/** JSON that the user typed. It is sent unchanged, so that large numbers are not rounded. */
+export class JsonText {
+  /** @param {string} text */
+  constructor(text) {
+    JSON.parse(text);
+    this.text = text;
+  }
+}
+
+/** @param {string} _key @param {unknown} value @param {{source: string}} [context] */
+function keepDigits(_key, value, context) {
+  return typeof value === "number" && context && JSON.rawJSON && String(value) !== context.source
+    ? JSON.rawJSON(context.source)
+    : value;
+}
+
+/** A template tag that percent-encodes its values. @param {TemplateStringsArray} parts @param {string[]} values */
+export const path = (parts, ...values) => String.raw(parts, ...values.map(encodeURIComponent));
+
+/** Appends the parameters that are not empty. @param {string} base @param {Record<string, Parameter>} parameters */
+export function withQuery(base, parameters) {
+  const pairs = Object.entries(parameters).flatMap(([name, values]) =>
+    [values].flat().flatMap((value) => (value ? path`${name}=${String(value)}` : [])),
+  );
+  return pairs.length ? `${base}?${pairs.join("&")}` : base;
+}
+
+/** @param {string} url @param {string} [body] */
+async function request(url, body) {
+  const token = sessionStorage.getItem(TOKEN);
+  const headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(body && { "Content-Type": "application/json" }) };
+  let response, text;
+  try {
+    response = await fetch(`api/v1${url}`, {
+      method: body ? "POST" : "GET",
+      headers,
+      body,
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    });
+    text = await response.text();
+  } catch {
+    const advice = body ? "The action may have been applied; check the audit log." : "Check that holdfast serve is running.";
+    throw new Problem(0, "The server does not respond.", advice);
+  }
+  if (response.ok) return text;
+  const problem = response.headers.get("Content-Type")?.includes("problem+json") ? JSON.parse(text) : {};
+  throw new Problem(response.status, problem.detail ?? `The server responded with status ${response.status}.`, problem.advice);
+}
+
+/** @template T @param {string} url @param {Record<string, Parameter>} parameters @returns {Promise<T>} */
+export const get = async (url, parameters = {}) => JSON.parse(await request(withQuery(url, parameters)));
+
+/** Like get(), for responses with payloads: numbers that JavaScript would round keep their digits. @type {typeof get} */
+export const getExact = async (url, parameters = {}) => JSON.parse(await request(withQuery(url, parameters)), keepDigits);
+
+/** @template [T=Result] @param {string} url @param {Record<string, unknown>} body @returns {Promise<T>} */
+export async function post(url, body) {
+  const fields = Object.entries(body)
+    .filter(([, value]) => value != null)
+    .map(([name, value]) => `${JSON.stringify(name)}:${value instanceof JsonText ? value.text : JSON.stringify(value)}`);
+  return JSON.parse(await request(url, `{${fields.join(",")}}`));
+}
+
+/** @type {Session | null} */
+export let session = null;
+
+export const isOperator = () => session?.role === "operator";
+export const hasToken = () => TOKEN in sessionStorage;
+
+export async function loadSession() {
+  session ??= await get("/session");
+}
+
+/** @param {string | null} token null signs out */
+export function setToken(token) {
+  session = null;
+  if (token) sessionStorage.setItem(TOKEN, token);
+  else sessionStorage.removeItem(TOKEN);
+}

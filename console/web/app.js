@@ -1,0 +1,113 @@
+// Loads the page that the URL names, and keeps it up to date.
+import { Problem, get, hasToken, loadSession, session, setToken } from "./api.js";
+import { errorNotice, link, notice } from "./components.js";
+import { byId, h, patch } from "./dom.js";
+import { clock } from "./format.js";
+import { signInPage } from "./pages/sign-in.js";
+import { currentLocation } from "./routes.js";
+import { drawSidebar, live } from "./sidebar.js";
+
+const REFRESH_MS = 2000;
+
+/** @type {{hash: string, path: string, loadedAt?: number} | null} */
+let shown = null;
+let latestLoad = 0;
+let timer = 0;
+let focusSearch = false;
+
+/** @param {View} view @param {number} [loadedAt] absent for an error page */
+function draw(view, loadedAt) {
+  const { section, id, path } = currentLocation();
+  const page = byId("page");
+  const moved = shown && (shown.path !== path || (!shown.loadedAt && loadedAt));
+  const parent = session && id && section && h("a.parent", { href: `#/${section.path}` }, section.name);
+  const heading = h("div", {}, parent, h("div.title", {}, h("h1", {}, view.title), view.badge), h("p.muted", {}, view.subtitle));
+  document.title = `${view.title} · holdfast`;
+  if (moved) page.replaceChildren();
+  patch(page, [h("header.heading", {}, heading, h("div.buttons", {}, view.actions)), view.body]);
+  page.removeAttribute("aria-busy");
+  if (shown?.hash !== location.hash) {
+    page.querySelector("form")?.reset();
+    scrollTo(0, 0);
+  }
+  if (moved) byId("main").focus({ preventScroll: true });
+  if (focusSearch) document.getElementById("search")?.focus();
+  focusSearch = false;
+  shown = { hash: location.hash, path, loadedAt };
+}
+
+async function load() {
+  const { section, id, path, query } = currentLocation();
+  await loadSession();
+  const page = id ? section?.item : section?.index;
+  if (!page) throw new Problem(404, "There is no page at this address.");
+  /** @type {Promise<Status>} */
+  const status = get("/status");
+  // Most pages need the status only for the sidebar, and work without it.
+  return Promise.all([status.catch(() => undefined), page({ path, id: decodeURIComponent(id), query, status })]);
+}
+
+/** Returns whether to keep refreshing. @param {unknown} error */
+function drawError(error) {
+  const status = error instanceof Problem ? error.status : 0;
+  if (status !== 401 && shown?.loadedAt && shown.hash === location.hash) {
+    patch(
+      byId("alerts"),
+      notice("bad", error instanceof Error ? error.message : String(error), `Showing data from ${clock(shown.loadedAt)}.`),
+    );
+    return true;
+  }
+  patch(byId("alerts"), null);
+  if (status === 401) {
+    draw(signInPage(hasToken()));
+    setToken(null);
+    byId("token").focus();
+  } else {
+    draw({ title: status === 404 ? "Not found" : "Cannot load this page", body: errorNotice(error) });
+  }
+  drawSidebar();
+  return status !== 401;
+}
+
+async function refresh() {
+  const thisLoad = ++latestLoad;
+  const started = performance.now();
+  clearTimeout(timer);
+  try {
+    const [status, view] = await load();
+    if (thisLoad !== latestLoad) return;
+    const gateClosed = status && !status.gate.open && currentLocation().path !== "/gate";
+    patch(
+      byId("alerts"),
+      gateClosed && notice("bad", "The failover gate is closed, so no work starts.", link("#/gate", "Review the gate")),
+    );
+    drawSidebar(status);
+    draw(view, Date.now());
+  } catch (error) {
+    if (thisLoad !== latestLoad || !drawError(error)) return;
+  }
+  // A slow server is asked less often.
+  timer = setTimeout(poll, (currentLocation().section?.refreshMs ?? REFRESH_MS) + 2 * (performance.now() - started));
+}
+
+function poll() {
+  if (live && !document.hidden) refresh();
+  else timer = setTimeout(poll, REFRESH_MS / 4);
+}
+
+addEventListener("refresh", refresh);
+addEventListener("hashchange", () => {
+  document.querySelector("dialog")?.close();
+  byId("page").setAttribute("aria-busy", "true");
+  drawSidebar();
+  refresh();
+});
+addEventListener("keydown", (event) => {
+  if (event.key !== "/" || event.ctrlKey || event.metaKey || document.activeElement?.closest("input, select, dialog")) return;
+  event.preventDefault();
+  focusSearch = currentLocation().path !== "/runs";
+  if (focusSearch) location.hash = "#/runs";
+  else document.getElementById("search")?.focus();
+});
+drawSidebar();
+refresh();

@@ -1,0 +1,129 @@
+// Reconstructs the epochs and events of a run from its stored history. Times are Unix milliseconds.
+import { capitalize, words } from "./format.js";
+
+/**
+ * One lease of a run, and the wait before it.
+ * @typedef {object} Epoch
+ * @property {number} epoch
+ * @property {string} owner
+ * @property {string | null} cause why the run was acquired
+ * @property {number} idleSince when the previous epoch ended
+ * @property {number} readyAt when the run began to wait for a slot
+ * @property {number} start
+ * @property {number} end equal to `start` if it was not recorded
+ * @property {string} ending running, committed, lease_lost, attempt_failed, not_recorded, or the run's final status
+ */
+
+/** @type {Record<string, string>} */
+const CAUSES = {
+  started: "Started",
+  taken_over: "Taken over",
+  retry: "Retried after a failed attempt",
+  operations: "Resumed with results",
+  signal: "Resumed by a signal",
+  timeout: "Resumed by a timer",
+};
+
+/** @type {Record<string, string>} */
+const EVIDENCE = {
+  claimed: "Call started",
+  response: "Response received",
+  unknown: "Outcome unknown",
+  expired: "No response before the claim expired",
+  late: "Response arrived late",
+  query: "Status queried",
+  converged: "Outcome confirmed",
+  absent: "The remote service has no record of the call",
+  manual: "Operator decision",
+  lost_history: "May have been sent before a failover",
+};
+
+/** @param {Epoch} epoch */
+export const describeCause = (epoch) => CAUSES[epoch.cause ?? ""] ?? "Resumed";
+
+/** @param {Evidence} evidence */
+export const describeEvidence = ({ kind }) => EVIDENCE[kind] ?? capitalize(words(kind));
+
+/** @param {Run["refusals"][number]} refusal */
+export const describeRefusal = ({ verb, reason, count }) =>
+  `Refused ${words(verb)}: ${words(reason)}${count > 1 ? `, ${count} times` : ""}`;
+
+/** @param {Run} run */
+export const finalEntry = (run) => run.history.findLast(({ kind }) => kind === run.status);
+
+/** @param {Run} run @returns {Epoch[]} */
+function acquisitions(run) {
+  /** @type {Map<number, Omit<Epoch, "end" | "ending">>} */
+  const found = new Map();
+  for (const { kind, epoch, owner, at, detail } of run.history) {
+    if (!owner || (kind !== "started" && kind !== "taken_over")) continue;
+    const start = Date.parse(at);
+    const idleSince = kind === "started" ? Date.parse(run.created_at) : start - (detail?.after_ms ?? 0);
+    found.set(epoch, { epoch, owner, cause: kind, start, idleSince, readyAt: idleSince });
+  }
+  for (const { epoch, owner, cause, at, previous_ended_at, ready_at } of run.epochs) {
+    const idleSince = Date.parse(previous_ended_at);
+    found.set(epoch, {
+      epoch,
+      owner,
+      cause,
+      start: Date.parse(at),
+      idleSince,
+      readyAt: Math.max(idleSince, Date.parse(ready_at ?? at)),
+    });
+  }
+  return [...found.values()]
+    .sort((a, b) => a.epoch - b.epoch)
+    .map((epoch) => ({ ...epoch, end: epoch.start, ending: "not_recorded" }));
+}
+
+/** @param {Run} run @param {number} now @returns {Epoch[]} */
+export function epochsOf(run, now) {
+  const final = finalEntry(run);
+  return acquisitions(run).map((epoch, index, all) => {
+    const next = all.at(index + 1);
+    if (next?.epoch === epoch.epoch + 1) {
+      const ending = { taken_over: "lease_lost", retry: "attempt_failed" }[next.cause ?? ""] ?? "committed";
+      return { ...epoch, end: next.idleSince, ending };
+    }
+    if (epoch.epoch !== run.epoch) return epoch;
+    if (run.condition === "held") return { ...epoch, end: now, ending: "running" };
+    const end = run.lease_ended_at ? Date.parse(run.lease_ended_at) : now;
+    if (final && end >= Date.parse(final.at)) return { ...epoch, end: Date.parse(final.at), ending: run.status };
+    return { ...epoch, end, ending: run.condition === "lease ran out" ? "lease_lost" : "committed" };
+  });
+}
+
+/** @param {Task} task @param {Run} run */
+export const signalsOf = (task, run) =>
+  task.signals.filter((signal) => (signal.consumed_by ?? signal.run_id ?? task.active_run_id) === run.run_id);
+
+/** Oldest first. @param {Task} task @param {Run} run */
+export function eventsOf(task, run) {
+  /** @type {{at: number, text: string, by?: string | null, tone: string}[]} */
+  const events = [];
+  /** @param {string | number} at @param {string} text @param {string | null} [by] */
+  const add = (at, text, by, tone = "neutral") => events.push({ at: new Date(at).getTime(), text, by, tone });
+  for (const { at, verb, outcome, by, run_id } of task.requests) {
+    if (run_id === run.run_id && verb !== "signal") add(at, `${capitalize(verb)} request: ${words(outcome)}`, by);
+  }
+  for (const epoch of epochsOf(run, Date.parse(task.now))) {
+    add(epoch.start, `${describeCause(epoch)} in epoch ${epoch.epoch}`, epoch.owner, "info");
+    if (epoch.ending === "lease_lost") add(epoch.end, `The lease of epoch ${epoch.epoch} expired`, epoch.owner, "warn");
+    if (epoch.ending === "attempt_failed") add(epoch.end, "Attempt failed", epoch.owner, "bad");
+  }
+  for (const refusal of run.refusals)
+    add(refusal.first_at, `${describeRefusal(refusal)} (epoch ${refusal.epoch})`, refusal.owner, "bad");
+  for (const signal of signalsOf(task, run)) add(signal.at, `Signal ${signal.name} received`, null, "wait");
+  for (const { at, name, status } of run.steps)
+    add(at, `Step ${words(status)}: ${name}`, null, status === "succeeded" ? "good" : "bad");
+  for (const { step_id, evidence } of run.operations) {
+    for (const item of evidence) add(item.at, `${describeEvidence(item)}: ${step_id}`, item.dispatch_owner ?? item.detail?.who);
+  }
+  const final = finalEntry(run);
+  if (final) {
+    const text = [`Run ${final.kind}`, final.detail?.reason].filter(Boolean).join(": ");
+    add(final.at, text, final.owner, { succeeded: "good", failed: "bad" }[final.kind]);
+  }
+  return events.sort((a, b) => a.at - b.at);
+}

@@ -1,0 +1,35 @@
+import { get } from "../api.js";
+import { empty, pager, small, table, time } from "../components.js";
+import { h } from "../dom.js";
+import { capitalize, words } from "../format.js";
+
+/** @param {Action} action */
+const target = (action) =>
+  Object.entries(action.target).map(([name, value]) =>
+    small(`${name}: ${typeof value === "string" ? value : JSON.stringify(value)}`),
+  );
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function auditPage(route) {
+  /** @type {Page<Action>} */
+  const page = await get("/actions", { cursor: route.query.get("cursor") });
+  const rows = table(page.items, {
+    Action: (entry) => [capitalize(words(entry.action)), target(entry)],
+    By: (entry) => entry.by,
+    Reason: (entry) => entry.reason,
+    Outcome: (entry) => words(entry.outcome ?? "not recorded"),
+    Time: (entry) => time(entry.at),
+  });
+  return {
+    title: "Audit log",
+    subtitle: "Operator actions, newest first.",
+    body: [
+      h(
+        "div.card",
+        {},
+        rows ?? empty("No actions yet", "Retries, cancellations and other actions appear here with their reasons."),
+      ),
+      pager(route, page),
+    ],
+  };
+}

@@ -1,0 +1,81 @@
+import { action, jsonField } from "../actions.js";
+import { get, getExact, path, post } from "../api.js";
+import { badge, block, code, empty, facts, json, link, notice, pager, payload, table, time } from "../components.js";
+import { h } from "../dom.js";
+import { dateTime, plural, words } from "../format.js";
+
+/** @param {DeadLetter} letter */
+const state = (letter) => (letter.replayed_at ? badge("replayed", "good") : badge("rejected", "bad"));
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function deadLettersPage(route) {
+  /** @type {Page<DeadLetter>} */
+  const page = await get("/dead-letters", { cursor: route.query.get("cursor") });
+  const rows = table(page.items, {
+    Key: (letter) => link(path`#/dead-letters/${letter.id}`, letter.key || `No key (${letter.id})`),
+    State: state,
+    Problem: (letter) => letter.detail ?? words(letter.reason),
+    Rejected: (letter) => time(letter.at),
+  });
+  return {
+    title: "Dead letters",
+    subtitle: "Kafka records that could not be applied, newest first.",
+    body: [
+      h(
+        "div.card",
+        {},
+        rows ?? empty("No dead letters", "A record appears here if, for example, it is malformed or names an unknown handler."),
+      ),
+      pager(route, page),
+    ],
+  };
+}
+
+/** @param {DeadLetter} letter */
+function record(letter) {
+  if (letter.record != null) return json(letter.record);
+  if (letter.text) return block(letter.text);
+  return h(
+    "p.note",
+    {},
+    letter.omitted
+      ? "The record was not stored with the dead letter."
+      : "The record cannot be parsed, so it cannot be masked and is not shown.",
+  );
+}
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function deadLetterPage(route) {
+  const url = path`/dead-letters/${route.id}`;
+  /** @type {DeadLetter} */
+  const letter = await getExact(url);
+  /** @returns {import("../actions.js").Dialog} */
+  const replay = () => ({
+    title: "Replay this record",
+    text: `It is sent to ${letter.original_topic ?? "its topic"} again. Fix the cause first, or supply a corrected record.`,
+    confirm: "Replay",
+    // Not prefilled: the record on the page is masked, and the masks would be sent as its values.
+    fields: jsonField(
+      "Corrected record",
+      "record",
+      "Leave empty to send the original. If you copy it from this page, restore any masked values.",
+    ),
+    run: (values) => post(`${url}/replay`, values).then(({ outcome }) => `Replayed the record: ${words(outcome)}.`),
+  });
+  return {
+    title: letter.key || `Dead letter ${letter.id}`,
+    badge: state(letter),
+    actions: action("Replay", replay, { class: "primary" }),
+    body: [
+      facts({
+        Topic: letter.original_topic,
+        Rejected: time(letter.at, dateTime),
+        Replayed: time(letter.replayed_at, dateTime),
+        Size: plural(letter.bytes, "byte"),
+        ID: code(letter.id),
+      }),
+      notice("bad", `Rejected: ${words(letter.reason)}`, letter.detail),
+      payload("Record", record(letter)),
+    ],
+  };
+}

@@ -1,0 +1,78 @@
+import { action, checkbox } from "../actions.js";
+import { get, post } from "../api.js";
+import { badge, card, code, facts, table, time } from "../components.js";
+import { h } from "../dom.js";
+import { dateTime } from "../format.js";
+
+const closeAction = () =>
+  action("Close gate", () => ({
+    title: "Close the failover gate",
+    text: "No pod acquires a run or starts a tool call until an operator opens the gate.",
+    confirm: "Close gate",
+    danger: true,
+    run: (values) => post("/gate/close", values).then(() => "Closed the gate."),
+  }));
+
+const openAction = () =>
+  action("Open gate", () => ({
+    title: "Open the failover gate",
+    text: "If writes may have been lost, unfinished runs get a new epoch, and calls that may have been sent become unknown. Select only what you have verified.",
+    confirm: "Open gate",
+    fields: [
+      checkbox("The database was restored from a backup", "restored", "Writes made after the backup are treated as lost."),
+      checkbox("No acknowledged write was lost", "nothing_lost", "If this is wrong, a tool call may be repeated."),
+      checkbox(
+        "Every pod from before the failover has stopped",
+        "pods_ended",
+        "Opens the gate without waiting for their claims to expire.",
+      ),
+    ],
+    run: (values) => post("/gate/open", values).then(() => "Opened the gate."),
+  }));
+
+/** @returns {Promise<View>} */
+export async function gatePage() {
+  /** @type {Gate} */
+  const gate = await get("/gate");
+  const identity = [
+    { name: "System identifier", expected: gate.known_system, found: gate.system_identifier },
+    { name: "Timeline", expected: String(gate.known_timeline), found: String(gate.timeline) },
+  ];
+  const steps = [
+    "Make sure that the old primary cannot accept writes.",
+    ["Run ", code("holdfast failover audit"), " to find writes that the database has lost."],
+    "Open the gate, then resolve any unknown operations.",
+  ];
+  return {
+    title: "Failover gate",
+    subtitle: "The gate stops work when PostgreSQL may have lost writes, so that no tool call is repeated.",
+    badge: gate.open ? badge("open", "good") : badge("closed", "bad"),
+    actions: gate.open ? closeAction() : openAction(),
+    body: [
+      facts({
+        Mode: gate.mode,
+        Changed: time(gate.changed_at, dateTime),
+        By: gate.changed_by,
+        Reason: gate.reason,
+        "Old claims expire": !gate.open && time(gate.sendable_until),
+      }),
+      card(
+        "Database identity",
+        table(identity, {
+          Property: ({ name }) => name,
+          Expected: ({ expected }) => code(expected),
+          Found: ({ found }) => code(found),
+          State: ({ expected, found }) => (expected === found ? badge("unchanged", "good") : badge("changed", "bad")),
+        }),
+      ),
+      card(
+        "After a failover or restore",
+        h(
+          "ol.steps",
+          {},
+          steps.map((step) => h("li", {}, step)),
+        ),
+      ),
+    ],
+  };
+}

@@ -1,0 +1,157 @@
+import { action, field, jsonField, radios } from "../actions.js";
+import { Problem, get, getExact, path, post } from "../api.js";
+import {
+  badge,
+  card,
+  code,
+  empty,
+  facts,
+  json,
+  link,
+  notice,
+  operationUrl,
+  pager,
+  payload,
+  small,
+  table,
+  taskLink,
+  time,
+} from "../components.js";
+import { h } from "../dom.js";
+import { dateTime } from "../format.js";
+import { describeEvidence } from "../history.js";
+
+const evidenceField = () => field("Evidence", "evidence", { required: true, maxlength: 4000 }, "What you checked, and where.");
+
+/** The server refuses the decision if the operation has changed since the dialog opened. @param {OperationSummary} operation @param {string} verb @param {Record<string, unknown>} values */
+async function decide({ operation_id, revision }, verb, values) {
+  await post(path`/operations/${operation_id}/${verb}`, { ...values, revision });
+  return "Recorded the outcome.";
+}
+
+/** @param {OperationDetail} operation @returns {import("../actions.js").Dialog} */
+const resolveDialog = (operation) => ({
+  title: `Resolve ${operation.step_id}`,
+  text: `Check ${operation.tool_name} first. The run continues with your decision, which cannot be changed.`,
+  confirm: "Resolve",
+  fields: [
+    radios("verdict", {
+      succeeded: ["It succeeded", "The effect happened."],
+      failed: ["It failed", "The effect did not happen, and never will."],
+    }),
+    jsonField("Result", "result", "The response that the run receives. Required for a success; may be null."),
+    field("Remote ID (optional)", "remote_id", { maxlength: 1000 }),
+    evidenceField(),
+  ],
+  run(values) {
+    if (values.verdict === "succeeded" && !values.result)
+      throw new Problem(400, "A success needs a result.", "Enter null if the call returns nothing.");
+    return decide(operation, "resolve", values);
+  },
+});
+
+/** @param {OperationSummary} operation @returns {import("../actions.js").Dialog} */
+const compensationDialog = (operation) => ({
+  title: `Failed compensation of ${operation.task_id}`,
+  text: `Check whether the effect of the call to ${operation.tool_name} still exists.`,
+  confirm: "Record",
+  fields: [
+    radios("verdict", {
+      gone: ["The effect is gone", "A retry makes the call again."],
+      stands: ["The effect remains", "A retry reuses its result."],
+    }),
+    evidenceField(),
+  ],
+  run: (values) => decide(operation, "undone", values),
+});
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function operationsPage(route) {
+  const tool = route.query.get("tool");
+  /** @type {[Page<UnknownOperation>, Page<OperationSummary>]} */
+  const [page, compensations] = await Promise.all([
+    get("/operations", { tool, cursor: route.query.get("cursor") }),
+    get("/failed-compensations", { tool }),
+  ]);
+  const inbox = table(page.items, {
+    Step: (operation) => link(operationUrl(operation), operation.step_id),
+    Tool: (operation) => operation.tool_name,
+    Task: taskLink,
+    State: (operation) => (operation.escalated_at ? badge("escalated", "bad") : badge("unknown")),
+    Attempts: (operation) => operation.attempts,
+    "First sent": (operation) => time(operation.first_sent_at),
+    Actions: (operation) => h("a.button", { href: operationUrl(operation) }, "Review"),
+  });
+  const failed = table(compensations.items, {
+    Call: (operation) => link(operationUrl(operation), operation.tool_name),
+    Task: taskLink,
+    Actions: (operation) => action("Record outcome", () => compensationDialog(operation)),
+  });
+  return {
+    title: "Unknown operations",
+    subtitle: `${tool ? `Calls to ${tool}` : "Tool calls"} that may or may not have taken effect, oldest first.`,
+    body: [
+      h("div.card", {}, inbox ?? empty("Nothing to resolve", "A call appears here if its response is lost.")),
+      pager(route, page),
+      failed && card("Failed compensations", failed, compensations.next_cursor && small("More appear as you record these.")),
+    ],
+  };
+}
+
+/** @param {Evidence} evidence */
+function evidenceItem(evidence) {
+  const { at, attempt, dispatch_owner, detail } = evidence;
+  const status = detail?.evidence?.status;
+  const explanation = [status && `HTTP ${status}`, detail?.who, detail?.why, detail?.evidence?.detail].filter(Boolean).join(": ");
+  return h(
+    "li",
+    {},
+    h("strong", {}, describeEvidence(evidence)),
+    small([time(at, dateTime), attempt ? ` · attempt ${attempt}` : "", dispatch_owner && ` · ${dispatch_owner}`]),
+    h("p", {}, explanation),
+    detail && h("details", {}, h("summary", {}, "Details"), json(detail)),
+  );
+}
+
+/** @param {OperationDetail} operation */
+function unknownNotice({ may_have_been_sent, capability, escalated_at, tool_name }) {
+  if (!may_have_been_sent) return notice("info", "This call was not sent.", "It will be tried again.");
+  const manual = capability === "none" || escalated_at;
+  const advice = manual
+    ? `Look for it in ${tool_name}, then record what you found.`
+    : "holdfast is trying to determine the outcome. You can record it if you already know.";
+  return notice("warn", "This call may have taken effect.", advice);
+}
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function operationPage(route) {
+  /** @type {OperationDetail} */
+  const operation = await getExact(path`/operations/${route.id}`);
+  const { status, evidence } = operation;
+  return {
+    title: operation.step_id,
+    badge: badge(status),
+    actions:
+      status === "unknown" &&
+      operation.may_have_been_sent &&
+      action("Resolve", () => resolveDialog(operation), { class: "primary" }),
+    body: [
+      facts({
+        Tool: operation.tool_name,
+        Task: taskLink(operation),
+        Capability: operation.capability,
+        Attempts: operation.attempts,
+        "First sent": time(operation.first_sent_at, dateTime),
+        "Remote ID": code(operation.remote_id),
+        "Operation ID": code(operation.operation_id),
+        "Idempotency key": operation.remote_key !== operation.operation_id && code(operation.remote_key),
+      }),
+      status === "unknown" && unknownNotice(operation),
+      (status === "succeeded" || status === "failed_final") && payload("Result", json(operation.result)),
+      card(
+        "Evidence",
+        evidence.length ? h("ol.evidence", {}, evidence.map(evidenceItem)) : h("p.note", {}, "No attempt is recorded."),
+      ),
+    ],
+  };
+}

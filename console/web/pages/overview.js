@@ -1,0 +1,120 @@
+import { pauseAction } from "../actions.js";
+import { get, withQuery } from "../api.js";
+import { chart } from "../chart.js";
+import { badge, card, code, empty, link, small, table, tabs } from "../components.js";
+import { h } from "../dom.js";
+import { compact, count, duration, plural } from "../format.js";
+
+const WINDOWS = { "5 min": "300", "15 min": "", "1 h": "3600", "6 h": "21600", "24 h": "86400" };
+
+/** @param {import("../chart.js").Period} period */
+function charts(period) {
+  /** @param {"submitted" | "succeeded" | "failed" | "cancelled"} name */
+  const rate = (name) => (/** @type {Point} */ point) => (point.seconds ? (60 * point[name]) / point.seconds : null);
+  return [
+    chart("Runs per minute", period, compact, [
+      { name: "Submitted", tone: "info", value: rate("submitted") },
+      { name: "Succeeded", tone: "good", value: rate("succeeded") },
+    ]),
+    chart("Backlog", period, compact, [
+      { name: "Queued", tone: "warn", value: (point) => point.ready },
+      { name: "Running", tone: "info", value: (point) => point.running },
+    ]),
+    chart("Latency", period, duration, [
+      { name: "p95", tone: "warn", value: (point) => point.p95_ms },
+      { name: "Median", tone: "info", value: (point) => point.p50_ms },
+    ]),
+    chart("Failures per minute", period, compact, [
+      { name: "Cancelled", tone: "neutral", value: rate("cancelled") },
+      { name: "Failed", tone: "bad", value: rate("failed") },
+    ]),
+  ];
+}
+
+/** @param {string} name @param {number | null} value @param {string} hint @param {string} [href] @param {string} [tone] applies if not zero */
+function stat(name, value, hint, href, tone) {
+  return h(
+    `${href ? "a" : "div"}.card.stat`,
+    { href },
+    name,
+    h("strong", { class: value ? tone : null }, value === null ? "–" : compact(value)),
+    small(hint),
+  );
+}
+
+/** @param {Status["pods"][number]} pod */
+function podTile({ name, version, running, handlers }) {
+  const meters = handlers.map(({ name, busy, slots }) =>
+    h(
+      "div.slots",
+      {},
+      h("span", {}, name),
+      h("span.meter", {}, h("i", { style: `width:${Math.min(100, (100 * busy) / (slots || 1))}%` })),
+      small(`${compact(busy)} / ${compact(slots)}`),
+    ),
+  );
+  return h(
+    "li",
+    {},
+    h("header", {}, h("strong", {}, name), small([plural(running, "run"), version && ` · v${version}`])),
+    meters,
+  );
+}
+
+/** @param {Pausable} item */
+const pausedState = (item) => item.paused && [badge("paused", "warn"), small(`${item.paused_by}: ${item.pause_reason}`)];
+
+/** @param {Status} status */
+function handlersAndTools({ handlers, tools, now }) {
+  const held = (/** @type {Status["tools"][number]} */ tool) => Date.parse(tool.held_until ?? now) > Date.parse(now);
+  const handlerTable = table(handlers, {
+    Handler: ({ name }) => link(withQuery("#/runs", { handler: name }), name),
+    State: (handler) =>
+      pausedState(handler) || (handler.pods ? badge("active", "good") : badge("no pod", handler.ready ? "bad" : "neutral")),
+    Running: ({ running }) => count(running),
+    Queued: ({ ready }) => count(ready),
+    "Longest wait": ({ ready, oldest_seconds }) => (ready ? duration(1000 * oldest_seconds) : "–"),
+    Actions: ({ name, paused }) => pauseAction("handler", name, paused),
+  });
+  const toolTable = table(tools, {
+    Tool: ({ name }) => name,
+    State: (tool) => pausedState(tool) || (held(tool) ? badge(tool.hold_reason ?? "held", "warn") : badge("active", "good")),
+    "In flight": ({ dispatching }) => count(dispatching),
+    Queued: ({ prepared }) => count(prepared),
+    Unknown: ({ name, unknown }) => unknown && link(withQuery("#/operations", { tool: name }), count(unknown)),
+    Actions: (tool) => pauseAction("tool", tool.name, tool.paused || held(tool)),
+  });
+  return h("div.stack.aligned", {}, handlerTable && card("Handlers", handlerTable), toolTable && card("Tools", toolTable));
+}
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function overviewPage(route) {
+  const seconds = Number(route.query.get("window")) || 900;
+  /** @type {[Status, Activity]} */
+  const [status, activity] = await Promise.all([route.status, get("/activity", { window: seconds })]);
+  const to = Date.parse(status.now);
+  // A new installation fills the chart with the little history that it has.
+  const from = Math.max(to - 1000 * seconds, Math.min(to - 60000, Date.parse(activity.points.at(0)?.at ?? status.now)));
+  const failed = activity.points.reduce((sum, point) => sum + point.failed, 0);
+  const stats = [
+    stat("Running", status.runs.running, `on ${plural(status.pods.length, "pod")}`),
+    stat("Queued", status.runs.ready, "for a free slot"),
+    stat("Waiting", status.runs.waiting, "for an event or time"),
+    stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, "#/runs?status=failed", "bad"),
+    stat("Unknown", status.unknown_operations, "operation outcomes", "#/operations", "warn"),
+    stat("Kafka lag", status.lag, "records to read"),
+  ];
+  const pods = status.pods.length
+    ? h("ul.pods", {}, status.pods.map(podTile))
+    : empty("No pod is running", "Start one with ", code("holdfast run"), ".");
+  return {
+    title: "Overview",
+    actions: tabs(route, "window", WINDOWS),
+    body: [
+      h("div.stats", {}, stats),
+      h("div.columns", {}, charts({ ...activity, from, to })),
+      card("Pods", pods, small("Busy slots by handler")),
+      handlersAndTools(status),
+    ],
+  };
+}

@@ -1,0 +1,150 @@
+import { getExact, path, withQuery } from "../api.js";
+import {
+  badge,
+  block,
+  card,
+  code,
+  facts,
+  here,
+  json,
+  labels,
+  link,
+  notice,
+  operationUrl,
+  payload,
+  runBadge,
+  table,
+  taskLink,
+  taskUrl,
+  time,
+} from "../components.js";
+import { h } from "../dom.js";
+import { capitalize, clock, count, dateTime, duration } from "../format.js";
+import { eventsOf, finalEntry } from "../history.js";
+import { runActions } from "../run-actions.js";
+import { CHILD_TOOL, timeline } from "../timeline.js";
+
+const ROW_LIMIT = 100;
+const ORDINARY_WAITS = ["queued", "operation", "child", "signal", "timer"];
+
+/** Shows multi-line fields, such as a traceback, as plain text. @param {unknown} failure */
+function failureView(failure) {
+  const fields = Object.entries(failure ?? {});
+  const texts = fields.filter(([, value]) => typeof value === "string" && value.includes("\n"));
+  if (typeof failure === "string") return block(failure);
+  if (!texts.length) return json(failure);
+  return [
+    json(Object.fromEntries(fields.filter((entry) => !texts.includes(entry)))),
+    texts.map(([name, text]) => [h("h3", {}, name), block(String(text))]),
+  ];
+}
+
+/** @param {Task} task @param {Run} run */
+function notices(task, run) {
+  const unknown = run.operations.find(({ status }) => status === "unknown");
+  const { waiting } = run;
+  return [
+    run.run_id !== task.active_run_id && notice("info", "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
+    unknown &&
+      notice(
+        "warn",
+        `The outcome of a call to ${unknown.tool_name} is unknown.`,
+        link(operationUrl(unknown), "Review the evidence"),
+      ),
+    waiting &&
+      waiting.reason !== "unknown_operation" &&
+      notice(ORDINARY_WAITS.includes(waiting.reason) ? "wait" : "warn", capitalize(waiting.message), waiting.advice),
+  ];
+}
+
+/** @param {Task} task @param {Run} run */
+function summary(task, run) {
+  return facts({
+    Handler: link(withQuery("#/runs", { handler: run.handler }), run.handler),
+    Tenant: task.tenant_id !== "default" && task.tenant_id,
+    Created: time(run.created_at, dateTime),
+    Duration: duration(Date.parse(finalEntry(run)?.at ?? task.now) - Date.parse(run.created_at)),
+    "Failed attempts": run.failures > 0 && `${run.failures} of ${run.max_attempts}`,
+    Deadline: time(run.deadline),
+    Parent: run.parent && taskLink({ ...run.parent, tenant_id: task.tenant_id }),
+    Labels: labels(run),
+    "Run ID": code(run.run_id),
+    "Trace ID": code(run.traceparent?.split("-")[1]),
+  });
+}
+
+/** @param {Route} route @param {Task} task @param {Run} run */
+function lists(route, task, run) {
+  /** @template T @param {string} title @param {T[]} rows @param {Record<string, (row: T) => Child>} columns */
+  function list(title, rows, columns) {
+    const cut = rows.length > ROW_LIMIT && !route.query.has("all");
+    const more = cut && link(here(route, { all: 1 }), `Last ${ROW_LIMIT}; show all ${count(rows.length)}`);
+    return rows.length > 0 && card(title, table(cut ? rows.slice(-ROW_LIMIT) : rows, columns), more);
+  }
+  const calls = run.operations.filter(({ tool_name }) => tool_name !== CHILD_TOOL);
+  const children = run.operations.filter(({ tool_name }) => tool_name === CHILD_TOOL);
+  return [
+    list("Tool calls", calls, {
+      Step: (call) => link(operationUrl(call), call.step_id),
+      Status: (call) => badge(call.status),
+      Tool: (call) => call.tool_name,
+      Attempts: (call) => call.attempts,
+      "Remote ID": (call) => code(call.remote_id),
+    }),
+    list("Child tasks", children, {
+      Step: (child) => child.step_id,
+      Status: (child) => badge(child.status === "dispatching" ? "running" : child.status),
+      Task: (child) => child.remote_id && taskLink({ tenant_id: task.tenant_id, task_id: child.remote_id }),
+    }),
+    list("Events", eventsOf(task, run), {
+      Event: ({ text, tone }) => [h("i.swatch", { class: tone }), text],
+      By: ({ by }) => by,
+      Time: ({ at }) => time(new Date(at).toISOString(), clock),
+      Elapsed: ({ at }) => duration(at - Date.parse(run.created_at)),
+    }),
+    list("Runs of this task", task.runs.length > 1 ? task.runs : [], {
+      Run: ({ run_id }) =>
+        run_id === run.run_id ? [code(run_id), " (shown)"] : link(taskUrl({ ...task, run_id }), code(run_id)),
+      Status: runBadge,
+      Created: ({ created_at }) => time(created_at),
+    }),
+  ];
+}
+
+/** @param {Route} route @returns {Promise<[Task, Run]>} */
+async function load({ id, query }) {
+  const runId = query.get("run");
+  // Browsers remove "." and ".." from a path, so such tasks can only be read by run ID.
+  if (!runId || !/^\.\.?$/.test(id)) {
+    /** @type {Task} */
+    const task = await getExact(path`/tasks/${id}`, { tenant: query.get("tenant") });
+    const run = task.runs.find(({ run_id }) => !runId || run_id === runId);
+    if (run) return [task, run];
+  }
+  /** @type {Task} */
+  const task = await getExact(path`/runs/${String(runId)}`);
+  return [task, task.runs[0]];
+}
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function runPage(route) {
+  const [task, run] = await load(route);
+  const hasCheckpoint = Object.keys(run.checkpoint ?? {}).length > 0;
+  const progress =
+    run.status === "succeeded"
+      ? payload("Output", json(run.output))
+      : hasCheckpoint && payload("Checkpoint", json(run.checkpoint));
+  const failure = run.status === "failed" && payload("Failure", failureView(run.failure));
+  return {
+    title: task.task_id,
+    badge: runBadge(run),
+    actions: runActions(task, run),
+    body: [
+      summary(task, run),
+      h("div.stack", {}, notices(task, run), failure),
+      timeline(task, run),
+      h("div.columns", {}, payload("Input", json(run.input)), progress),
+      lists(route, task, run),
+    ],
+  };
+}

@@ -1,0 +1,53 @@
+import { auditPage } from "./pages/audit.js";
+import { deadLetterPage, deadLettersPage } from "./pages/dead-letters.js";
+import { gatePage } from "./pages/gate.js";
+import { operationPage, operationsPage } from "./pages/operations.js";
+import { overviewPage } from "./pages/overview.js";
+import { runPage } from "./pages/run.js";
+import { runsPage } from "./pages/runs.js";
+import { schedulesPage } from "./pages/schedules.js";
+
+/**
+ * @typedef {object} Section
+ * @property {string} path
+ * @property {string} name
+ * @property {string} icon an SVG path on a grid of 20 by 20
+ * @property {(route: Route) => Promise<View>} index the page at #/PATH
+ * @property {(route: Route) => Promise<View>} [item] the page at #/PATH/ID
+ * @property {number} [refreshMs]
+ */
+
+/** @type {Section[]} */
+export const SECTIONS = [
+  { path: "", name: "Overview", icon: "M3 3v14h14M6 12l3-4 3 3 5-6", index: overviewPage },
+  { path: "runs", name: "Runs", icon: "M3 5h7M6 10h8M10 15h7", index: runsPage, item: runPage },
+  {
+    path: "operations",
+    name: "Unknown operations",
+    icon: "M10 2l8 8-8 8-8-8zM10 7v3M10 13h0",
+    index: operationsPage,
+    item: operationPage,
+  },
+  {
+    path: "dead-letters",
+    name: "Dead letters",
+    icon: "M3 5h14v11H3zM3 6l7 5 7-5",
+    index: deadLettersPage,
+    item: deadLetterPage,
+    refreshMs: 15000,
+  },
+  { path: "schedules", name: "Schedules", icon: "M3 5h14v12H3zM3 9h14M7 3v3M13 3v3", index: schedulesPage },
+  { path: "gate", name: "Failover gate", icon: "M4 3v14M16 3v14M4 6h12L4 14h12", index: gatePage },
+  { path: "audit", name: "Audit log", icon: "M4 3h12v14H4zM7 7h6M7 10h6M7 13h3", index: auditPage },
+];
+
+export function currentLocation() {
+  const [path, ...search] = location.hash.slice(1).split("?");
+  const [, first = "", ...rest] = path.split("/");
+  return {
+    path: path || "/",
+    section: SECTIONS.find((section) => section.path === first),
+    id: rest.join("/"),
+    query: new URLSearchParams(search.join("?")),
+  };
+}

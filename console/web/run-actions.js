@@ -1,0 +1,111 @@
+// Retry, cancel and signal, for one run or for all that match a filter.
+import { action, checkbox, field, jsonField, radios } from "./actions.js";
+import { path, post } from "./api.js";
+import { taskUrl } from "./components.js";
+import { h, patch } from "./dom.js";
+import { capitalize, count, plural } from "./format.js";
+
+const retryModes = () =>
+  radios(
+    "mode",
+    {
+      restart: ["Start again", "Tool calls that succeeded are reused, not repeated."],
+      resume: ["Resume", "Continue from the last checkpoint."],
+      fresh: ["Repeat everything", "Every tool call is made again, including those that succeeded."],
+    },
+    "restart",
+  );
+
+/** @param {Record<string, unknown>} values */
+const withMode = ({ mode, ...values }) => (mode === "resume" || mode === "fresh" ? { ...values, [mode]: true } : values);
+
+/** @param {Task} task @param {Run} run */
+export function runActions(task, run) {
+  const url = path`/runs/${run.run_id}`;
+  const unsettled = run.operations.some(({ status }) => status === "unknown" || status === "dispatching");
+  if (run.run_id !== task.active_run_id) return null;
+  if (run.condition === "ended") {
+    return action("Retry", () => ({
+      title: `Retry ${task.task_id}`,
+      text: "This creates a new run with the same input.",
+      confirm: "Retry",
+      fields: [
+        retryModes(),
+        unsettled && checkbox("Retry despite unsettled operations", "allow_unsettled", "Their effects may happen twice."),
+      ],
+      async run(values, { requestId }) {
+        const { run_id } = await post(`${url}/retry`, { ...withMode(values), request_id: requestId });
+        location.hash = taskUrl({ ...task, run_id });
+        return "Created a new run.";
+      },
+    }));
+  }
+  const awaited = run.waits_for?.signal?.split(" ") ?? [];
+  return [
+    action("Send signal", () => ({
+      title: `Signal ${task.task_id}`,
+      text: awaited.length ? `The run is waiting for ${awaited.join(" or ")}.` : "The run is not waiting for a signal now.",
+      confirm: "Send",
+      fields: [
+        field("Name", "name", { required: true, maxlength: 64, value: awaited.length === 1 && awaited[0] }),
+        jsonField("Payload", "payload", "Optional."),
+      ],
+      run: (values, { requestId }) => post(`${url}/signal`, { ...values, signal_id: requestId }).then(() => "Sent the signal."),
+    })),
+    action("Cancel run", () => ({
+      title: `Cancel ${task.task_id}`,
+      text: "The run stops, and its unsent tool calls are never sent. Calls in progress may still take effect.",
+      confirm: "Cancel run",
+      danger: true,
+      run: (values, { requestId }) =>
+        post(`${url}/cancel`, { ...values, request_id: requestId }).then(() => "Cancelled the run."),
+    })),
+  ];
+}
+
+/**
+ * Requests pages until the last one, or until the dialog is closed.
+ * @param {string} verb @param {Record<string, unknown>} body @param {AbortSignal} closed @param {(matched: number) => void} progress
+ */
+async function bulk(verb, body, closed, progress) {
+  const total = { matched: 0, applied: 0, refused: 0 };
+  let cursor = null;
+  do {
+    /** @type {BulkResult} */
+    const page = await post(`/bulk/${verb}`, { ...body, cursor });
+    total.matched += page.matched;
+    total.applied += page.applied;
+    total.refused += page.refused;
+    progress(total.matched);
+    cursor = page.next_cursor;
+  } while (cursor && !closed.aborted);
+  return total;
+}
+
+/** @param {"retry" | "cancel"} verb @param {Record<string, Parameter>} selection @param {string} now the server's time */
+export function bulkAction(verb, selection, now) {
+  // Runs created after the preview are not part of what the operator confirms.
+  const filter = { until: now, ...selection };
+  const past = verb === "retry" ? "retried" : "cancelled";
+  return action(`${capitalize(verb)} all matching`, () => {
+    const text = h("span", { role: "status" }, "Counting…");
+    return {
+      title: `${capitalize(verb)} all matching runs`,
+      text,
+      confirm: `${capitalize(verb)} runs`,
+      danger: verb === "cancel",
+      fields: verb === "retry" && retryModes(),
+      async prepare(closed) {
+        const preview = { filter, dry_run: true, limit: 1000, reason: "Preview" };
+        const { matched } = await bulk(verb, preview, closed, (n) => patch(text, `Counting… ${count(n)}`));
+        patch(text, `${plural(matched, "run")} will be ${past}. Only the latest run of a task is affected.`);
+        return matched > 0;
+      },
+      async run(values, { closed }) {
+        const progress = (/** @type {number} */ n) => patch(text, `${plural(n, "run")} processed. Close this dialog to stop.`);
+        const { applied, refused } = await bulk(verb, { ...withMode(values), filter }, closed, progress);
+        return `${plural(applied, "run")} ${past}${refused ? `, ${count(refused)} refused` : ""}.`;
+      },
+    };
+  });
+}

@@ -1,0 +1,158 @@
+// Types for tsc; not served. The API types cover the fields of console/api/openapi.json that the pages use.
+
+type Child = Node | string | number | false | null | undefined | Child[];
+type Attributes = Record<string, unknown>;
+type Parameter = string | number | null | undefined | string[];
+type Route = { path: string; id: string; query: URLSearchParams; status: Promise<Status> };
+type View = { title: string; subtitle?: Child; badge?: Child; actions?: Child; body: Child };
+
+interface JSON {
+  rawJSON?(text: string): unknown;
+}
+
+type Page<T> = { items: T[]; next_cursor: string | null };
+type Session = { name: string; role: "viewer" | "operator"; authenticated: boolean; version: string };
+type Pausable = { name: string; paused: boolean; paused_by: string | null; pause_reason: string | null };
+type TaskReference = { tenant_id: string; task_id: string; run_id?: string };
+type Result = { outcome: string; run_id?: string; task_id?: string };
+type BulkResult = Page<TaskReference> & { matched: number; applied: number; refused: number };
+
+interface Status {
+  now: string;
+  gate: { open: boolean; reason: string | null };
+  runs: { ready: number; running: number; waiting: number };
+  unknown_operations: number;
+  unpublished_events: number;
+  lag: number | null;
+  pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
+  handlers: (Pausable & { ready: number; running: number; oldest_seconds: number; pods: number })[];
+  tools: (Pausable & {
+    prepared: number;
+    dispatching: number;
+    unknown: number;
+    held_until: string | null;
+    hold_reason: string | null;
+  })[];
+}
+
+type Point = Record<"seconds" | "submitted" | "succeeded" | "failed" | "cancelled" | "ready" | "running", number> &
+  Record<"p50_ms" | "p95_ms", number | null> & { at: string };
+type Activity = { step_seconds: number; points: Point[] };
+
+interface RunState {
+  run_id: string;
+  handler: string;
+  status: string;
+  condition: string;
+  epoch: number;
+  failures: number;
+  owner: string | null;
+  labels: Record<string, unknown> | null;
+  created_at: string;
+}
+
+type RunSummary = RunState & TaskReference & { is_last: boolean; ended_at: string | null };
+
+interface Run extends RunState, Record<"input" | "output" | "failure" | "checkpoint", unknown> {
+  max_attempts: number;
+  deadline: string | null;
+  traceparent: string | null;
+  lease_ended_at: string | null;
+  waits_for: { signal: string | null } | null;
+  waiting: { reason: string; message: string; advice: string | null } | null;
+  parent: { task_id: string; run_id: string } | null;
+  history: {
+    at: string;
+    kind: string;
+    epoch: number;
+    owner: string | null;
+    detail: { after_ms?: number; reason?: string } | null;
+  }[];
+  epochs: {
+    epoch: number;
+    owner: string;
+    at: string;
+    previous_ended_at: string;
+    ready_at: string | null;
+    cause: string | null;
+  }[];
+  refusals: { verb: string; reason: string; epoch: number; owner: string | null; count: number; first_at: string }[];
+  steps: { name: string; at: string; status: string }[];
+  operations: Operation[];
+}
+
+interface Task extends TaskReference {
+  active_run_id: string;
+  now: string;
+  runs: Run[];
+  signals: { name: string; at: string; run_id: string | null; consumed_by: string | null }[];
+  requests: { verb: string; outcome: string; by: string | null; at: string; run_id: string | null }[];
+}
+
+interface Evidence {
+  at: string;
+  kind: string;
+  attempt: number | null;
+  dispatch_owner: string | null;
+  detail: { who?: string; why?: string; evidence?: { status?: number; detail?: string } } | null;
+}
+
+interface Operation extends Record<
+  "operation_id" | "step_id" | "tool_name" | "status" | "capability" | "created_at" | "updated_at",
+  string
+> {
+  revision: number;
+  attempts: number;
+  may_have_been_sent: boolean;
+  remote_id: string | null;
+  result: unknown;
+  evidence: Evidence[];
+}
+
+type OperationSummary = TaskReference & Pick<Operation, "operation_id" | "tool_name" | "revision">;
+type UnknownOperation = OperationSummary & {
+  step_id: string;
+  attempts: number;
+  first_sent_at: string | null;
+  escalated_at: string | null;
+};
+type OperationDetail = Operation & UnknownOperation & { remote_key: string | null };
+
+interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at", string | null> {
+  id: string;
+  at: string;
+  reason: string;
+  bytes: number;
+  omitted: boolean;
+  record?: unknown;
+  text?: string | null;
+}
+
+type Schedule = {
+  name: string;
+  tenant_id: string;
+  last_run_id: string | null;
+  last_status: string | null;
+  cron: string;
+  time_zone: string;
+  handler: string;
+  paused: boolean;
+  next_at: string | null;
+};
+type Action = {
+  at: string;
+  by: string;
+  action: string;
+  target: Record<string, unknown>;
+  reason: string | null;
+  outcome: string | null;
+};
+
+interface Gate extends Record<"reason" | "changed_by" | "changed_at" | "sendable_until", string | null> {
+  open: boolean;
+  mode: string;
+  system_identifier: string;
+  known_system: string;
+  timeline: number;
+  known_timeline: number;
+}

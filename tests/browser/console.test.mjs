@@ -1,0 +1,300 @@
+// The web console in Chromium, against a real stack. The tests share the stack and run in order.
+import assert from "node:assert/strict";
+import { after, afterEach, before, describe, it } from "node:test";
+import { inspect, launch, newPage } from "./browser.mjs";
+import { Stack, TOKENS, until } from "./stack.mjs";
+
+const MARKUP = `<mark title="x">a/b?c#d%20&amp;+é</mark>`;
+const BIG = "12345678901234567890123";
+const stack = new Stack();
+const problems = [];
+let browser, page;
+
+const see = (text, within = "main") => page.locator(within).getByText(text).first().waitFor();
+const follow = (name) => page.getByRole("link", { name, exact: true }).first().click();
+const press = (name) => page.getByRole("button", { name, exact: true }).click();
+const heading = (name) => page.getByRole("heading", { level: 1, name, exact: true }).waitFor();
+const card = (title) => `section[aria-label="${title}"]`;
+const rows = (count) => until(async () => (await page.locator("tbody tr").count()) === count);
+const submitDialog = () => page.locator("dialog button").last().click();
+
+async function open(path, title) {
+  await page.goto(`${stack.url}/#${path}`);
+  await heading(title);
+}
+
+const openTask = (task) => open(`/runs/${encodeURIComponent(task)}`, task);
+
+async function confirm(reason = "Requested in ticket 4711") {
+  await page.getByLabel("Reason").fill(reason);
+  await submitDialog();
+  await page.locator("dialog:not(:has(.notice))").waitFor({ state: "detached" });
+  assert.deepEqual(await page.locator("dialog .notice").allInnerTexts(), []);
+}
+
+async function signIn(token) {
+  await page.getByLabel("Access token").fill(token);
+  await page.keyboard.press("Enter");
+}
+
+describe("web console", () => {
+  before(async () => {
+    await stack.start();
+    browser = await launch();
+    page = await newPage(browser, stack.url, problems);
+  });
+  after(() => Promise.all([browser?.close(), stack.stop()]));
+  afterEach(() => assert.deepEqual(problems.splice(0), []));
+
+  it("asks for a token and then shows the requested page", async () => {
+    const response = await page.goto(`${stack.url}/#/runs`);
+    assert.match(response.headers()["content-security-policy"], /^default-src 'none'(?!.*unsafe)/);
+    await signIn("a-mistyped-token");
+    await see("The token was not accepted.");
+    await inspect(page, "sign-in");
+    await signIn(TOKENS.operator);
+    await heading("Runs");
+  });
+
+  it("explains empty pages", async () => {
+    const hints = {
+      "Unknown operations": "Nothing to resolve",
+      "Dead letters": "No dead letters",
+      "Audit log": "No actions yet",
+      Runs: "No runs yet",
+    };
+    for (const [name, hint] of Object.entries(hints)) {
+      await follow(name);
+      await see(hint);
+    }
+    await inspect(page, "empty");
+  });
+
+  it("draws a takeover, with the refused write in the stale pod's lane", async () => {
+    const { owner: stalePod, epoch } = await stack.checkoutWithTakeover("order-2041");
+    await follow("order-2041"); // the list has refreshed itself
+    await see("Succeeded", ".heading");
+    const lanes = await page.locator(".lane").allTextContents();
+    assert.match(lanes.join(), /^Epoch 1 p\d Started.*validate step.*reserve stock/);
+    assert.match(lanes[epoch - 1], new RegExp(`^Epoch ${epoch} ${stalePod} .*Waiting.*Lease lost.*Refused write ${stalePod}`));
+    assert.match(lanes[epoch], new RegExp(`^Epoch ${epoch + 1} p\\d Taken over`));
+    assert.match(lanes.join(), /charge payments.*Resumed by a signal.*approve/);
+    const box = (name) =>
+      page
+        .locator(".lane")
+        .nth(epoch - 1)
+        .getByRole("img", { name })
+        .first()
+        .boundingBox();
+    const [lease, refusal] = [await box("Lease lost"), await box("Refused")];
+    assert.ok(lease.width > 4 && refusal.x > lease.x + lease.width);
+    await see('"invoice": "2041"', card("Output"));
+    await inspect(page, "run");
+  });
+
+  it("shows markup as text, masks secrets, and retries a failed run", async () => {
+    await stack.submit(MARKUP, { error: MARKUP, password: "opensesame" }, { labels: { note: MARKUP } });
+    await stack.run(MARKUP, "failed");
+    await follow("Runs");
+    await follow(MARKUP);
+    await see(`ValueError: ${MARKUP}`, card("Failure"));
+    await see("password", card("Input"));
+    assert.doesNotMatch(await page.content(), /opensesame/);
+    await inspect(page, "failure");
+    await press("Retry");
+    await confirm(MARKUP);
+    await see("Succeeded", ".heading");
+    await page.locator(`${card("Runs of this task")} a`).click();
+    await see("This task has a newer run.");
+  });
+
+  it("sends a signal with exact numbers", async () => {
+    await stack.submit("refund-17", { wait: "approve" });
+    await stack.run("refund-17", (run) => run.waits_for);
+    await openTask("refund-17");
+    await see("approve", ".notice");
+    await inspect(page, "waiting");
+    await press("Send signal");
+    await page.getByLabel("Payload").fill("{oops");
+    await assert.rejects(confirm(), /not valid JSON/);
+    await page.getByLabel("Payload").fill(`{"account": ${BIG}}`);
+    await confirm();
+    await see(BIG, card("Output"));
+  });
+
+  it("finds and cancels a run by keyboard, keeping the input across refreshes", async () => {
+    async function tabTo(text) {
+      for (let n = 0; (await page.evaluate(() => document.activeElement.textContent)) !== text; n++) {
+        assert.ok(n < 40, `Tab does not reach ${text}`);
+        await page.keyboard.press("Tab");
+      }
+      await page.keyboard.press("Enter");
+    }
+    await page.keyboard.press("/");
+    await page.locator("#search:focus").waitFor();
+    await page.keyboard.type("EXP");
+    await stack.submit("export-9", { wait: "never" });
+    await see("export-9");
+    await page.keyboard.type("ORT\n");
+    await page.waitForURL(/search=EXPORT$/);
+    await rows(1);
+    await tabTo("export-9");
+    await heading("export-9");
+    await tabTo("Cancel run");
+    await page.keyboard.type("Not needed\n");
+    await see("Cancelled", ".heading");
+  });
+
+  it("keeps filters in the URL and retries only the matching runs", async () => {
+    for (const [n, region] of ["eu", "eu", "us"].entries()) {
+      await stack.submit(`import-${n}`, { error: "bad row" }, { labels: { region } });
+      await stack.run(`import-${n}`, "failed");
+    }
+    await open("/runs", "Runs");
+    await inspect(page, "runs");
+    await follow("region=eu");
+    await rows(3);
+    await follow("Failed");
+    await page.reload();
+    await rows(2);
+    assert.equal(await page.getByLabel("Label").inputValue(), "region=eu");
+    await press("Retry all matching");
+    await see("2 runs will be retried", "dialog");
+    await confirm();
+    await see("2 runs retried");
+    await stack.run("import-1", "succeeded");
+    assert.equal((await stack.api("/tasks/import-2")).runs.length, 1);
+  });
+
+  it("resolves an unknown operation, but not without a reason", async () => {
+    await stack.submit("receipt-5", { steps: [{ id: "send-receipt", tool: "mailer", request: {} }] }, { handler: "plan" });
+    await stack.run("receipt-5", (run) => run.operations[0]?.status === "unknown");
+    await open("/operations", "Unknown operations");
+    await inspect(page, "operations");
+    await follow("Review");
+    await see("Call started", card("Evidence"));
+    await page.getByText("Details").last().click();
+    await inspect(page, "operation");
+    await press("Resolve");
+    await page.getByLabel("It succeeded").check();
+    await page.getByLabel("Result").fill('{"id": "m-7"}');
+    await page.locator("dialog").getByLabel("Evidence").fill(MARKUP);
+    await assert.rejects(confirm(" "), /reason must not be blank/);
+    await inspect(page, "resolve");
+    await confirm("Found in the mail log");
+    await see("oncall: Found in the mail log");
+    assert.deepEqual((await stack.run("receipt-5", "succeeded")).operations[0].result, { id: "m-7" });
+  });
+
+  it("explains a rejected task and replays its dead letter", async () => {
+    const record = { task_id: "order-2042", handler: "ordres", input: { note: MARKUP } };
+    await stack.api("/tasks", record);
+    await open("/runs/order-2042", "Not found");
+    await see("ordres");
+    await inspect(page, "not-found");
+    await until(async () => (await stack.api("/dead-letters")).items?.length);
+    await open("/dead-letters", "Dead letters");
+    await inspect(page, "dead-letters");
+    await page.locator("tbody a").first().click();
+    await see("</mark>", card("Record"));
+    await inspect(page, "dead-letter");
+    await press("Replay");
+    await page.getByLabel("Corrected record").fill(JSON.stringify({ ...record, handler: "orders" }));
+    await confirm();
+    await stack.run("order-2042", "succeeded");
+  });
+
+  it("links a task and its child", async () => {
+    await stack.submit("album-3", { child: { size: 64 } });
+    await stack.run("album-3", "succeeded");
+    await openTask("album-3");
+    await page.locator(`${card("Child tasks")} a`).click();
+    await see("Parent", ".facts");
+    await follow("album-3");
+    await see("child task", card("Timeline"));
+  });
+
+  it("pauses and deletes a schedule", async () => {
+    stack.command(["schedule", "set", "year-end", "--cron", "0 3 1 1 *", "--handler", "orders", "--tenant", "shop"]);
+    await open("/schedules", "Schedules");
+    await inspect(page, "schedules");
+    await press("Pause schedule year-end");
+    await confirm();
+    await see("Paused", "tbody");
+    await press("Delete schedule year-end");
+    await confirm();
+    await see("No schedules");
+  });
+
+  it("closes and opens the gate", async () => {
+    await open("/gate", "Failover gate");
+    await press("Close gate");
+    await confirm(MARKUP);
+    await follow("Runs");
+    await follow("Review the gate");
+    await see(MARKUP, ".facts");
+    await inspect(page, "gate");
+    await press("Open gate");
+    await confirm();
+    await see("Open", ".title");
+  });
+
+  it("lists who did what, and why", async () => {
+    await open("/audit", "Audit log");
+    assert.match(await page.locator("tr", { hasText: "Not needed" }).innerText(), /Cancel run.*oncall/s);
+    await inspect(page, "audit");
+  });
+
+  it("charts activity and shows the pods", async () => {
+    await open("/", "Overview");
+    await page.getByRole("img", { name: /^Failures per minute, peak (?!0$)/ }).hover();
+    await see("Failed", ".tooltip");
+    await see(/p1.*orders0 \/ 2.*p2.*orders0 \/ 2/, card("Pods"));
+    await inspect(page, "overview");
+  });
+
+  it("pauses and resumes a handler and a tool", async () => {
+    for (const target of ["handler orders", "tool stock"]) {
+      await press(`Pause ${target}`);
+      await confirm(`Deploying ${target}`);
+      await see(`oncall: Deploying ${target}`);
+      await press(`Resume ${target}`);
+      await confirm();
+      await page.getByText(`Deploying ${target}`).waitFor({ state: "detached" });
+    }
+  });
+
+  it("pages through runs", async () => {
+    const records = Array.from({ length: 52 }, (_, n) => JSON.stringify({ task_id: `batch-${n}`, handler: "orders", input: {} }));
+    stack.command(["submit", "-"], records.join("\n"));
+    await until(async () => (await stack.api("/runs?search=batch&limit=100")).items?.length === 52);
+    await open("/runs?search=batch", "Runs");
+    await rows(50);
+    await follow("Next page");
+    await rows(2);
+  });
+
+  it("marks data as stale while the server is unreachable", async () => {
+    await openTask("order-2041");
+    await page.context().setOffline(true);
+    await see("Showing data from", "#alerts");
+    await see("Epoch 1");
+    await page.context().setOffline(false);
+    await page.locator("#alerts .notice").waitFor({ state: "detached" });
+  });
+
+  it("shows a viewer no payloads and no actions", async () => {
+    await press("Sign out");
+    await signIn(TOKENS.viewer);
+    await see("Hidden from viewers.", card("Output"));
+    assert.doesNotMatch(await page.content(), /invoice|marker/);
+    assert.equal(await page.locator("main button").count(), 0);
+  });
+
+  it("remembers the theme", async () => {
+    await press("Theme: auto");
+    await page.reload();
+    await heading("order-2041");
+    assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), "dark");
+  });
+});

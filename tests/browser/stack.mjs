@@ -1,0 +1,124 @@
+// A private stack (`holdfast up`) with two pods, and the HTTP service that its tools call.
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import fs from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+
+export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+export const TOKENS = { operator: "operator-token-for-tests", viewer: "viewer-token-for-tests" };
+export const TIMEOUT_MS = Number(process.env.BROWSER_TIMEOUT_MS ?? 90000);
+const BINARY = process.env.HOLDFAST_TEST_BINARY ?? join(ROOT, "build/debug/cli/holdfast-test");
+
+export async function until(condition, timeoutMs = TIMEOUT_MS) {
+  for (const end = Date.now() + timeoutMs; Date.now() < end; await sleep(100)) {
+    const value = await condition();
+    if (value) return value;
+  }
+  assert.fail(`timed out: ${condition}`);
+}
+
+const tool = (name, port) => `[tool.${name}]\nkind = http\nurl = http://127.0.0.1:${port}/${name}\nallow_private = true`;
+
+const config = (port) => `
+[api]
+listen = 127.0.0.1:0
+operator_tokens = oncall:${TOKENS.operator}
+viewer_tokens = support:${TOKENS.viewer}
+[privacy]
+mask = /password
+[lease]
+ttl_ms = 3000
+heartbeat_ms = 500
+heartbeat_timeout_ms = 500
+[sweep]
+interval_ms = 250
+[handler.orders]
+kind = exec
+command = python3 ${join(ROOT, "tests/browser/handler.py")}
+signals = until_waited
+processes = 2
+${["stock", "payments", "mailer"].map((name) => tool(name, port)).join("\n")}
+`;
+
+export class Stack {
+  async start() {
+    this.folder = fs.mkdtempSync(join(tmpdir(), "holdfast-browser-"));
+    fs.chmodSync(this.folder, 0o755); // under root, PostgreSQL runs as another user
+    // The mailer never responds, which makes the outcome of its calls unknown.
+    this.tools = createServer((request, response) =>
+      request.url === "/mailer" ? request.socket.destroy() : setTimeout(() => response.end('{"id":"r-1"}'), 1200),
+    );
+    await once(this.tools.listen(0, "127.0.0.1"), "listening");
+    fs.writeFileSync(this.path("test.conf"), config(this.tools.address().port));
+    const options = ["--pods", "2", "--dir", this.path("stack"), "--config", this.path("test.conf")];
+    this.process = spawn(BINARY, ["up", ...options], { stdio: ["ignore", "ignore", "inherit"] });
+    this.exited = once(this.process, "exit");
+    await until(() => this.process.exitCode !== null || fs.existsSync(this.path("stack/stack.json")), 180000);
+    this.facts = JSON.parse(fs.readFileSync(this.path("stack/stack.json"), "utf8"));
+    this.url = new URL(this.facts.console_url).origin;
+  }
+
+  async stop() {
+    this.process?.kill();
+    await this.exited;
+    this.tools.close();
+    fs.rmSync(this.folder, { recursive: true });
+  }
+
+  path(name) {
+    return join(this.folder, name);
+  }
+
+  command(words, input) {
+    return execFileSync(BINARY, words, { input, env: { ...process.env, HOLDFAST_CONFIG: this.facts.config }, encoding: "utf8" });
+  }
+
+  async api(path, body) {
+    const headers = { Authorization: `Bearer ${TOKENS.operator}`, "Content-Type": "application/json", Connection: "close" };
+    const response = await fetch(`${this.url}/api/v1${path}`, {
+      method: body ? "POST" : "GET",
+      headers,
+      body: JSON.stringify(body),
+    });
+    return response.json();
+  }
+
+  async submit(task_id, input, fields = {}) {
+    const result = await this.api("/tasks", { task_id, handler: "orders", input, ...fields });
+    assert.ok(result.outcome, JSON.stringify(result));
+  }
+
+  /** Waits until the task's latest run has a status or satisfies a predicate, and returns it. */
+  run(task, wanted) {
+    return until(async () => {
+      const run = (await this.api(`/tasks/${encodeURIComponent(task)}`)).runs?.[0];
+      return run && (typeof wanted === "string" ? run.status === wanted : wanted(run)) && run;
+    });
+  }
+
+  /** Runs a checkout, and freezes the pod that has its second step until the run is taken over. */
+  async checkoutWithTakeover(task) {
+    await this.submit(task, { marker: this.path("late") }, { labels: { region: "eu" }, max_attempts: 10 });
+    const reached = this.path("late.reached");
+    const epoch = await until(() => fs.existsSync(reached) && Number(fs.readFileSync(reached, "utf8")));
+    const { owner } = (await this.run(task, "running")).epochs.find((one) => one.epoch === epoch);
+    const { pid } = this.facts.pods.find(({ name }) => name === owner);
+    process.kill(pid, "SIGSTOP");
+    try {
+      await this.run(task, (run) => run.epoch > epoch);
+      fs.writeFileSync(this.path("late"), "");
+      await this.run(task, (run) => run.waits_for?.signal);
+    } finally {
+      process.kill(pid, "SIGCONT");
+    }
+    await this.run(task, (run) => run.refusals.some((one) => one.epoch === epoch));
+    await this.api(`/tasks/${task}/signal`, { name: "approve", reason: "Within the limit" });
+    await this.run(task, "succeeded");
+    return { owner, epoch };
+  }
+}
