@@ -1,0 +1,112 @@
+"""Follows the README and the tutorial by executing their code blocks in order.
+
+A block that starts with `# NAME` is saved as that file. An `sh` block is executed, and a `text` block after it lists
+lines that it must print, with `...` for any text. The README's build commands are not repeated here.
+"""
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from tests.lib.pod import Pod
+from tests.lib.stack import ROOT, free_port, wait_until
+
+SERVERS = ("holdfast up", "python3 shop.py")
+# These only read, so they are repeated until the pod has caught up.
+QUERIES = ("holdfast show", "holdfast op list", "kcat -C")
+BLOCK = re.compile(r"^```(\w+)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?", re.S | re.M)
+
+
+def missing_lines(expected, output):
+    def pattern(line):
+        return "^ *" + ".*".join(re.sub(r"(\\ )+", " +", re.escape(part)) for part in line.strip().split("...")) + "$"
+
+    return [line for line in expected.splitlines() if not re.search(pattern(line), output, re.M)]
+
+
+class Terminals:
+    """One shell for commands, and a process for each server."""
+
+    def __init__(self, build, folder, cleanup):
+        self.folder, self.cleanup, self.servers = folder, cleanup, {}
+        self.variables = folder / ".variables"
+        self.variables.touch()
+        self.environment = {
+            "PATH": f"{Path(build, 'cli').resolve()}:{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "HOLDFAST_API_LISTEN": "127.0.0.1:0",
+            "VIRTUAL_ENV": sys.prefix,
+            "PYTHONPATH": f"{ROOT}/sdk/python/src",
+        }
+
+    def serve(self, command):
+        name = command.split()[0]
+        if name in self.servers:
+            assert self.stop(self.servers[name]) == 0, self.servers[name].tail()
+        server = self.servers[name] = Pod(name, self.folder / f".{name}.log")
+        server.log.write_text("")
+        server.launch(command.split(), self.environment, cwd=self.folder)
+        self.cleanup.callback(self.stop, server)
+        wait_until(lambda: "Ctrl-C" in server.log.read_text() or not server.alive(), 180, command)
+        assert server.alive(), server.tail()
+        if broker := re.search(r"Kafka is at (127\.0\.0\.1:\d+)", server.log.read_text()):
+            self.environment["BROKER"] = broker[1]
+
+    @staticmethod
+    def stop(server):
+        server.signal(signal.SIGTERM)
+        return server.wait(90)
+
+    def run(self, commands, expected=""):
+        script = f"source {self.variables}; set -aeo pipefail; exec 2>&1\n{commands}export -p > {self.variables}"
+        done = subprocess.run(
+            ["timeout", "120", "bash", "-c", script],
+            cwd=self.folder,
+            env=os.environ | self.environment,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        print(f"$ {commands}{done.stdout}")
+        assert done.returncode == 0, done.stdout
+        assert missing_lines(expected, done.stdout) == []
+        return True
+
+    def follow(self, language, body, expected):
+        if language != "sh":
+            (self.folder / re.match(r"# (\S+)\n", body)[1]).write_text(body)
+        elif body.startswith(SERVERS):
+            self.serve(body)
+        elif body.startswith(QUERIES):
+            wait_until(lambda: self.run(body, expected), 90, body, every=0.5)
+        else:
+            self.run(body, expected)
+            if body.startswith("sed -i"):
+                wait_until(lambda: "reloaded" in self.servers["holdfast"].tail(), 90, "the application restarts")
+
+
+@pytest.mark.parametrize(("page", "heading"), [("README.md", "## Your first task"), ("docs/TUTORIAL.md", "## 1.")])
+def test_commands_print_what_the_page_shows(page, heading, build):
+    text = Path(ROOT, page).read_text(encoding="utf-8").replace("8089", str(free_port()))
+    blocks = BLOCK.findall(text[text.index(heading) :])
+    assert sum(bool(expected) for _, _, expected in blocks) == text.count("```text") > 0
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
+        Path(folder).chmod(0o755)  # under root, the server runs as postgres, which cannot enter tmp_path
+        terminals = Terminals(build, Path(folder), cleanup)
+        for block in blocks:
+            terminals.follow(*block)
+
+
+def test_different_output_is_detected():
+    assert missing_lines("run ... failed\n[1,2]\nrun", "  run  7 failed\n[1,2,2]\n") == ["[1,2]", "run"]
+
+
+def test_readme_links_every_page():
+    readme = Path(ROOT, "README.md").read_text(encoding="utf-8")
+    assert [page.name for page in Path(ROOT, "docs").glob("*.md") if f"(docs/{page.name})" not in readme] == []
