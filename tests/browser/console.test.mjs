@@ -254,6 +254,7 @@ describe("web console", () => {
   });
 
   it("pauses and resumes a handler and a tool", async () => {
+    await open("/", "Overview");
     for (const target of ["handler orders", "tool stock"]) {
       await press(`Pause ${target}`);
       await confirm(`Deploying ${target}`);
