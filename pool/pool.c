@@ -279,12 +279,12 @@ void pool_stop(struct pool *p, int64_t grace_ms)
     queue_close(p->steps);
     for (size_t i = 0; i < p->worker_n; i++)
         thread_join(p->workers[i]);
-    for (size_t i = 0; i < COMMIT_LANES; i++)
-        commit_close(p->commits[i]);
     atomic_store(&p->heart_over, true);
     interrupt(p->heart_fence);
     pool_wake_sleepers(p);
     join(p->heart, &p->heart_runs);
+    for (size_t i = 0; i < COMMIT_LANES; i++)
+        commit_close(p->commits[i]);
     handlers_close(p);
     if (broker_flush(p->producer, FLUSH_MS) != BROKER_OK)
         log_event(LOG_WARN, "pool.hints_not_flushed");
