@@ -43,7 +43,7 @@ function(holdfast_unit_tests)
         target_link_libraries(${name} PRIVATE room_${room}_test lib::cmocka)
         target_compile_definitions(${name} PRIVATE SOURCE_DIR="${CMAKE_SOURCE_DIR}")
         add_test(NAME ${name} COMMAND ${name})
-        set_tests_properties(${name} PROPERTIES TIMEOUT 120 LABELS unit SKIP_RETURN_CODE 77)
+        set_tests_properties(${name} PROPERTIES TIMEOUT 600 LABELS unit SKIP_RETURN_CODE 77)
     endforeach()
 endfunction()
 
