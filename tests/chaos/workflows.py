@@ -1,4 +1,4 @@
-"""What must hold for child tasks, concurrency keys and schedules after random faults."""
+"""What must hold for child tasks, concurrency keys, schedules and SDK workers after random faults."""
 
 START_SCHEDULE = """select outcome from holdfast_v1.schedule_set('default', 'tick', '* * * * * *', 'plan', '{"steps": []}',
     p_missed => 'all', p_overlap => 'queue', p_max_attempts => 1000)"""
@@ -6,6 +6,13 @@ STOP_SCHEDULE = "select holdfast_v1.schedule_control('default', 'tick', 'pause')
 
 # Each returns rows that must not exist.
 QUERIES = {
+    "an SDK run that failed, or whose calls disagree with its recorded steps": """
+        select r.task_id, d.output, d.failure from holdfast.agent_runs r join holdfast.run_data d using (run_id)
+        where r.handler = 'sdk' and (r.status = 'failed' or r.status = 'succeeded' and 2 <> (
+            select count(*) from holdfast.tool_operations o where o.run_id = r.run_id and o.request_body = d.output))""",
+    "an SDK result that was recorded twice": """
+        select run_id, e ->> 'name' from holdfast.run_journal, jsonb_array_elements(entries) e
+        where e ->> 'type' = 'done' group by 1, 2 having count(*) > 1""",
     "a child run without exactly one parent operation": """
         select r.task_id from holdfast.agent_runs r left join holdfast.child_runs c using (run_id)
         where r.task_id ^@ 'child:' group by 1 having count(*) <> 1 or count(c) <> 1""",
@@ -34,6 +41,7 @@ QUERIES = {
 }
 
 SEEN = {
+    "SDK run succeeded": "select count(*) from holdfast.agent_runs where handler = 'sdk' and status = 'succeeded'",
     "children joined": "select count(*) from holdfast.agent_runs where task_id ^@ 'family-' and status = 'succeeded'",
     "schedule fired": "select count(*) from holdfast.agent_runs where task_id ^@ 'schedule:'",
 }

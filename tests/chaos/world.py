@@ -183,6 +183,8 @@ class World:
             "log": {"level": "debug"},
             "handler.steps": {"kind": "exec", "processes": "8",
                               "command": f"{sys.executable} {os.path.join(HERE, 'handler.py')}"},
+            "worker.app": {"command": f"REMOTE=http://127.0.0.1:{port['http']}/idem/function PYTHONPATH={HERE}/../../sdk/python/src "
+                                      f"exec {sys.executable} -m holdfast {HERE}/sdk_app.py"},
             "tool.safe": {**tool, "url": f"http://127.0.0.1:{port['http']}/idem/safe",
                           **KEY},
             "tool.bare": {**tool, "url": f"http://127.0.0.1:{port['http']}/bare", "capability": "none"},

@@ -1,0 +1,36 @@
+"""The SDK worker of the random-fault workload. Usage: REMOTE=URL python -m holdfast sdk_app.py"""
+
+import asyncio
+import json
+import os
+import random
+import urllib.request
+
+import holdfast
+
+app = holdfast.App()
+
+
+@app.tool(capability="idempotency_key", retention="10h", timeout="1500ms")
+def function(op, drawn):
+    request = urllib.request.Request(
+        os.environ["REMOTE"], json.dumps({"drawn": drawn}).encode(), {"Idempotency-Key": op.key}
+    )
+    urllib.request.urlopen(request, timeout=1).close()
+    return drawn
+
+
+async def draw():
+    await asyncio.sleep(0.2)
+    if random.random() < 0.005:
+        os._exit(1)
+    return random.randrange(10**9)
+
+
+@app.task
+async def sdk(ctx):
+    """A lost or repeated record changes a request, which ends as a divergence or a wrong output."""
+    drawn = [await ctx.step("draw", draw), await ctx.step("draw", draw)]
+    await ctx.all(ctx.call("function", function, drawn), ctx.call("http", "safe", drawn=drawn), ctx.step("draw", draw))
+    await ctx.sleep("100ms")
+    return {"drawn": drawn}
