@@ -12,9 +12,10 @@ from process import cpu_of, peak_of
 
 WARM_UP = 1000
 LIMIT_S = 300
+TUNED = {"pool.batch": "512", "ingest.batch": "512", "pool.max_running": "4096", "relay.batch": "4000"}
 
 
-def drain(holdfast, stack, dsn, runs, account):
+def drain(holdfast, stack, dsn, runs, account, handler="plan", options=TUNED):
     """Starts a pod, warms it up, then measures `runs` submissions from the first produce to the last event read by a
     read_committed consumer. Returns the rate and what the pod used."""
     prefix = f"bench-{uuid.uuid4().hex[:8]}."
@@ -22,8 +23,7 @@ def drain(holdfast, stack, dsn, runs, account):
         settings = {
             "postgres.dsn": dsn, "redis.url": stack.redis.url, "kafka.bootstrap.servers": stack.kafka.bootstrap,
             "topics.prefix": prefix, "topics.partitions": "4", "topics.replication_factor": "1",
-            "log.level": "warn", "pool.batch": "512", "ingest.batch": "512",
-            "pool.max_running": "4096", "relay.batch": "4000"}
+            "log.level": "warn", **options}
         flags = [word for name, value in settings.items() for word in ("--set", f"{name}={value}")]
         subprocess.run([holdfast, "topics", "apply", *flags], check=True, timeout=60, stdout=subprocess.DEVNULL)
         consumer = Consumer({"bootstrap.servers": stack.kafka.bootstrap, "group.id": prefix, "auto.offset.reset": "earliest",
@@ -35,10 +35,10 @@ def drain(holdfast, stack, dsn, runs, account):
         with open(os.path.join(folder, "pod.log"), "wb") as log:
             pod = subprocess.Popen([holdfast, "run", *flags], stdout=log, stderr=log)
         try:
-            produce(producer, prefix, "warm", WARM_UP)
+            produce(producer, prefix, "warm", WARM_UP, handler)
             ended(consumer, WARM_UP, account, pod, log.name)
             started, cpu = time.monotonic(), cpu_of(pod.pid)
-            produce(producer, prefix, "run", runs)
+            produce(producer, prefix, "run", runs, handler)
             ended(consumer, runs, account, pod, log.name)
             seconds = time.monotonic() - started
             return {"rate": runs / seconds, "work": runs, "client_cpu_s": round(cpu_of(pod.pid) - cpu, 2),
@@ -53,11 +53,11 @@ def drain(holdfast, stack, dsn, runs, account):
                 pod.wait()
 
 
-def produce(producer, prefix, name, count):
+def produce(producer, prefix, name, count, handler):
     for number in range(count):
         task = f"{name}-{number}"
         producer.produce(prefix + "tasks", key=task,
-                         value=f'{{"task_id":"{task}","handler":"plan","input":{{"steps":[]}}}}')
+                         value=f'{{"task_id":"{task}","handler":"{handler}","input":{{"steps":[]}}}}')
         if number % 1000 == 0:
             producer.poll(0)
     if producer.flush(30):

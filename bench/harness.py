@@ -216,6 +216,15 @@ class LongRun:
         return long_run.measure(HOLDFAST, repetitions)
 
 
+class SdkSteps:
+    """Runs of three recorded steps in the Python and TypeScript SDKs, against DBOS in the same language."""
+
+    @staticmethod
+    def measure(repetitions):
+        import sdk_steps
+        return sdk_steps.measure(repetitions)
+
+
 class ScaleOut:
     """400 tasks of 0.5 s reach one pod and up to seven more join, against the ideal time."""
 
@@ -235,7 +244,7 @@ class Console:
 
 
 BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls, "takeover": Takeover,
-           "long-run": LongRun, "scale-out": ScaleOut, "console": Console}
+           "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console}
 
 
 def table(rows):

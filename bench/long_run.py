@@ -16,6 +16,7 @@ import time
 import uuid
 
 import psycopg
+import sdk_steps
 import stack as servers
 from takeover import pod
 
@@ -23,17 +24,7 @@ STEPS = 1000
 WINDOW = 100
 MAX_GROWTH = 1.5
 LIMIT_S = 600
-HANDLERS = ("plan", "python")
-SDK = pathlib.Path(__file__).resolve().parents[1] / "sdk/python/src"
-APP = """\
-import holdfast
-app = holdfast.App()
-
-@app.task
-async def python(ctx, work):
-    for step in work["steps"]:
-        await ctx.call(step["id"], "text")
-"""
+HANDLERS = ("plan", *sdk_steps.WORKERS)
 calls: list[float] = []
 
 
@@ -53,9 +44,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
     """Returns the mean milliseconds between tool calls in the first and last WINDOW steps."""
     name = f"long{uuid.uuid4().hex[:8]}"
     dsn = stack.pg.create_database(name)
-    (folder / "app.py").write_text(APP)
     settings = {
-        "worker.app.command": f"env PYTHONPATH={SDK}:{folder} {sys.executable} -m holdfast app",
         "postgres.dsn": dsn,
         "kafka.bootstrap.servers": stack.kafka.bootstrap,
         "topics.prefix": f"{name}.",
@@ -66,6 +55,8 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
         "tool.text.capability": "safe_to_repeat",
         "tool.text.allow_private": "true",
     }
+    if handler != "plan":
+        settings["worker.app.command"] = sdk_steps.WORKERS[handler]
     flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
     for command in (["migrate"], ["topics", "apply"]):
         subprocess.run([holdfast, *command, *flags], check=True, timeout=LIMIT_S, stdout=subprocess.DEVNULL)
@@ -74,7 +65,10 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
             calls.clear()
             steps = [{"id": f"s{n}", "tool": "text", "after": [f"s{n - 1}"] if n else []} for n in range(count)]
             servers.wait_until(lambda: db.execute("SELECT 1 FROM holdfast.registry").fetchone(), 60, "the pod starts")
-            db.execute("SELECT holdfast_v1.enqueue(%s, %s)", [handler, json.dumps({"steps": steps})])
+            db.execute(
+                "SELECT holdfast_v1.enqueue(%s, %s)",
+                ["plan" if handler == "plan" else "chain", json.dumps({"steps": steps})],
+            )
             unfinished = "SELECT 1 FROM holdfast.agent_runs WHERE status IN ('pending', 'running')"
             servers.wait_until(
                 lambda sql=unfinished: not db.execute(sql).fetchone(), LIMIT_S, "the run ends", every=0.5
@@ -87,6 +81,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
 
 def measure(holdfast: str, repetitions: int) -> int:
     """Prints the result of the worst handler as JSON. Returns 0 if it meets the target, otherwise 1."""
+    sdk_steps.build_typescript()
     ratios: dict[str, list[float]] = {handler: [] for handler in HANDLERS}
     with (
         servers.Stack("pg", "kafka", pg={"durable": True}) as stack,
