@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "outbox/adapters/adapter.h"
+#include "schemas/protect/mask.h"
 #include "worker/worker.h"
 
 #define LATE_RESULT_US (600 * CLOCK_SECOND)
@@ -112,6 +113,9 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
             ms = RETRY_AFTER_MAX_MS;
         judge_not_sent(d, ms);
     } else {
+        struct span exception = json_text(json_get(value, "detail"));
+        if (!mask_is_on(d->outbox->config, d->tool->config)) /* free text cannot be masked */
+            d->evidence = evidence_with(d->evidence, "detail", exception, d->arena);
         judge_unknown(d, 0);
     }
 }
@@ -123,7 +127,6 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct json_error error;
     if (body.n > (size_t)in->d->declared->max_response_bytes) {
         judge_fault(in, "too_large", "the result exceeds the tool's max_response_bytes", true);
-        in->d->retry_ms = OVERSIZED_AGAIN_MS;
     } else if (!json_parse(body, NULL, in->d->arena, &value, &error)) {
         judge_fault(in, "invalid_result", error.reason, true);
     } else {

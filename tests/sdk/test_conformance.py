@@ -158,7 +158,10 @@ def test_an_unknown_outcome_waits_for_an_operator(cluster, what):
     assert case.result() == {"value": 42}
     assert case.notes() == [what]
     if what == "raise":
-        run(*cluster.command("op", "compensate", operation, settings=operator))
+        evidence = [(row.detail or {}).get("evidence") for row in cluster.evidence(operation)]
+        assert any(isinstance(item, dict) and "connection reset" in item.get("detail", "") for item in evidence)
+        request = json.dumps({"request": {"what": "raise"}, "result": {"value": 42}})
+        run(*cluster.command("op", "compensate", operation, "--request", request, settings=operator))
         case.await_note("undo raise 42")
 
 

@@ -97,6 +97,13 @@ def test_a_success_after_cancellation_is_compensated():
     assert task.calls["text.compensate"].result == "m1"
 
 
+def test_a_safe_call_fails_after_its_attempts():
+    own = holdfast.App()
+    own.tool("read", capability="safe_to_repeat", max_attempts=2)(lambda op: 1 / 0)
+    task = Runner(own).start(own.task("task")(lambda ctx: ctx.call("it", "read")))
+    assert (task.status, task.calls["it"].executions) == ("failed", 2)
+
+
 def result_of(function, **options):
     own = holdfast.App()
     return Runner(own, **options).start(own.task("task")(function)).result()

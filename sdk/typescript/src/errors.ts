@@ -72,7 +72,7 @@ export class StepFailed extends ActionFailed {
   readonly reason = "step_failed";
 }
 
-/** A tool call definitely had no effect. Never thrown for an unknown outcome. */
+/** A tool call had no effect, or was safe_to_repeat and used all its attempts. Never thrown for an unknown outcome. */
 export class CallFailed extends ActionFailed {
   readonly reason = "call_failed";
 }

@@ -9,6 +9,8 @@ import { type Duration, milliseconds, plain, plainObject } from "./values.js";
 import { runTask, runTool } from "./worker.js";
 
 const MAX_SENDS = 10;
+/** The default of tool.NAME.max_attempts. */
+const SAFE_ATTEMPTS = 5;
 
 /** The run cannot finish until the test sends a signal or resolves an unknown outcome. */
 export class Blocked extends HoldfastError {}
@@ -344,6 +346,11 @@ export class Runner {
         executed === false ? ["unknown"] : await runTool({ name: call.tool, options, run }, invocation);
       if (executed || verb === "unknown" || (repeatable && this.crashes())) {
         inDoubt = options.capability !== "safe_to_repeat";
+        if (!inDoubt && attempt >= Number(options.max_attempts ?? SAFE_ATTEMPTS)) {
+          call.status = "failed_final";
+          call.result = { error: "attempts_exhausted", attempts: attempt };
+          return;
+        }
         if (!repeatable) return;
       } else if (verb !== "not_sent") {
         if (verb === "succeeded" || !inDoubt || (verb === "rejected_again" && options.replays_errors)) {

@@ -72,7 +72,7 @@ class StepFailed(ActionFailed):
 
 
 class CallFailed(ActionFailed):
-    """A tool call definitely had no effect. Never raised for an unknown outcome."""
+    """A tool call had no effect, or was safe_to_repeat and used all its attempts. Never raised for an unknown outcome."""
 
     reason = "call_failed"
 

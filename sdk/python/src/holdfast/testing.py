@@ -26,6 +26,7 @@ In = TypeVar("In")
 Out = TypeVar("Out")
 _OPEN = ("prepared", "dispatching", "unknown")
 _MAX_SENDS = 10
+_SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
 
 
 class Blocked(HoldfastError):
@@ -359,6 +360,9 @@ class Runner:
                 )
             if executed or verb == "unknown" or (repeatable and self._crashes()):
                 in_doubt = capability != "safe_to_repeat"
+                if not in_doubt and attempt >= tool.options.get("max_attempts", _SAFE_ATTEMPTS):
+                    call.status, call.result = "failed_final", {"error": "attempts_exhausted", "attempts": attempt}
+                    return
                 if not repeatable:
                     return
             elif verb != "not_sent":
