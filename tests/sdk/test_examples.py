@@ -141,7 +141,7 @@ def world(example, point, how, build, postgres, kafka, python_site, tickets, tmp
         )
         cluster = Cluster(build, postgres, kafka, tmp_path, worker)
         cluster.settings |= SHORT_TIMES | {"ingest.enabled": "false", "relay.enabled": "false", "sweep.ttl_ms": 1000}
-        if point == "worker":
+        if point == "worker" and how == "SIGSTOP":
             cluster.settings["worker.app.heartbeat_timeout_ms"] = 1500
         if example == "agent":
             cluster.settings |= {
