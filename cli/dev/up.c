@@ -354,7 +354,7 @@ static void print_welcome(const struct up *up, const char *conf)
     if (up->app != NULL) {
         printf("\n%s reloads when you save. Kafka is at %s. In another terminal:\n"
                "  export HOLDFAST_CONFIG=%s\n"
-               "  holdfast submit --task t1 --handler TASK_NAME --input '{}' --wait\n"
+               "  holdfast submit --task t1 --dedup task_id --handler TASK_NAME --input '{}' --wait\n"
                "  holdfast show t1\n\nCtrl-C stops everything.\n",
                up->app, up->bootstrap, conf);
         fflush(stdout);
