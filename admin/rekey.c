@@ -16,9 +16,9 @@ struct rekey {
     struct text why;              // of the first that was left
 };
 
-static const char *const parts[] = {"input",  "output",   "failure", "checkpoint", "request",
-                                    "result", "evidence", "signal",  "event",      "journal",
-                                    "schedule"};
+static const char *const parts[] = {"input",   "output",  "failure",  "checkpoint",
+                                    "request", "result",  "evidence", "signal",
+                                    "event",   "journal", "schedule"};
 
 static bool is_document(const char *part)
 {

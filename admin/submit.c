@@ -69,10 +69,8 @@ bool admin_submit(struct submission *s, struct span record)
     }
     // Runs with a concurrency key start in the order in which they arrive.
     struct span key = span_is_null(m.concurrency_key) ? m.task_id : m.concurrency_key;
-    struct broker_message message = {.topic = s->topic,
-                                     .partition = BROKER_BY_KEY,
-                                     .key = key,
-                                     .value = record};
+    struct broker_message message = {
+        .topic = s->topic, .partition = BROKER_BY_KEY, .key = key, .value = record};
     struct broker_error error;
     enum broker_result result;
     while ((result = broker_produce(s->producer, &message, delivered, s, &error)) == BROKER_RETRY)

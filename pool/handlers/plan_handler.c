@@ -36,8 +36,8 @@ static void leave_to_others(struct pool *p, struct session *s, const struct plan
 static void evaluate_plan(struct pool *p, struct session *s)
 {
     struct arena *arena = session_step(s);
-    struct plan_run run = {s->tenant, s->run_id, s->first_run_id, s->input, s->operations,
-                           s->history != NULL ? &s->history->plan : NULL};
+    struct plan_run run = {s->tenant, s->run_id,     s->first_run_id,
+                           s->input,  s->operations, s->history != NULL ? &s->history->plan : NULL};
     struct plan_decision plan;
     plan_evaluate(&run, p->tools, p->tool_n, arena, &plan);
     struct decision d = decision_empty("plan");

@@ -89,7 +89,8 @@ int64_t capacity_poll_us(const struct capacity *c, int64_t idle_us)
             idle_us = clamp(idle_us, MIN_POLL_US, LIMITED_POLL_US);
         /* Tokens are lost while a small bucket is full. */
         if (h->rate_limit > 0 && h->rate_burst > 0)
-            idle_us = clamp(h->rate_burst * h->rate_period_ms * CLOCK_MS / h->rate_limit / 4, MIN_POLL_US, idle_us);
+            idle_us = clamp(h->rate_burst * h->rate_period_ms * CLOCK_MS / h->rate_limit / 4,
+                            MIN_POLL_US, idle_us);
     }
     return idle_us;
 }
@@ -97,7 +98,8 @@ int64_t capacity_poll_us(const struct capacity *c, int64_t idle_us)
 static struct free_capacity free_capacity(const struct capacity *c, const struct handler_load *load)
 {
     int64_t slots = (int64_t)handler_kind_of(load->config)->slots(c->pool, load->config);
-    int64_t window_us = capacity_is_limited(load->config) ? 0 : load->config->prefetch_ms * CLOCK_MS;
+    int64_t window_us =
+        capacity_is_limited(load->config) ? 0 : load->config->prefetch_ms * CLOCK_MS;
     int64_t limit = load->step_us < window_us ? slots * window_us / (load->step_us + 1) : 0;
     limit = clamp(limit, 0, c->pool->cfg->pool.max_running / 2);
     return (struct free_capacity){

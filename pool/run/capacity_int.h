@@ -45,7 +45,8 @@ void capacity_extend_isolation(struct capacity *c);
  * CLOCK_FOREVER for any other run. */
 int64_t capacity_prefetch_deadline_us(const struct session *s);
 
-/* True if the handler has a limit across pods. Its runs are neither prefetched nor leased by name. */
+/* True if the handler has a limit across pods. Its runs are neither prefetched nor leased by name.
+ */
 bool capacity_is_limited(const struct config_handler *config);
 /* `idle_us`, shortened so that a pod notices capacity that a limit has freed. */
 int64_t capacity_poll_us(const struct capacity *c, int64_t idle_us);
