@@ -136,8 +136,9 @@ static bool is_ours(struct drill *d, bool *ret_left)
     int64_t roles =
         ask_number(d,
                    "select count(*) from pg_roles where rolname in ('%sowner', "
-                   "'%sworker', '%soperator', '%sviewer', '%spod')",
-                   d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix);
+                   "'%sworker', '%soperator', '%sviewer', '%ssubmitter', '%spod')",
+                   d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix,
+                   d->role_prefix);
     return roles == 0 ||
            drill_fail(d, "there are roles %s… that no drill made: choose another --prefix",
                       d->role_prefix);
@@ -147,8 +148,8 @@ static bool is_ours(struct drill *d, bool *ret_left)
 
 static void remove_roles(struct drill *d)
 {
-    static const char *const roles[] = {"pod",      "operator_login", "worker",
-                                        "operator", "viewer",         "owner"};
+    static const char *const roles[] = {"pod",    "operator_login", "worker", "operator",
+                                        "viewer", "submitter",      "owner"};
     for (size_t i = 0; i < COUNT_OF(roles); i++) {
         if (ask_number(d, "select count(*) from pg_roles where rolname = '%s%s'", d->role_prefix,
                        roles[i]) != 1)
