@@ -284,6 +284,7 @@ def test_every_declared_option_is_stored_with_the_intent(house):
                   "rate_per_s": 500, "rate_burst": 50, "timeout_ms": 20000, "on_cancel": "remote_cancel", "compensate_tool": "refund",
                   "compensate_request": '{"a": 1}', "remote_id": "/other", "remote_cancel_tool": "refund",
                   "remote_cancel_request": '{"b": 2}'} | asks,
+        "read": {"capability": "safe_to_repeat", "max_attempts": 7},
         "named": {"capability": "deterministic_id", "tag": "/tag", "owner": "/owner", "owner_is": "us", "spec": "/spec",
                   "spec_is": "/n", "key_field": "/name"} | asks,
     }

@@ -171,4 +171,4 @@ def test_redis_over_tls(build, certificates, server, authority, host, problem):
     with Encrypted():
         _, said = ended(start(build, "doctor", **{"redis.url": f"rediss://{host}:{port}/2", "redis.timeout_ms": "10s",
                                                   "redis.ca_file": certificates / f"{authority}.pem"}))
-    assert problem in said and "does not answer" in said if problem else re.search(r"redis +answers", said), said
+    assert problem in said and "no response" in said if problem else re.search(r"redis +connected", said), said
