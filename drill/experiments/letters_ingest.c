@@ -117,6 +117,11 @@ static bool killed(struct ingest *in, struct drill_pod *pods[2])
     for (int i = 0; i < KILLS; i++) {
         if (!send(in, 30) || !drill_nap(d, jitter_ms(120) * CLOCK_MS))
             return false;
+        if (i % 2 == 1 && // on a slow machine the pause ends before anything is durable
+            !reach(l, "a new record is durable", "t", 30,
+                   "select count(*) > %d from agent_runs where task_id like '%s-r%%'",
+                   in->sent - 30, l->id))
+            return false;
         pod_kill(l, pods[0]);
         pod_kill(l, pods[1]);
         int64_t durable =

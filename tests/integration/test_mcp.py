@@ -301,7 +301,9 @@ def test_a_timeout_is_unknown_and_the_key_settles_it(house, sdk, transport):
     server.release()
     house.await_status(keyed, "succeeded")
     assert len([e for e in server.executions() if e.get("operation") == keyed]) == 1
-    assert house.db.operation(none).attempts == 1, "of capability none, never again"
+    row = house.db.operation(none)  # an attempt can time out unsent while the server starts
+    assert row.attempts - row.attempts_not_sent == 1, "of capability none, never again"
+    assert len(server.executions()) == 2
     pod.stop()
 
 
