@@ -149,6 +149,9 @@ struct config *config_extend(const struct config *cfg,
     for (size_t i = 0; i < cfg->origins->n; i++) {
         const struct setting *s = &cfg->origins->settings[i];
         config_add_setting(&l, s->section, s->name, s->value, s->origin);
+        struct config_origin *copy = l.cfg->origins;
+        if (s->file != NULL)
+            copy->settings[copy->n - 1].file = arena_dup_text(l.arena, span_of(s->file));
     }
     return finish_loading(&l, ret_errors->n) ? l.cfg : NULL;
 }

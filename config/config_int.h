@@ -42,6 +42,7 @@ struct setting {
     const char *name;
     const char *value;
     const char *origin; /* "holdfast.conf:12", "HOLDFAST_LEASE_TTL_MS", "--set" */
+    const char *file;   /* named by HOLDFAST_..._FILE, else NULL */
 };
 
 struct config_origin {

@@ -21,7 +21,7 @@ void config_add_setting(struct loading *l, const char *section, const char *name
     }
     o->settings[o->n++] = (struct setting){
         arena_dup_text(l->arena, span_of(section)), arena_dup_text(l->arena, span_of(name)),
-        arena_dup_text(l->arena, span_of(value)), arena_dup_text(l->arena, span_of(origin))};
+        arena_dup_text(l->arena, span_of(value)), arena_dup_text(l->arena, span_of(origin)), NULL};
 }
 
 char *config_read_text(struct arena *arena, const char *path, size_t max_bytes)
@@ -121,12 +121,14 @@ static const char *without_file_suffix(struct arena *arena, const char *name)
 
 static void read_variable(struct loading *l, const char *name, const char *value)
 {
-    const char *origin = name;
+    const char *origin = name, *path = NULL;
+    struct config_origin *all = l->cfg->origins;
+    size_t added = all->n;
     bool is_kafka = strncmp(name, "HOLDFAST_KAFKA_", 15) == 0;
     const struct option *o = option_of(l->arena, name);
     const char *base = o ? NULL : without_file_suffix(l->arena, name);
     if (base && (is_kafka || option_of(l->arena, base))) {
-        const char *path = value;
+        path = value;
         value = config_slurp(l->arena, path);
         if (value == NULL) {
             config_error(l, origin, "cannot read %s: %s", path, strerror(errno));
@@ -143,6 +145,8 @@ static void read_variable(struct loading *l, const char *name, const char *value
         add_kafka(l, name + 15, value, origin);
     else
         unknown_variable(l, name);
+    if (path != NULL && added < all->n)
+        all->settings[added].file = arena_dup_text(l->arena, span_of(path));
 }
 
 void config_read_environment(struct loading *l)
