@@ -238,13 +238,16 @@ class Postgres(Server):
     name = "pg"
     stop_signals = (signal.SIGINT, signal.SIGQUIT, signal.SIGKILL)
 
-    def __init__(self, folder=None, database="holdfast", durable=False, settings=None, clock=None):
+    def __init__(self, folder=None, database="holdfast", durable=False, settings=None, clock=None, in_memory=False):
         super().__init__(folder)
         self.port = free_port()
         self.clock = clock  # of clock.py: one that a test makes wrong
         self.database = database
         self.user = "postgres" if os.geteuid() == 0 else None
         self.data = None
+        # Containers often have only 64 MB of /dev/shm.
+        in_memory = in_memory and os.access("/dev/shm", os.W_OK) and shutil.disk_usage("/dev/shm").free > 4 << 30
+        self.data_parent = "/dev/shm" if in_memory else "/tmp"
         self.settings = {
             "listen_addresses": HOST, "port": self.port, "max_connections": 200, "shared_buffers": "128MB",
             "unix_socket_directories": "", "log_line_prefix": "%m [%p] %u ", "log_lock_waits": "on",
@@ -256,6 +259,8 @@ class Postgres(Server):
 
     @staticmethod
     def bindir():
+        if os.environ.get("HOLDFAST_PG_BIN"):
+            return os.environ["HOLDFAST_PG_BIN"]
         for candidate in sorted(glob.glob("/usr/lib/postgresql/*/bin"), reverse=True):
             if os.path.exists(os.path.join(candidate, "initdb")):
                 return candidate
@@ -266,7 +271,7 @@ class Postgres(Server):
 
     def prepare(self):
         # Not under self.folder: a root-only folder or a clone under /root cannot be entered by `postgres`.
-        self.data = tempfile.mkdtemp(prefix="holdfast-pgdata-", dir="/tmp")
+        self.data = tempfile.mkdtemp(prefix="holdfast-pgdata-", dir=self.data_parent)
         if self.user:
             entry = pwd.getpwnam(self.user)
             os.chown(self.data, entry.pw_uid, entry.pw_gid)

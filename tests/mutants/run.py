@@ -462,7 +462,7 @@ def main():
         LOGS.mkdir(parents=True, exist_ok=True)
         files = files_of(arguments.ref)
         say(f"{len(todo)} mutants of {arguments.ref or 'the working tree'}")
-        with stack.Postgres() as server:
+        with stack.Postgres(in_memory=True) as server:
             benches = [Bench(number, files, server) for number in range(2)]
             benches[0].install()
             results = judge_all(benches, todo, arguments.write)

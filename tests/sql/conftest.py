@@ -1,8 +1,9 @@
-"""A fresh installation per test: a private server for the whole session, one database from a template for each test.
+"""A private server for the whole session, and for each process one installation that is emptied before every test.
 
 HOLDFAST_TEST_PG=<url of a server, as superuser> uses that server instead of a private one; HOLDFAST_TEST_TEMPLATE=<database
 there> is the installation that is tested.
 """
+import contextlib
 import os
 import pathlib
 import subprocess
@@ -17,7 +18,7 @@ SQL = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(SQL))
 sys.path.insert(0, str(SQL.parent / "lib"))
 sys.path.insert(0, str(SQL / "effects"))
-from database import Database  # noqa: E402
+from sessions import SessionPool  # noqa: E402
 from stack import Postgres  # noqa: E402
 
 INSTALL = SQL.parent.parent / "tests" / "lib" / "install.py"
@@ -70,7 +71,7 @@ def pytest_runtestloop(session):
         finally:
             if not installed:
                 made.admin(f"DROP DATABASE {made.template} WITH (FORCE)")
-    with Postgres() as pg:
+    with Postgres(in_memory=True) as pg:
         session.config.stash[SERVER] = Server(pg.url("postgres"))
         return (yield)
 
@@ -87,30 +88,46 @@ def installation(server):
     dsn = server.of(name)
     with psycopg.connect(dsn, autocommit=True) as connection:
         connection.execute("CREATE TABLE public.control_at_install AS SELECT * FROM holdfast.control")
+        tables = connection.execute("SELECT tablename FROM pg_tables WHERE schemaname = 'holdfast'").fetchall()
+        empty = [table for table, in tables if not connection.execute(f"SELECT 1 FROM holdfast.{table}").fetchone()]
+        connection.execute("CREATE TABLE public.empty_at_install AS SELECT unnest(%s::text[]) AS name", [empty])
     yield dsn
     server.admin(f"DROP DATABASE {name} WITH (FORCE)")
 
 
-EMPTIED = """run_journal schedules handler_limits keyed_runs child_runs followups
-    outbox_events run_history run_epochs refusals operation_evidence claims signals timers ready requests tool_operations run_data
-    worker_leases agent_runs agent_tasks service_leases pod_presence tool_limits tool_pauses registry control""".split()
+@pytest.fixture(scope="session")
+def reset(installation):
+    """A function that restores the control row and clears every table that is empty in a new installation."""
+    with psycopg.connect(installation, autocommit=True) as connection:
+        connection.execute("SET session_replication_role = replica")  # no foreign key checks, so any order works
+        tables = [name for name, in connection.execute("SELECT name FROM public.empty_at_install")]
+        script = "".join(f"DELETE FROM holdfast.{table};" for table in [*tables, "control"])
+        yield lambda: connection.execute(script + "INSERT INTO holdfast.control SELECT * FROM public.control_at_install")
 
 
 @pytest.fixture
-def dsn(installation):
-    with psycopg.connect(installation, autocommit=True) as connection:
-        connection.execute("; ".join(f"DELETE FROM holdfast.{table}" for table in EMPTIED)
-                           + "; INSERT INTO holdfast.control SELECT * FROM public.control_at_install")
+def dsn(installation, reset):
+    reset()
     return installation
 
 
+@pytest.fixture(scope="session")
+def session_pool(installation):
+    with contextlib.closing(SessionPool(installation)) as pool:
+        yield pool
+
+
 @pytest.fixture
-def db(dsn):
-    """The database of this test. At its end nothing may be stranded or orphaned, whatever the test did."""
-    database = Database(dsn)
+def db(dsn, session_pool):
+    """The database of this test. At its end nothing may be stranded or orphaned, whatever the test did.
+
+    The session keeps the cached plans of earlier tests. Database(dsn) opens a new one."""
+    database = session_pool.borrow()
     yield database
-    stranded = database.sql("SELECT * FROM @schema@.stranded")
-    orphans = database.sql("SELECT * FROM @schema@.orphans")
-    database.close()
+    try:
+        stranded = database.sql("SELECT * FROM @schema@.stranded")
+        orphans = database.sql("SELECT * FROM @schema@.orphans")
+    finally:
+        session_pool.reclaim()
     assert not stranded, stranded
     assert not orphans, orphans

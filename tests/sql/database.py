@@ -68,9 +68,9 @@ def wrap(value, kind):
 class Database:
     """One connection in autocommit: every call is a transaction, unless the test opens one with begin()."""
 
-    def __init__(self, dsn, iface=IFACE, schema=SCHEMA):
+    def __init__(self, dsn, iface=IFACE, schema=SCHEMA, connection=None):
         self.dsn, self.iface, self.schema = dsn, iface, schema
-        self.connection = psycopg.connect(dsn, autocommit=True)
+        self.connection = connection or psycopg.connect(dsn, autocommit=True)
         self.name, self.counter = uuid.uuid4().hex, 0  # no two sessions ever make the same record
 
     def another(self):
