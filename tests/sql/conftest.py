@@ -52,6 +52,8 @@ class Server:
     def fresh(self):
         name = f"test_{uuid.uuid4().hex[:12]}"
         self.admin(f"CREATE DATABASE {name} TEMPLATE {self.template}")
+        # On tables without statistics, the tests' own queries would be compiled anew for every execution.
+        self.admin(f"ALTER DATABASE {name} SET jit = off")
         return name
 
 
@@ -102,7 +104,15 @@ def reset(installation):
         connection.execute("SET session_replication_role = replica")  # no foreign key checks, so any order works
         tables = [name for name, in connection.execute("SELECT name FROM public.empty_at_install")]
         script = "".join(f"DELETE FROM holdfast.{table};" for table in [*tables, "control"])
-        yield lambda: connection.execute(script + "INSERT INTO holdfast.control SELECT * FROM public.control_at_install")
+
+        def clear():
+            connection.execute(script + "INSERT INTO holdfast.control SELECT * FROM public.control_at_install")
+            # TRUNCATE invalidates cached plans, so it only pays once dead rows slow the scans down.
+            if connection.execute("SELECT pg_relation_size('holdfast.agent_runs') > 200000").fetchone()[0]:
+                with contextlib.suppress(psycopg.errors.LockNotAvailable):
+                    connection.execute("SET LOCAL lock_timeout = 50; TRUNCATE " + ", ".join(f"holdfast.{t}" for t in tables))
+
+        yield clear
 
 
 @pytest.fixture

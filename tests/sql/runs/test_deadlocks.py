@@ -10,7 +10,7 @@ import uuid
 import psycopg
 import pytest
 
-from database import Database, intent, item, lease
+from database import intent, item, lease
 import verbs
 
 RUNS = 24
@@ -22,8 +22,8 @@ class Side:
     """One session that calls one function again and again over the same runs, in its own order. It is kept for all pairs of a
     test: a new one would have to plan every function anew."""
 
-    def __init__(self, dsn, reverse):
-        self.db = Database(dsn)
+    def __init__(self, db, reverse):
+        self.db = db
         self.db.sql("SET deadlock_timeout = '5ms'")
         self.reverse = reverse
 
@@ -147,8 +147,8 @@ PASSING = ("40001", "55P03")  # a key used at the same moment; a row that stayed
 
 
 @pytest.fixture
-def sides(dsn):
-    pair = [Side(dsn, reverse) for reverse in (False, True)]
+def sides(dsn, session_pool):
+    pair = [Side(session_pool.borrow(), reverse) for reverse in (False, True)]
     yield pair
     for side in pair:
         side.db.close()
