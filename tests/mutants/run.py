@@ -5,7 +5,6 @@
     scripts/mutants --only NAME …          by name
     scripts/mutants --pick N --seed TEXT   N of them, chosen by the text (a commit)
     scripts/mutants --ref COMMIT           of a commit; default: the working tree as it is
-    scripts/mutants --write                also writes tests/mutants/README.md, row by row; what was not tried now stays as it was found
     scripts/mutants --list
 
 The named tests are run without any change as well, and must pass. Two mutants are tried at a time, each on a bench of its own: a
@@ -38,7 +37,6 @@ WORK = pathlib.Path(os.environ.get("HOLDFAST_MUTANTS_DIR", ROOT / "build" / "mut
 LOGS = WORK / "logs"
 BUILD_SECONDS, TEST_SECONDS = 900, 300
 TAIL = 25
-PAGE_BEGIN, PAGE_END = "<!-- mutants -->", "<!-- end of mutants -->"
 BEGIN = time.monotonic()
 # What the tests of each kind need built.
 PROGRAMS = {"sql": [], "scene": ["holdfast-test"], "integration": ["outbox_probe"]}
@@ -323,7 +321,7 @@ def first_red(bench, mutant, template=None):
     return []
 
 
-def judge_all(benches, todo, write):
+def judge_all(benches, todo):
     """A mutant at a time on each bench: first those that need a build, for they take longest. While the tests of those are tried
     unchanged on one bench, the others begin on the rest."""
     lock, results, checked = threading.Lock(), {}, threading.Event()
@@ -343,8 +341,6 @@ def judge_all(benches, todo, write):
             result = judge(bench, mutant, bad)
             with lock:
                 results[mutant.name] = result
-                if write:
-                    page([result])  # also when the rest is not reached
                 say(f"{mutant.name}: {result['verdict']} in {result['seconds']:.0f} s  {', '.join(result['red'])}{result['why']}")
 
     others = [threading.Thread(target=work, args=(bench,)) for bench in benches[1:]]
@@ -387,33 +383,6 @@ def matrix(results):
         print(f"  {r['mutant'].name:{wide}}  {r['verdict']:8}  {r['seconds']:5.0f} s  {', '.join(r['red']) or r['why'].splitlines()[0] if r['red'] or r['why'] else ''}")
 
 
-def row(mutant):
-    """What tests/mutants/README.md says of a mutant, whatever became of it."""
-    where = ", ".join(dict.fromkeys(f"`{name}`" for name, *_ in mutant.edits))
-    return f"| {mutant.guard} | `{mutant.name}` | {mutant.harm} | {where} |".replace("[", "\\[")
-
-
-def page(results):
-    """Writes what was found into the table of the page, and leaves the rest of it. A mutant that reads otherwise now than on the
-    page was not tried."""
-    path = ROOT / "tests" / "mutants" / "README.md"
-    before, _, rest = path.read_text(encoding="utf-8").partition(PAGE_BEGIN)
-    table, _, after = rest.partition(PAGE_END)
-    found = {r["mutant"].name: f"{r['verdict']} | {', '.join(map(code, r['red'])) or '–'} |" for r in results}
-    lines = ["| guard | mutant | without it | in | result | noticed by |", "|---|---|---|---|---|---|"]
-    for mutant in MUTANTS:
-        known = next((line.removeprefix(row(mutant) + " ") for line in table.splitlines() if line.startswith(row(mutant))), "not tried | – |")
-        lines.append(f"{row(mutant)} {found.get(mutant.name, known)}")
-    count = {word: sum(f"| {word} |" in line for line in lines) for word in ("killed", "survived", "broken", "not tried")}
-    lines += ["", ", ".join(f"{n} {word}" for word, n in count.items()) + ". "
-              "A mutant that survives means that a test is missing; a broken one that its row is out of date."]
-    path.write_text("\n".join([before + PAGE_BEGIN, *lines, PAGE_END]) + after, encoding="utf-8")
-
-
-def code(test):
-    return "`" + test.replace("[", "\\[").replace("|", "\\|") + "`"
-
-
 def tally(results):
     def named(verdict):
         return [r["mutant"].name for r in results if r["verdict"] == verdict]
@@ -440,7 +409,6 @@ def options():
     parser.add_argument("--pick", type=int, metavar="N")
     parser.add_argument("--seed", default="", help="for --pick; default: HEAD")
     parser.add_argument("--ref", help="a commit; default: the working tree")
-    parser.add_argument("--write", action="store_true", help="write tests/mutants/README.md")
     parser.add_argument("--list", action="store_true")
     arguments = parser.parse_args()
     if arguments.pick and not arguments.seed:
@@ -465,7 +433,7 @@ def main():
         with stack.Postgres(in_memory=True) as server:
             benches = [Bench(number, files, server) for number in range(2)]
             benches[0].install()
-            results = judge_all(benches, todo, arguments.write)
+            results = judge_all(benches, todo)
     except (CannotRun, stack.StackError, subprocess.CalledProcessError, OSError) as error:
         print(json.dumps({**tally(results), "error": str(error)}), flush=True)
         return 2

@@ -1,4 +1,4 @@
-"""The mutants (tests/mutants) are of this tree: each change can be made, and the page says what became of it."""
+"""The mutants (tests/mutants) are of this tree: each change can be made."""
 import pathlib
 import sys
 
@@ -6,9 +6,6 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "tests" / "mutants")]
 
 from mutants import MUTANTS  # noqa: E402
-from run import row  # noqa: E402
-
-PAGE = (ROOT / "tests" / "mutants" / "README.md").read_text(encoding="utf-8")
 
 
 def test_they_can_be_made():
@@ -34,13 +31,3 @@ def test_each_experiment_has_a_guard_that_it_must_notice():
     scenes = {path.stem for path in (ROOT / "tests" / "scenario").glob("[A-O]_*.scn")} | {"stale_worker_pack"}
     tried = {name for mutant in MUTANTS for kind, name in mutant.tests if kind == "scene"}
     assert scenes and not scenes - tried, sorted(scenes - tried)
-
-
-def test_the_page_is_of_these_mutants():
-    """tests/mutants/README.md is written by scripts/mutants --write: its rows are these, and none says survived or broken."""
-    rows = [line for line in PAGE.splitlines() if line.startswith("| ") and not line.startswith("| guard |") and " | `" in line]
-    said = {line.split("`")[1]: line for line in rows if line.count("|") >= 6}
-    assert set(said) == {mutant.name for mutant in MUTANTS}, "scripts/mutants --write"
-    for mutant in MUTANTS:
-        line = said[mutant.name]
-        assert line.startswith((row(mutant) + " killed | `", row(mutant) + " not tried |")), line
