@@ -1,23 +1,23 @@
 #!/usr/bin/env python3
-"""A worker is stopped in mid-job, another takes its job over, the first one wakes up: what do other queues accept of it?
+"""Tests which actions job queues accept from a paused worker after another worker has taken over its job.
 
     bench/stale/run [PEER…] [--json]
 
-River, graphile-worker, pg-boss (the newest, and what npm gives under Node 20), Procrastinate, DBOS and Absurd, from their
-registries, by their public interfaces, at short but documented settings, against one PostgreSQL of its own; each peer
-twice: once the woken worker completes, once it fails. Last, holdfast: the scene of the same five acts.
+River, graphile-worker, pg-boss (the newest, and the last for Node 20), Procrastinate, DBOS and Absurd are installed from their
+registries and used through their public interfaces, with short documented timeouts, on a private PostgreSQL. Each runs twice:
+the stale worker completes the job, or fails it. holdfast runs a scenario test with the same five actions.
 
-Nothing is timed: both workers wait in their handler until the driver lets them go on. The stale worker acts while the new
-one is in mid-job, so whatever changes in the job's row then is the stale worker's doing.
+The driver controls the order, so timing does not matter. The stale worker acts while the new one is blocked in its handler,
+so any change to the job's row comes from the stale worker.
 
-  accepted            the stale worker's act changed the job that another worker holds
-  refused, said       it did not; the library raised, logged or ended the process
-  refused, silently   it did not, and nobody was told
-  sent                a call to the outside world went out (nobody but holdfast registers one before it is sent)
-  none                the peer has no such act
+  accepted   the stale worker changed the job
+  rejected   it did not, and the library raised an error, logged or exited
+  ignored    it did not, and nothing was reported
+  sent       an external call was sent (only holdfast registers calls before sending them)
+  n/a        the system has no such action
 
-The last line of standard output is one JSON object. Exit 0: ran, and holdfast refused all five; 1: it did not; 2: could
-not run (`error` says why).
+The last line of standard output is one JSON object. Exit 0: holdfast rejected all five actions; 1: it did not, or a peer's
+test failed; 2: could not run (see `error`).
 """
 import argparse
 import contextlib
@@ -242,20 +242,20 @@ class Round:
         quiet, lease = len(self.said()), self.now("renew")
         self.driver.let("A", ["fail"] if self.ending == "fail" else ["renew", "save", "call", "complete"])
         self.workers["A"].send_signal(signal.SIGCONT)
-        wait_until(lambda: self.died() or self.ending in self.told(), 60, f"{self.peer.name}: A comes to its end")
+        wait_until(lambda: self.died() or self.ending in self.told(), 60, f"{self.peer.name}: A finishes")
         end = time.monotonic() + SETTLE_S
         while time.monotonic() < end and not self.now(self.ending):
             time.sleep(0.05)
         if "B" in {d["worker"] for d in self.driver.did} or self.workers["B"].poll() is not None:
-            raise RuntimeError(f"{self.peer.name}: B did not stay in mid-job")
+            raise RuntimeError(f"{self.peer.name}: B left its handler early")
         own = ("the handler of A fails", " ")  # that a handler failed is logged by all; here it is about the refusal
         lines = [line for line in self.said()[quiet:].splitlines() if line.strip() and not line.startswith(own[1]) and own[0] not in line]
         loud = bool(lines) or self.died()
 
         def verdict(act, changed):
             if self.peer.sql[act] is None or (act in ("save", "renew") and act not in self.told()):
-                return "none"
-            return "accepted" if changed else "refused, said" if self.told().get(act) or loud else "refused, silently"
+                return "n/a"
+            return "accepted" if changed else "rejected" if self.told().get(act) or loud else "ignored"
 
         found = {self.ending: verdict(self.ending, self.now(self.ending))}
         if self.ending == "complete":
@@ -310,7 +310,7 @@ def of_holdfast():
                            os.path.join(ROOT, "build", "debug", "cli", "holdfast-test"), scene],
                           cwd=ROOT, capture_output=True, text=True, timeout=600, check=False)
     if done.returncode == 0 and "1 passed" in done.stdout:
-        row.update({act: "refused, said" for act in ACTS if act != "dispatch"}, dispatch="not sent")
+        row.update({act: "rejected" for act in ACTS if act != "dispatch"}, dispatch="not sent")
     else:
         row["error"] = (done.stdout + done.stderr)[-2000:]
     return row
