@@ -122,6 +122,7 @@ NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DEC
       "kind = mcp: whether a result with isError is an unknown outcome, a definite refusal, or not executed")
 NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025-11-25|2026-07-28|2024-11-05", 0,
       "kind = mcp: the protocol revision. auto: the newest that the server supports. 2024-11-05 is for stdio only")
+NAMED(tool, start_timeout_ms, INT, "120000", 100, 3600000, "ms", 0, "kind = mcp: how long a stdio server may take to start and list its tools")
 
 NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes a step; see HANDLERS.md")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")

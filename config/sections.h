@@ -278,6 +278,7 @@ struct config_tool {
     bool honest_errors;
     enum config_tool_errors tool_errors;
     enum config_mcp_revision mcp_revision;
+    int64_t start_timeout_ms;
 
     const char *mask;
     struct config_masks masks;

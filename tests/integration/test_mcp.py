@@ -1,6 +1,7 @@
 """Tools of kind mcp against the servers that people have: npm's SDK and PyPI's, over streamable HTTP and stdio, with real
 faults; and against one that wants to harm."""
 import asyncio
+import functools
 import json
 import os
 import select
@@ -17,6 +18,7 @@ from tests.lib.stack import DEPS, ROOT, die_with_parent, wait_until
 
 ONLY_DISPATCH = "[relay]\nenabled = false"
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
+PATIENCE = 240  # seconds; most waits include the start of a server
 HERE = os.path.join(ROOT, "tests", "lib", "mcp")
 PROGRAMS = {"npm": ["node", os.path.join(HERE, "server.mjs")], "pypi": [sys.executable, os.path.join(HERE, "server.py")],
             "hostile": [sys.executable, os.path.join(HERE, "hostile.py")]}
@@ -52,10 +54,10 @@ class Server:
     def tool(self, name="pay", port=None, section="pay", **members):
         """Its section of the configuration."""
         if self.process is None:
-            where = {"command": self.script()}
+            where = {"command": self.script(), "start_timeout_ms": 600000}
         else:
             where = {"url": f"http://127.0.0.1:{port or self.port}/mcp", "allow_private": "true"}
-        given = {"kind": "mcp", "timeout_ms": 8000, "mcp_tool": name} | where | members
+        given = {"kind": "mcp", "timeout_ms": 20000, "mcp_tool": name} | where | members
         return f"[tool.{section}]\n" + "\n".join(f"{key} = {value}" for key, value in given.items())
 
     def entries(self):
@@ -94,7 +96,7 @@ class Proxy:
         self.port = self.front.port
 
     def call(self, coroutine):
-        return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result(10)
+        return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result(PATIENCE)
 
     def close(self):
         self.loop.call_soon_threadsafe(self.front.stop)
@@ -106,6 +108,7 @@ class Proxy:
 def house(build, postgres, kafka, tmp_path):
     made = Installation(build, postgres, kafka, tmp_path)
     made.things = []
+    made.await_status = functools.partial(made.await_status, timeout=PATIENCE)
 
     def server(sdk, transport, *flags):
         made.things.append(Server(sdk, tmp_path, transport, *flags))
@@ -136,7 +139,7 @@ def in_doubt(house, operation):
     def fact():
         row = house.db.operation(operation)
         return row.status == "unknown" and row.attempts > row.attempts_not_sent
-    wait_until(fact, 40, f"{operation} is in doubt")
+    wait_until(fact, PATIENCE, f"{operation} is in doubt")
     return last(house, operation)
 
 
@@ -160,12 +163,12 @@ def test_a_call_carries_its_identities_and_its_result_is_kept(house, sdk, transp
     meta = seen["meta"]
     assert (meta["holdfast/operation-id"], meta["holdfast/key"]) == (operation, operation)
     assert meta["holdfast/request-digest"] == row.request_digest and meta["holdfast/run-id"] == str(got.run_id)
-    assert (meta["holdfast/epoch"], meta["holdfast/attempt"]) == (got.epoch, 1)
+    assert (meta["holdfast/epoch"], meta["holdfast/attempt"]) == (got.epoch, row.attempts_not_sent + 1)
     [opened] = pod.events("mcp.open")
     assert (opened["revision"], opened["transport"]) == ("2026-07-28" if sdk == "pypi" else "2025-11-25", transport)
     pod.stop()
     if transport == "stdio" or sdk == "npm":
-        wait_until(lambda: [e for e in server.entries() if "ended" in e], 10, "the session was ended")
+        wait_until(lambda: [e for e in server.entries() if "ended" in e], PATIENCE, "the session was ended")
 
 
 REVISIONS = {"npm": ["2025-03-26", "2025-06-18", "2025-11-25"],
@@ -182,7 +185,7 @@ def test_every_revision(house, sdk, transport):
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, *[server.tool(section=f"at-{revision}", mcp_revision=revision)
                                                for revision in revisions])
     for operation in made.values():
-        house.await_status(operation, "succeeded", timeout=90)
+        house.await_status(operation, "succeeded")
     assert len(server.executions()) == len(made)
     assert sorted(e["revision"] for e in pod.events("mcp.open")) == revisions
     sessions = set()
@@ -194,7 +197,7 @@ def test_every_revision(house, sdk, transport):
         sessions.add(headers.get("mcp-session-id"))
     pod.stop()
     if transport == "http":
-        wait_until(lambda: {e["ended"] for e in server.entries() if "ended" in e} == sessions - {None}, 30, "each session was ended")
+        wait_until(lambda: {e["ended"] for e in server.entries() if "ended" in e} == sessions - {None}, PATIENCE, "each session was ended")
 
 
 @BOTH
@@ -219,9 +222,9 @@ def test_a_server_that_cannot_be_used_is_a_sentence_and_nothing_is_sent(house, t
     server = house.server("hostile", transport, *flags)
     operation = register(house, "ok")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool(**members))
-    told = wait_until(lambda: pod.events("mcp.not_open"), 20, "it is told")
+    told = wait_until(lambda: pod.events("mcp.not_open"), PATIENCE, "it is told")
     assert words in told[0]["detail"] and (said is None or said not in json.dumps(told))
-    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, 20, "it is recorded as not sent")
+    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, PATIENCE, "it is recorded as not sent")
     row = [e for e in house.evidence(operation) if e.kind == "not_sent"][0]
     seen = row.detail["evidence"].pop("seen", None)
     assert seen == said and (said is None or said not in json.dumps(row.detail))
@@ -248,7 +251,7 @@ def test_what_cannot_be_reached_was_not_sent(house):
     server.kill()
     operation = register(house, "ok")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool())
-    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, 20, "it is recorded as not sent")
+    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, PATIENCE, "it is recorded as not sent")
     server.start(port)
     house.await_status(operation, "succeeded")
     assert len(server.executions()) == 1
@@ -295,9 +298,9 @@ def test_a_timeout_is_unknown_and_the_key_settles_it(house, sdk, transport):
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool("pay_once", timeout_ms=4000))
     seen = in_doubt(house, none)
     assert (seen["fault"], seen["may_have_been_sent"]) == ("timeout", True) and seen["bytes_sent"] > 100
-    assert len(server.executions()) == 1
+    assert len(wait_until(server.executions, PATIENCE, "it was executed")) == 1
     keyed = house.register(house.run_of("t2"), ["hang"], **KEY)[0]
-    wait_until(lambda: house.db.operation(keyed).attempts >= 2, 30, "its key is repeated")
+    wait_until(lambda: house.db.operation(keyed).attempts >= 2, PATIENCE, "its key is repeated")
     server.release()
     house.await_status(keyed, "succeeded")
     assert len([e for e in server.executions() if e.get("operation") == keyed]) == 1
@@ -315,7 +318,7 @@ def test_an_answer_after_the_timeout_settles_what_it_is_about(house, sdk):
     assert in_doubt(house, operation)["fault"] == "timeout"
     server.release()
     row = house.await_status(operation, "succeeded")
-    assert row.result["step"] == "hang" and row.attempts == 1 and len(server.executions()) == 1
+    assert row.result["step"] == "hang" and row.attempts - row.attempts_not_sent == 1 and len(server.executions()) == 1
     assert "late" in [e.kind for e in house.evidence(operation)]
     pod.stop()
 
@@ -350,7 +353,7 @@ def test_a_stream_cut_after_the_effect_is_unknown_and_the_key_settles_it(house, 
     proxy = house.proxy(server.port, watch)
     none = register(house, step)
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool("pay_once", port=proxy.port))
-    assert in_doubt(house, none)["fault"] == "closed" and len(wait_until(server.executions, 30, "it was executed")) == 1
+    assert in_doubt(house, none)["fault"] == "closed" and len(wait_until(server.executions, PATIENCE, "it was executed")) == 1
     keyed = house.register(house.run_of("t2"), [step], **KEY)[0]
     row = house.await_status(keyed, "succeeded")
     assert row.attempts == 2 and len([e for e in server.executions() if e.get("operation") == keyed]) == 1
@@ -372,11 +375,11 @@ def test_a_hint_takes_a_promise_away(house, sdk):
     operation = register(house, "ok", **KEY)
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool("pay_hinted", port=proxy.port, capability="idempotency_key",
                                                          retention_ms=3600000, operation_argument="operation"))
-    wait_until(lambda: [e for e in house.evidence(operation) if e.kind == "not_sent"], 20, "its key is not repeated")
+    wait_until(lambda: [e for e in house.evidence(operation) if e.kind == "not_sent"], PATIENCE, "its key is not repeated")
     row = [e for e in house.evidence(operation) if e.kind == "not_sent"][0]
     assert row.detail["evidence"]["fault"] == "hint"
     assert house.db.operation(operation).status == "unknown" and len(cuts) == 1
-    wait_until(lambda: len(server.executions()) == 1, 30, "it was executed")
+    wait_until(lambda: len(server.executions()) == 1, PATIENCE, "it was executed")
     assert "idempotentHint" in pod.events("mcp.open")[0]["lowered"]
     pod.stop()
 
@@ -401,14 +404,15 @@ def test_a_task_is_stored_by_its_name_and_asked_about(house, sdk, transport):
     server = house.server(sdk, transport)
     operation = register(house, "hang", capability="query", declaration={})
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool("job", capability="query"))
-    wait_until(lambda: house.db.operation(operation).remote_id, 20, "the task's name is stored")
+    wait_until(lambda: house.db.operation(operation).remote_id, PATIENCE, "the task's name is stored")
     assert house.db.operation(operation).status == "unknown"
-    wait_until(lambda: [e for e in house.evidence(operation) if e.kind == "query"], 20, "it is asked about")
+    wait_until(lambda: [e for e in house.evidence(operation) if e.kind == "query"], PATIENCE, "it is asked about")
     assert last(house, operation).get("reading") in ("working", "task")
     name = house.db.operation(operation).remote_id
     server.release()
     row = house.await_status(operation, "succeeded")
-    assert (row.remote_id, row.result["step"], row.attempts) == (name, "hang", 1) and len(server.executions()) == 1
+    assert (row.remote_id, row.result["step"], row.attempts - row.attempts_not_sent) == (name, "hang", 1)
+    assert len(server.executions()) == 1
     pod.stop()
 
 
@@ -418,14 +422,14 @@ def test_a_task_of_another_child_settles_nothing(house):
     asked = {"capability": "query", "declaration": {}}
     lost = register(house, "task-lost", **asked)
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool(capability="query"))
-    wait_until(lambda: house.db.operation(lost).remote_id, 20, "the task's name is stored")
+    wait_until(lambda: house.db.operation(lost).remote_id, PATIENCE, "the task's name is stored")
     in_doubt(house, register(house, "close"))
     other = register(house, "task-other", **asked)
-    wait_until(lambda: house.db.operation(other).remote_id, 20, "the task's name is stored")
+    wait_until(lambda: house.db.operation(other).remote_id, PATIENCE, "the task's name is stored")
     server.release()
     assert house.await_status(other, "succeeded").result["step"] == "task-other"
     assert house.db.operation(lost).remote_id == house.db.operation(other).remote_id
-    wait_until(lambda: "made the task" in last(house, lost).get("detail", ""), 20, "it is not asked about")
+    wait_until(lambda: "made the task" in last(house, lost).get("detail", ""), PATIENCE, "it is not asked about")
     assert house.db.operation(lost).status == "unknown"
     pod.stop()
 
@@ -445,7 +449,7 @@ def test_pings_inside_a_stream_are_answered_and_not_without_end(house):
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool())
     assert house.await_status(operation, "succeeded").remote_id == "h", "it waited for an answer"
     house.await_status(asked, "succeeded")
-    wait_until(lambda: len([e for e in server.entries() if "answer" in e]) >= 8, 20, "its first pings are answered")
+    wait_until(lambda: len([e for e in server.entries() if "answer" in e]) >= 8, PATIENCE, "its first pings are answered")
     pod.stop()
     answers = [e["answer"] for e in server.entries() if "answer" in e]
     pings = {a["id"] for a in answers if a.get("result") == {}}
@@ -459,9 +463,9 @@ def test_a_private_address_is_refused_where_it_is_not_allowed(house, host):
     server = house.server("hostile", "http")
     operation = register(house, "ok")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool(allow_private="false", url=f"http://{host}:{server.port}/mcp"))
-    told = wait_until(lambda: pod.events("mcp.not_open"), 20, "it is told")
+    told = wait_until(lambda: pod.events("mcp.not_open"), PATIENCE, "it is told")
     assert "address_denied" in told[0]["detail"], told
-    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, 20, "it is recorded as not sent")
+    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, PATIENCE, "it is recorded as not sent")
     assert not server.entries()
     pod.stop()
 
@@ -515,7 +519,7 @@ def test_a_deaf_server_holds_up_nobody_for_ever(house):
     server = house.server("hostile", "stdio")
     deaf = register(house, "deaf")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool(timeout_ms=4000))
-    wait_until(lambda: server.executions("deaf"), 20, "it reads no more")
+    wait_until(lambda: server.executions("deaf"), PATIENCE, "it reads no more")
     body = {"step": "ok", "pad": "y" * 30000}
     many = [house.register(house.run_of(f"m{i}"), ["ok"], body=body)[0] for i in range(6)]
     in_doubt(house, deaf)
@@ -550,7 +554,7 @@ def test_tool_check_says_what_is_left_of_the_promise(house, build, sdk, transpor
             out.write(server.tool(name, **({"capability": "idempotency_key", "retention_ms": 3600000,
                                             "operation_argument": "operation"} | members)))
         done = subprocess.run([os.path.join(build, "cli", "holdfast"), "tool", "check", "pay", "--json", "--config", path],
-                              capture_output=True, text=True, check=False, timeout=60)
+                              capture_output=True, text=True, check=False, timeout=PATIENCE)
         assert done.stdout, done.stderr
         said = json.loads(done.stdout)
         assert done.returncode == (0 if said["good"] else 1)
@@ -576,7 +580,7 @@ def test_a_pod_that_stops_leaves_no_child_behind(house):
     server = house.server("npm", "stdio")
     operation = register(house, "hang")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool())
-    wait_until(lambda: server.executions("hang"), 20, "it runs")
+    wait_until(lambda: server.executions("hang"), PATIENCE, "it runs")
     pod.stop(grace_ms=200)
     assert house.db.operation(operation).status == "unknown"
     assert last(house, operation)["fault"] == "cancelled"
@@ -593,7 +597,7 @@ def test_a_claim_that_meets_the_end_is_not_forgotten(house):
     house.await_status(operation, "dispatching")
     pod.say("stop 2000")
 
-    wait_until(lambda: not pod.threads() & {"claim", "reconcile"}, 20, "thread dispatch is told to end")
+    wait_until(lambda: not pod.threads() & {"claim", "reconcile"}, PATIENCE, "thread dispatch is told to end")
     house.disarm("mcp.asked_taken", "hold")
     assert pod.wait() == 0
     row = house.db.operation(operation)

@@ -135,6 +135,7 @@ struct mcp_server {
     struct arena *page; // of tools/list; NULL: none is asked for
     bool unauthorized;  // the last request got a 401, or had no access token
     bool skip_discover; // stdio: server/discover made the child hang or exit
+    bool fallback_refused; // stdio: initialize got an error, so server/discover must be awaited
     bool restart;       // start a new child in the next turn
     int listed_pages;
     size_t listed_bytes;

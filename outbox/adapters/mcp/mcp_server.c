@@ -18,7 +18,7 @@ enum {
     PAGES_BYTES = 4 * LIST_BYTES, // of all of them
     CURSOR_MAX = 4096,
     SESSION_ID_MAX = 512,
-    START_MS = 30000, // for opening a child: interpreters take their time
+    DISCOVER_DIVISOR = 4, // server/discover gets this fraction of start_timeout_ms
 };
 
 bool mcp_is_http(const struct mcp_server *server)
@@ -164,7 +164,10 @@ static const struct json_value *result_or_fail(struct mcp_exchange *x, const cha
     if (server->state != MCP_OPENING) {
         return NULL; // ended meanwhile
     }
-    if (!reply->whole) {
+    if (!reply->whole && !mcp_is_http(server) && strcmp(reply->fault, "timeout") == 0) {
+        fail(server, "%s: no response within %lld ms; check the command or raise start_timeout_ms",
+             what, (long long)server->tool->start_timeout_ms);
+    } else if (!reply->whole) {
         fail(server, "%s: %s %s", what, reply->fault, reply->detail);
     } else if (error != NULL) {
         int64_t code = 0;
@@ -229,7 +232,8 @@ static void list(struct mcp_server *server, struct span cursor)
 {
     if (clock_mono_us() >= server->opening_until_us || server->listed_pages++ >= PAGES_MAX ||
         server->listed_bytes > PAGES_BYTES || cursor.n > CURSOR_MAX) {
-        fail(server, "tools/list: no end within timeout_ms, %d pages and %d MiB", (int)PAGES_MAX,
+        fail(server, "tools/list: no end within %s, %d pages and %d MiB",
+             mcp_is_http(server) ? "timeout_ms" : "start_timeout_ms", (int)PAGES_MAX,
              (int)PAGES_BYTES >> 20);
         return;
     }
@@ -292,9 +296,19 @@ static bool is_date(struct span word)
     return is;
 }
 
+static void discover(struct mcp_server *server);
+
 static void on_initialize(struct mcp_exchange *x, const struct mcp_reply *reply)
 {
     struct mcp_server *server = x->server;
+    if (server->state == MCP_OPENING && server->skip_discover && !server->fallback_refused &&
+        json_get(reply->message, "error") != NULL) {
+        // Not an older server after all, but a new one that starts slowly.
+        server->skip_discover = false;
+        server->fallback_refused = true;
+        discover(server);
+        return;
+    }
     const struct json_value *result = result_or_fail(x, "initialize", reply);
     if (result == NULL) {
         return;
@@ -384,6 +398,11 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
 static void discover(struct mcp_server *server)
 {
     struct mcp_exchange *x = step(server, on_discover);
+    if (!mcp_is_http(server) && server->tool->mcp_revision == REVISION_AUTO &&
+        !server->fallback_refused) {
+        x->deadline_us =
+            clock_deadline_us(server->tool->start_timeout_ms * CLOCK_MS / DISCOVER_DIVISOR);
+    }
     server->revision = MCP_2026_07_28;
     struct mcp_draft draft = mcp_draft(MCP_2026_07_28, false, server->arena);
     x->id = ++server->last_id;
@@ -402,8 +421,8 @@ static void begin(struct mcp_server *server)
     server->state = MCP_OPENING;
     server->said[0] = '\0';
     server->facts = (struct mcp_facts){0};
-    server->opening_until_us =
-        clock_deadline_us((mcp_is_http(server) ? server->tool->timeout_ms : START_MS) * CLOCK_MS);
+    int64_t ms = mcp_is_http(server) ? server->tool->timeout_ms : server->tool->start_timeout_ms;
+    server->opening_until_us = clock_deadline_us(ms * CLOCK_MS);
     if (!mcp_is_http(server) && !mcp_stdio_start(server)) {
         fail(server, "the server's command could not be started");
     } else if (pinned ? wanted == MCP_2026_07_28 : !server->skip_discover) {
