@@ -1,1 +1,1 @@
-holdfast_room(config DEPENDS base)
+holdfast_room(config DEPENDS base LIBS crypto)

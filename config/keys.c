@@ -1,61 +1,36 @@
 /* keys: what the sections [key.NAME] refer to. A key's bytes are in no error, no print and no log:
  * whoever writes a key where its reference belongs must not find it there either. */
-#include <ctype.h>
 #include <errno.h>
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
 #include <string.h>
 
 #include "config/config_int.h"
 
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    return isxdigit((unsigned char)c) ? tolower((unsigned char)c) - 'a' + 10 : -1;
-}
-
 static bool from_hex(const char *text, unsigned char ret[CONFIG_KEY_BYTES])
 {
-    if (strlen(text) != (size_t)CONFIG_KEY_BYTES * 2)
-        return false;
-    for (size_t i = 0; i < CONFIG_KEY_BYTES; i++) {
-        int high = hex_digit(text[2 * i]), low = hex_digit(text[2 * i + 1]);
-        if (high < 0 || low < 0)
-            return false;
-        ret[i] = (unsigned char)(high << 4 | low);
-    }
-    return true;
+    size_t n = strspn(text, "0123456789abcdefABCDEF");
+    return n == (size_t)CONFIG_KEY_BYTES * 2 && text[n] == '\0' &&
+           OPENSSL_hexstr2buf_ex(ret, CONFIG_KEY_BYTES, NULL, text, '\0') == 1;
 }
 
 /* RFC 4648, both alphabets, with or without padding. */
-static int base64_digit(char c)
-{
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
-    const char *at = c == '\0' ? NULL : strchr(digits, c);
-    if (at != NULL)
-        return (int)(at - digits);
-    return c == '+' || c == '-' ? 62 : c == '/' || c == '_' ? 63 : -1;
-}
-
 static bool from_base64(const char *text, unsigned char ret[CONFIG_KEY_BYTES])
 {
     enum { DIGITS = 43 }; /* 32 bytes are 42 digits and 4 bits of another */
-    size_t n = strlen(text);
-    if (n != DIGITS && !(n == DIGITS + 1 && text[DIGITS] == '='))
+    if (strcspn(text, "=") != DIGITS || strlen(text) > DIGITS + 1)
         return false;
-    uint32_t bits = 0;
-    size_t have = 0, made = 0;
-    for (size_t i = 0; i < DIGITS; i++) {
-        int digit = base64_digit(text[i]);
-        if (digit < 0)
-            return false;
-        bits = bits << 6 | (uint32_t)digit;
-        have += 6;
-        if (have >= 8) {
-            have -= 8;
-            ret[made++] = (unsigned char)(bits >> have & 0xFF);
-        }
-    }
-    return made == CONFIG_KEY_BYTES && (bits & 3U) == 0;
+    unsigned char digits[DIGITS + 1], bytes[CONFIG_KEY_BYTES + 1];
+    for (size_t i = 0; i < DIGITS; i++)
+        digits[i] = (unsigned char)(text[i] == '-' ? '+' : text[i] == '_' ? '/' : text[i]);
+    digits[DIGITS] = 'A'; /* zero bits: the extra byte then holds only the unused ones */
+    bool valid = EVP_DecodeBlock(bytes, digits, sizeof(digits)) == sizeof(bytes) &&
+                 bytes[CONFIG_KEY_BYTES] == 0;
+    if (valid)
+        memcpy(ret, bytes, CONFIG_KEY_BYTES);
+    explicit_bzero(digits, sizeof(digits));
+    explicit_bzero(bytes, sizeof(bytes));
+    return valid;
 }
 
 static void load_key(struct loading *l, struct config_key *key)

@@ -49,9 +49,7 @@ class Table:
                 rooms, _, third = rest.partition("|")
                 self.rooms[head] = set(rooms.split()) | {head}
                 for pattern in third.split():
-                    if pattern in self.third:
-                        raise SystemExit(f"includes.txt: {pattern} belongs to two rooms")
-                    self.third[pattern] = head
+                    self.third.setdefault(pattern, []).append(head)
 
     def complaint(self, room, header, quoted):
         """Why a file of this room may not include that header; None when it may."""
@@ -62,9 +60,9 @@ class Table:
             if header.endswith("_int.h") and first != room:
                 return f"{header} is private to {first}"
             return None
-        for pattern, owner in self.third.items():
+        for pattern, owners in self.third.items():
             if fnmatch.fnmatch(header, pattern):
-                return None if owner == room else f"<{header}> belongs to the room {owner}"
+                return None if room in owners else f"<{header}> belongs to the room {' or '.join(owners)}"
         if not quoted and any(fnmatch.fnmatch(header, pattern) for pattern in self.libc):
             return None
         return f"{header} is not in cmake/includes.txt" + (" (write room/header.h)" if quoted else "")

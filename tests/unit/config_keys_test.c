@@ -99,6 +99,27 @@ static void hexadecimal_and_base64_are_the_same_key(void **state)
     assert_null(strstr(errors.p, BASE64));
 }
 
+static void base64_variants(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *end;
+        bool valid;
+    } cases[] = {{"+/8=", true},  {"-_8", true},    {"+/9=", false}, {"+=8=", false},
+                 {"+ 8=", false}, {"+/8==", false}, {"+/8A", false}, {"+!8=", false}};
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct arena *arena CLEANUP(arena_drop) = arena_new();
+        struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+        const char *file = in_folder(arena, "k1");
+        write_file(file, arena_printf(arena, "%.40s%s", BASE64, cases[i].end));
+        struct config *cfg CLEANUP(config_drop) =
+            load(arena, arena_printf(arena, "[key.a]\nfile = %s\n", file), &errors);
+        assert_int_equal(cfg != NULL, cases[i].valid);
+        if (cfg != NULL)
+            assert_memory_equal(config_key(cfg, "a")->bytes + 29, "\xdd\xfb\xff", 3);
+    }
+}
+
 static void what_is_no_key_is_refused_by_its_line(void **state)
 {
     (void)state;
@@ -189,6 +210,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(keys_are_read_where_they_lie),
         cmocka_unit_test(no_program_inherits_a_key),
+        cmocka_unit_test(base64_variants),
         cmocka_unit_test(hexadecimal_and_base64_are_the_same_key),
         cmocka_unit_test(what_is_no_key_is_refused_by_its_line),
         cmocka_unit_test(masks_are_lists_of_pointers),
