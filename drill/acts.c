@@ -12,7 +12,7 @@ struct sql_session *act_session(struct letter *l)
     struct sql_session *s = NULL;
     struct text error CLEANUP(text_free) = TEXT_EMPTY;
     if (!sql_session_open(l->drill->dsn_pod_direct.p, "holdfast drill", &s, &error))
-        letter_unreached(l, "a session as the pods' role: %s", text_span(&error).p);
+        letter_unreached(l, "cannot connect with the pod role: %s", text_span(&error).p);
     return s;
 }
 
@@ -118,7 +118,7 @@ bool act_waits(struct letter *l, struct sql_session *s, const char *what)
 bool act_answers(struct letter *l, struct sql_session *s, const char *what, const char *wanted)
 {
     if (sql_session_wait(s, ACT_US) == SQL_BUSY)
-        return letter_asserts(l, false, what, wanted, "no answer in 20 s");
+        return letter_asserts(l, false, what, wanted, "no response in 20 s");
     bool holds = *sql_session_error(s) == '\0' ? strcmp(said(s), wanted) == 0
                                                : strstr(said(s), wanted) != NULL;
     return letter_asserts(l, holds, what, wanted, said(s));

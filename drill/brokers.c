@@ -12,14 +12,14 @@ static bool open_fronts(struct letter *l)
     struct broker_error error;
     size_t n;
     if (broker_places(d->broker, ASK_MS, places, DRILL_MAX_BROKERS, &n, &error) != BROKER_OK)
-        return letter_unreached(l, "the brokers' addresses: %s", error.text);
+        return letter_unreached(l, "cannot list the brokers: %s", error.text);
     if (n > DRILL_MAX_BROKERS)
-        return letter_unreached(l, "the cluster has %zu brokers, the drill has ports for %d", n,
+        return letter_unreached(l, "the cluster has %zu brokers; the drill supports %d", n,
                                 DRILL_MAX_BROKERS);
     for (size_t i = 0; i < n; i++) {
         d->kafka[i] = proxy_front(d->proxy, places[i].host, places[i].port);
         if (d->kafka[i] == NULL)
-            return letter_unreached(l, "no port in front of %s", places[i].advertised);
+            return letter_unreached(l, "cannot open a proxy port for %s", places[i].advertised);
         text_addf(&names, "%s%s", i > 0 ? "," : "", places[i].advertised);
         text_addf(&map, "%s%s=127.0.0.1:%u", i > 0 ? "," : "", places[i].advertised,
                   front_port(d->kafka[i]));

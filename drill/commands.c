@@ -59,7 +59,7 @@ static const char *read_limit(const char *p, struct commands *ret)
     p = skip_blanks(p);
     long n = *p == '=' ? strtol(p + 1, &end, 10) : 0;
     if (n < 1 || n > MOST_S || (*skip_blanks(end) != '\0' && *skip_blanks(end) != '#'))
-        return "say limit_s = a number of seconds, 1 to 600";
+        return "limit_s must be 1 to 600 seconds";
     if (ret->limit_s != 0)
         return "named twice";
     ret->limit_s = (int)n;
@@ -90,10 +90,10 @@ static const char *read_line(const char *line, struct arena *arena, struct comma
     p = skip_blanks(p + n);
     p = *p == '=' ? read_string(skip_blanks(p + 1), &value) : NULL;
     if (p == NULL)
-        return "say name = \"command line\"";
+        return "expected name = \"command line\"";
     p = skip_blanks(p);
     if (*p != '\0' && *p != '#')
-        return "something follows the text";
+        return "unexpected text after the string";
     if (value.n == 0)
         return "the command line is empty";
     if (takes_seconds(at) && strstr(text_span(&value).p, seconds_mark) == NULL)

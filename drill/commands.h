@@ -13,26 +13,26 @@
 // COMMAND(name, the letter that needs it, what it does). docs/DRILL.md has the same rows.
 #define DRILL_COMMANDS(COMMAND)                                                                    \
     COMMAND(cut_standby, 'H',                                                                      \
-            "let the standby catch up; from then on nothing that the primary "                     \
-            "commits reaches it, and nobody is told")                                              \
-    COMMAND(fence_primary, 'H', "take the primary away from everybody, as it is")                  \
+            "let the standby catch up, then silently drop all replication "                     \
+            "traffic from the primary")                                              \
+    COMMAND(fence_primary, 'H', "stop the primary abruptly")                  \
     COMMAND(promote_standby, 'H',                                                                  \
-            "promote the standby; ends when postgres.dsn leads to it and it takes writes")         \
-    COMMAND(return_primary, 'H', "let the old primary run again where it was, as it was")          \
+            "promote the standby and wait until it accepts writes through postgres.dsn")         \
+    COMMAND(return_primary, 'H', "start the old primary unchanged, at its old address")          \
     COMMAND(rejoin_standby, 'H',                                                                   \
-            "make the old primary, which may run, a standby of the promoted server; ends when it " \
+            "make the old primary a standby of the promoted server and wait until it " \
             "streams")                                                                             \
-    COMMAND(restart_kafka, 'J', "bounce every broker once; ends when they answer again")           \
+    COMMAND(restart_kafka, 'J', "restart every broker and wait until they respond")           \
     COMMAND(step_database_clock, 'M',                                                              \
-            "make the clock of the database's server wrong by "                                    \
-            "{seconds}, which may be negative; 0 sets it right")                                   \
+            "offset the database host's clock by "                                    \
+            "{seconds}, which may be negative; 0 restores it")                                   \
     COMMAND(wrong_pod_clock, 'M',                                                                  \
-            "no command of its own: put before a pod's command line, it "                          \
-            "gives that pod a clock that is wrong by {seconds}")                                   \
+            "a prefix for a pod's command line that "                          \
+            "offsets the pod's clock by {seconds}")                                   \
     COMMAND(redis_stop, 'N', "stop Redis")                                                         \
-    COMMAND(redis_start, 'N', "start Redis again; ends when it answers")                           \
-    COMMAND(redis_fill, 'N', "make Redis refuse writes for want of memory")                        \
-    COMMAND(redis_empty, 'N', "let Redis take writes again")
+    COMMAND(redis_start, 'N', "start Redis and wait until it responds")                           \
+    COMMAND(redis_fill, 'N', "make Redis reject writes for lack of memory")                        \
+    COMMAND(redis_empty, 'N', "let Redis accept writes again")
 
 #define DRILL_COMMAND_ENUM(name, letter, what) COMMAND_##name,
 enum drill_command { DRILL_COMMANDS(DRILL_COMMAND_ENUM) DRILL_COMMAND_COUNT };

@@ -14,48 +14,44 @@ enum { TRIES = 3, LIMIT_S = 24 * 60, LAST_START_S = 22 * 60 };
 const struct letter_row letter_rows[] = {
     {'A', "continuous checkpoints", "two writes in sequence by one epoch", letter_a},
     {'B', "an old owner resumes",
-     "a worker is stopped (SIGSTOP) in mid-step, its lease runs out, another takes over, the old "
-     "one "
-     "continues (SIGCONT)",
+     "a worker is paused (SIGSTOP) in a step, its lease expires, another takes over, and the old "
+     "one resumes (SIGCONT)",
      letter_b},
-    {'C', "writes of one epoch in another order", "2 to 16 writers with one expected revision",
+    {'C', "concurrent writes in one epoch", "2 to 16 writers with one expected revision",
      letter_c},
-    {'D', "a race after the validation",
-     "the holder has locked the lease and validated, then stands still", letter_d},
-    {'E', "the remote has acted, then a crash",
-     "the dispatcher is killed after the remote has executed and before the result is written",
+    {'D', "takeover after lease validation",
+     "the holder locks and validates its lease, then pauses", letter_d},
+    {'E', "crash after a tool call",
+     "the dispatcher is killed after the tool executes and before the result is recorded",
      letter_e},
-    {'F', "a cancel against everything",
-     "a cancel meets a prepared, a dispatching and an unknown operation, and the commit that "
-     "finishes",
+    {'F', "cancellation races",
+     "a cancel races with a prepared, a dispatching and an unknown operation, and with the final "
+     "commit",
      letter_f},
-    {'G', "what is late belongs to its own run",
+    {'G', "late messages of an earlier run",
      "a late response, late wake-ups and a late intent of an old run reach a new one", letter_g},
     {'H', "failover",
-     "the primary is gone with its last writes, its standby is promoted, the old primary comes "
-     "back",
+     "the primary fails with unreplicated writes, the standby is promoted, and the old primary "
+     "returns",
      letter_h},
-    {'I', "nothing is lost or doubled at the entrance",
-     "PostgreSQL refuses for 10 s; a stall beyond max.poll.interval.ms; kills between a durable "
-     "submission and its offset; eight pods join and leave; Kafka is out of sight; the group reads "
-     "everything again",
+    {'I', "no lost or duplicate submissions",
+     "PostgreSQL refuses for 10 s; a stall beyond max.poll.interval.ms; kills before an offset "
+     "commit; eight pods join and leave; Kafka is unreachable; the offsets are reset",
      letter_i},
-    {'J', "every event once",
-     "the relay is killed at random instants and between publishing and deleting, doubled, paused, "
-     "left without answers; a transaction commits late; an event is too large; the brokers are "
-     "bounced",
+    {'J', "exactly-once events",
+     "the relay is killed at random and between publishing and deleting, duplicated, paused and "
+     "cut off; a transaction commits late; an event is too large; the brokers restart",
      letter_j},
     {'K', "poison",
      "a handler that kills its worker, records that cannot be decoded, JSON that jsonb refuses",
      letter_k},
     {'L', "a parked run is woken once",
-     "everything is killed between a committed result and its wake-up; two results at one instant; "
-     "a "
-     "time-out against an arrival",
+     "all pods are killed between a result and its wake-up; two simultaneous results; a timeout "
+     "races with a signal",
      letter_l},
     {'M', "clocks",
      "the database's clock steps by +60 s and by -1 h; a pod's clock is wrong by a day", letter_m},
-    {'N', "Redis is advice", "Redis is away, dark, slow, flushed, lying, stopped, out of memory",
+    {'N', "Redis failures", "Redis is unreachable, silent, slow, flushed, wrong, stopped or full",
      letter_n},
     {'O', "an old snapshot", "a transaction is held open while many leases are renewed", letter_o},
 };
@@ -78,7 +74,7 @@ static bool check_letters(struct drill *d)
         for (size_t k = 0; k < n_letter_rows; k++)
             known = known || (o->letters[i][0] == letter_rows[k].name && o->letters[i][1] == '\0');
         if (!known)
-            return drill_fail(d, "there is no letter \"%s\": A to O, or all", o->letters[i]);
+            return drill_fail(d, "unknown experiment \"%s\": use A to O, or all", o->letters[i]);
     }
     return true;
 }
@@ -153,7 +149,7 @@ static void run_letters(struct drill *d, struct report *r)
         drill_say("%c %s: %s", l->row->name, l->row->title, l->row->injects);
         do {
             if (clock_mono_us() > last_start)
-                (void)letter_unreached(l, "the drill's time was over");
+                (void)letter_unreached(l, "the drill ran out of time");
             else
                 try_letter(d, l);
         } while (l->unreached != NULL && !l->only_once && letter_holds(l) && l->tries < TRIES &&
@@ -161,7 +157,7 @@ static void run_letters(struct drill *d, struct report *r)
         judge(d, l, r);
     }
     if (d->interrupted)
-        (void)drill_fail(d, "asked to end by a signal");
+        (void)drill_fail(d, "interrupted by a signal");
 }
 
 static void end_all(struct drill *d)

@@ -31,7 +31,7 @@ bool drill_nap(struct drill *d, int64_t us)
     struct timespec timeout = {us / CLOCK_SECOND, us % CLOCK_SECOND * 1000};
     if (!d->interrupted && sigtimedwait(&d->signals, NULL, &timeout) > 0) {
         d->interrupted = true;
-        drill_say("asked to end: taking everything away");
+        drill_say("interrupted: cleaning up");
     }
     return !d->interrupted && clock_mono_us() < d->deadline_us;
 }
@@ -76,7 +76,7 @@ bool letter_asserts(struct letter *l, bool holds, const char *what, const char *
         (struct assertion){arena_printf(arena, "%s", what), arena_printf(arena, "%s", wanted),
                            arena_printf(arena, "%s", observed), holds};
     if (!holds)
-        drill_say("  %c  DOES NOT HOLD: %s: wanted %s, seen \"%s\"", l->row->name, what, wanted,
+        drill_say("  %c  FAILED: %s: expected %s, got \"%s\"", l->row->name, what, wanted,
                   observed);
     return holds;
 }

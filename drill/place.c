@@ -62,8 +62,8 @@ static bool name_all(struct drill *d)
     size_t plain = strspn(d->prefix, "abcdefghijklmnopqrstuvwxyz0123456789_");
     if (n < 3 || n > 36 || d->prefix[plain] != '\0' || d->prefix[0] < 'a')
         return drill_fail(d,
-                          "--prefix \"%s\" is no name of 3 to 36 lower-case letters, digits and _ "
-                          "that begins with a letter",
+                          "--prefix \"%s\" must be 3 to 36 lower-case letters, digits or _, "
+                          "starting with a letter",
                           given);
     if (strcmp(d->prefix, d->cfg->postgres.schema) == 0)
         return drill_fail(d, "--prefix %s is the schema of the installation itself", d->prefix);
@@ -128,10 +128,10 @@ static bool is_ours(struct drill *d, bool *ret_left)
     if (*ret_left || !topics_there(d, &topic))
         return *ret_left;
     if (schemas != 0)
-        return drill_fail(d, "there is a schema %s that no drill made: choose another --prefix",
+        return drill_fail(d, "schema %s was not created by a drill: choose another --prefix",
                           d->schema);
     if (topic != NULL)
-        return drill_fail(d, "there is a topic %s that no drill made: choose another --prefix",
+        return drill_fail(d, "topic %s was not created by a drill: choose another --prefix",
                           topic);
     int64_t roles =
         ask_number(d,
@@ -140,7 +140,7 @@ static bool is_ours(struct drill *d, bool *ret_left)
                    d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix,
                    d->role_prefix);
     return roles == 0 ||
-           drill_fail(d, "there are roles %s… that no drill made: choose another --prefix",
+           drill_fail(d, "roles %s… were not created by a drill: choose another --prefix",
                       d->role_prefix);
 }
 
@@ -184,12 +184,12 @@ static bool remove_from_servers(struct drill *d)
          ok;
     remove_roles(d);
     if (d->public_temp)
-        ok = administer(d, "the rights of PUBLIC",
+        ok = administer(d, "PUBLIC's privileges",
                         "do $$ begin execute format('grant temporary on database %%I to public', "
                         "current_database()); end $$") &&
              ok;
     if (d->public_create)
-        ok = administer(d, "the rights of PUBLIC", "grant create on schema public to public") && ok;
+        ok = administer(d, "PUBLIC's privileges", "grant create on schema public to public") && ok;
     return ok;
 }
 
@@ -223,7 +223,7 @@ void place_take_away(struct drill *d)
         return;
     }
     if (d->made) {
-        drill_say("taking away schema %s, its roles and the topics %s…", d->schema,
+        drill_say("removing schema %s, its roles and the topics %s…", d->schema,
                   d->topic_prefix);
         (void)remove_made(d);
     }
@@ -259,14 +259,14 @@ bool place_meets_server(struct letter *l)
     int64_t deadline = clock_deadline_us(MEET_US);
     while (!sql_session_open(d->dsn_admin, "holdfast drill", &s, &error)) {
         if (clock_mono_us() > deadline || !drill_nap(d, 200 * CLOCK_MS))
-            return letter_unreached(l, "postgres.dsn leads nowhere: %s", text_span(&error).p);
+            return letter_unreached(l, "cannot reach postgres.dsn: %s", text_span(&error).p);
         text_reset(&error);
     }
     sql_session_close(d->admin);
     d->admin = s;
     if (!look_at_schema(d) || !place_aim(d, sql_session_host(s), sql_session_port(s)))
-        return letter_unreached(l, "the server that postgres.dsn leads to cannot be used");
-    letter_step(l, "the drill and its pods go to %s:%s", sql_session_host(s), sql_session_port(s));
+        return letter_unreached(l, "cannot use the server at postgres.dsn");
+    letter_step(l, "using PostgreSQL at %s:%s", sql_session_host(s), sql_session_port(s));
     return true;
 }
 
@@ -341,7 +341,7 @@ static bool front_redis(struct drill *d, const char **ret_url)
         return drill_fail(d, "redis.url is not a valid Redis URL");
     d->redis = proxy_front(d->proxy, host, port);
     if (d->redis == NULL)
-        return drill_fail(d, "redis.url: there is no host \"%s\"", host);
+        return drill_fail(d, "redis.url: cannot resolve \"%s\"", host);
     const char *at = strrchr(url, '@'), *from = at != NULL ? at + 1 : url + strlen("redis://");
     const char *rest = port[0] != '\0' ? strchr(from, '/') : NULL;
     *ret_url =
@@ -356,12 +356,12 @@ static bool make_fronts(struct drill *d, const char **ret_redis)
     struct text error CLEANUP(text_free) = TEXT_EMPTY;
     const char *address = sql_session_host(d->admin), *number = sql_session_port(d->admin);
     if (!proxy_open(&d->proxy) || !remote_open(&d->remote))
-        return drill_fail(d, "the proxy or the remote could not be started: %s", strerror(errno));
+        return drill_fail(d, "cannot start the proxy or the test tool: %s", strerror(errno));
     d->pg = proxy_front(d->proxy, host_of(d, address, number), number);
     snprintf(port, sizeof port, "%u", remote_port(d->remote));
     d->calls = proxy_front(d->proxy, "127.0.0.1", port);
     if (d->pg == NULL || d->calls == NULL)
-        return drill_fail(d, "no port in front of %s:%s", address, number);
+        return drill_fail(d, "cannot open a proxy port for %s:%s", address, number);
     snprintf(front, sizeof front, "%u", front_port(d->pg));
     char login[80];
     snprintf(login, sizeof login, "%spod", d->role_prefix);
@@ -467,20 +467,20 @@ bool place_make(struct drill *d, bool empty)
     make_password(d);
     snprintf(d->dir, sizeof d->dir, "/tmp/holdfast-drill-XXXXXX");
     if (mkdtemp(d->dir) == NULL)
-        return drill_fail(d, "no folder in /tmp: %s", strerror(errno));
+        return drill_fail(d, "cannot write to /tmp: %s", strerror(errno));
     ssize_t n = readlink("/proc/self/exe", d->exe, sizeof d->exe - 1);
     if (n <= 0)
-        return drill_fail(d, "this program's own file is not known: %s", strerror(errno));
+        return drill_fail(d, "cannot locate the holdfast executable: %s", strerror(errno));
     if (!name_all(d) || !connect_admin(d) || !records_open(d) || !is_ours(d, &left))
         return false;
     if (left) {
-        drill_say("an earlier drill left things under %s: taking them away first", d->prefix);
+        drill_say("removing the objects of an earlier drill under %s", d->prefix);
         if (!remove_made(d))
             return false;
     }
     if (empty)
         return true;
-    drill_say("making schema %s, its roles and the topics %s…", d->schema, d->topic_prefix);
+    drill_say("creating schema %s, its roles and the topics %s…", d->schema, d->topic_prefix);
     if (!make_schema(d) || !make_topics(d) || !make_fronts(d, &redis))
         return false;
     set_all(d, redis);

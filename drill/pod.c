@@ -28,7 +28,7 @@ struct drill_pod *pod_start_under(struct letter *l, const char *prefix, const ch
     const char *argv[2 * DRILL_MAX_SETS + 64];
     size_t n = 0;
     if (d->n_pods == DRILL_MAX_PODS) {
-        letter_unreached(l, "the letter has more than %d pods", DRILL_MAX_PODS);
+        letter_unreached(l, "the experiment exceeds %d pods", DRILL_MAX_PODS);
         return NULL;
     }
     struct drill_pod *pod = &d->pods[d->n_pods++];
@@ -151,7 +151,7 @@ bool pod_ready(struct letter *l, struct drill_pod *pod)
     char how[64];
     for (;;) {
         if (pod_ended(pod))
-            return letter_unreached(l, "%s ended at its start: %s; its log is %s", pod->name,
+            return letter_unreached(l, "%s exited at startup: %s; its log is %s", pod->name,
                                     process_how(&pod->process, how, sizeof how), pod->log);
         if (pod->admin_port == 0)
             each_line(pod, find_port, &pod->admin_port);
@@ -162,7 +162,7 @@ bool pod_ready(struct letter *l, struct drill_pod *pod)
             return letter_unreached(l, "%s was not ready within %d s; its log is %s", pod->name,
                                     READY_S, pod->log);
         if (!drill_nap(l->drill, LOOK_US))
-            return letter_unreached(l, "the drill was asked to end");
+            return letter_unreached(l, "the drill was interrupted");
     }
 }
 
@@ -193,11 +193,11 @@ bool pod_stop(struct letter *l, struct drill_pod *pod)
     int64_t deadline = clock_deadline_us(5 * CLOCK_SECOND);
     pid_t pid = pod->process.pid;
     if (pod_ended(pod) || kill(pid, SIGSTOP) != 0)
-        return letter_unreached(l, "%s had ended before it could be stopped", pod->name);
+        return letter_unreached(l, "%s exited before it could be paused", pod->name);
     while (state_of(pid) != 'T') // a signal is only sent
         if (clock_mono_us() > deadline || !drill_nap(l->drill, LOOK_US))
-            return letter_unreached(l, "%s does not stand still", pod->name);
-    letter_step(l, "%s stands still (SIGSTOP)", pod->name);
+            return letter_unreached(l, "%s did not pause", pod->name);
+    letter_step(l, "%s is paused (SIGSTOP)", pod->name);
     return true;
 }
 
@@ -205,7 +205,7 @@ void pod_continue(struct letter *l, struct drill_pod *pod)
 {
     if (!pod_ended(pod))
         kill(pod->process.pid, SIGCONT);
-    letter_step(l, "%s goes on (SIGCONT)", pod->name);
+    letter_step(l, "%s resumes (SIGCONT)", pod->name);
 }
 
 void pod_kill(struct letter *l, struct drill_pod *pod)

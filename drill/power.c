@@ -65,7 +65,7 @@ bool letter_command(struct letter *l, enum drill_command command, long seconds)
 {
     struct drill *d = l->drill;
     if (d->interrupted)
-        return letter_unreached(l, "the drill was asked to end");
+        return letter_unreached(l, "the drill was interrupted");
     if (strstr(d->commands.lines[command], "{seconds}") != NULL)
         letter_step(l, "%s %ld", command_name(command), seconds);
     else
@@ -83,7 +83,7 @@ void letter_gives_back(struct letter *l)
         if (!d->owed[c])
             continue;
         note_owed(d, c, 0);
-        letter_step(l, "%s, to give back what was taken away", command_name(c));
+        letter_step(l, "%s, to restore service", command_name(c));
         const char *why = carry_out(d, c, 0);
         l->only_once = l->only_once || why != NULL;
         if (why != NULL)

@@ -119,7 +119,7 @@ bool run_of(struct letter *l, const char *task, char ret[DRILL_ID])
         if (*ret != '\0')
             return true;
     } while (clock_mono_us() < deadline && drill_nap(l->drill, POLL_MS * CLOCK_MS));
-    return letter_unreached(l, "the submission of %s made no run within %d s", task, RUN_S);
+    return letter_unreached(l, "submitting %s created no run within %d s", task, RUN_S);
 }
 
 // ---- reading ----
@@ -281,17 +281,17 @@ int64_t records_count(struct letter *l, const char *topic, const char *key, cons
 void settles(struct letter *l)
 {
     struct events seen;
-    must(l, "every run of the letter has ended", "0", 60,
+    must(l, "all runs have finished", "0", 60,
          "select count(*) from agent_runs where task_id like '%s-%%' and status in ('pending', "
          "'running')",
          l->id);
     must(l, "every event is published", "0", 30, "select count(*) from outbox_events");
-    must(l, "no run is stranded (in no condition, or in two)", "0", 5,
+    must(l, "no run is stranded", "0", 5,
          "select count(*) from stranded");
     if (!events_read(l, &seen))
         return;
     letter_step(l, "%lld events read from the result topic (read_committed)", (long long)seen.all);
     letter_number(l, "events that a read_committed consumer saw twice", 0, seen.twice);
-    letter_number(l, "events out of their order", 0, seen.out_of_order);
+    letter_number(l, "events out of order", 0, seen.out_of_order);
     l->settled = true;
 }

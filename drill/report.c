@@ -138,12 +138,12 @@ static struct json_node *whole(struct drill *d, struct json_builder *b, const st
 static void write_letter(FILE *out, const struct letter *l)
 {
     fprintf(out, "\n%c  %s: %s (%.1f s%s)\n   injected: %s\n", l->row->name, l->row->title,
-            result_word(l->result), (double)l->took_us / 1e6, l->tries > 1 ? ", tried again" : "",
+            result_word(l->result), (double)l->took_us / 1e6, l->tries > 1 ? ", retried" : "",
             l->row->injects);
     for (size_t i = 0; i < l->n_missing; i++)
         fprintf(out, "   missing: %s\n", l->missing[i]);
     if (l->unreached != NULL)
-        fprintf(out, "   the dangerous state was not reached: %s\n", l->unreached);
+        fprintf(out, "   could not produce the fault: %s\n", l->unreached);
     for (size_t i = 0; i < l->n_steps; i++)
         fprintf(out, "   . %s\n", l->steps[i]);
     for (size_t i = 0; i < l->n_asserted; i++) {
@@ -151,7 +151,7 @@ static void write_letter(FILE *out, const struct letter *l)
         if (a->holds)
             fprintf(out, "   ok     %s: %s\n", a->what, a->observed);
         else
-            fprintf(out, "   FALSE  %s: wanted %s, seen \"%s\"\n", a->what, a->wanted, a->observed);
+            fprintf(out, "   FAILED %s: expected %s, got \"%s\"\n", a->what, a->wanted, a->observed);
     }
 }
 
@@ -161,9 +161,9 @@ static void write_text(struct drill *d, FILE *out, const struct report *r)
     fprintf(out,
             "holdfast drill: %s\n%d passed, %d failed, %d not applicable\n\n"
             "holdfast %s, SQL %s\nPostgreSQL: %s\nRedis: %s\nfrom %s to %s\n",
-            r->failed > 0            ? "DOES NOT HOLD"
-            : r->not_applicable == 0 ? "holds"
-                                     : "what ran holds",
+            r->failed > 0            ? "FAILED"
+            : r->not_applicable == 0 ? "passed"
+                                     : "passed, with experiments skipped",
             r->passed, r->failed, r->not_applicable, HOLDFAST_VERSION, migrate_digest(),
             ask(d, "select version()"), d->redis_version[0] != '\0' ? d->redis_version : "none",
             clock_format(d->began_wall_us, began), clock_format(clock_wall_us(), ended));

@@ -24,8 +24,8 @@ bool reach_executed(struct letter *l, const char *operation)
         return false;
     while (remote_executed(l->drill->remote, operation) == 0)
         if (clock_mono_us() > deadline || !drill_nap(l->drill, 10 * CLOCK_MS))
-            return letter_unreached(l, "the remote has not executed %s", operation);
-    letter_step(l, "the remote has executed it, its answer is held back");
+            return letter_unreached(l, "the tool has not executed %s", operation);
+    letter_step(l, "the tool has executed the call; its response is delayed");
     return true;
 }
 
@@ -54,7 +54,7 @@ static bool against_prepared(struct letter *l, struct drill_pod **ret_pod)
     char run[DRILL_ID], other[DRILL_ID];
     if (!pod_up(l, &without, (const char *const[]){"dispatch.enabled=false", NULL}) ||
         !planned(l, "prepared", "drill_key", &task, run, &operation) ||
-        !reach(l, "the operation is registered, nobody dispatches", "prepared", 30, status_of,
+        !reach(l, "the operation is registered; no dispatcher runs", "prepared", 30, status_of,
                operation) ||
         !cancel_by_record(l, task))
         return false;
@@ -63,11 +63,11 @@ static bool against_prepared(struct letter *l, struct drill_pod **ret_pod)
     if (!pod_up(l, ret_pod, (const char *const[]){NULL}) ||
         !planned(l, "neighbour", "drill_key", &task, other, &neighbour))
         return false;
-    must(l, "a dispatcher is at work: a later operation", "succeeded", 30, status_of, neighbour);
+    must(l, "with a dispatcher running: a later operation", "succeeded", 30, status_of, neighbour);
     letter_number(l, "executions of the cancelled one", 0, remote_executed(d->remote, operation));
     must(l, "its attempts", "0", 1,
          "select attempts from tool_operations where operation_id = '%s'", operation);
-    return pod_end(l, without) || letter_unreached(l, "%s did not end in order", without->name);
+    return pod_end(l, without) || letter_unreached(l, "%s did not exit cleanly", without->name);
 }
 
 static bool against_dispatching(struct letter *l)
@@ -80,14 +80,14 @@ static bool against_dispatching(struct letter *l)
         !reach_executed(l, operation) || !cancel_by_record(l, task))
         return false;
     must(l, "cancelled in flight: the run", "cancelled", 20, run_status, run);
-    must(l, "it is not called unexecuted", "t", 5,
+    must(l, "it is not marked unexecuted", "t", 5,
          "select status in ('dispatching', 'unknown') from tool_operations where operation_id = "
          "'%s'",
          operation);
     front_set(d->calls, FRONT_PASS, 0);
-    must(l, "its own answer settles it", "succeeded", 40, status_of, operation);
-    must(l, "and does not move the run", "cancelled", 1, run_status, run);
-    letter_number(l, "executions at the remote", 1, remote_executed(d->remote, operation));
+    must(l, "the response settles it", "succeeded", 40, status_of, operation);
+    must(l, "the run is unchanged", "cancelled", 1, run_status, run);
+    letter_number(l, "tool executions", 1, remote_executed(d->remote, operation));
     return true;
 }
 
@@ -104,15 +104,15 @@ static bool against_unknown(struct letter *l, struct drill_pod *pod)
     front_cut(d->calls);
     front_set(d->calls, FRONT_PASS, 0);
     if (!pod_up(l, &next, (const char *const[]){NULL}) ||
-        !reach(l, "nobody knows what became of it", "unknown", 40, status_of, operation) ||
+        !reach(l, "the outcome is unknown", "unknown", 40, status_of, operation) ||
         !cancel_by_record(l, task))
         return false;
-    must(l, "cancelled in doubt: the run", "cancelled", 40, run_status, run);
+    must(l, "cancelled while unknown: the run", "cancelled", 40, run_status, run);
     must(l, "the operation stays unknown, with its one attempt", "unknown 1", 1,
          "select status || ' ' || attempts from tool_operations where operation_id = '%s'",
          operation);
-    letter_number(l, "executions at the remote", 1, remote_executed(d->remote, operation));
-    return pod_end(l, next) || letter_unreached(l, "%s did not end in order", next->name);
+    letter_number(l, "tool executions", 1, remote_executed(d->remote, operation));
+    return pod_end(l, next) || letter_unreached(l, "%s did not exit cleanly", next->name);
 }
 
 // One of them stands between its lock and its end, the other waits.
@@ -122,12 +122,12 @@ static void against_finish(struct letter *l, struct sql_session *a, struct sql_s
     act(l, a, "the worker acquires", act_acquire(l, runs[0], "worker/1", 60000),
         "acquired epoch 1");
     (void)sql_session_run(a, "begin", CLOCK_SECOND);
-    act(l, a, "the commit that finishes goes first",
+    act(l, a, "the final commit goes first",
         act_commit(l, ACT_SUCCEED, runs[0], "worker/1", 1, 1, 0), "ok");
     if (!sql_session_send(b, act_cancel(l, tasks[0], tasks[0])) || !act_waits(l, b, "the cancel"))
         return;
     (void)sql_session_run(a, "commit", CLOCK_SECOND);
-    act_answers(l, b, "the cancel that lost says what happened instead",
+    act_answers(l, b, "the losing cancel reports the final status",
                 "already_terminal succeeded");
 
     act(l, a, "the worker acquires", act_acquire(l, runs[1], "worker/2", 60000),
@@ -135,11 +135,11 @@ static void against_finish(struct letter *l, struct sql_session *a, struct sql_s
     (void)sql_session_run(b, "begin", CLOCK_SECOND);
     act(l, b, "the cancel goes first", act_cancel(l, tasks[1], tasks[1]), "cancelled cancelled");
     if (!sql_session_send(a, act_commit(l, ACT_SUCCEED, runs[1], "worker/2", 1, 1, 0)) ||
-        !act_waits(l, a, "the commit that finishes"))
+        !act_waits(l, a, "the final commit"))
         return;
     (void)sql_session_run(b, "commit", CLOCK_SECOND);
-    act_answers(l, a, "the commit that lost", "not_running");
-    must(l, "the ends of both runs", "succeeded cancelled", 5,
+    act_answers(l, a, "the losing commit", "not_running");
+    must(l, "status of both runs", "succeeded cancelled", 5,
          "select (select status from agent_runs where run_id = '%s') || ' ' || (select status from "
          "agent_runs where run_id = '%s')",
          runs[0], runs[1]);

@@ -24,10 +24,10 @@ static bool steps(struct letter *l, long seconds)
     if (!letter_command(l, COMMAND_step_database_clock, seconds))
         return false;
     int64_t after = wrong_by(l->drill);
-    letter_step(l, "the database's clock was wrong by %lld s and is by %lld s", (long long)before,
+    letter_step(l, "the database clock offset went from %lld s to %lld s", (long long)before,
                 (long long)after);
     return llabs(after - seconds) <= 5 ||
-           letter_unreached(l, "the database's clock is wrong by %lld s, wanted %ld",
+           letter_unreached(l, "the database clock offset is %lld s, expected %ld",
                             (long long)after, seconds);
 }
 
@@ -45,9 +45,9 @@ static bool in_mid_step(struct letter *l, const char *task, char run[DRILL_ID])
 static void ends_once(struct letter *l, const char *run)
 {
     struct drill *d = l->drill;
-    must(l, "the run's end", "succeeded", 60, "select status from agent_runs where run_id = '%s'",
+    must(l, "final status", "succeeded", 60, "select status from agent_runs where run_id = '%s'",
          run);
-    letter_number(l, "executions at the remote for its one intent", 1,
+    letter_number(l, "tool executions for one intent", 1,
                   remote_executed(d->remote, arena_printf(d->arena, "default/%s/call1/1", run)));
 }
 
@@ -74,9 +74,9 @@ static bool forward(struct letter *l, struct drill_pod *pod)
     struct sql_session *hand = act_session(l);
     if (hand == NULL)
         return false;
-    act(l, hand, "the term that ended early saves", act_commit(l, ACT_SAVE, run, owner, 1, 2, 9),
+    act(l, hand, "save with the superseded epoch", act_commit(l, ACT_SAVE, run, owner, 1, 2, 9),
         "lease_lost");
-    act(l, hand, "and renews", act_renew(l, run, owner, 1), "lost");
+    act(l, hand, "renew with it", act_renew(l, run, owner, 1), "lost");
     sql_session_close(hand);
     for (int epoch = 1; epoch <= 4; epoch++)
         if (!letter_lets(l, task, epoch))
@@ -99,21 +99,21 @@ static bool back(struct letter *l, struct drill_pod *pod)
     int64_t end = clock_deadline_us(LATE_MS * CLOCK_MS);
     while (clock_mono_us() < end)
         if (!drill_nap(l->drill, 100 * CLOCK_MS))
-            return letter_unreached(l, "the drill was asked to end");
-    must(l, "two terms later nobody has taken it: its lease runs on by that clock", "running 1", 1,
+            return letter_unreached(l, "the drill was interrupted");
+    must(l, "no takeover after two lease periods", "running 1", 1,
          state_of, run);
-    must(l, "and by that clock it is not over", "t", 1,
+    must(l, "the lease has not expired", "t", 1,
          "select expires_at > clock_timestamp() + interval '30 minutes' from worker_leases where "
          "run_id = '%s'",
          run);
     if (!submit_plain(l, "other", 4))
         return false;
-    must(l, "other runs go on meanwhile", "4", 30,
+    must(l, "other runs continue", "4", 30,
          "select count(*) from agent_runs where task_id like '%s-other%%' and status = 'succeeded'",
          l->id);
     if (!steps(l, 0))
         return false;
-    must(l, "with the right time it is taken over, once", "running 2", 60, state_of, run);
+    must(l, "one takeover after the clock is restored", "running 2", 60, state_of, run);
     if (!letter_lets(l, task, 2))
         return false;
     ends_once(l, run);
@@ -140,19 +140,19 @@ static bool wrong_pod(struct letter *l, long seconds)
     while (llabs(apart_s + seconds) > 60 && clock_mono_us() < deadline &&
            drill_nap(d, 100 * CLOCK_MS));
     if (llabs(apart_s + seconds) > 60)
-        return letter_unreached(l, "the pod's clock is wrong by %lld s, wanted %ld",
+        return letter_unreached(l, "the pod clock offset is %lld s, expected %ld",
                                 (long long)-apart_s, seconds);
-    letter_step(l, "%s runs with a clock that is wrong by %ld s", pod->name, seconds);
+    letter_step(l, "%s runs with a clock offset of %ld s", pod->name, seconds);
     if (!letter_lets(l, task, 1))
         return false;
     ends_once(l, run);
-    must(l, "it kept its term, and had one more for the tool's answer", "succeeded 2", 1, state_of,
+    must(l, "one epoch before the tool call and one after it", "succeeded 2", 1, state_of,
          run);
-    must(l, "its lease is reckoned by the database's clock", "t", 1,
+    must(l, "the lease uses the database clock", "t", 1,
          "select abs(extract(epoch from updated_at - clock_timestamp())) < 3600 from worker_leases "
          "where run_id = '%s'",
          run);
-    return reports(l, pod, "and reports that the clocks differ");
+    return reports(l, pod, "the pod reports the clock skew");
 }
 
 void letter_m(struct drill *d, struct letter *l)

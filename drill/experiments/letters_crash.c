@@ -23,7 +23,7 @@ static bool kill_after_effect(struct letter *l, const char *task, const char *to
     pod_kill(l, p);
     if (strcmp(ask(d, status_of, operation), "dispatching") != 0)
         return letter_unreached(l, "the record was written before the kill");
-    letter_step(l, "the remote has executed once, the ledger says dispatching, nobody knows");
+    letter_step(l, "the tool has executed once; the operation is still dispatching");
     front_cut(d->calls);
     front_set(d->calls, FRONT_PASS, 0);
     return true;
@@ -38,17 +38,17 @@ static bool crash_with_key(struct letter *l)
     if (!kill_after_effect(l, task, "drill_key", run, &operation) ||
         !pod_up(l, &p, (const char *const[]){NULL}))
         return false;
-    must(l, "with an idempotency key: the operation's end and its attempts", "succeeded 2", 60,
+    must(l, "with an idempotency key: final status and attempts", "succeeded 2", 60,
          "select status || ' ' || attempts from tool_operations where operation_id = '%s'",
          operation);
-    must(l, "the run's end", "succeeded", 30, "select status from agent_runs where run_id = '%s'",
+    must(l, "final status", "succeeded", 30, "select status from agent_runs where run_id = '%s'",
          run);
-    letter_number(l, "executions at the remote", 1, remote_executed(d->remote, operation));
+    letter_number(l, "tool executions", 1, remote_executed(d->remote, operation));
     must(l, "it was unknown in between, with evidence", "t", 5,
          "select count(*) > 0 from operation_evidence where operation_id = '%s' and kind = "
          "'expired'",
          operation);
-    return pod_end(l, p) || letter_unreached(l, "the second pod did not end in order");
+    return pod_end(l, p) || letter_unreached(l, "the second pod did not exit cleanly");
 }
 
 static bool crash_without(struct letter *l)
@@ -63,17 +63,17 @@ static bool crash_without(struct letter *l)
     must(l, "without any capability: the operation's state and its attempts", "unknown 1", 60,
          "select status || ' ' || attempts from tool_operations where operation_id = '%s'",
          operation);
-    if (!reach(l, "every back-off is over (8 s after it became unknown)", "t", 30,
+    if (!reach(l, "all backoffs have elapsed (8 s after it became unknown)", "t", 30,
                "select clock_timestamp() > updated_at + interval '8 seconds' from tool_operations "
                "where "
                "operation_id = '%s'",
                operation))
         return false;
-    must(l, "it stays so, and nothing is sent again", "unknown 1", 1,
+    must(l, "it stays unknown and is not resent", "unknown 1", 1,
          "select status || ' ' || attempts from tool_operations where operation_id = '%s'",
          operation);
-    letter_number(l, "executions at the remote", 1, remote_executed(d->remote, operation));
-    must(l, "the run waits for a person", "running", 1,
+    letter_number(l, "tool executions", 1, remote_executed(d->remote, operation));
+    must(l, "the run awaits an operator", "running", 1,
          "select status from agent_runs where run_id = '%s'", run);
     must(l, "evidence is kept", "t", 1,
          "select count(*) > 0 from operation_evidence where operation_id = '%s'", operation);
@@ -82,7 +82,7 @@ static bool crash_without(struct letter *l)
         return false;
     act(l, s, "the run is cancelled", act_cancel(l, task, task), "cancelled cancelled");
     sql_session_close(s);
-    must(l, "cancelling does not make it undone: the operation", "unknown", 5, status_of,
+    must(l, "the operation after the cancel", "unknown", 5, status_of,
          operation);
     return true;
 }

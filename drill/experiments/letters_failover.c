@@ -34,7 +34,7 @@ static bool plan(struct letter *l, struct effect *e, const char *name, const cha
     if (!plan_of_one(l, e->task, tool) || !run_of(l, e->task, e->run))
         return false;
     e->operation = arena_printf(l->drill->arena, "default/%s/pay/1", e->run);
-    return reach(l, "an operation that nobody dispatches yet", "prepared 0", 30, operation_of,
+    return reach(l, "an operation not yet dispatched", "prepared 0", 30, operation_of,
                  e->operation);
 }
 
@@ -45,9 +45,9 @@ static bool execute(struct failover *f)
     if (!pod_up(l, &pod,
                 (const char *const[]){"pool.enabled=false", "ingest.enabled=false",
                                       "relay.enabled=false", NULL}) ||
-        !reach(l, "the remote has executed it, acknowledged", "succeeded 1", 30, operation_of,
+        !reach(l, "the tool call is executed and recorded", "succeeded 1", 30, operation_of,
                f->key.operation) ||
-        !reach(l, "the same of the other tool", "succeeded 1", 30, operation_of, f->bare.operation))
+        !reach(l, "likewise for the other tool", "succeeded 1", 30, operation_of, f->bare.operation))
         return false;
     pod_kill(l, pod);
     return true;
@@ -72,7 +72,7 @@ static bool lose_the_primary(struct failover *f)
     bool cut = false;
     if (!pod_up(l, &pod, (const char *const[]){"dispatch.enabled=false", NULL}) ||
         !plan(l, &f->key, "key", "drill_key") || !plan(l, &f->bare, "bare", "drill_bare") ||
-        !reach(l, "events that wait", "0", 30, "select count(*) from outbox_events"))
+        !reach(l, "pending events", "0", 30, "select count(*) from outbox_events"))
         return false;
     pod_kill(l, pod);
     if (!f->strict)
@@ -102,7 +102,7 @@ static bool promote(struct failover *f)
         !letter_command(l, COMMAND_promote_standby, 0) || !place_meets_server(l))
         return false;
     if (ask_number(d, "select server_timeline()") <= timeline)
-        return letter_unreached(l, "postgres.dsn does not lead to a server that was promoted");
+        return letter_unreached(l, "postgres.dsn does not reach a promoted server");
     if (f->strict) // as anybody must who looks at such a server before it has a standby again
         (void)ask(d, "set synchronous_commit = 'local'");
     return true;
@@ -124,13 +124,13 @@ static bool closed(struct failover *f, struct drill_pod **ret_pod)
     const char *fresh = task_of(l, "fresh");
     char run[DRILL_ID];
     if (f->strict) {
-        must(l, "acknowledged, and there", "succeeded 1", 1, operation_of, f->key.operation);
-        must(l, "the same of the other tool", "succeeded 1", 1, operation_of, f->bare.operation);
-        must(l, "what was not acknowledged has happened, or has not", "t", 1,
+        must(l, "acknowledged write kept", "succeeded 1", 1, operation_of, f->key.operation);
+        must(l, "likewise for the other tool", "succeeded 1", 1, operation_of, f->bare.operation);
+        must(l, "the unacknowledged write is atomic", "t", 1,
              "select revision in (1, 2) from agent_runs where run_id = '%s'", f->held);
-    } else if (!reach(l, "acknowledged, and lost", "prepared 0", 1, operation_of,
+    } else if (!reach(l, "acknowledged write lost", "prepared 0", 1, operation_of,
                       f->key.operation) ||
-               !reach(l, "the same of the other tool", "prepared 0", 1, operation_of,
+               !reach(l, "likewise for the other tool", "prepared 0", 1, operation_of,
                       f->bare.operation)) {
         return false;
     }
@@ -139,16 +139,16 @@ static bool closed(struct failover *f, struct drill_pod **ret_pod)
     struct sql_session *s = act_session(l);
     if (s == NULL)
         return false;
-    act(l, s, "a worker acquires behind the closed gate",
+    act(l, s, "acquire while the gate is closed",
         act_acquire(l, f->bare.run, "eager/1", 60000), "gate_closed epoch 1");
     sql_session_close(s);
     *ret_pod = pod_start(l, (const char *const[]){NULL});
     if (*ret_pod == NULL || !submit_plain(l, "fresh", 1) ||
         !run_of(l, arena_printf(l->drill->arena, "%s0", fresh), run))
         return false;
-    must(l, "what is submitted is kept, and waits", "pending 0", 1, run_of_task,
+    must(l, "a submission is stored and waits", "pending 0", 1, run_of_task,
          arena_printf(l->drill->arena, "%s0", fresh));
-    remote_acted_once(f, "behind the closed gate");
+    remote_acted_once(f, "with the gate closed");
     return true;
 }
 
@@ -163,9 +163,9 @@ static bool old_primary_returns(struct failover *f, struct drill_pod *pod)
     if (!letter_command(l, COMMAND_return_primary, 0))
         return false;
     if (!place_aim(d, f->old_host, f->old_port))
-        return letter_unreached(l, "there is no host %s any more", f->old_host);
+        return letter_unreached(l, "cannot resolve host %s", f->old_host);
     bool sent = submit_plain(l, "astray", 1);
-    pod_must_log(l, pod, "the old primary is no database for the pod that meets it",
+    pod_must_log(l, pod, "a pod refuses the old primary",
                  "ingest.paused", NULL, NULL, before);
     struct text dsn CLEANUP(text_free) = TEXT_EMPTY, error CLEANUP(text_free) = TEXT_EMPTY;
     struct sql_session *old = NULL;
@@ -173,7 +173,7 @@ static bool old_primary_returns(struct failover *f, struct drill_pod *pod)
     if (!sql_dsn_change(d->dsn_admin, &there, &dsn, &error) ||
         !sql_session_open(dsn.p, "holdfast drill", &old, &error))
         return letter_unreached(l, "the old primary: %s", text_span(&error).p);
-    act(l, old, "runs of a task that came meanwhile, in the old primary",
+    act(l, old, "runs submitted since the failover, in the old primary",
         arena_printf(d->arena,
                      "select count(*) from %s.agent_runs where task_id like '%s-astray%%'",
                      d->schema, l->id),
@@ -242,7 +242,7 @@ static void audit(struct failover *f)
         l, strcmp(process_how(&p, how, sizeof how), f->strict ? "exit code 0" : "exit code 1") == 0,
         "holdfast failover audit", f->strict ? "exit code 0: no fork" : "exit code 1: forks", how);
     // Of a tool without a key Kafka holds the claim.
-    letter_number(l, "lines of it that name the payment whose claim was lost", f->strict ? 0 : 1,
+    letter_number(l, "audit lines that name the payment with the lost claim", f->strict ? 0 : 1,
                   found(l, log, f->bare.operation));
 }
 
@@ -254,7 +254,7 @@ static bool open_again(struct failover *f)
     audit(f);
     must(l, "an operator opens the gate", "ok", 30,
          "select outcome from gate_open('holdfast drill', 'audited', p_pods_ended => true)");
-    must(l, "what had to wait", "2", 60,
+    must(l, "delayed runs", "2", 60,
          "select count(*) from agent_runs where (task_id like '%s-fresh%%' or task_id like "
          "'%s-astray%%') and status = 'succeeded'",
          l->id, l->id);
@@ -281,22 +281,22 @@ static void nothing_lost(struct failover *f)
 static void settled_by_rule(struct failover *f)
 {
     struct letter *l = f->l;
-    must(l, "the tool with a key was asked again", "succeeded 2", 60, operation_of,
+    must(l, "the call with a key was resent", "succeeded 2", 60, operation_of,
          f->key.operation);
-    must(l, "its run ends in a term of the new history", "t", 60,
+    must(l, "its run ends in an epoch after the failover", "t", 60,
          "select status = 'succeeded' and epoch > 1000000 from agent_runs join worker_leases using "
          "(run_id) where run_id = '%s'",
          f->key.run);
     int64_t epoch = remote_epoch(l->drill->remote, f->key.operation);
-    letter_asserts(l, epoch > 1000000, "the epoch that the remote has seen last is of that history",
+    letter_asserts(l, epoch > 1000000, "the last epoch that the tool saw is after the failover",
                    "above 1000000", arena_printf(l->drill->arena, "%lld", (long long)epoch));
-    must(l, "of the other nobody knows", "unknown 1", 30, operation_of, f->bare.operation);
-    must(l, "both have evidence of the lost history", "2", 5,
+    must(l, "the other call is unknown", "unknown 1", 30, operation_of, f->bare.operation);
+    must(l, "both have lost_history evidence", "2", 5,
          "select count(distinct operation_id) from operation_evidence where kind = 'lost_history' "
          "and operation_id in ('%s', '%s')",
          f->key.operation, f->bare.operation);
     if (cancel_by_record(l, f->bare.task))
-        must(l, "cancelled, its operation is not called unexecuted", "cancelled unknown", 30,
+        must(l, "after a cancel the operation stays unknown", "cancelled unknown", 30,
              "select r.status || ' ' || o.status from agent_runs r join tool_operations o using "
              "(run_id) where run_id = '%s'",
              f->bare.run);
@@ -313,6 +313,6 @@ void letter_h(struct drill *d, struct letter *l)
         nothing_lost(&f);
     else
         settled_by_rule(&f);
-    remote_acted_once(&f, "in the end");
+    remote_acted_once(&f, "at the end");
     settles(l);
 }

@@ -36,7 +36,7 @@ static bool send(struct ingest *in, int n)
                 in->records++;
         in->sent++;
         if (l->drill->interrupted)
-            return letter_unreached(l, "the drill was asked to end");
+            return letter_unreached(l, "the drill was interrupted");
     }
     return true;
 }
@@ -60,14 +60,14 @@ static void lag_returns(struct ingest *in, const char *when, const char *group)
     while ((n = lag(in, group)) != 0 && clock_mono_us() < deadline)
         if (!drill_nap(l->drill, 200 * CLOCK_MS))
             break;
-    letter_number(l, arena_printf(l->drill->arena, "%s: the group's lag, nothing restarted", when),
+    letter_number(l, arena_printf(l->drill->arena, "%s: consumer lag, without a restart", when),
                   0, n);
 }
 
 static void all_there(struct ingest *in, const char *when)
 {
     struct letter *l = in->l;
-    must(l, arena_printf(l->drill->arena, "%s: runs and ended runs of all submissions", when),
+    must(l, arena_printf(l->drill->arena, "%s: runs created and runs succeeded", when),
          arena_printf(l->drill->arena, "%d %d", in->sent, in->sent), 90,
          "select count(*) || ' ' || count(*) filter (where status = 'succeeded') from agent_runs "
          "where "
@@ -90,12 +90,12 @@ static bool refused(struct ingest *in)
         return false;
     while (clock_mono_us() < end)
         if (!drill_nap(d, 100 * CLOCK_MS))
-            return letter_unreached(l, "the drill was asked to end");
+            return letter_unreached(l, "the drill was interrupted");
     long refusals = front_refused(d->pg) - before;
     front_set(d->pg, FRONT_PASS, 0);
-    letter_step(l, "after 10 s it answers again; %ld connections were refused", refusals);
+    letter_step(l, "PostgreSQL is back after 10 s; %ld connections were refused", refusals);
     if (refusals == 0)
-        return letter_unreached(l, "no pod asked for PostgreSQL while it refused");
+        return letter_unreached(l, "no pod tried to connect during the outage");
     all_there(in, "after PostgreSQL refused for 10 s");
     lag_returns(in, "after PostgreSQL refused", in->group);
     return true;
@@ -138,8 +138,8 @@ static bool killed(struct ingest *in, struct drill_pod *pods[2])
             return false;
     }
     if (reached == 0)
-        return letter_unreached(l, "no kill came between the durable submission and its offset");
-    letter_step(l, "%d of %d kills came between a durable submission and its offset", reached,
+        return letter_unreached(l, "no kill fell between a submission and its offset commit");
+    letter_step(l, "%d of %d kills fell between a submission and its offset commit", reached,
                 KILLS);
     all_there(in, "after the kills");
     return true;
@@ -160,9 +160,9 @@ static bool storm(struct ingest *in)
         if (i % 3 == 0)
             pod_kill(l, pods[i]);
         else if (!pod_end(l, pods[i]))
-            return letter_unreached(l, "%s did not end in order", pods[i]->name);
+            return letter_unreached(l, "%s did not exit cleanly", pods[i]->name);
     }
-    letter_step(l, "%d pods came and went", STORM);
+    letter_step(l, "%d pods joined and left", STORM);
     all_there(in, "after the rebalance storm");
     lag_returns(in, "after the rebalance storm", in->group);
     return true;
@@ -177,7 +177,7 @@ static bool stall(struct ingest *in, struct drill_pod *pod)
     int64_t end = clock_deadline_us(STALL_US);
     while (clock_mono_us() < end)
         if (!drill_nap(d, 100 * CLOCK_MS))
-            return letter_unreached(l, "the drill was asked to end");
+            return letter_unreached(l, "the drill was interrupted");
     pod_continue(l, pod);
     if (!send(in, 50))
         return false;
@@ -196,19 +196,19 @@ static bool unseen(struct ingest *in)
     if (!brokers_front(l) || !pod_up(l, &pod, (const char *const[]){NULL}) || !send(in, 30))
         return false;
     brokers_set(d, FRONT_DARK);
-    letter_step(l, "no pod hears anything of Kafka");
+    letter_step(l, "Kafka is unreachable");
     int64_t end = clock_deadline_us(DARK_US);
     if (!send(in, 50))
         return false;
     while (clock_mono_us() < end)
         if (!drill_nap(d, 100 * CLOCK_MS))
-            return letter_unreached(l, "the drill was asked to end");
+            return letter_unreached(l, "the drill was interrupted");
     brokers_set(d, FRONT_PASS);
-    letter_step(l, "Kafka is there again");
-    pod_must_log(l, pod, "the pod knows that its session has timed out", "kafka.log", "facility",
+    letter_step(l, "Kafka is reachable");
+    pod_must_log(l, pod, "the pod detects its session timeout", "kafka.log", "facility",
                  "SESSTMOUT", 0);
-    all_there(in, "after Kafka was out of sight");
-    lag_returns(in, "after Kafka was out of sight", in->group);
+    all_there(in, "after the Kafka outage");
+    lag_returns(in, "after the Kafka outage", in->group);
     return true;
 }
 
@@ -223,8 +223,8 @@ static bool again(struct ingest *in)
     if (!pod_up(l, &pod,
                 (const char *const[]){arena_printf(d->arena, "ingest.group=%s", group), NULL}))
         return false;
-    lag_returns(in, "read again from the earliest", group);
-    all_there(in, "read again from the earliest");
+    lag_returns(in, "after an offset reset", group);
+    all_there(in, "after an offset reset");
     return true;
 }
 
@@ -237,6 +237,6 @@ void letter_i(struct drill *d, struct letter *l)
         !stall(&in, pods[0]) || !killed(&in, pods) || !storm(&in) || !unseen(&in) || !again(&in))
         return;
     settles(l);
-    letter_number(l, "events run.succeeded of the letter's submissions", in.sent,
+    letter_number(l, "run.succeeded events", in.sent,
                   events_of_letter(l, "run.succeeded"));
 }

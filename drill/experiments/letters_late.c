@@ -37,7 +37,7 @@ static bool new_run(struct letter *l, struct pair *p)
         !run_of(l, p->task, p->fresh))
         return false;
     return reach(
-        l, "the new run stands in mid-step", "running 1 2 1", 30,
+        l, "the new run is in a step", "running 1 2 1", 30,
         "select r.status || ' ' || l.epoch || ' ' || r.revision || ' ' || "
         "(r.checkpoint->>'saved') from agent_runs r join worker_leases l using (run_id) where "
         "run_id = '%s'",
@@ -83,7 +83,7 @@ static bool late_hints(struct letter *l, const struct pair *p)
         if (!drill_nap(d, 100000))
             break;
     }
-    return letter_unreached(l, "the intent that names nothing was not dead-lettered");
+    return letter_unreached(l, "the invalid intent was not dead-lettered");
 }
 
 static bool late_response(struct letter *l, struct pair *p)
@@ -105,7 +105,7 @@ static bool late_response(struct letter *l, struct pair *p)
     letter_number(l, "executions of the old run's operation", 1,
                   remote_executed(d->remote, p->operation));
     return letter_lets(l, p->task, 1) &&
-           must(l, "the new run ends by itself", "succeeded", 30, run_status, p->fresh);
+           must(l, "the new run finishes", "succeeded", 30, run_status, p->fresh);
 }
 
 // The dispatcher stands still until its claim has run out, and then reports.
@@ -115,19 +115,19 @@ static bool late_dispatcher(struct letter *l, struct drill_pod *old, struct pair
     struct drill_pod *next;
     if (!old_run(l, "claim", p) || !pod_stop(l, old) ||
         !pod_up(l, &next, (const char *const[]){NULL}) ||
-        !reach(l, "the claim has run out", "unknown", 60, status_of, p->operation) ||
+        !reach(l, "the claim has expired", "unknown", 60, status_of, p->operation) ||
         !new_run(l, p))
         return false;
     front_set(d->calls, FRONT_PASS, 0);
     pod_continue(l, old);
-    must(l, "what comes after the claim is evidence, and told as late", "t", 30,
+    must(l, "a result after the claim is recorded as late evidence", "t", 30,
          "select count(*) > 0 from operation_evidence where operation_id = '%s' and kind = 'late'",
          p->operation);
     is_unchanged(l, "after the late report", p);
     letter_number(l, "executions of the old run's operation", 1,
                   remote_executed(d->remote, p->operation));
     return letter_lets(l, p->task, 1) &&
-           must(l, "the new run ends by itself", "succeeded", 40, run_status, p->fresh);
+           must(l, "the new run finishes", "succeeded", 40, run_status, p->fresh);
 }
 
 void letter_g(struct drill *d, struct letter *l)
@@ -139,8 +139,8 @@ void letter_g(struct drill *d, struct letter *l)
         !late_dispatcher(l, pod, &second))
         return;
     settles(l);
-    letter_number(l, "events run.cancelled of the old run", 1,
+    letter_number(l, "run.cancelled events of the old run", 1,
                   events_count(l, "run.cancelled", first.old, NULL));
-    letter_number(l, "events run.succeeded of the new run", 1,
+    letter_number(l, "run.succeeded events of the new run", 1,
                   events_count(l, "run.succeeded", first.fresh, NULL));
 }

@@ -29,19 +29,19 @@ static bool all_killed(struct letter *l)
     pod_kill(l, worker);
     if (!pod_up(l, &dispatcher, (const char *const[]){"pool.enabled=false", NULL}) ||
         !reach(
-            l, "the result is committed, the run is ready, nobody has it", "operations", 30,
+            l, "the result is committed; the run is ready and not leased", "operations", 30,
             "select woke_reason from agent_runs r join ready y using (run_id) where run_id = '%s'",
             run))
         return false;
     pod_kill(l, dispatcher);
     if (!reach(
-            l, "and so it is with every pod dead", "operations", 1,
+            l, "unchanged with all pods killed", "operations", 1,
             "select woke_reason from agent_runs r join ready y using (run_id) where run_id = '%s'",
             run) ||
         !pod_up(l, &last, (const char *const[]){NULL}))
         return false;
-    must(l, "resumed exactly once: end and epoch", "succeeded 2", 40, end_of, run);
-    letter_number(l, "executions at the remote", 1,
+    must(l, "resumed once: status and epoch", "succeeded 2", 40, end_of, run);
+    letter_number(l, "tool executions", 1,
                   remote_executed(l->drill->remote,
                                   arena_printf(l->drill->arena, "default/%s/call1/1", run)));
     return true;
@@ -57,7 +57,7 @@ static bool two_results(struct letter *l)
     if (!submit(l, task, "drill", "", "{\"tool\":\"drill_key\",\"calls\":2}") ||
         !run_of(l, task, run) ||
         !reach(
-            l, "both calls are on their way", "2", 30,
+            l, "both calls are in flight", "2", 30,
             "select count(*) from tool_operations where run_id = '%s' and status = 'dispatching'",
             run))
         return false;
@@ -75,7 +75,7 @@ static bool timeout_or_signal(struct letter *l, int round, int64_t *signals, int
     if (!submit(l, task, "drill", "", "{\"signal\":\"go\",\"ms\":%d}", WAIT_MS) ||
         !run_of(l, task, run) ||
         !reach(
-            l, "the run waits for a signal or a time", "t", 20,
+            l, "the run awaits a signal or timeout", "t", 20,
             "select wait_signal = 'go' and wait_until is not null from agent_runs where run_id = "
             "'%s'",
             run))
@@ -111,14 +111,14 @@ void letter_l(struct drill *d, struct letter *l)
     for (int i = 0; i < ROUNDS; i++)
         if (!timeout_or_signal(l, i, &signals, &timeouts))
             return;
-    letter_step(l, "%lld rounds were woken by the signal, %lld by the time", (long long)signals,
+    letter_step(l, "%lld rounds were woken by the signal, %lld by the timeout", (long long)signals,
                 (long long)timeouts);
     letter_number(l, "every round has one recorded reason", ROUNDS, signals + timeouts);
     if (signals == 0 || timeouts == 0) {
-        letter_unreached(l, "all rounds went one way: signal and time did not meet");
+        letter_unreached(l, "the signal and the timeout never raced");
         return;
     }
-    must(l, "runs woken by more than one term", "0", 5,
+    must(l, "runs resumed more than once", "0", 5,
          "select count(*) from worker_leases l join agent_runs r using (run_id) where task_id like "
          "'%s-wait%%' and epoch <> 2",
          l->id);

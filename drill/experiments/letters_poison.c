@@ -27,7 +27,7 @@ static bool waits_for_end(struct letter *l, struct drill_pod *pod, double limit_
     int64_t deadline = clock_deadline_us((int64_t)(limit_s * 1e6));
     while (!pod_ended(pod))
         if (clock_mono_us() > deadline || !drill_nap(l->drill, 50 * CLOCK_MS))
-            return letter_unreached(l, "the handler did not take %s with it", pod->name);
+            return letter_unreached(l, "the handler did not kill %s", pod->name);
     letter_step(l, "the handler has killed its pod %s", pod->name);
     return true;
 }
@@ -45,10 +45,10 @@ static bool quarantine(struct letter *l, const char *key, const char *reason, in
     while ((seen = records_count(l, "dead-letters", key, reason)) < wanted &&
            clock_mono_us() < deadline)
         if (!drill_nap(l->drill, 200 * CLOCK_MS))
-            return letter_unreached(l, "the drill was asked to end");
+            return letter_unreached(l, "the drill was interrupted");
     // One that is delivered again has another letter.
     return letter_asserts(l, seen >= wanted,
-                          arena_printf(l->drill->arena, "dead letters that say %s", reason),
+                          arena_printf(l->drill->arena, "dead letters with %s", reason),
                           arena_printf(l->drill->arena, "at least %lld", (long long)wanted),
                           arena_printf(l->drill->arena, "%lld", (long long)seen));
 }
@@ -66,12 +66,12 @@ static bool undecodable(struct letter *l)
         !submit(l, before, "plan", "", "{\"steps\":[]}") || !put_poison(l, key) ||
         !record_put(l, "tasks", key, span_of(behind)))
         return false;
-    must(l, "the neighbour before", "succeeded", 30, run_of_task, before);
-    must(l, "the neighbour behind: the partition moves on", "succeeded", 30, run_of_task, after);
+    must(l, "the preceding record", "succeeded", 30, run_of_task, before);
+    must(l, "the following record is processed", "succeeded", 30, run_of_task, after);
     for (size_t i = 0; i < COUNT_OF(quarantined); i++)
         if (!quarantine(l, key, quarantined[i].reason, quarantined[i].n))
             return false;
-    return pod_end(l, pod) || letter_unreached(l, "%s did not end in order", pod->name);
+    return pod_end(l, pod) || letter_unreached(l, "%s did not exit cleanly", pod->name);
 }
 
 void letter_k(struct drill *d, struct letter *l)
@@ -88,7 +88,7 @@ void letter_k(struct drill *d, struct letter *l)
         !pod_up(l, &pod, (const char *const[]){NULL}) || !waits_for_end(l, pod, 40) ||
         !pod_up(l, &pod, (const char *const[]){NULL}))
         return;
-    must(l, "the run ends at its limit of attempts", "failed attempts_exhausted", 40,
+    must(l, "the run fails at max_attempts", "failed attempts_exhausted", 40,
          "select r.status || ' ' || coalesce(x.failure->>'reason', x.failure->>'error', "
          "x.failure::text) from agent_runs r join run_data x using (run_id) where run_id = '%s'",
          run);
@@ -96,6 +96,6 @@ void letter_k(struct drill *d, struct letter *l)
         return;
     must(l, "a neighbour's run", "succeeded", 40, run_of_task, neighbour);
     settles(l);
-    letter_number(l, "events run.failed of the poisonous run", 1,
+    letter_number(l, "run.failed events of the poison run", 1,
                   events_count(l, "run.failed", run, NULL));
 }

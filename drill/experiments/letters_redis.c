@@ -26,7 +26,7 @@ static int64_t counted(const struct advice *a, const char *series)
 static bool redis_says(struct letter *l, const char *command[], char *ret, size_t size)
 {
     return redis_ask(l->drill->cfg, command, ret, size) ||
-           letter_unreached(l, "Redis does not answer");
+           letter_unreached(l, "Redis does not respond");
 }
 
 // Redis is asked again, and answers: what a round counts is of that round.
@@ -42,14 +42,14 @@ static bool heals(struct advice *a)
         if (counted(a, won) > before)
             return true;
     }
-    return letter_unreached(l, "Redis answers, and no pod asks it");
+    return letter_unreached(l, "Redis is up, but no pod uses it");
 }
 
 static void all_end(struct advice *a, const char *when, const char *name, int n, int term)
 {
     struct letter *l = a->l;
     a->ended += n;
-    must(l, arena_printf(l->drill->arena, "%s: runs that succeeded in term %d", when, term),
+    must(l, arena_printf(l->drill->arena, "%s: runs that succeeded in epoch %d", when, term),
          arena_printf(l->drill->arena, "%d", n), 60,
          "select count(*) from agent_runs r join worker_leases l using (run_id) where task_id like "
          "'%s-%s%%' and status = 'succeeded' and l.epoch = %d",
@@ -65,7 +65,7 @@ static bool round_of(struct advice *a, const char *when, const char *name)
         return false;
     all_end(a, when, name, EACH, 1);
     int64_t met = counted(a, bypassed) - before;
-    letter_step(l, "%s: %lld acquisitions went past Redis", when, (long long)met);
+    letter_step(l, "%s: %lld acquisitions bypassed Redis", when, (long long)met);
     return met > 0 || letter_unreached(l, "%s: no pod noticed", when);
 }
 
@@ -96,7 +96,7 @@ static bool flushed(struct advice *a)
         if (!submit(l, task, "drill", "", "{\"wait\":\"%s/%s\"}", d->dir, task))
             return false;
     }
-    if (!reach(l, "runs that are held", arena_printf(d->arena, "%d", HELD), 30,
+    if (!reach(l, "leased runs", arena_printf(d->arena, "%d", HELD), 30,
                "select count(*) from agent_runs r join worker_leases l using (run_id) where "
                "task_id like '%s-flush%%' and l.owner is not null and status = 'running'",
                l->id) ||
@@ -108,9 +108,9 @@ static bool flushed(struct advice *a)
                                      "0", arena_printf(d->arena, "%s:*", d->prefix), NULL},
                     answer, sizeof answer))
         return false;
-    letter_step(l, "Redis has forgotten all keys of the drill: %s", answer);
+    letter_step(l, "deleted the drill's Redis keys: %s", answer);
     if (answer[0] != ':' || strcmp(answer, ":0") == 0)
-        return letter_unreached(l, "there was no key to forget: %s", answer);
+        return letter_unreached(l, "no Redis key to delete: %s", answer);
     for (int i = 0; i < HELD; i++)
         if (!letter_lets(l, task_of(l, arena_printf(d->arena, "flush%d", i)), 1))
             return false;
@@ -131,7 +131,7 @@ static bool lying(struct advice *a)
         const char *task = task_of(l, arena_printf(d->arena, "lie%d", i));
         if (!submit(l, task, "drill", "", "{\"signal\":\"go\",\"ms\":120000}") ||
             !run_of(l, task, run) ||
-            !reach(l, "a run that is parked in its first term", "t", 30,
+            !reach(l, "a run parked in its first epoch", "t", 30,
                    "select wait_signal = 'go' and epoch = 1 and owner is null from agent_runs join "
                    "worker_leases using (run_id) where run_id = '%s'",
                    run) ||
@@ -142,7 +142,7 @@ static bool lying(struct advice *a)
                         answer, sizeof answer))
             return false;
     }
-    letter_step(l, "Redis says of %d parked runs that somebody has them", HELD);
+    letter_step(l, "Redis wrongly reports %d parked runs as leased", HELD);
     for (int i = 0; i < HELD; i++) {
         const char *task = task_of(l, arena_printf(d->arena, "lie%d", i));
         if (!record_put(l, "tasks", task,
@@ -154,8 +154,8 @@ static bool lying(struct advice *a)
     }
     all_end(a, "lying", "lie", HELD, 2);
     int64_t met = counted(a, lost) - before;
-    letter_step(l, "%lld times a pod believed it, and the claim moved the run", (long long)met);
-    return met > 0 || letter_unreached(l, "no pod asked for a run that Redis lied about");
+    letter_step(l, "%lld acquisitions were skipped; polling claimed the runs", (long long)met);
+    return met > 0 || letter_unreached(l, "no pod looked up a run with a false Redis key");
 }
 
 static bool full(struct advice *a)
@@ -170,7 +170,7 @@ static bool full(struct advice *a)
                     answer, sizeof answer))
         return false;
     if (strncmp(answer, "-OOM", 4) != 0)
-        return letter_unreached(l, "Redis takes writes after redis_fill: %s", answer);
+        return letter_unreached(l, "Redis accepts writes after redis_fill: %s", answer);
     return round_of(a, "out of memory", "full") && letter_command(l, COMMAND_redis_empty, 0);
 }
 
@@ -181,7 +181,7 @@ static bool stopped(struct advice *a)
     if (!heals(a) || !letter_command(l, COMMAND_redis_stop, 0))
         return false;
     if (redis_ask(l->drill->cfg, (const char *[]){"PING", NULL}, answer, sizeof answer))
-        return letter_unreached(l, "Redis answers after redis_stop: %s", answer);
+        return letter_unreached(l, "Redis responds after redis_stop: %s", answer);
     return round_of(a, "stopped", "stopped") && letter_command(l, COMMAND_redis_start, 0);
 }
 
@@ -205,6 +205,6 @@ void letter_n(struct drill *d, struct letter *l)
     must(l, "refused writes", "0", 1,
          "select count(*) from refusals join agent_runs using (run_id) where task_id like '%s-%%'",
          l->id);
-    letter_number(l, "events run.succeeded of the letter's runs", a.ended,
+    letter_number(l, "run.succeeded events", a.ended,
                   events_of_letter(l, "run.succeeded"));
 }

@@ -68,7 +68,7 @@ static bool killed_anywhere(struct relayed *r)
         reached += rows > 0;
         letter_step(l, "%lld events were not deleted at that instant", (long long)rows);
     }
-    return reached > 0 || letter_unreached(l, "no kill came while the relay was at work");
+    return reached > 0 || letter_unreached(l, "no kill interrupted a relay batch");
 }
 
 // Rows that are published and not deleted: their deletion waits for a lock.
@@ -120,7 +120,7 @@ static bool begun(struct relayed *r)
     struct letter *l = r->l;
     struct drill_pod *worker, *relay;
     return pod_up(l, &worker, no_relay) && pod_up(l, &relay, relay_only) && made(r, "first") &&
-           (pod_end(l, relay) || letter_unreached(l, "%s did not end in order", relay->name));
+           (pod_end(l, relay) || letter_unreached(l, "%s did not exit cleanly", relay->name));
 }
 
 static bool killed_before_delete(struct relayed *r, struct sql_session *s)
@@ -135,7 +135,7 @@ static bool killed_before_delete(struct relayed *r, struct sql_session *s)
         return false;
     must(l, "killed between publishing and deleting: the next relay deletes it all", "0", 40, "%s",
          waiting);
-    return pod_end(l, pod) || letter_unreached(l, "%s did not end in order", pod->name);
+    return pod_end(l, pod) || letter_unreached(l, "%s did not exit cleanly", pod->name);
 }
 
 // The first stands still with a batch that is published and not deleted; another takes its shards.
@@ -147,20 +147,20 @@ static bool paused(struct relayed *r, struct sql_session *s, struct drill_pod *r
         return false;
     ret_pods[0] = first;
     // Its statements have given up by their lock time-out: none of them deletes later.
-    if (!reach(l, "statements of it that still wait", "0", 20,
+    if (!reach(l, "its blocked statements", "0", 20,
                "select count(*) from pg_locks where relation = 'outbox_events'::regclass and not "
                "granted"))
         return false;
     (void)sql_session_run(s, "rollback", CLOCK_SECOND);
     if (!pod_up(l, &second, relay_only))
         return false;
-    must(l, "one relay stands still, another has its shards and deletes what was published", "0",
+    must(l, "one relay is paused; another takes its shards and deletes the published events", "0",
          40, "%s", waiting);
     if (!holds_shards(l, second))
         return false;
     ret_pods[1] = second;
     pod_continue(l, first);
-    return pod_must_log(l, first, "the first goes on and learns that its shards are lost",
+    return pod_must_log(l, first, "the first relay resumes and detects the lost shards",
                         "relay.shard_lost", NULL, NULL, 0);
 }
 
@@ -204,13 +204,13 @@ static bool late_commit(struct relayed *r, struct sql_session *s)
                "select count(*) = %d and (select count(*) from outbox_events) = 0 from agent_runs "
                "where task_id like '%s-after%%' and status = 'succeeded'",
                LATE, l->id) ||
-        !reach(l, "some of them are of the same shard", "t", 5,
+        !reach(l, "some are in the same shard", "t", 5,
                "select count(*) > 0 from agent_runs where task_id like '%s-after%%' and "
                "shard_of('default', task_id, %d) = shard_of('default', '%s', %d)",
                l->id, SHARDS, late, SHARDS))
         return false;
     (void)sql_session_run(s, "commit", CLOCK_SECOND);
-    return must(l, "what committed late is published, too", "0", 30, "%s", waiting);
+    return must(l, "the late commit is published too", "0", 30, "%s", waiting);
 }
 
 static bool too_large(struct relayed *r)
@@ -220,11 +220,11 @@ static bool too_large(struct relayed *r)
     char run[DRILL_ID];
     if (!submit(l, task, "drill", "", "{\"output_bytes\":%d}", LARGE) || !run_of(l, task, run))
         return false;
-    must(l, "a run with an output that no record can carry", "succeeded true", 40,
+    must(l, "a run whose output exceeds the record limit", "succeeded true", 40,
          "select r.status || ' ' || (length(x.output::text) > 1048576) from agent_runs r join "
          "run_data x using (run_id) where run_id = '%s'",
          run);
-    must(l, "its event is out, and its shard goes on", "0", 30, "%s", waiting);
+    must(l, "its event is published; the shard continues", "0", 30, "%s", waiting);
     if (!submit(l, task, "plan", "", "{\"steps\":[]}")) // the same task, so the same shard
         return false;
     r->sent += 2;
@@ -253,12 +253,12 @@ static bool unanswered(struct relayed *r)
         reached += rows > 0;
         brokers_cut(d);
         brokers_set(d, FRONT_PASS);
-        letter_step(l, "no answer of Kafka for %s: %lld events were not deleted",
-                    i == 0 ? "longer than a transaction may last" : "a moment", (long long)rows);
-        if (!on || !reach(l, "events that wait", "0", 60, "%s", waiting))
+        letter_step(l, "no Kafka response for %s: %lld events were not deleted",
+                    i == 0 ? "more than the transaction timeout" : "a moment", (long long)rows);
+        if (!on || !reach(l, "pending events", "0", 60, "%s", waiting))
             return false;
     }
-    return reached > 0 || letter_unreached(l, "the relay never waited for an answer");
+    return reached > 0 || letter_unreached(l, "the relay never waited for Kafka");
 }
 
 static bool bounced(struct relayed *r)
@@ -271,15 +271,15 @@ static bool bounced(struct relayed *r)
         return false;
     if (!send(r, "behind", EACH))
         return false;
-    must(l, "after the brokers were bounced: every run of it has ended, nothing restarted",
+    must(l, "all runs finish after the broker restart, without a pod restart",
          arena_printf(l->drill->arena, "%d", 2 * EACH), 90,
          "select count(*) from agent_runs where task_id similar to '%s-(before|behind)%%' and "
          "status = 'succeeded'",
          l->id);
     int64_t met = pod_metric(pod, errors) - before;
     if (met <= 0)
-        return letter_unreached(l, "the pod noticed nothing of the bounce");
-    letter_step(l, "the pod met %lld errors of Kafka meanwhile", (long long)met);
+        return letter_unreached(l, "the broker restart caused no error");
+    letter_step(l, "the pod logged %lld Kafka errors", (long long)met);
     return true;
 }
 
@@ -292,15 +292,15 @@ void letter_j(struct drill *d, struct letter *l)
     struct sql_session *by_admin = NULL, *by_pod = act_session(l);
     struct text error CLEANUP(text_free) = TEXT_EMPTY;
     if (!sql_session_open(d->dsn_admin, "holdfast drill", &by_admin, &error))
-        (void)letter_unreached(l, "a session of the administrator: %s", text_span(&error).p);
+        (void)letter_unreached(l, "cannot connect as administrator: %s", text_span(&error).p);
     else if (by_pod != NULL && begun(&r) && killed_anywhere(&r) &&
              killed_before_delete(&r, by_admin) && paused(&r, by_admin, relays) &&
              doubled(&r, relays) && late_commit(&r, by_pod) && too_large(&r) && unanswered(&r) &&
              bounced(&r)) {
         settles(l);
-        letter_number(l, "events run.succeeded of the letter's runs", r.sent,
+        letter_number(l, "run.succeeded events", r.sent,
                       events_of_letter(l, "run.succeeded"));
-        letter_number(l, "events run.started of the letter's runs", r.sent,
+        letter_number(l, "run.started events", r.sent,
                       events_of_letter(l, "run.started"));
     }
     sql_session_close(by_admin);

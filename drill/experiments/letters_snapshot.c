@@ -48,7 +48,7 @@ static bool made(struct renewing *r, int n)
     int from = r->runs;
     r->runs += n;
     return says(
-               r, "runs are made",
+               r, "runs created",
                arena_printf(
                    l->drill->arena,
                    "select count(*) from (select array_agg('default'::text) tenant, "
@@ -65,7 +65,7 @@ static bool made(struct renewing *r, int n)
                    "never, nil, no, no, none, empty, empty, empty) s where s.outcome = 'created'",
                    l->id, from, from + n - 1, l->drill->iface)) &&
            (strtol(sql_session_value(r->s, 0, 0), NULL, 10) == n ||
-            letter_unreached(l, "%s of %d runs were made", sql_session_value(r->s, 0, 0), n));
+            letter_unreached(l, "%s of %d runs were created", sql_session_value(r->s, 0, 0), n));
 }
 
 static bool taken(struct renewing *r, int leases)
@@ -112,7 +112,7 @@ static bool claim(struct renewing *r, struct phase *p)
                            d->iface, r->l->id, TTL_MS * 5)))
         return false;
     if (strcmp(sql_session_value(r->s, 0, 0), "acquired") != 0)
-        return letter_unreached(r->l, "a claim answered \"%s\"", sql_session_value(r->s, 0, 0));
+        return letter_unreached(r->l, "a claim returned \"%s\"", sql_session_value(r->s, 0, 0));
     double ms = (double)(clock_mono_us() - began) / 1e3;
     p->claims++;
     p->claim_ms += ms / CLAIMS;
@@ -211,18 +211,18 @@ static void three_phases(struct renewing *r, struct sql_session *old, int leases
     (void)sql_session_run(old, "commit", ACT_US);
     if (during.dead < leases) {
         (void)letter_unreached(l,
-                               "VACUUM could remove what the open transaction should keep: %lld "
-                               "dead row versions are left",
+                               "the open transaction did not hold back VACUUM: %lld dead row "
+                               "versions are left",
                                (long long)during.dead);
         return;
     }
     if (!phase(r, "after", SHORT_S, &after))
         return;
     letter_asserts(l, after.dead < leases,
-                   "after it has ended VACUUM removes what it kept: dead row versions left",
+                   "dead row versions after the transaction ends and VACUUM runs",
                    arena_printf(l->drill->arena, "less than %d", leases),
                    arena_printf(l->drill->arena, "%lld", (long long)after.dead));
-    must(l, "leases that changed hands meanwhile", "0", 1,
+    must(l, "leases taken over meanwhile", "0", 1,
          "select count(*) from worker_leases l join agent_runs using (run_id) where task_id like "
          "'%s-r%%' and l.epoch <> 1",
          l->id);
@@ -243,7 +243,7 @@ void letter_o(struct drill *d, struct letter *l)
         (r.s = act_session(l)) == NULL)
         return;
     if (!sql_session_open(d->dsn_admin, "holdfast drill", &old, &error))
-        (void)letter_unreached(l, "a session of the administrator: %s", text_span(&error).p);
+        (void)letter_unreached(l, "cannot connect as administrator: %s", text_span(&error).p);
     else if (reach(l, "the gate is open", "t", 30, "select gate_open()") && taken(&r, leases))
         three_phases(&r, old, leases, longer ? HELD_LONG_S : HELD_S);
     sql_session_close(old);

@@ -51,13 +51,13 @@ static void refused_by_itself(struct letter *l, struct stale *s)
     static const char kept[] = "select count(*) from refusals where run_id = '%s' and epoch = 1 "
                                "and verb = '%s' and reason = "
                                "'%s' and refused >= 1 and current_epoch = 2";
-    must(l, "the old worker's commit was refused, and kept with its epoch", "1", 20, kept, s->run,
+    must(l, "the old worker's commit was refused and recorded", "1", 20, kept, s->run,
          "commit", "lease_lost");
-    must(l, "the old worker's renewal was refused, and kept with its epoch", "1", 20, kept,
+    must(l, "the old worker's renewal was refused and recorded", "1", 20, kept,
          s->beating, "renew", "lost");
-    pod_must_log(l, s->old, "the old worker knows that its write was refused", "write.refused",
+    pod_must_log(l, s->old, "the old worker logs the refused write", "write.refused",
                  "run_id", s->run, 0);
-    pod_must_log(l, s->old, "the old worker knows that its lease is lost", "lease.lost", "run_id",
+    pod_must_log(l, s->old, "the old worker logs the lost lease", "lease.lost", "run_id",
                  s->beating, 0);
     int64_t counted = pod_metric(s->old, "protected_write_rejected_total{reason=\"lease_lost\"");
     letter_asserts(l, counted >= 1,
@@ -100,9 +100,9 @@ void letter_b(struct drill *d, struct letter *l)
     refused_by_hand(l, &s);
     must(l, "status, epoch, revision and owner are the successor's, unchanged", before, 5,
          state_of_run, s.run);
-    must(l, "operations registered by anybody so far", "0", 1,
+    must(l, "operations registered so far", "0", 1,
          "select count(*) from tool_operations where run_id in ('%s', '%s')", s.run, s.beating);
-    letter_number(l, "requests that the remote saw so far", 0,
+    letter_number(l, "tool requests so far", 0,
                   remote_requests(d->remote) - requests);
     if (!letter_lets(l, s.writes, 2) || !letter_lets(l, s.beats, 2))
         return;
@@ -111,13 +111,13 @@ void letter_b(struct drill *d, struct letter *l)
          "('%s', "
          "'%s') and status = 'succeeded' and l.epoch >= 2",
          s.run, s.beating);
-    letter_number(l, "executions at the remote for the first run's one intent", 1,
+    letter_number(l, "tool executions for the first run's intent", 1,
                   remote_executed(d->remote, arena_printf(d->arena, "default/%s/call1/1", s.run)));
-    letter_number(l, "requests at the remote for both", 2, remote_requests(d->remote) - requests);
+    letter_number(l, "tool requests for both runs", 2, remote_requests(d->remote) - requests);
     settles(l);
-    letter_number(l, "events run.succeeded of the first run", 1,
+    letter_number(l, "run.succeeded events of the first run", 1,
                   events_count(l, "run.succeeded", s.run, NULL));
-    letter_number(l, "events run.taken_over of the first run", 1,
+    letter_number(l, "run.taken_over events of the first run", 1,
                   events_count(l, "run.taken_over", s.run, NULL));
 }
 
@@ -147,14 +147,14 @@ static bool holder_first(struct letter *l, struct sql_session *holder, struct sq
     (void)sql_session_run(holder, "begin", CLOCK_SECOND);
     act(l, holder, "the holder locks, validates and writes, and does not end its transaction",
         act_commit(l, ACT_SAVE, run, "holder/1", 1, 1, 1), "ok");
-    if (!reach(l, "its lease has run out meanwhile", "t", 15, expired, run) ||
+    if (!reach(l, "its lease has expired", "t", 15, expired, run) ||
         !sends(l, taker, act_acquire(l, run, "taker/1", 60000)) ||
-        !act_waits(l, taker, "the take-over, while the holder stands still"))
+        !act_waits(l, taker, "takeover while the holder is paused"))
         return false;
     (void)sql_session_run(holder, "commit", CLOCK_SECOND);
-    act_answers(l, taker, "the take-over, once the holder's transaction has ended",
+    act_answers(l, taker, "takeover after the holder's transaction ends",
                 "acquired epoch 2 takeover");
-    must(l, "the holder's write is kept, before the take-over", "2 2 taker/1 1", 5,
+    must(l, "the holder's write precedes the takeover", "2 2 taker/1 1", 5,
          "select l.epoch || ' ' || r.revision || ' ' || l.owner || ' ' || (r.checkpoint->>'saved') "
          "from "
          "agent_runs r join worker_leases l using (run_id) where run_id = '%s'",
@@ -167,17 +167,17 @@ static bool taker_first(struct letter *l, struct sql_session *holder, struct sql
                         const char *run)
 {
     if (!held(l, holder, run, "holder/2", 1000) ||
-        !reach(l, "the second lease has run out", "t", 15, expired, run))
+        !reach(l, "the second lease has expired", "t", 15, expired, run))
         return false;
     (void)sql_session_run(taker, "begin", CLOCK_SECOND);
-    act(l, taker, "the take-over first", act_acquire(l, run, "taker/2", 60000),
+    act(l, taker, "the takeover goes first", act_acquire(l, run, "taker/2", 60000),
         "acquired epoch 2 takeover");
     if (!sends(l, holder, act_commit(l, ACT_SAVE, run, "holder/2", 1, 1, 1)) ||
         !act_waits(l, holder, "the old holder's write"))
         return false;
     (void)sql_session_run(taker, "commit", CLOCK_SECOND);
-    act_answers(l, holder, "the old holder's write, once the take-over is committed", "lease_lost");
-    must(l, "nothing of the old holder's write", "2 1 taker/2 {}", 5,
+    act_answers(l, holder, "the old holder's write after the takeover commits", "lease_lost");
+    must(l, "the stale write changed nothing", "2 1 taker/2 {}", 5,
          "select l.epoch || ' ' || r.revision || ' ' || l.owner || ' ' || r.checkpoint from "
          "agent_runs r "
          "join worker_leases l using (run_id) where run_id = '%s'",
@@ -192,15 +192,15 @@ static bool bounded(struct letter *l, struct sql_session *holder, struct sql_ses
     if (!held(l, holder, run, "holder/3", 5000))
         return false;
     (void)sql_session_run(holder, "begin", CLOCK_SECOND);
-    act(l, holder, "a holder that will not end its transaction",
+    act(l, holder, "a holder whose transaction stays open",
         act_commit(l, ACT_SAVE, run, "holder/3", 1, 1, 1), "ok");
-    if (!reach(l, "the third lease has run out", "t", 15, expired, run) ||
+    if (!reach(l, "the third lease has expired", "t", 15, expired, run) ||
         !sends(l, taker, act_acquire(l, run, "taker/3", 60000)) ||
-        !act_waits(l, taker, "the take-over"))
+        !act_waits(l, taker, "the takeover"))
         return false;
-    act_answers(l, taker, "the take-over gives up by its lock time-out", "lock timeout");
+    act_answers(l, taker, "the takeover hits its lock timeout", "lock timeout");
     (void)sql_session_run(holder, "rollback", CLOCK_SECOND);
-    return act(l, taker, "and succeeds once the lock is gone",
+    return act(l, taker, "takeover once the lock is free",
                act_acquire(l, run, "taker/3", 60000), "acquired epoch 2 takeover");
 }
 
@@ -232,7 +232,7 @@ void letter_d(struct drill *d, struct letter *l)
         taker_first(l, holder, taker, runs[1]) && bounded(l, holder, taker, runs[2])) {
         static const int revisions[] = {2, 1, 1};
         for (int i = 0; i < 3; i++)
-            act(l, taker, "the taker completes its run",
+            act(l, taker, "the new owner completes the run",
                 act_commit(l, ACT_SUCCEED, runs[i],
                            arena_printf(l->drill->arena, "taker/%d", i + 1), 2, revisions[i], 0),
                 "ok");

@@ -16,7 +16,7 @@ void letter_a(struct drill *d, struct letter *l)
     if (!pod_up(l, &p, (const char *const[]){NULL}) ||
         !submit(l, task, "drill", "", "{\"saves\":2,\"wait\":\"%s/%s\"}", d->dir, task) ||
         !run_of(l, task, run) ||
-        !reach(l, "the worker has saved twice and stands in mid-step", "2", 30,
+        !reach(l, "the worker has saved twice and is still in its step", "2", 30,
                "select checkpoint->>'saved' from agent_runs where run_id = '%s'", run))
         return;
     must(
@@ -32,7 +32,7 @@ void letter_a(struct drill *d, struct letter *l)
          run);
     must(l, "refused writes", "0", 1, "select count(*) from refusals where run_id = '%s'", run);
     settles(l);
-    letter_number(l, "events run.succeeded of this run", 1,
+    letter_number(l, "run.succeeded events of this run", 1,
                   events_count(l, "run.succeeded", run, NULL));
 }
 
@@ -44,7 +44,7 @@ static bool race(struct letter *l, struct sql_session *const *s, const char *con
 {
     struct drill *d = l->drill;
     if (*ask(d, "select pg_advisory_lock(%ld)::text", key) != '\0')
-        letter_step(l, "the start is closed");
+        letter_step(l, "the barrier is locked");
     bool sent = true;
     for (int i = 0; i < n; i++)
         sent =
@@ -53,14 +53,14 @@ static bool race(struct letter *l, struct sql_session *const *s, const char *con
                                                         " %s",
                                                         key, sql[i]));
     bool ready =
-        sent && reach(l, "writers at the start", arena_printf(d->arena, "%d", n), 20,
+        sent && reach(l, "writers at the barrier", arena_printf(d->arena, "%d", n), 20,
                       "select count(*) from pg_locks where locktype = 'advisory' and objid = "
                       "%ld and not granted",
                       key);
     (void)ask(d, "select pg_advisory_unlock(%ld)", key);
     for (int i = 0; i < n; i++)
         if (sql_session_wait(s[i], RACE_US) == SQL_BUSY)
-            return letter_unreached(l, "writer %d of the race has no answer", i + 1);
+            return letter_unreached(l, "writer %d got no response", i + 1);
     return ready;
 }
 
@@ -90,7 +90,7 @@ static bool race_of(struct letter *l, const char *run, const char *owner, int n,
                   arena_printf(l->drill->arena, "winners of %d writers with revision %lld", n,
                                (long long)revision),
                   1, won);
-    letter_number(l, "of the others answered revision_conflict", n - 1, conflicts);
+    letter_number(l, "writers that got revision_conflict", n - 1, conflicts);
     must(l, "the revision after it", arena_printf(l->drill->arena, "%lld", (long long)revision + 1),
          5, "select revision from agent_runs where run_id = '%s'", run);
     return true;
@@ -121,7 +121,7 @@ void letter_c(struct drill *d, struct letter *l)
          "select refused from refusals where run_id = '%s' and epoch = 1 and reason = "
          "'revision_conflict'",
          run);
-    must(l, "the checkpoint is one winner's whole one", "t", 5,
+    must(l, "the checkpoint is one winner's, intact", "t", 5,
          "select (checkpoint->>'saved')::int between 1 and 16 from agent_runs where run_id = '%s'",
          run);
     struct sql_session *s = act_session(l);

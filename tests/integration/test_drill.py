@@ -118,7 +118,7 @@ def test_fast_letters_pass_and_nothing_is_left(drill):
     assert {"what": "winners of 16 writers with revision 4", "wanted": "1", "observed": "1", "holds": True} in letter["asserted"]
     with open(drill.report + ".txt", encoding="utf-8") as file:
         text = file.read()
-    assert "3 passed, 0 failed" in text and "holdfast drill: holds" in text
+    assert "3 passed, 0 failed" in text and "holdfast drill: passed" in text
 
 
 def test_a_stale_worker_is_refused(drill):
@@ -133,14 +133,14 @@ def test_a_broken_product_is_not_passed(drill):
     code, said, _ = drill.wait()
     assert code == 1 and said["letters"]["C"]["result"] == "failed" and said["failed"] == 1
     with open(drill.report + ".txt", encoding="utf-8") as report:
-        assert "FALSE" in report.read()
+        assert "FAILED" in report.read()
     assert drill.gone()
 
 
 def test_a_schema_that_no_drill_made_is_refused(drill):
     drill.sql(f"create schema {drill.prefix}; create table {drill.prefix}.mine (n integer)")
     code, said, _ = drill.run("A")
-    assert code == 2 and "no drill made" in said["error"]
+    assert code == 2 and "not created by a drill" in said["error"]
     assert drill.sql(f"select count(*) from {drill.prefix}.mine") == "0"
     drill.sql(f"drop schema {drill.prefix} cascade")
 
@@ -149,7 +149,7 @@ def test_topics_that_no_drill_made_are_refused(drill):
     subprocess.run([drill.binary, "topics", "apply", "--shards", "8", "-c", drill.config,
                     "--set", f"topics.prefix={drill.prefix}."], check=True, capture_output=True, timeout=60)
     code, said, _ = drill.run("A")
-    assert code == 2 and "no drill made" in said["error"]
+    assert code == 2 and "not created by a drill" in said["error"]
     assert len([name for name in drill.left() if "." in name]) == 7
 
 
@@ -175,7 +175,7 @@ def test_what_was_kept_or_left_by_a_kill_is_taken_away_later(drill):
     assert drill.gone()
 
 
-@pytest.mark.parametrize("words, why", [(["Q"], "no letter"), (["A", "--commands", "/nowhere.toml"], "/nowhere.toml"),
+@pytest.mark.parametrize("words, why", [(["Q"], "unknown experiment"), (["A", "--commands", "/nowhere.toml"], "/nowhere.toml"),
                                         (["A", "--set", "postgres.dsn=postgresql://nobody@127.0.0.1:1/x"], "PostgreSQL")])
 def test_what_cannot_run_says_why(drill, words, why):
     began = time.monotonic()
@@ -254,8 +254,8 @@ def test_a_command_that_fails_is_no_passed_letter(drill, tmp_path, limit, line, 
 
 
 @pytest.mark.parametrize("line, why", [("restart_everything = 'x'", "no such command"), ("redis_stop = x", "name ="),
-                                       ("redis_stop = ''", "empty"), ("redis_stop = 'a' 'b'", "follows"),
-                                       ("limit_s = 0", "number of seconds"), ("limit_s = 5 s", "number of seconds"),
+                                       ("redis_stop = ''", "empty"), ("redis_stop = 'a' 'b'", "unexpected text"),
+                                       ("limit_s = 0", "1 to 600 seconds"), ("limit_s = 5 s", "1 to 600 seconds"),
                                        ("step_database_clock = 'date'", "{seconds}"), ("redis_start = 'b'", "twice")])
 def test_a_wrong_line_of_the_commands_is_named(drill, tmp_path, line, why):
     file = tmp_path / "commands.toml"
