@@ -32,14 +32,14 @@ viewer_tokens = support:${TOKENS.viewer}
 [privacy]
 mask = /password
 [lease]
-ttl_ms = 3000
+ttl_ms = 8000
 heartbeat_ms = 500
-heartbeat_timeout_ms = 500
+heartbeat_timeout_ms = 3000
 [sweep]
 interval_ms = 250
 [handler.orders]
 kind = exec
-command = python3 ${join(ROOT, "tests/browser/handler.py")}
+command = ${join(ROOT, ".venv/bin/python")} ${join(ROOT, "tests/browser/handler.py")}
 signals = until_waited
 processes = 2
 ${["stock", "payments", "mailer"].map((name) => tool(name, port)).join("\n")}

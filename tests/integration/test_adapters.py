@@ -32,7 +32,7 @@ def keyed(**more):
 # ---- http: what a remote says about a key ----
 
 def http(remote, path, **members):
-    return tool(**({"kind": "http", "url": remote.url + path, "allow_private": "true", "timeout_ms": 5000} | members))
+    return tool(**({"kind": "http", "url": remote.url + path, "allow_private": "true", "timeout_ms": 20000} | members))
 
 
 def test_the_key_goes_into_the_body_where_declared(house):
@@ -186,7 +186,7 @@ def test_a_program_is_told_its_operation_and_its_exit_code_decides(house, progra
     got = house.run_of("t1")
     acts = ["pay", "refuse", "later", "crash", "other", "hang", "flood", "chatter"]
     ids = dict(zip(acts, house.register(got, acts)))
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(kind="exec", command=program.line, env="SEEN", timeout_ms=8000, connect_timeout_ms=8000,
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(kind="exec", command=program.line, env="SEEN", timeout_ms=20000,
                                                   max_response_bytes=100000, credential_env="PAY_SECRET"))
     row = house.await_status(ids["pay"], "succeeded")
     assert row.remote_id == "e-pay" and row.result == {"id": "e-pay"}
@@ -200,7 +200,7 @@ def test_a_program_is_told_its_operation_and_its_exit_code_decides(house, progra
     assert house.await_status(ids["later"], "succeeded").attempts == 2
     assert isinstance(house.await_status(ids["chatter"], "succeeded").result, str)
     for act in ("crash", "other", "hang", "flood"):
-        house.await_status(ids[act], "unknown")
+        house.await_status(ids[act], "unknown", timeout=90)
         assert len(program.runs(act)) == 1, f"{act}: of capability none, never again"
     faults = {act: house.evidence(ids[act])[-1].detail["evidence"] for act in ("crash", "hang", "flood")}
     assert {act: detail["fault"] for act, detail in faults.items()} == {

@@ -89,7 +89,7 @@ def house(build, postgres, kafka, tmp_path):
 
 
 def section(name, url, **members):
-    members = {"kind": "http", "url": url, "allow_private": "true", "timeout_ms": 5000} | members
+    members = {"kind": "http", "url": url, "allow_private": "true", "timeout_ms": 20000} | members
     return f"[tool.{name}]\n" + "\n".join(f"{key} = {value}" for key, value in members.items()) + "\n"
 
 

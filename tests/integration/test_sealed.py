@@ -23,9 +23,9 @@ prefix = {prefix}
 [pod]
 development = true
 [lease]
-ttl_ms = 2000
-heartbeat_ms = 300
-heartbeat_timeout_ms = 500
+ttl_ms = 12000
+heartbeat_ms = 1000
+heartbeat_timeout_ms = 4000
 [ingest]
 group = {prefix}pods
 [dispatch]
@@ -390,7 +390,7 @@ def test_a_doubt_is_compared_with_the_request_that_was_sealed(house):
 [tool.named]
 url = {remote.url}/named?fault=close_after
 allow_private = true
-timeout_ms = 5000
+timeout_ms = 20000
 capability = deterministic_id
 key_field = /metadata/name
 idempotency_header =

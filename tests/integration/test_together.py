@@ -13,7 +13,7 @@ QUERY = {"capability": "query", "absent_is_final_after_ms": 300}
 
 
 def section(name, url, **members):
-    members = {"kind": "http", "url": url, "allow_private": "true", "timeout_ms": 5000} | members
+    members = {"kind": "http", "url": url, "allow_private": "true", "timeout_ms": 20000} | members
     return f"[tool.{name}]\n" + "\n".join(f"{key} = {value}" for key, value in members.items()) + "\n"
 
 

@@ -222,6 +222,8 @@ def stages(full):
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
             "HOLDFAST_TEST_BINARY": os.path.join(ROOT, "build", "asan", "cli", "holdfast-test"),
             "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1"}
+    # A version manager's python3 shim costs several times as much CPU as the handler that it starts.
+    plain_python = {"PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q {selection}"
     drill = "tests/integration/test_drill.py"
@@ -235,7 +237,7 @@ def stages(full):
         Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
-              environment=asan, slots=2),
+              environment=asan | plain_python, slots=2),
         Stage("sdk", f"{pytest} tests/sdk", ["build asan"], count_summary, 3000, environment=asan),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
