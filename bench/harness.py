@@ -138,28 +138,13 @@ class ProtectedWrite:
         return rate, {"work": done, "client_cpu_s": cpu, **account.facts}
 
 
-class EndToEnd:
-    """No-op plans, Kafka to PostgreSQL to Kafka, counted at a read_committed consumer, against the same row work as
-    raw batched SQL (2 connections, batches of 256, no Kafka)."""
+class Peers:
+    """Throughput, latency, storage and idle cost, against graphile-worker, River and DBOS."""
 
-    kinds, unit, bar = ("pg", "redis", "kafka"), "runs/s", 0.3
-    runs = 20000
-
-    def product(self, stack, seconds):
-        import end_to_end
-        dsn = fresh_database(stack.pg, "product")
-        with psycopg.connect(dsn, autocommit=True) as c, Account(c, stack.pg.process.pid) as account:
-            said = end_to_end.drain(HOLDFAST, stack, dsn, self.runs, account)
-        return said.pop("rate"), {**said, **account.facts}
-
-    def other(self, stack, seconds):
-        dsn = fresh_database(stack.pg, "raw")
-        with open(os.path.join(HERE, "raw_rows.sql"), encoding="utf-8") as rows:
-            stack.pg.psql(rows.read(), "raw")
-        with psycopg.connect(dsn, autocommit=True) as c, Account(c, stack.pg.process.pid) as account:
-            rate, batches, cpu = pgbench(account, dsn, "raw_rows.pgbench", 2, seconds)
-            done = c.execute("SELECT count(*) FROM holdfast.agent_runs WHERE status = 'succeeded'").fetchone()[0]
-        return rate * done / batches, {"work": done, "client_cpu_s": cpu, **account.facts}
+    @staticmethod
+    def measure_with(options):
+        import peers
+        return peers.measure(options)
 
 
 class ToolCalls:
@@ -243,7 +228,7 @@ class Console:
         return console.measure(HOLDFAST, repetitions)
 
 
-BENCHES = {"protected-write": ProtectedWrite, "end-to-end": EndToEnd, "tool-calls": ToolCalls, "takeover": Takeover,
+BENCHES = {"protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console}
 
 
@@ -287,19 +272,36 @@ def measure(name, repetitions, seconds):
     return 0 if ratio >= bench.bar and kept else 1
 
 
+def setting(text):
+    name, value = text.split("=", 1)
+    return name, value
+
+
 def main():
     parser = Options({"name": None}, __doc__, "bench/run")
     parser.add_argument("name", nargs="?", choices=[*BENCHES, "--list"])
     parser.add_argument("--list", action="store_true", help="the names, a line each")
     parser.add_argument("--repetitions", type=int, default=3, help="pairs of product and other (default 3)")
     parser.add_argument("--seconds", type=int, default=10, help="length of a timed side (default 10)")
+    group = parser.add_argument_group("peers and scale")
+    group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
+                       "scale: history, renewal, memory, redis (default: all)")
+    group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos (default: all)")
+    group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
+    group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")
+    group.add_argument("--write", action="store_true", help="put the results into docs/BENCHMARKS.md")
     arguments = parser.parse_args()
+    arguments.repetitions = max(1, arguments.repetitions)
+    if arguments.write and (arguments.workloads or arguments.systems or arguments.set or arguments.size != 1):
+        parser.error("--write needs a whole run: omit --workloads, --systems, --size and --set")
     if arguments.list or not arguments.name:
         for name, bench in BENCHES.items():
             print(f"{name}: {' '.join(bench.__doc__.split())}")
         return 0
     try:
-        return measure(arguments.name, max(1, arguments.repetitions), arguments.seconds)
+        if hasattr(BENCHES[arguments.name], "measure_with"):
+            return BENCHES[arguments.name].measure_with(arguments)
+        return measure(arguments.name, arguments.repetitions, arguments.seconds)
     except Exception as error:  # whatever it was: said on the last line, for a script to read
         print(json.dumps({"name": arguments.name, "error": str(error)}))
         return 2

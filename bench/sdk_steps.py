@@ -13,16 +13,15 @@ import time
 from pathlib import Path
 from typing import Any
 
-import end_to_end
-import harness
 import psycopg
 import stack as servers
+import systems
 
 ROOT = Path(__file__).resolve().parents[1]
 APPS = ROOT / "bench/sdk"
 PEER = Path(os.environ.get("HOLDFAST_DEPS", ROOT / ".deps"), "dbos-3.4.0-5.3.0").resolve()
 BAR = 5.0
-RUNS, PEER_RUNS = 10_000, 1000
+RUNS, WARM_UP, PEER_RUNS = 10_000, 1000, 1000
 WORKERS = {
     "python": f"PYTHONPATH={ROOT}/sdk/python/src exec {sys.executable} -m holdfast {APPS}/holdfast_app.py",
     "typescript": f"exec node {APPS}/holdfast_app.mjs {ROOT}/sdk/typescript/dist/index.js",
@@ -44,14 +43,12 @@ def install_peer() -> None:
 
 
 def product_rate(stack: Any, language: str) -> float:
-    dsn = harness.fresh_database(stack.pg, "product")
-    with psycopg.connect(dsn, autocommit=True) as db, harness.Account(db, stack.pg.process.pid) as account:
-        measured = end_to_end.drain(
-            harness.HOLDFAST, stack, dsn, RUNS, account, "steps", {"worker.app.command": WORKERS[language]}
-        )
-        if db.execute("SELECT count(*) FROM holdfast.run_journal").fetchone() != (3 * (RUNS + end_to_end.WARM_UP),):
+    with systems.holdfast(stack, {"worker.app.command": WORKERS[language]}) as system:
+        system.run("steps", WARM_UP)
+        rate = system.run("steps", RUNS).rate
+        if system.number("SELECT count(*) FROM holdfast.run_journal") != 3 * (RUNS + WARM_UP):
             raise RuntimeError("the steps were not committed one by one")
-    return float(measured["rate"])
+    return rate
 
 
 def peer_rate(stack: Any, program: str, app: str, *arguments: str) -> float:
@@ -86,7 +83,7 @@ def measure(repetitions: int) -> int:
     build_typescript()
     install_peer()
     results = {}
-    with servers.Stack("pg", "redis", "kafka", pg={"durable": True, "settings": harness.PG_SETTINGS}) as stack:
+    with systems.start_servers() as stack:
         for language in WORKERS:
             pairs = []
             for _ in range(repetitions):

@@ -1,0 +1,42 @@
+"""Selection of workloads and output of results, for `bench/run peers` and `bench/run scale`."""
+
+import json
+from collections.abc import Collection
+from pathlib import Path
+
+PAGE = Path(__file__).resolve().parents[1] / "docs/BENCHMARKS.md"
+
+
+def selected(names: str | None, known: Collection[str]) -> list[str]:
+    """The names in a comma-separated list, in the order of `known`. None selects all."""
+    wanted = set(names.split(",") if names else known)
+    if unknown := wanted - set(known):
+        raise ValueError(f"unknown name {min(unknown)!r}; choose from {', '.join(known)}")
+    return [name for name in known if name in wanted]
+
+
+def number(value: float) -> str:
+    return f"{value:,.{0 if value >= 100 or isinstance(value, int) else 1 if value >= 1 else 2}f}"
+
+
+def verdict(target: str, margin: float) -> str:
+    return f"{target}: {'met' if margin >= 1 else '**missed**'}"
+
+
+def table(header: list[str], rows: list[list[str]]) -> str:
+    lines = [f"| {' | '.join(row)} |" for row in [header, *rows]]
+    return "\n".join([lines[0], "|---" * len(header) + "|", *lines[1:]])
+
+
+def write(name: str, text: str) -> None:
+    """Replaces a marked part of docs/BENCHMARKS.md."""
+    begin, end = f"<!-- bench/run {name} --write -->\n", f"<!-- end of {name} -->\n"
+    page = PAGE.read_text()
+    PAGE.write_text(f"{page[: page.index(begin)]}{begin}\n{text}\n\n{page[page.index(end) :]}")
+
+
+def finish(name: str, margins: list[float], figures: dict[str, dict[str, float]]) -> int:
+    """Prints the JSON line and returns the exit status. A margin of 1 or more means that a target is met."""
+    rounded = {part: {key: round(value, 3) for key, value in values.items()} for part, values in figures.items()}
+    print(json.dumps({"name": name, "ratio": round(min(margins), 3) if margins else None, "bar": 1.0, **rounded}))
+    return int(any(margin < 1 for margin in margins))

@@ -1,0 +1,176 @@
+"""Starts holdfast or a peer on a new database, and runs rounds of jobs on it.
+
+Each system has a driver in bench/drivers. A driver reads lines of `KIND COUNT RATE`, submits COUNT jobs at RATE per
+second (0: as fast as it can) and waits until all are completed. It replies with one line of JSON: `seconds` and, if
+there is a rate, each job's latencies in `start_ms` and `result_ms`. A peer's driver is also its worker.
+"""
+
+import contextlib
+import json
+import os
+import platform
+import select
+import shlex
+import subprocess
+import sys
+import time
+import uuid
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import harness
+import psycopg
+import stack as servers
+import usage
+
+DRIVERS = Path(__file__).resolve().with_name("drivers")
+PROGRAMS = Path(harness.PROGRAMS, "bench").resolve()
+INSTALLED = Path(servers.DEPS, "bench-peers").resolve()
+NODE = "node-linux-" + ("arm64" if platform.machine() == "aarch64" else "x64")  # graphile-worker needs Node.js 22
+PACKAGES = [f"{NODE}@22.23.5", "graphile-worker@0.18.0", "@dbos-inc/dbos-sdk@5.3.0", "pg@8.23.1"]
+ROUND_TIMEOUT_S = 180
+
+
+@dataclass
+class Round:
+    """Measurements of one period. `cpu` has the CPU seconds of each process group."""
+
+    count: int = 0
+    seconds: float = 0
+    wal_bytes: int = 0
+    cpu: dict[str, float] = field(default_factory=dict)
+    start_ms: list[float] = field(default_factory=list)
+    result_ms: list[float] = field(default_factory=list)
+
+    @property
+    def rate(self) -> float:
+        return self.count / self.seconds
+
+
+@dataclass
+class System:
+    """A running system. `groups` has the process IDs whose CPU time is reported; `prefix` is that of holdfast's topics."""
+
+    db: "psycopg.Connection[Any]"
+    driver: "subprocess.Popen[str]"
+    groups: dict[str, list[int]]
+    prefix: str = ""
+
+    def number(self, query: str) -> int:
+        [(value,)] = self.db.execute(query)
+        return int(value)
+
+    @contextlib.contextmanager
+    def measured(self) -> Iterator[Round]:
+        """Yields a Round that is filled in when the block ends."""
+        position = "SELECT pg_current_wal_insert_lsn() - '0/0'"
+        result, wal, cpu, begin = Round(), self.number(position), usage.cpu_seconds(self.groups), time.monotonic()
+        yield result
+        result.seconds = time.monotonic() - begin
+        result.cpu = {name: seconds - cpu[name] for name, seconds in usage.cpu_seconds(self.groups).items()}
+        result.wal_bytes = self.number(position) - wal
+
+    def run(self, kind: str, count: int, rate: int = 0) -> Round:
+        with self.measured() as used:
+            reply = request(self.driver, kind, count, rate)
+        return Round(count, wal_bytes=used.wal_bytes, cpu=used.cpu, **reply)
+
+    def observe(self, seconds: float) -> Round:
+        with self.measured() as used:
+            time.sleep(seconds)
+        return used
+
+
+def request(driver: "subprocess.Popen[str]", kind: str, count: int, rate: int) -> Any:
+    assert driver.stdout
+    print(kind, count, rate, file=driver.stdin, flush=True)
+    if not select.select([driver.stdout], [], [], ROUND_TIMEOUT_S)[0]:
+        raise RuntimeError(f"{count} jobs of kind {kind} did not finish within {ROUND_TIMEOUT_S} s")
+    if not (reply := driver.stdout.readline()):
+        raise RuntimeError(f"the driver exited with status {driver.wait()}")
+    return json.loads(reply)
+
+
+@contextlib.contextmanager
+def process(*command: str | Path, cwd: Path | None = None) -> Iterator["subprocess.Popen[str]"]:
+    pipe = subprocess.PIPE
+    with subprocess.Popen(
+        command, cwd=cwd, stdin=pipe, stdout=pipe, text=True, preexec_fn=servers.die_with_parent
+    ) as child:
+        try:
+            yield child
+        finally:
+            child.kill()
+
+
+def start_servers() -> Any:
+    return servers.Stack(pg={"durable": True, "settings": harness.PG_SETTINGS})
+
+
+@contextlib.contextmanager
+def database(stack: Any) -> Iterator["psycopg.Connection[Any]"]:
+    """A new database. It is dropped afterwards, so that its autovacuum does not slow the next system."""
+    name = f"bench_{uuid.uuid4().hex[:8]}"
+    with psycopg.connect(stack.pg.create_database(name), autocommit=True) as db:
+        yield db
+    stack.pg.psql(f"DROP DATABASE {name} WITH (FORCE)")
+
+
+def exec_handler(name: str, saves: int) -> dict[str, str]:
+    program = shlex.quote(str(PROGRAMS / "exec_handler"))
+    return {f"handler.{name}.kind": "exec", f"handler.{name}.command": f"exec {program} {saves}"}
+
+
+@contextlib.contextmanager
+def holdfast(stack: Any, options: dict[str, str], pods: int = 1) -> Iterator[System]:
+    """An installation with default settings, apart from addresses, the log level and `options`."""
+    with database(stack) as db, contextlib.ExitStack() as running:
+        prefix = db.info.dbname + "."
+        settings = {
+            "postgres.dsn": stack.pg.url(db.info.dbname),
+            "redis.url": stack.redis.url,
+            "kafka.bootstrap.servers": stack.kafka.bootstrap,
+            "topics.prefix": prefix,
+            "topics.replication_factor": "1",
+            "ingest.group": prefix + "pods",
+            "dispatch.group": prefix + "dispatchers",
+            "pod.development": "true",  # accepts a single broker
+            "log.level": "warn",
+        } | options
+        flags = [word for name, value in settings.items() for word in ("--set", f"{name}={value}")]
+        for command in (["migrate"], ["topics", "apply"]):
+            subprocess.run([harness.HOLDFAST, *command, *flags], check=True, timeout=120, stdout=subprocess.DEVNULL)
+        workers = [running.enter_context(process(harness.HOLDFAST, "run", *flags)).pid for _ in range(pods)]
+        with process(PROGRAMS / "kafka_driver", stack.kafka.bootstrap, prefix + "tasks", prefix + "results") as driver:
+            groups = {
+                "PostgreSQL": [stack.pg.process.pid],
+                "worker": workers,
+                "Kafka": [stack.kafka.process.pid],
+                "Redis": [stack.redis.process.pid],
+                "client": [driver.pid],
+            }
+            yield System(db, driver, groups, prefix)
+
+
+def install(name: str) -> list[Path]:
+    """Installs a peer if necessary. Returns its driver's command."""
+    INSTALLED.mkdir(parents=True, exist_ok=True)
+    if name == "river":
+        subprocess.run(["go", "build", "-buildvcs=false", "-o", INSTALLED / name], cwd=DRIVERS / name, check=True)
+        return [INSTALLED / name]
+    stamp = INSTALLED / "packages.txt"
+    if not stamp.exists() or stamp.read_text().split() != PACKAGES:
+        npm = ["npm", "install", "--prefix", os.fspath(INSTALLED), "--no-audit", "--ignore-scripts", "--loglevel=error"]
+        subprocess.run([*npm, *PACKAGES], check=True, stdout=sys.stderr)
+        stamp.write_text("\n".join(PACKAGES))
+    return [INSTALLED / "node_modules" / NODE / "bin/node", DRIVERS / f"{name}.mjs"]
+
+
+@contextlib.contextmanager
+def peer(stack: Any, name: str, *arguments: str) -> Iterator[System]:
+    with database(stack) as db:
+        db.execute("CREATE TABLE checkpoints (job bigint PRIMARY KEY, state jsonb NOT NULL)")
+        with process(*install(name), stack.pg.url(db.info.dbname), *arguments, cwd=INSTALLED) as driver:
+            yield System(db, driver, {"PostgreSQL": [stack.pg.process.pid], "worker": [driver.pid]})
