@@ -57,7 +57,8 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case)
         "topics.partitions": str(case.partitions),
         "topics.replication_factor": "1",
         "ingest.group": name,
-        "handler.job.command": f"{sys.executable} {folder / 'handler.py'}",
+        # -S skips the test environment's site-packages, which the handler does not use.
+        "handler.job.command": f"{sys.executable} -S {folder / 'handler.py'}",
     }
     flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
     for command in (["migrate"], ["topics", "apply"]):

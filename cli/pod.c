@@ -20,6 +20,7 @@
 #include "cli/session.h"
 #include "console/console.h"
 #include "fence/calls/failover.h"
+#include "fence/calls/ledger.h"
 #include "fence/calls/presence.h"
 #include "fence/fence.h"
 #include "net/trace/trace.h"
@@ -141,44 +142,31 @@ static enum outcome compare_calls(struct fence *lane)
     return outcome;
 }
 
-// NULL: the server does not say.
-static struct server_row *ask_server(const struct config *cfg, struct arena *arena)
-{
-    struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena};
-    struct server_row *row = admin_server_facts(&a);
-    if (row == NULL)
-        say_error(a.failure.fix, "%s", a.failure.error);
-    a.arena = NULL; // the caller owns it
-    return row;
-}
-
 // A pod that is told `strict` does nothing where the gate does not ask for a standby. (Where it
 // asks for one and there is none, the pod still takes submissions.) NULL: it does.
-static const char *strict_is_not_kept(const struct config *cfg)
+static const char *strict_is_not_kept(const struct config *cfg, const struct server_row *server)
 {
-    if (cfg->failover.mode != FAILOVER_STRICT)
-        return NULL;
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct server_row *row = ask_server(cfg, arena);
-    if (row == NULL)
-        return "cannot read the installation's failover mode";
-    return span_eq_text(row->failover_mode, "strict")
+    return cfg->failover.mode != FAILOVER_STRICT || span_eq_text(server->failover_mode, "strict")
                ? NULL
                : "this installation was created with failover.mode = async";
 }
 
-static bool wait_for_postgres(struct pod *pod, const sigset_t *signals)
+static bool wait_for_postgres(struct pod *pod, const sigset_t *signals, struct arena *arena,
+                              struct server_row *ret_server)
 {
     struct fence *lane = NULL;
     enum outcome outcome = fence_open(pod->cfg, "start", SERVICE_TIMEOUT_MS, &lane);
     int64_t told_us = 0;
     bool up = outcome == OUTCOME_OK;
     while (up) {
+        arena_reset(arena);
         outcome = compare_calls(lane);
+        if (outcome == OUTCOME_OK)
+            outcome = ledger_facts(lane, arena, ret_server);
         const char *service = "PostgreSQL", *reason = fence_error(lane);
         if (outcome == OUTCOME_OK) {
             service = "failover.mode = strict";
-            reason = strict_is_not_kept(pod->cfg);
+            reason = strict_is_not_kept(pod->cfg, ret_server);
             if (reason == NULL)
                 break;
         } else if (outcome == OUTCOME_DB_DRIFT) {
@@ -238,12 +226,9 @@ static void tell_durability(const struct durability *durable)
 
 // Outside development what is acknowledged must survive the loss of a machine (protocol, section
 // 10). It is told, and the pod works: it would not be safer if it did not.
-static void look_at_durability(const struct pod *pod)
+static void look_at_durability(const struct pod *pod, const struct server_row *row,
+                               struct arena *arena)
 {
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct server_row *row = ask_server(pod->cfg, arena);
-    if (row == NULL)
-        return; // it was there just now: the rooms will say what is the matter
     struct durability durable[DURABILITY_SERVER];
     durability_of_server(row, durable);
     for (size_t i = 0; i < COUNT_OF(durable); i++)
@@ -377,11 +362,16 @@ static int start(struct pod *pod, const sigset_t *signals)
     }
     if (!start_console(pod))
         return EXIT_CANNOT_RUN;
-    if (!wait_for_postgres(pod, signals) || !wait_for_kafka(pod, signals))
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct server_row server = {0};
+    if (!wait_for_postgres(pod, signals, arena, &server) || !wait_for_kafka(pod, signals))
         return pod->asked_to_end ? EXIT_HOLDS : EXIT_CANNOT_RUN;
+    if (!start_rooms(pod))
+        return EXIT_CANNOT_RUN;
+    // This only logs, so the first step need not wait for Kafka to describe the topics.
     if (!pod->cfg->pod.development && !pod->embedded_broker)
-        look_at_durability(pod);
-    return start_rooms(pod) ? EXIT_HOLDS : EXIT_CANNOT_RUN;
+        look_at_durability(pod, &server, arena);
+    return EXIT_HOLDS;
 }
 
 int pod_run(const struct config *cfg)

@@ -32,16 +32,16 @@ BEGIN
            current_setting('full_page_writes')::boolean, current_setting('synchronous_commit'),
            current_setting('synchronous_standby_names'), current_setting('wal_level'),
            current_setting('max_connections')::integer,
-           (SELECT g.setting::bigint FROM pg_settings g WHERE g.name = 'client_connection_check_interval'),
+           (extract(epoch FROM current_setting('client_connection_check_interval')::interval) * 1000)::bigint,
            c.schema_version, c.oldest_interface, c.failover_mode, c.shards, c.max_batch, c.max_lease_ttl_ms,
            c.max_claim_ttl_ms, c.max_service_ttl_ms, c.max_body_bytes, c.max_event_bytes, c.request_keep_ms, v_reason IS NULL, v_reason,
            session_user::text, u.rolsuper,
            has_database_privilege(session_user, current_database(), 'TEMPORARY'),
            pg_has_role(session_user, '@role@worker', 'USAGE'), pg_has_role(session_user, '@role@operator', 'USAGE'),
            pg_has_role(session_user, '@role@viewer', 'USAGE'), u.rolconnlimit,
-           (SELECT g.setting::bigint FROM pg_settings g WHERE g.name = 'lock_timeout'),
-           (SELECT g.setting::bigint FROM pg_settings g WHERE g.name = 'statement_timeout'),
-           (SELECT g.setting::bigint FROM pg_settings g WHERE g.name = 'idle_in_transaction_session_timeout')
+           (extract(epoch FROM current_setting('lock_timeout')::interval) * 1000)::bigint,
+           (extract(epoch FROM current_setting('statement_timeout')::interval) * 1000)::bigint,
+           (extract(epoch FROM current_setting('idle_in_transaction_session_timeout')::interval) * 1000)::bigint
       FROM @schema@.control c, pg_control_system() s, pg_control_checkpoint() k, pg_roles u
      WHERE u.rolname = session_user;
 END
