@@ -27,7 +27,8 @@ def kafka():
 
 @pytest.fixture(scope="session")
 def postgres():
-    with stack.Postgres() as server:
+    # Autovacuum would visit the database of every finished test once a minute.
+    with stack.Postgres(settings={"autovacuum_naptime": "1d"}) as server:
         yield server
 
 
