@@ -158,7 +158,7 @@ def test_asked_to_end_it_takes_everything_away(drill):
     errors = []
     reader = threading.Thread(target=lambda: errors.extend(process.stderr), daemon=True)
     reader.start()
-    wait_until(lambda: any("stands still" in line for line in errors), 60, "a pod was stopped")
+    wait_until(lambda: any("is paused" in line for line in errors), 60, "a pod was stopped")
     process.send_signal(signal.SIGINT)
     out = process.stdout.read()
     assert process.wait(60) == 2
