@@ -26,27 +26,22 @@ static const char *promise(const struct config_tool *tool, bool lowered)
         capability = tool->query ? CAPABILITY_QUERY : CAPABILITY_NONE;
     switch (capability) {
     case CAPABILITY_NONE:
-        return "at most one execution an operation; an outcome that is not known stays unknown "
-               "until "
-               "a person decides";
+        return "at most one execution per operation; an operator resolves an unknown outcome";
     case CAPABILITY_IDEMPOTENCY_KEY:
-        return tool->query ? "one effect in the end: the remote is asked first, then the same key "
-                             "is repeated "
-                             "inside its retention"
-                           : "one effect in the end: the same key is repeated inside its "
-                             "retention; what is "
-                             "still in doubt after it stays unknown until a person decides";
+        return tool->query ? "one effect per operation: after a status query, the same key is repeated within "
+                             "retention_ms"
+                           : "one effect per operation: the same key is repeated within retention_ms; after "
+                             "that, an operator resolves an unknown outcome";
     case CAPABILITY_DETERMINISTIC_ID:
-        return "one resource of its name: it is looked up, and compared by tag, owner and "
-               "specification before it counts as ours";
+        return "one resource per name: an existing one must match by tag, owner and specification";
     case CAPABILITY_SAFE_TO_REPEAT:
         return "a result or a failure without an operator: the call may run up to max_attempts times";
     case CAPABILITY_QUERY:
         return tool->absent_is_final_after_ms > 0
-                   ? "one effect in the end: the remote is asked, and its word that there is none "
-                     "counts from the declared time on"
-                   : "the remote is asked; its word that there is none is never a fact "
-                     "(absent_is_final_after_ms is 0), and such an operation stays unknown";
+                   ? "one effect per operation: \"not found\" from a status query is final after "
+                     "absent_is_final_after_ms"
+                   : "status queries only: \"not found\" leaves the operation unknown, because "
+                     "absent_is_final_after_ms is 0";
     }
     return "";
 }
@@ -67,7 +62,7 @@ static void on_answer(void *opaque, const struct http_answer *answer)
 // An operation that cannot exist: the remote must say so in the way that is declared.
 static void probe_query(const struct config_tool *tool, struct arena *arena, struct probe *p)
 {
-    p->what = "a question about an operation that never was";
+    p->what = "status query for a nonexistent operation";
     if (strstr(tool->query_url, "{remote_id}") != NULL)
         return; // it has none
     char nobody[UUID_TEXT_SIZE];
@@ -111,7 +106,7 @@ static bool probe_mcp(const struct config *cfg, const struct config_tool *tool, 
 static void probe_reach(const struct config_tool *tool, struct arena *arena, struct probe *p)
 {
     if (tool->url[0] != '\0') {
-        p->what = "its address (OPTIONS: asks for nothing)";
+        p->what = "its URL (OPTIONS request)";
         tool_check_http(tool, "OPTIONS", tool->url, on_answer, p);
         return;
     }
@@ -127,7 +122,7 @@ static void probe_reach(const struct config_tool *tool, struct arena *arena, str
     p->good =
         child_spawn(argv, &child) && child_reap(&child, 5 * CLOCK_SECOND, &status) && status == 0;
     child_end(&child, 0);
-    text_addf(&p->said, "%.*s %s", (int)n, tool->command, p->good ? "is there" : "is not there");
+    text_addf(&p->said, "%.*s %s", (int)n, tool->command, p->good ? "found" : "not found");
 }
 
 // ---- the answer ----
@@ -197,7 +192,7 @@ int command_tool_check(struct invocation *inv)
     } else {
         printf("%s promises: %s\n", name, promise(tool, lowered));
         if (tool->escalate_after_ms > 0)
-            printf("  a doubt older than %lld ms is a person's business\n",
+            printf("  an unknown outcome is escalated after %lld ms\n",
                    (long long)tool->escalate_after_ms);
         if (tool->max_in_flight_total > 0 || tool->rate_per_s > 0)
             printf("  over all pods: %lld in flight, %lld/s (0: no limit)\n",
