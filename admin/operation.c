@@ -1,8 +1,10 @@
 // Operations with an unknown outcome, and operator decisions about them.
-#include "admin/admin_int.h"
+#include "admin/query_int.h"
 #include "fence/calls/ledger.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/intent.h"
 #include "schemas/messages/undo.h"
+#include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
 #include "schemas/protect/tool_key.h"
 
@@ -31,7 +33,7 @@ static const struct json_value *load_story(struct admin *a, struct span operatio
         return NULL;
     }
     if (!json_parse(text, &limits, a->arena, &story, &problem)) {
-        admin_fail(a, OUTCOME_INVALID, "use --json", "the story cannot be read: %.*s",
+        admin_fail(a, OUTCOME_INVALID, "use --json", "cannot parse the operation: %.*s",
                    SPAN_ARG(problem.detail));
         return NULL;
     }
@@ -62,6 +64,36 @@ static const struct json_value *sent_story(const struct json_value *story, struc
     return span_is_null(from) ? story : load_story(a, from, true, &text);
 }
 
+// The request is read apart from the story, which older programs would print without masking it.
+static struct json_node *visible_request(struct admin *a, struct json_builder *b,
+                                         const struct json_value *story)
+{
+    struct span id = value_text(story, "operation_id"), tool = value_text(story, "tool_name");
+    if (story == NULL || span_eq_text(tool, INTENT_CHILD_TOOL)) // a child's run shows its input
+        return json_new_null(b);
+    struct admin_reply found =
+        admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "operation", id));
+    const struct json_value *body = json_get(found.value, "body");
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct span plain, why;
+    struct json_error problem;
+    if (found.error != NULL)
+        why = span_of(found.error);
+    else if (json_kind(body) == JSON_NULL)
+        return json_new_null(b);
+    else if (!span_is_null(value_text(story, "compensates")) && mask_is_on(a->cfg, NULL))
+        why = SPAN_LIT("a compensation may copy masked values to other fields");
+    else if (seal_open(seal, json_write(body, a->arena),
+                       seal_operation_place(id, "request", a->arena), a->arena, &plain,
+                       &why) == SEAL_OPENED) {
+        if (json_parse(plain, NULL, a->arena, &body, &problem))
+            return json_new_copy(
+                b, mask_tool_value(a->cfg, config_tool(a->cfg, tool.p), body, a->arena));
+        why = problem.detail;
+    }
+    return json_new_text(b, span_of(arena_printf(a->arena, "not shown: %.*s", SPAN_ARG(why))));
+}
+
 struct admin_reply admin_op_show(struct admin *a, struct span operation)
 {
     struct admin_reply reply = {.outcome = OUTCOME_OK};
@@ -70,6 +102,11 @@ struct admin_reply admin_op_show(struct admin *a, struct span operation)
         return a->failure;
     const struct json_value *sent = sent_story(reply.value, a);
     reply.note = sent == NULL ? SPAN_NULL : told_key(sent, a);
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *shown = json_new_copy(b, reply.value);
+    json_set(b, shown, SPAN_LIT("request"), visible_request(a, b, sent));
+    reply.value = json_seal(b, shown);
+    reply.json = json_write(reply.value, a->arena);
     return reply;
 }
 
@@ -199,8 +236,8 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
     bool hashed = !span_eq(key, json_text(json_get(sent, "external_key")));
     if (span_is_null(key)) {
         admin_fail(a, OUTCOME_INVALID,
-                   "declare it as the pods do, or say it yourself with --request",
-                   "the key_secret of the tool is not the one of its keys");
+                   "declare it as the pods do, or pass the body with --request",
+                   "the tool's key_secret is missing or has changed");
         return false;
     }
     struct undo_source source = {
@@ -218,7 +255,7 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
     struct span why = SPAN_NULL;
     if (!uuid_parse(json_text(json_get(story, "run_id")), &source.run_id) ||
         !undo_request(template, &source, a->arena, ret, &why)) {
-        admin_fail(a, OUTCOME_INVALID, "say it yourself with --request",
+        admin_fail(a, OUTCOME_INVALID, "pass the body with --request",
                    "the declared request cannot be made: %.*s", (int)why.n, why.n > 0 ? why.p : "");
         return false;
     }

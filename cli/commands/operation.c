@@ -54,6 +54,7 @@ static void print_story(const struct admin_reply *r)
         {"escalated_at", "escalated"},
         {"when_cancelled", "when cancelled"},
         {"remote_id", "remote id"},
+        {"request", "request"},
         {"request_digest", "request digest"},
         {"compensates", "compensates"},
         {"undo", "undo method"},

@@ -68,7 +68,8 @@ static void add_block(struct text *t, struct span label, struct span lines)
 }
 
 // Multi-line fields, such as a traceback, are printed as blocks below the rest.
-static void add_failure(struct text *t, const struct json_value *failure, struct arena *arena)
+static void add_failure(struct text *t, const char *label, const struct json_value *failure,
+                        struct arena *arena)
 {
     struct text blocks CLEANUP(text_free) = TEXT_EMPTY;
     struct json_builder *b = json_builder_new(arena);
@@ -80,7 +81,7 @@ static void add_failure(struct text *t, const struct json_value *failure, struct
         else
             json_put(b, rest, it.key, json_new_copy(b, it.value));
     }
-    add_json(t, "failure", blocks.n > 0 ? json_seal(b, rest) : failure, arena);
+    add_json(t, label, blocks.n > 0 ? json_seal(b, rest) : failure, arena);
     text_add_span(t, text_span(&blocks));
 }
 
@@ -238,7 +239,8 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
         text_addf(t, "  %-10s task %s\n", "parent", text_of(json_get(run, "parent"), "task_id").p);
     add_json(t, "labels", json_get(run, "labels"), arena);
     add_json(t, "output", json_get(run, "output"), arena);
-    add_failure(t, json_get(run, "failure"), arena);
+    add_failure(t, "failure", json_get(run, "failure"), arena);
+    add_failure(t, "last error", json_get(run, "last_failure"), arena);
     add_json(t, "checkpoint", json_get(run, "checkpoint"), arena);
     add_history(t, run, arena);
     add_operations(t, run, arena);

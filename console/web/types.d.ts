@@ -53,7 +53,7 @@ interface RunState {
 
 type RunSummary = RunState & TaskReference & { is_last: boolean; ended_at: string | null };
 
-interface Run extends RunState, Record<"input" | "output" | "failure" | "checkpoint", unknown> {
+interface Run extends RunState, Record<"input" | "output" | "failure" | "last_failure" | "checkpoint", unknown> {
   max_attempts: number;
   deadline: string | null;
   traceparent: string | null;
@@ -116,7 +116,7 @@ type UnknownOperation = OperationSummary & {
   first_sent_at: string | null;
   escalated_at: string | null;
 };
-type OperationDetail = Operation & UnknownOperation & { remote_key: string | null };
+type OperationDetail = Operation & UnknownOperation & { remote_key: string | null; request: unknown };
 
 interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at", string | null> {
   id: string;

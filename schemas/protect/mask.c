@@ -289,7 +289,7 @@ static struct json_node *story_run(const struct config *cfg, struct json_builder
             for (struct json_iter op = json_iter(it.value); json_next(&op);)
                 json_push(b, child, story_operation(cfg, b, op.value, arena));
         } else if (span_eq_text(it.key, "checkpoint") || span_eq_text(it.key, "output") ||
-                   span_eq_text(it.key, "failure")) {
+                   span_eq_text(it.key, "failure") || span_eq_text(it.key, "last_failure")) {
             child = json_new_copy(b, mask_run_value(cfg, handler, it.value, arena));
         } else {
             child = json_new_copy(b, it.value);

@@ -25,6 +25,7 @@ static const struct {
     {{"payload", 7}, OF_SIGNAL, ""},         {{"record", 6}, OF_REQUEST, ""},
     {{"body", 4}, OF_EVIDENCE, "evidence"},  {{"completion", 10}, OF_EVIDENCE, "evidence"},
     {{"seen", 4}, OF_EVIDENCE, "evidence"},  {{"entries", 7}, OF_RUN, "journal"},
+    {{"last_failure", 12}, OF_RUN, "output"},
 };
 
 /* Members of a document that hold what users or remotes wrote, and are never sealed. */

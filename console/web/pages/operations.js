@@ -147,6 +147,7 @@ export async function operationPage(route) {
         "Idempotency key": operation.remote_key !== operation.operation_id && code(operation.remote_key),
       }),
       status === "unknown" && unknownNotice(operation),
+      operation.request !== null && payload("Request", json(operation.request)),
       (status === "succeeded" || status === "failed_final") && payload("Result", json(operation.result)),
       card(
         "Evidence",

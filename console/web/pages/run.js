@@ -134,7 +134,10 @@ export async function runPage(route) {
     run.status === "succeeded"
       ? payload("Output", json(run.output))
       : hasCheckpoint && payload("Checkpoint", json(run.checkpoint));
-  const failure = run.status === "failed" && payload("Failure", failureView(run.failure));
+  const failure =
+    run.status === "failed"
+      ? payload("Failure", failureView(run.failure))
+      : Boolean(run.last_failure) && payload("Last failed attempt", failureView(run.last_failure));
   return {
     title: task.task_id,
     badge: runBadge(run),

@@ -3,6 +3,7 @@
 -- A cheap read for polling: {now, run, request}, each null if not found.
 --   run       by "run", or else the latest of "tenant" and "task"
 --   request   by "tenant" and "key", or else the task's latest submission after "since" whose source begins with "source"
+-- With "operation", the document is {body}: that operation's stored request, or null unless the login is an operator.
 -- run.superseded: an invalid submission came after the run's last change.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb)
@@ -20,6 +21,13 @@ DECLARE
     q        @schema@.requests;
 BEGIN
     PERFORM @schema@.read_committed('admin_lookup');
+    IF p_query ? 'operation' THEN
+        RETURN QUERY
+        SELECT jsonb_build_object('body', (SELECT o.request_body FROM @schema@.tool_operations o
+                                            WHERE o.operation_id = p_query ->> 'operation'
+                                              AND pg_has_role(session_user, '@role@operator', 'USAGE')));
+        RETURN;
+    END IF;
     v_run := coalesce((SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.as_uuid(p_query ->> 'run')),
                       (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = p_query ->> 'task'));
     IF p_query ? 'key' THEN

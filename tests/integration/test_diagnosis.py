@@ -1,0 +1,47 @@
+"""The payloads that show and op show print while a run is stuck: encrypted at rest, masked, and by role."""
+
+import contextlib
+import json
+
+import pytest
+from test_sealed import Sealed
+
+OPTIONS = """
+[privacy]
+mask = /pin, /stdout
+[relay]
+enabled = false
+[handler.broken]
+kind = command
+command = echo CANARY-MASKED; echo CANARY-REASON >&2; exit 1
+retry_ms = 600000
+retry_max_ms = 600000
+"""
+
+
+@pytest.fixture(scope="module")
+def site(build, postgres, kafka, tmp_path_factory):
+    with contextlib.closing(Sealed(build, postgres, kafka, tmp_path_factory.mktemp("diagnosis"))) as made:
+        made.key("k")
+        postgres.psql("CREATE ROLE diagnosis_viewer LOGIN IN ROLE holdfast_viewer")
+        made.viewer = made.config("viewer", ["k"], "k", postgres.url(made.name, "diagnosis_viewer"), OPTIONS)
+        made.operator = made.config("operator", ["k"], "k", made.boss_dsn, OPTIONS)
+        made.worker = made.config("worker", ["k"], "k", more=OPTIONS)
+        made.full_pod(made.worker)
+        yield made
+
+
+def test_only_an_operator_sees_the_request(site):
+    site.submit("pay", "plan", steps=[{"id": "a", "tool": "doubt", "request": {"cents": 5, "pin": "1234"}}])
+    operation = f"default/{site.await_run('pay', 'running', 120)}/a/1"
+    site.await_status(operation, "unknown", 120)
+
+    def request(config):
+        return json.loads(site.command(config, "op", "show", operation, "--json"))["request"]
+
+    assert request(site.operator) == {"cents": 5, "pin": "[masked]"}
+    assert "\n  request                {" in site.command(site.operator, "op", "show", operation)
+    assert request(site.viewer) is None and request(site.worker) is None
+    assert request(site.config("keyless", [], "", site.boss_dsn)).startswith("not shown: ")
+    site.db.sql("UPDATE @schema@.tool_operations SET compensates = operation_id")
+    assert request(site.operator).startswith("not shown: a compensation")
