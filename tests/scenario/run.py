@@ -31,6 +31,7 @@ from world import SceneFailed, World, always   # noqa: E402
 
 LINES_SHOWN = 400
 DEFAULT_LIMIT = 60.0   # of a scene, in seconds, unless its first line says another
+SLOW_MACHINE = 3       # multiplies that limit, which only catches hangs; the limit of each wait is kept
 CHECKER = grammar.Checker(verbs.VERBS)
 
 
@@ -144,7 +145,7 @@ def read(text, name):
     limit = DEFAULT_LIMIT
     if statements and statements[0].words[0] == "limit":
         limit = language.seconds(statements.pop(0).words[1].text)
-    return limit, statements
+    return limit * SLOW_MACHINE, statements
 
 
 def play(shared, path, limit, statements, directory, arguments):
