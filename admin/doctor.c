@@ -196,7 +196,7 @@ static void check_schema(struct doctor *d)
                                       .role_prefix = d->cfg->postgres.role_prefix,
                                       .mode = session_failover_word(d->cfg),
                                       .claims_wait_for_relay = session_claims_wait(d->cfg),
-                                      .shards = d->shards > 0 ? d->shards : 8};
+                                      .shards = d->shards};
     struct text report CLEANUP(text_free) = TEXT_EMPTY;
     enum outcome outcome = migrate_check(&options, &report);
     size_t n = report.n > 0 && report.p[report.n - 1] == '\n' ? report.n - 1 : report.n;
@@ -394,7 +394,7 @@ static void check_topics(struct doctor *d, struct broker *broker)
     struct broker_topic_state states[BROKER_TOPIC_ROLES];
     struct broker_error error;
     broker_topics_of(d->cfg->topics.prefix, (int32_t)d->cfg->topics.partitions,
-                     d->shards > 0 ? d->shards : 8, topics);
+                     d->shards > 0 ? d->shards : 1, topics);
     if (broker_topics_check(broker, topics, COUNT_OF(topics), ADMIN_MS, states, &error) !=
         BROKER_OK) {
         found(d, VERDICT_FAIL, "kafka.topics", "grant DESCRIBE and DESCRIBE_CONFIGS", "%s",

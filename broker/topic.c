@@ -272,9 +272,6 @@ static void judge(const struct broker_topic *topic, struct broker_topic_state *s
                            ? "; adding some would break the order per key: make the topic anew, "
                              "or configure the number it has"
                            : ": run `holdfast topics apply`");
-    else if (state->partitions > topic->partitions && topic->compact_only)
-        (void)snprintf(detail, size, "has %d partitions instead of one for each of the %d shards",
-                       (int)state->partitions, (int)topic->partitions);
     else if (topic->compact_only && (!policy->compact || policy->remove))
         (void)snprintf(
             detail, size,

@@ -313,7 +313,7 @@ const struct command command_table[] = {
      "several hosts at once. Needs a login that can create roles and schemas.",
      OPTIONS({"print", 0, NULL, "print the SQL script for psql instead of running it"},
              {"check", 0, NULL, "change nothing; exit with 1 if the schema is out of date"},
-             {"shards", 0, "N", "relay shards; fixed by the first migration (default: 8)"}),
+             {"shards", 0, "N", "relay shards; fixed by the first migration (default: 1)"}),
      EXAMPLES_AND_JSON(
          {"holdfast migrate -c holdfast.conf --set postgres.dsn=postgresql://admin@db/app",
           "install or upgrade, with an administrator's login"},

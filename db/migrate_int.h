@@ -5,7 +5,7 @@
 #include "db/embedded_sql.h"
 #include "db/migrate.h"
 
-enum { MIGRATE_SHARDS = 8 };
+enum { MIGRATE_SHARDS = 1 };
 
 int migrate_file_version(const struct embedded_sql *file);
 bool migrate_names_are_plain(const struct migrate_options *o, struct text *report);

@@ -24,7 +24,7 @@
 enum {
     MAX_PODS = 64,
     MAX_SETS = 300,
-    SHARDS = 8,
+    SHARDS = 8, // relay partitions: enough for a database that 0.1.0 created
     ADMIN_MS = 30000,
     READY_US = 90 * 1000 * 1000,
     PROGRESS_US = 10 * 1000 * 1000,
@@ -172,8 +172,7 @@ static bool migrate(struct up *up)
                                       .role_prefix = up->cfg->postgres.role_prefix,
                                       .mode = session_failover_word(up->cfg),
                                       .claims_wait_for_relay =
-                                          up->mock == NULL && session_claims_wait(up->cfg),
-                                      .shards = SHARDS};
+                                          up->mock == NULL && session_claims_wait(up->cfg)};
     struct text lines CLEANUP(text_free) = TEXT_EMPTY;
     enum outcome outcome = migrate_run(&options, &lines);
     if (outcome == OUTCOME_OK)

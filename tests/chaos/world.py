@@ -238,7 +238,7 @@ class World:
         self.remote = Remote(preexec_fn=before_others)
         await self.network.start({"pg": self.stack.pg.port, "kafka": self.kafka_behind, "http": self.remote.port})
         config = self.config(False)
-        for command in (("migrate",), ("topics", "apply")):
+        for command in (("migrate", "--shards", "8"), ("topics", "apply")):
             done = await self.in_thread(lambda command=command: subprocess.run(
                 [self.binary, *command, "--config", config, "--set", f"postgres.dsn={self.stack.pg.dsn}"],
                 capture_output=True, text=True, timeout=120, check=False))

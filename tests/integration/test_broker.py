@@ -581,7 +581,7 @@ def test_topics_are_made_checked_and_judged(probe, prefix, kafka):
         ConfigEntry("message.timestamp.type", "CreateTime", incremental_operation=AlterConfigOpType.SET)])
     admin.incremental_alter_configs([times])[times].result(30)
     assert "LogAppendTime" in found("results")
-    assert "shards" in p.ok("topics", "check", prefix, 4, 4)["topics"]["relay"]["detail"]
+    assert p.ok("topics", "check", prefix, 4, 4)["topics"]["relay"]["ok"]  # spare partitions stay unused
 
 
 def test_kcat_reads_and_writes_with_no_tool_of_ours(probe, topic, kafka):
