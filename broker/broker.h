@@ -182,6 +182,8 @@ void broker_consumer_close(struct broker_consumer *consumer);
 /* The next record, or NULL after timeout_ms. Must be called at least every max.poll.interval.ms,
  * also while paused. */
 struct broker_record *broker_poll(struct broker_consumer *consumer, int timeout_ms);
+/* Makes the current or the next broker_poll return early. Thread: any, until the close begins. */
+void broker_consumer_wake(struct broker_consumer *consumer);
 /* Waits for one, then takes what is there, up to max. */
 size_t broker_poll_many(struct broker_consumer *consumer, struct broker_record **ret, size_t max,
                         int timeout_ms);

@@ -32,6 +32,7 @@ struct broker_consumer {
     struct lock commit_lock;        /* keeps revocations out between verifying and committing */
     atomic_bool commit_under_way;   /* at most one asynchronous commit at a time */
     atomic_bool sent_join, sent_sync;
+    atomic_bool woken;
     bool assigned;                /* the group has given it partitions, or none, at least once */
     bool closing;                 /* nothing that the group says changes anything any more */
     rd_kafka_queue_t *left_queue; /* of a close that was given up; stays with the client */
@@ -498,7 +499,8 @@ struct broker_record *broker_poll(struct broker_consumer *consumer, int timeout_
         int wait_ms = clock_poll_ms(wake);
         if (broker_offsets_dirty(consumer->offsets, NULL, NULL) == 0 || consumer->commit_under_way)
             wait_ms = clock_poll_ms(deadline);
-        rd_kafka_message_t *message = rd_kafka_consumer_poll(consumer->rk, wait_ms);
+        bool woken = atomic_exchange(&consumer->woken, false);
+        rd_kafka_message_t *message = rd_kafka_consumer_poll(consumer->rk, woken ? 0 : wait_ms);
         struct broker_record *record = NULL;
         if (message) {
             if (!message->err || message->err == RD_KAFKA_RESP_ERR__PARTITION_EOF)
@@ -507,9 +509,18 @@ struct broker_record *broker_poll(struct broker_consumer *consumer, int timeout_
                 report(consumer, message);
             rd_kafka_message_destroy(message);
         }
-        if (record || clock_mono_us() >= deadline)
+        if (record || woken || clock_mono_us() >= deadline)
             return record;
     }
+}
+
+void broker_consumer_wake(struct broker_consumer *consumer)
+{
+    rd_kafka_queue_t *queue = rd_kafka_queue_get_consumer(consumer->rk);
+
+    atomic_store(&consumer->woken, true);
+    rd_kafka_queue_yield(queue);
+    rd_kafka_queue_destroy(queue);
 }
 
 size_t broker_poll_many(struct broker_consumer *consumer, struct broker_record **ret, size_t max,

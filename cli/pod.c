@@ -262,6 +262,11 @@ static void intents_committed(void *outbox)
     outbox_notify_intents(outbox);
 }
 
+static void run_due(void *pool, struct uuid run_id, int64_t epoch)
+{
+    pool_run_due(pool, run_id, epoch);
+}
+
 // What the ledger made of it, as HTTP says it: 2xx is known now, 4xx will not get better by saying
 // it again, 503 may be said again.
 static unsigned on_completion(void *opaque, struct span body, struct span by, struct text *ret_said)
@@ -309,6 +314,8 @@ static bool start_rooms(struct pod *pod)
     pod->outbox = outbox;
     pod->waiting = NULL;
     lock_drop(&pod->lock);
+    if (outbox != NULL && pod->cfg->pool.enabled)
+        outbox_on_run_due(outbox, run_due, pool);
     if (outbox != NULL)
         console_accept(pod->console, on_completion, outbox);
     return true;
@@ -327,6 +334,8 @@ static void stop_rooms(struct pod *pod)
     lock_drop(&pod->lock);
     ending_begin(pod->cfg->pool.grace_ms * CLOCK_MS);
     int64_t deadline = clock_deadline_us(pod->cfg->pool.grace_ms * CLOCK_MS);
+    if (outbox != NULL)
+        outbox_on_run_due(outbox, NULL, NULL);
     pool_stop(pool, pod->cfg->pool.grace_ms);
     int64_t left_ms = (deadline - clock_mono_us()) / CLOCK_MS;
     console_accept(pod->console, NULL, NULL);

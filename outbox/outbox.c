@@ -99,6 +99,7 @@ static void outbox_free(struct outbox *outbox)
     tools_close(outbox);
     broker_producer_close(outbox->producer);
     dead_sender_close(&outbox->letters);
+    lock_destroy(&outbox->wake_lock);
     free(outbox);
 }
 
@@ -119,6 +120,7 @@ enum outcome outbox_start(const struct config *config, struct broker *broker, bo
     outbox->config = config;
     outbox->broker = broker;
     outbox->workers = workers;
+    lock_init(&outbox->wake_lock);
     name_things(outbox);
     if (embedded_broker && config->relay.enabled && config->relay.mode == RELAY_EXACTLY_ONCE) {
         return refuse(outbox, ret_reason,

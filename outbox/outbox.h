@@ -23,6 +23,7 @@
 #include "base/outcome.h"
 #include "base/span.h"
 #include "base/text.h"
+#include "base/uuid.h"
 
 struct config;
 struct broker;
@@ -59,6 +60,12 @@ MUST_CHECK enum outcome outbox_start(const struct config *config, struct broker 
 // at once instead of at the next poll. Only saves latency. Thread: any.
 void outbox_notify_events(struct outbox *outbox);
 void outbox_notify_intents(struct outbox *outbox);
+
+// Reports runs that a tool's result made ready to `run_due` instead of Kafka; NULL switches back.
+// The callback runs on outbox threads and must not block. The previous one is not running when this
+// returns. `epoch` is that of the run's next lease. Thread: any.
+typedef void outbox_run_due(void *opaque, struct uuid run_id, int64_t epoch);
+void outbox_on_run_due(struct outbox *outbox, outbox_run_due *run_due, void *opaque);
 
 // A remote's later word about an operation (schemas/messages/completion.h), as it came by HTTP.
 // Answers what the ledger made of it (settled, evidence_only, contradiction, digest_mismatch,

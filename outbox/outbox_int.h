@@ -69,6 +69,11 @@ struct outbox {
     pthread_t completions_thread;
 
     struct relay *relay;
+
+    struct lock wake_lock;           // keeps the targets below alive during a wake-up
+    struct broker_consumer *intents; // the claim thread waits in it; NULL while closed
+    outbox_run_due *run_due;
+    void *run_due_opaque;
 };
 
 // The threads' bodies; the argument is the outbox.
@@ -89,7 +94,7 @@ void outbox_thread(pthread_t *ret_thread, const char *name, void *(*fn)(void *),
 // Whether the failover gate refused a claim or a read, or let one pass; logged when that changes.
 void outbox_note_gate(struct outbox *outbox, bool closed);
 
-// "this run is due": best effort, the sweep is behind it.
+// "this run is due", to this pod's pool or else to Kafka: best effort, the sweep is behind it.
 struct uuid;
 struct arena;
 void outbox_send_wakeup(struct outbox *outbox, struct uuid run_id, int64_t epoch,

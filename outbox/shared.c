@@ -11,9 +11,29 @@ void outbox_thread(pthread_t *ret_thread, const char *name, void *(*fn)(void *),
     CHECK(thread_start(ret_thread, name, fn, argument));
 }
 
+void outbox_on_run_due(struct outbox *outbox, outbox_run_due *run_due, void *opaque)
+{
+    LOCK_SCOPE(&outbox->wake_lock);
+    outbox->run_due = run_due;
+    outbox->run_due_opaque = opaque;
+}
+
+static bool wake_locally(struct outbox *outbox, struct uuid run_id, int64_t epoch)
+{
+    LOCK_SCOPE(&outbox->wake_lock);
+    if (outbox->run_due == NULL) {
+        return false;
+    }
+    outbox->run_due(outbox->run_due_opaque, run_id, epoch);
+    return true;
+}
+
 void outbox_send_wakeup(struct outbox *outbox, struct uuid run_id, int64_t epoch,
                         struct arena *arena)
 {
+    if (wake_locally(outbox, run_id, epoch)) {
+        return;
+    }
     const struct wakeup wakeup = {.run_id = run_id, .epoch = epoch};
     char key[UUID_TEXT_SIZE];
     const struct broker_message message = {
@@ -35,5 +55,11 @@ void outbox_note_gate(struct outbox *outbox, bool closed)
 
 void outbox_notify_intents(struct outbox *outbox)
 {
-    atomic_store(&outbox->look_for_intents, true);
+    if (atomic_exchange(&outbox->look_for_intents, true)) {
+        return;
+    }
+    LOCK_SCOPE(&outbox->wake_lock);
+    if (outbox->intents != NULL) {
+        broker_consumer_wake(outbox->intents);
+    }
 }

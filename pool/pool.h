@@ -20,6 +20,7 @@
 #include "base/check.h"
 #include "base/outcome.h"
 #include "base/text.h"
+#include "base/uuid.h"
 #include "broker/broker.h"
 #include "config/config.h"
 
@@ -50,6 +51,10 @@ void pool_stop(struct pool *p, int64_t grace_ms);
 /* True when records flow: database lanes connected and partitions not paused for a fault. Otherwise
  * `why` (may be NULL) gets one line a reason. */
 bool pool_ready(struct pool *p, struct text *why);
+
+/* The run is ready for its lease `epoch`. This pod takes it if it can, and otherwise tells other
+ * pods through Kafka. Does not block. Thread: any, until pool_stop() is called. */
+void pool_run_due(struct pool *p, struct uuid run_id, int64_t epoch);
 
 struct pool_counts {
     int64_t running;  /* runs whose lease this pod holds */

@@ -243,7 +243,8 @@ void *claim_thread(void *argument)
     CHECK(open_lane(&c)); // connects to nothing yet
     while (!atomic_load(&outbox->stop_claiming)) {
         arena_reset(c.arena);
-        int timeout_ms = c.more || c.full ? POLL_FULL_MS : POLL_MS;
+        // Kafka's acknowledgement of a claim is only seen when the producer is polled.
+        int timeout_ms = c.more || c.full || c.acks.first != NULL ? POLL_FULL_MS : POLL_MS;
         letters_again(outbox);
         claim_hints(&c, timeout_ms);
         look_if_due(&c);

@@ -21,6 +21,12 @@ struct hint {
     struct tool *tool;
 };
 
+static void set_wake_target(struct outbox *outbox, struct broker_consumer *consumer)
+{
+    LOCK_SCOPE(&outbox->wake_lock);
+    outbox->intents = consumer;
+}
+
 static void open_consumer(struct claimer *c)
 {
     struct outbox *outbox = c->outbox;
@@ -36,6 +42,7 @@ static void open_consumer(struct claimer *c)
         c->consumer_again_us = clock_deadline_us(CONSUMER_AGAIN_MS * CLOCK_MS);
         log_event(LOG_WARN, "dispatch.consumer_failed", LOG_TEXT("detail", error.text));
     }
+    set_wake_target(outbox, c->consumer);
 }
 
 static void dead_letter(struct claimer *c, struct broker_record **record, enum dead_reason reason,
@@ -169,8 +176,7 @@ static void wait_for_consumer(struct claimer *c, int timeout_ms)
 void claim_hints(struct claimer *c, int timeout_ms)
 {
     if (c->consumer != NULL && broker_consumer_failed(c->consumer)) {
-        broker_consumer_close(c->consumer);
-        c->consumer = NULL;
+        claim_hints_end(c);
         c->paused = false;
     }
     if (c->consumer == NULL) {
@@ -206,6 +212,7 @@ void claim_hints(struct claimer *c, int timeout_ms)
 
 void claim_hints_end(struct claimer *c)
 {
+    set_wake_target(c->outbox, NULL);
     broker_consumer_close(c->consumer);
     c->consumer = NULL;
 }
