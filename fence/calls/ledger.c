@@ -191,6 +191,26 @@ enum outcome ledger_events_name(struct fence *lane, struct span owner,
     return fence_call(lane, &events_read, &in, &group, arena, ret_rows, ret_n);
 }
 
+struct events_waiting_out {
+    bool waiting;
+};
+static const struct db_param events_waiting_params[] = {READ("shards", shard),
+                                                        READ("afters", after)};
+static const struct db_column events_waiting_columns[] = {
+    DB_COLUMN(struct events_waiting_out, waiting)};
+static const struct db_call events_waiting =
+    DB_CALL("events_waiting", events_waiting_params, events_waiting_columns, DB_READ);
+
+bool ledger_events_absent(struct fence *lane, const struct ledger_read *reads, size_t n,
+                          struct arena *arena)
+{
+    const struct db_group group = {.items = reads, .n = n};
+    struct events_waiting_out *rows = NULL;
+    size_t rows_n = 0;
+    return fence_call(lane, &events_waiting, NULL, &group, arena, &rows, &rows_n) == OUTCOME_OK &&
+           rows_n == 1 && !rows->waiting;
+}
+
 enum { DELETE_SHARDS, DELETE_ROWS, DELETE_GROUPS };
 struct events_delete_in {
     struct span owner;
@@ -344,6 +364,7 @@ const struct db_call *const ledger_calls[] = {
     &record_calls[LEDGER_NOT_SENT],
     &record_calls[LEDGER_UNKNOWN],
     &events_read,
+    &events_waiting,
     &events_delete,
     &relay_position,
     &relay_checked,

@@ -215,6 +215,11 @@ struct ledger_read {
     int32_t limit;
 };
 
+// True if these reads would find no event; false also on an error. Much cheaper than a read, but
+// checks neither the gate nor the leases.
+bool ledger_events_absent(struct fence *lane, const struct ledger_read *reads, size_t n,
+                          struct arena *arena);
+
 struct ledger_event {
     int32_t item;         // which of the reads, from 1
     enum outcome outcome; // ok; or a single row of that read: gate_closed, not_holder

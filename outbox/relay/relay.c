@@ -13,9 +13,9 @@
 enum {
     CONNECT_MS = 1000,
     CHECK_AGAIN_MS = 2000,
-    IDLE_FIRST_US = 5000,   // the first wait of an idle lane; doubles up to relay.interval_ms
-    LINGER_LEAST_US = 5000, // between two rounds that publish: more events, fewer transactions
-    LINGER_MOST_US = 50 * 1000,
+    IDLE_FIRST_US = 5000, // the first wait of an idle lane; doubles up to relay.interval_ms
+    LINGER_PER_EVENT_US = 400,
+    LINGER_MOST_US = 100 * 1000,
     SILENCE_US = 2 * 1000 * 1000,
     SILENT_FACTOR = 8,
     FIRST_LIMIT = 16, // events may be large; it doubles while they are not
@@ -233,17 +233,15 @@ static bool turn(struct relay_lane *lane, struct shard *s)
     return after_turn(lane, s, before, take_turn(lane, s));
 }
 
-// A lane that has just published lets events gather for as long as that took, unless it knows that
-// more are waiting: what a transaction costs is then shared by more of them. An idle one publishes
-// at once.
+// A transaction costs far more than an event, so a busy lane lets events gather, unless a full
+// batch is waiting. The pause grows with the last batch: a light load is published almost at once.
 static void linger(struct relay_lane *lane)
 {
-    int64_t gather_us = lane->took_us < LINGER_LEAST_US  ? LINGER_LEAST_US
-                        : lane->took_us > LINGER_MOST_US ? LINGER_MOST_US
-                                                         : lane->took_us;
+    int64_t gather_us = (int64_t)lane->read_n * LINGER_PER_EVENT_US;
+    gather_us = gather_us < LINGER_MOST_US ? gather_us : LINGER_MOST_US;
     int64_t deadline = lane->worked_us + (lane->behind ? 0 : gather_us);
     LOCK_SCOPE(&lane->lock);
-    while (!atomic_load(&lane->relay->stop) &&
+    while (!atomic_load(&lane->relay->stop) && clock_mono_us() < deadline &&
            condition_wait_until(&lane->told, &lane->lock, deadline)) {
     }
 }
@@ -254,9 +252,7 @@ static bool publish_together(struct relay_lane *lane, struct relay_batch *batche
     linger(lane);
     arena_reset(lane->arena);
     lane_alive(lane);
-    int64_t began_us = clock_mono_us();
     lane_publish(lane, batches, n);
-    lane->took_us = clock_mono_us() - began_us;
     for (size_t i = 0; i < n; i++) {
         struct relay_batch *b = &batches[i];
         worked = after_turn(lane, b->shard, SHARD_RUNNING, b->turn) || worked;
@@ -285,7 +281,8 @@ static void wait_for_work(struct relay_lane *lane)
     LOCK_SCOPE(&lane->lock);
     while (!atomic_load(&lane->look) && condition_wait_until(&lane->told, &lane->lock, deadline)) {
     }
-    if (atomic_exchange(&lane->look, false)) {
+    lane->notified = atomic_exchange(&lane->look, false);
+    if (lane->notified) {
         lane->idle_us = IDLE_FIRST_US;
         log_event(LOG_DEBUG, "relay.told", LOG_INT("lane", lane->index));
     }
@@ -374,7 +371,8 @@ static void *lane_thread(void *argument)
         arena_reset(lane->arena);
         wait_before_retry(lane);
     }
-    while (!atomic_load(&lane->relay->stop)) {
+    // With fewer shards than lanes, a spare lane ends here and frees its connection.
+    while (lane->shards_n > 0 && !atomic_load(&lane->relay->stop)) {
         round_of(lane);
     }
     for (size_t i = 0; i < lane->shards_n; i++) {

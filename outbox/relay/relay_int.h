@@ -73,6 +73,8 @@ struct shard {
     int64_t published_us;                           // when Kafka answered that it is committed
     bool published_ended;                           // and it has ended, wherever it wrote
 
+    int64_t probe_until_us; // its last read was empty: until then a probe may replace the next
+
     int32_t limit; // rows a read; grows while batches stay small in bytes
     struct relay_mark mark;
     int64_t *omitted; // sequences whose body the broker refused
@@ -96,7 +98,8 @@ struct relay_lane {
     struct condition told; // notify or stop
     atomic_bool look;      // set under the lock
     int64_t worked_us;     // when something was published last
-    int64_t took_us;       // how long that took
+    size_t read_n;         // rows of the last read
+    bool notified;         // this pod has written events since the last round
     bool behind;           // the last read did not get all that waits
     enum outcome read;     // how it ended, as logged
     int64_t failing_us;    // since when Kafka takes nothing of any shard; 0: it does

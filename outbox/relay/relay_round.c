@@ -18,6 +18,7 @@ enum {
     DELETE_AGAIN_MS = 100,
     LOCKED_MS = 100,
     TYPES_COUNTED = 16,
+    PROBE_MS = 1000, // only a full read notices a closed gate or a lost lease
 };
 
 // ---- reading ----
@@ -85,6 +86,7 @@ static enum turn judge_rows(struct relay_lane *lane, struct relay_batch *b)
     if (b->n == 0) {
         outbox_note_gate(lane->relay->outbox, false);
         shard_works(lane, s);
+        s->probe_until_us = clock_deadline_us(PROBE_MS * CLOCK_MS);
         return TURN_IDLE;
     }
     if (b->rows[0].outcome != OUTCOME_OK) {
@@ -121,6 +123,22 @@ static bool share_out(struct relay_batch *batches, size_t n, const struct ledger
     return true;
 }
 
+// True if a cheap probe shows that idle shards are still empty.
+static bool still_idle(struct relay_lane *lane, const struct relay_batch *batches,
+                       const struct ledger_read *reads, size_t n)
+{
+    int64_t now = clock_mono_us();
+    for (size_t i = 0; i < n; i++) {
+        if (now >= batches[i].shard->probe_until_us) {
+            return false;
+        }
+    }
+    // After a reconnect, new work may be waiting for the relay to notice a server restart.
+    uint64_t generation = fence_generation(lane->lane);
+    return !lane->notified && ledger_events_absent(lane->lane, reads, n, lane->arena) &&
+           generation == fence_generation(lane->lane);
+}
+
 static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size_t n)
 {
     struct ledger_read *reads = arena_array(lane->arena, n, sizeof *reads);
@@ -132,6 +150,12 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
                                         .epoch = s->epoch,
                                         .after = relay_mark_after(&s->mark, now),
                                         .limit = s->limit < limit ? s->limit : limit};
+    }
+    if (still_idle(lane, batches, reads, n)) {
+        for (size_t i = 0; i < n; i++) {
+            batches[i].turn = TURN_IDLE;
+        }
+        return;
     }
     struct ledger_event *rows = NULL;
     size_t rows_n = 0;
@@ -146,8 +170,10 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
                   LOG_TEXT("detail", fence_error(lane->lane)));
     }
     lane->read = outcome;
+    lane->read_n = rows_n;
     lane->behind = false;
     for (size_t i = 0; i < n; i++) {
+        batches[i].shard->probe_until_us = 0;
         lane->behind |= batches[i].n == (size_t)reads[i].limit;
         if (outcome == OUTCOME_OK) {
             batches[i].turn = judge_rows(lane, &batches[i]);

@@ -77,7 +77,7 @@ ELSEWHERE = {
     "service_release": "ledger/services.sql", "service_renew": "ledger/services.sql", "stats": "reads", "backlog": "reads",
     "handler_backlog": "reads",
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
-    "relay_checked": "ledger/relay.sql: no run's rows", "relay_share": "ledger/relay.sql: no run's rows",
+    "events_waiting": "reads", "relay_checked": "ledger/relay.sql: no run's rows", "relay_share": "ledger/relay.sql: no run's rows",
     "tool_pause": "no run's rows", "tool_hold": "no run's rows", "tool_pauses": "reads",
     "presence_join": "no run's rows", "presence_leave": "no run's rows", "presence_check": "runs/test_presence.py",
     "relay_doubt": "ledger/relay.sql: no run's rows", "letters_sent": "runs/test_requests.py: no run's rows",
