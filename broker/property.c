@@ -58,7 +58,8 @@ static const struct broker_setting common_preferences[] = {
     {NULL, NULL},
 };
 static const struct broker_setting consumer_preferences[] = {
-    {"queued.min.messages", "1000"},         /* the default prefetches 100,000 messages … */
+    /* librdkafka stops fetching for up to a second at either limit, so they bound throughput. */
+    {"queued.min.messages", "10000"},        /* the default prefetches 100,000 messages … */
     {"queued.max.messages.kbytes", "16384"}, /* … or 64 MiB */
     {"session.timeout.ms",
      "10000"}, /* how long a killed pod's partitions stand still; default 45 s */

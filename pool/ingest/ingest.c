@@ -21,6 +21,8 @@ enum {
     POLL_MANY = 256,
     SLOW_MANY = 10,
     SLOW_MS = 100,
+    ROOM_WAIT_MS = 500,
+    ROOM_STEP_MS = 10,
 };
 
 /* What ingest takes. Slow is for a full backlog: the controls that would empty it still come
@@ -168,6 +170,16 @@ static bool has_much_room(struct pool *p)
            atomic_load(&p->record_bytes) * 2 <= (size_t)p->cfg->ingest.max_bytes;
 }
 
+/* A pause discards what the client has prefetched, so a queue that still drains is waited for. */
+static void await_room(const struct ingest *in)
+{
+    struct pool *p = in->pool;
+    int64_t deadline_us = clock_deadline_us(ROOM_WAIT_MS * CLOCK_MS);
+    while (in->intake == INTAKE_OPEN && queue_room(p->records) == 0 &&
+           !atomic_load(&p->stopping) && clock_mono_us() < deadline_us)
+        pool_sleep_until(p, pool_wakes(p), clock_deadline_us(ROOM_STEP_MS * CLOCK_MS));
+}
+
 static enum intake wanted(const struct ingest *in)
 {
     struct pool *p = in->pool;
@@ -294,6 +306,7 @@ void *ingest_run(void *pool)
     while (!atomic_load(&p->stopping) && open_consumer(&in)) {
         while (!atomic_load(&p->stopping) && !broker_consumer_failed(in.consumer)) {
             STOP_POINT("ingest.before_poll");
+            await_room(&in);
             set_intake(&in);
             poll(&in);
             look_around(&in);

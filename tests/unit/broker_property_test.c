@@ -171,7 +171,7 @@ static void the_narrow_scope_wins_and_secrets_are_masked(void **state)
     assert_string_equal(of_producer[5].value, "murmur2_random");
     assert_string_equal(of_consumer[0].value, "wide");
     assert_string_equal(of_consumer[1].value, "********");
-    assert_string_equal(of_consumer[2].value, "1000");
+    assert_string_equal(of_consumer[2].value, "10000");
     assert_string_equal(of_consumer[3].value, "false");
     assert_string_equal(of_consumer[4].value,
                         "smallest"); /* librdkafka's other word for earliest */
