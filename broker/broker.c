@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -83,6 +84,25 @@ static void on_log(const rd_kafka_t *rk, int level, const char *facility, const 
     client->broker->hooks.log(client->broker->hooks.opaque, level, facility, text);
 }
 
+/* The main thread of librdkafka 2.0 rounds its sleep down to milliseconds and spins for the rest.
+ * A millisecond of timer slack lets it sleep through that rest. */
+static rd_kafka_resp_err_t on_thread_start(rd_kafka_t *rk, rd_kafka_thread_type_t type,
+                                           const char *name, void *opaque)
+{
+    (void)rk, (void)name, (void)opaque;
+    /* Other threads are started by the main one, and would inherit its slack. */
+    unsigned long slack_ns = type == RD_KAFKA_THREAD_MAIN ? 1000000 : 50000;
+    (void)prctl(PR_SET_TIMERSLACK, slack_ns);
+    return RD_KAFKA_RESP_ERR_NO_ERROR;
+}
+
+static rd_kafka_resp_err_t on_new(rd_kafka_t *rk, const rd_kafka_conf_t *conf, void *opaque,
+                                  char *error, size_t error_size)
+{
+    (void)conf, (void)opaque, (void)error, (void)error_size;
+    return rd_kafka_interceptor_add_on_thread_start(rk, "timer-slack", on_thread_start, NULL);
+}
+
 enum broker_result broker_client_new(struct broker *broker, rd_kafka_type_t type,
                                      const struct broker_setting *fixed,
                                      void (*conf_hook)(rd_kafka_conf_t *conf),
@@ -105,6 +125,7 @@ enum broker_result broker_client_new(struct broker *broker, rd_kafka_type_t type
     rd_kafka_conf_set_opaque(conf, client);
     rd_kafka_conf_set_error_cb(conf, on_error);
     rd_kafka_conf_set_log_cb(conf, on_log);
+    CHECK(!rd_kafka_conf_interceptor_add_on_new(conf, "timer-slack", on_new, NULL));
     broker_address_map_use(broker, conf);
     if (conf_hook)
         conf_hook(conf);

@@ -17,6 +17,7 @@
 enum {
     POLL_MS = 50,
     POLL_PAUSED_MS = 100,
+    POLL_IDLE_MS = 200, /* a record ends the wait at once */
     CLUSTER_ID_SIZE = 128,
     POLL_MANY = 256,
     SLOW_MANY = 10,
@@ -257,6 +258,8 @@ static void poll(struct ingest *in)
 {
     size_t many = trickles(in) ? SLOW_MANY : POLL_MANY;
     int wait_ms = in->intake == INTAKE_SHUT ? POLL_PAUSED_MS : POLL_MS;
+    if (in->intake == INTAKE_OPEN && atomic_load(&in->pool->record_bytes) == 0)
+        wait_ms = POLL_IDLE_MS;
     /* polled also without room: the group must see that we live */
     struct broker_record *raw = broker_poll(in->consumer, wait_ms);
     for (size_t n = 1; raw != NULL; n++) {
@@ -358,7 +361,7 @@ void *wakeups_run(void *pool)
             continue;
         }
         while (!atomic_load(&p->stopping) && !broker_consumer_failed(consumer)) {
-            struct broker_record *record = broker_poll(consumer, POLL_PAUSED_MS);
+            struct broker_record *record = broker_poll(consumer, POLL_IDLE_MS);
             if (record != NULL)
                 hear(p, arena, record);
         }
