@@ -53,6 +53,7 @@ OPTION(pool, queue, INT, "4096", 1, 1000000, "", 0, "Capacity of each queue betw
 OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Maximum number of runs leased by this pod")
 OPTION(pool, grace_ms, INT, "10000", 0, 3600000, "ms", 0,
        "Time that steps have to finish after SIGTERM, before their runs are released")
+OPTION(pool, lease_on_submit, BOOL, "true", 0, 0, "", 0, "Start a new task in the transaction that stores it, if its handler has a free slot and no queue")
 OPTION(pool, batch, INT, "256", 1, 1000, "", 0, "Maximum number of runs in one commit, acquire or renew statement")
 
 OPTION(ingest, enabled, BOOL, "true", 0, 0, "", 0, "Consume the tasks topic on this pod")

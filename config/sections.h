@@ -52,6 +52,7 @@ struct config_pool {
     int64_t workers;
     int64_t queue;
     int64_t max_running;
+    bool lease_on_submit;
     int64_t grace_ms;
     int64_t batch;
 };

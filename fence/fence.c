@@ -381,12 +381,19 @@ static void observe_lock_wait(struct db_int us)
 enum outcome fence_submit(struct fence *f, const struct fence_submit_item *items, size_t n,
                           struct arena *arena, struct fence_submit_result **ret_results)
 {
+    return fence_submit_leased(f, &(struct fence_session){0}, items, n, arena, ret_results);
+}
+
+enum outcome fence_submit_leased(struct fence *f, const struct fence_session *s,
+                                 const struct fence_submit_item *items, size_t n,
+                                 struct arena *arena, struct fence_submit_result **ret_results)
+{
     struct fence_submit_item *sealed = sealed_submit(f->seal, items, n, arena);
     struct db_group group = {sealed, n};
     void *rows = NULL;
     enum outcome o = legacy_match_records(f, &sealed->of, sizeof(*sealed), n, arena);
     if (o == OUTCOME_OK)
-        o = call_items(f, &call_submit, NULL, &group, n, arena, &rows);
+        o = call_items(f, &call_submit, s, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
         *ret_results = rows;
     return o;

@@ -139,6 +139,7 @@ struct fence_submit_item {
     struct span concurrency_key;
     int32_t concurrency_limit; /* ignored without a key */
     struct span traceparent, tracestate, reason;
+    struct db_int32 attempt; /* fence_submit_leased(): 1 for a slot, 0 to prefetch, NULL to queue */
 };
 struct fence_submit_result {
     int32_t item;
@@ -148,6 +149,8 @@ struct fence_submit_result {
     bool due; /* the run may be acquired now, and would get `epoch` + 1 */
     int64_t epoch;
     struct json_span detail;
+    struct db_int32 attempt; /* not NULL: the caller holds the run's lease */
+    struct json_span input;  /* of a leased run, as stored */
 };
 /* At most one item per task and per request key. */
 MUST_CHECK enum outcome fence_submit(struct fence *f, const struct fence_submit_item *items,
@@ -256,6 +259,16 @@ struct fence_session {
     const struct uuid *except; /* fence_claim: runs that are left to others */
     size_t except_n;
 };
+/* As fence_submit(), and leases new runs to the session's owner for its ttl_ms (see submit.sql). */
+MUST_CHECK enum outcome fence_submit_leased(struct fence *f, const struct fence_session *s,
+                                            const struct fence_submit_item *items, size_t n,
+                                            struct arena *arena,
+                                            struct fence_submit_result **ret_results);
+/* The step context of a run that it leased. Borrows from the item and the result. */
+struct fence_acquired fence_first_context(const struct fence *f,
+                                          const struct fence_submit_item *item,
+                                          const struct fence_submit_result *result,
+                                          struct arena *arena);
 /* By name: ret_rows[i] answers run_ids[i]. */
 MUST_CHECK enum outcome fence_acquire(struct fence *f, const struct fence_session *s,
                                       const struct uuid *run_ids, size_t n, struct arena *arena,

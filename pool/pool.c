@@ -280,6 +280,7 @@ void pool_stop(struct pool *p, int64_t grace_ms)
     pool_wake_sleepers(p);
     queue_close(p->records);
     join(p->submit, &p->submit_runs);
+    let_finish(p, DRAIN_US); /* its last statement may have leased runs */
     /* These two leave their groups, which may take Kafka seconds. */
     join(p->wakeups, &p->wakeups_run);
     join(p->ingest, &p->ingest_runs);

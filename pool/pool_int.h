@@ -55,6 +55,7 @@ struct pool {
     atomic_bool backlog_full; /* more runs due than ingest.max_due */
     atomic_bool ingest_ready; /* assigned and reading */
     atomic_bool heart_away;
+    _Atomic size_t granted_leases; /* by capacity_grant(), and not yet revoked */
     atomic_bool followups_announced;
     atomic_bool heart_soon; /* somebody noticed that a lease has run out by the local clock */
     _Atomic int64_t clock_offset_us; /* the database's clock minus ours, as last looked at */
@@ -87,6 +88,14 @@ static inline bool pool_can_record(const struct pool *p)
     return !atomic_load(&p->heart_away) && commit_connected(p->commits[0]) &&
            commit_connected(p->commits[1]);
 }
+
+/* The number of further runs that the pod may lease. Thread: any. */
+size_t pool_free_leases(const struct pool *p);
+
+/* Starts a run that another call leased at monotonic time `first_asked_us`. Copies the row.
+ * Thread: any. */
+void acquire_adopt(struct pool *p, const struct fence_session *session, int64_t first_asked_us,
+                   const struct fence_acquired *row);
 
 /* Thread bodies. */
 void *ingest_run(void *pool);

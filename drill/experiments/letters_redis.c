@@ -187,7 +187,8 @@ static bool stopped(struct advice *a)
 
 void letter_n(struct drill *d, struct letter *l)
 {
-    static const char *const sets[] = {"redis.key_life=lease", "redis.timeout_ms=100", NULL};
+    static const char *const sets[] = {"redis.key_life=lease", "redis.timeout_ms=100",
+                                       "pool.lease_on_submit=false", NULL};
     struct advice a = {.l = l};
     if (d->redis == NULL)
         letter_misses(l, "redis.url");

@@ -27,13 +27,44 @@ static const struct db_param submit_params[] = {
     SUBMIT(dedup),
     SUBMIT(concurrency_key),
     SUBMIT(concurrency_limit),
+    DB_SCALAR(struct fence_session, owner),
+    DB_SCALAR(struct fence_session, ttl_ms),
+    SUBMIT(attempt),
 };
 #define SUBMITTED(member) DB_COLUMN(struct fence_submit_result, member)
 static const struct db_column submit_columns[] = {
-    SUBMITTED(item), SUBMITTED(outcome), SUBMITTED(first_outcome), SUBMITTED(run_id),
-    SUBMITTED(due),  SUBMITTED(epoch),   SUBMITTED(detail),
+    SUBMITTED(item),   SUBMITTED(outcome), SUBMITTED(first_outcome),
+    SUBMITTED(run_id), SUBMITTED(due),     SUBMITTED(epoch),
+    SUBMITTED(detail), SUBMITTED(attempt), SUBMITTED(input),
 };
 const struct db_call call_submit = DB_CALL("submit", submit_params, submit_columns, 0);
+
+struct fence_acquired fence_first_context(const struct fence *f,
+                                          const struct fence_submit_item *item,
+                                          const struct fence_submit_result *result,
+                                          struct arena *arena)
+{
+    struct fence_acquired row = {
+        .outcome = OUTCOME_ACQUIRED,
+        .run_id = result->run_id,
+        .epoch = result->epoch,
+        .revision = 1,
+        .tenant_id = item->of.tenant,
+        .task_id = item->of.task,
+        .handler = item->handler,
+        .attempt = result->attempt.v,
+        .started = true,
+        .checkpoint = {SPAN_LIT("{}")},
+        .input = result->input,
+        .deadline = item->deadline,
+        .first_run_id = result->run_id,
+        .prev_run_id = {.is_null = true},
+        .traceparent = item->traceparent,
+        .tracestate = item->tracestate,
+    };
+    sealed_open_acquired(fence_seal(f), &row, 1, arena);
+    return row;
+}
 
 #define CANCEL(member) DB_ITEM(0, struct fence_cancel_item, member)
 static const struct db_param cancel_params[] = {

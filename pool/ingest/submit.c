@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "pool/ingest/lease_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
@@ -28,6 +29,7 @@ struct submit {
     size_t held;  /* the first so many of them wait for what is set aside */
     size_t max;   /* of the others and what is set aside */
     struct aside aside;
+    struct batch_lease lease;   /* of the round */
     struct fence_limits limits; /* of a round, and so of a statement */
     enum outcome told;          /* why it waits, as logged; OK: it does not */
     bool given_up; /* the pod ends, and a record was left for another: no later one overtakes it */
@@ -204,7 +206,7 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         items[i] = submit_item(records[i]);
     int64_t start_us = clock_mono_us();
     STOP_POINT("submit.before_statement");
-    enum outcome o = fence_submit(s->fence, items, n, s->call, &rows);
+    enum outcome o = submit_and_start(s->pool, &s->lease, s->round, items, n, s->call, &rows);
     metric_observe(METRIC_SUBMIT_BATCH_SECONDS, NO_LABELS,
                    (double)(clock_mono_us() - start_us) / (double)CLOCK_SECOND);
     if (o != OUTCOME_OK)
@@ -400,6 +402,7 @@ static void submit_round(struct submit *s, size_t n)
         size_t v = verb_of(s->pending[i]);
         records[v][counts[v]++] = s->pending[i];
     }
+    s->lease = (struct batch_lease){0};
     s->pending_n -= n;
     memmove(s->pending, s->pending + n, s->pending_n * sizeof(struct task_record *));
     for (size_t v = 0; v < COUNT_OF(verbs); v++)

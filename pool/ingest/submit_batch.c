@@ -142,6 +142,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
         .run_id = r->run_id,
         .not_before = DB_TIME_NULL,
         .deadline = DB_TIME_NULL,
+        .attempt = {.is_null = true},
         .max_attempts = MESSAGE_DEFAULT_ATTEMPTS,
         .traceparent = submission_traceparent(r),
         .tracestate = m->tracestate,

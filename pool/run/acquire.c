@@ -59,10 +59,9 @@ static struct term new_term(struct acquire *a, bool by_name)
 
 /* ---- acquired ---- */
 
-static void begin(struct acquire *a, const struct term *term, const struct fence_acquired *row,
+static void begin(struct pool *p, const struct term *term, const struct fence_acquired *row,
                   struct history *history, bool prefiltered)
 {
-    struct pool *p = a->pool;
     struct session *s = session_new(row, term->session.owner, term->first_asked_us,
                                     p->cfg->lease.ttl_ms * CLOCK_MS);
     s->pool = p;
@@ -92,6 +91,14 @@ static void begin(struct acquire *a, const struct term *term, const struct fence
         handlers_nudge(p); /* the older term's handler should hear it */
     STOP_POINT("acquire.held");
     step_start(p, s);
+}
+
+void acquire_adopt(struct pool *p, const struct fence_session *session, int64_t first_asked_us,
+                   const struct fence_acquired *row)
+{
+    struct term term = {.session = *session, .first_asked_us = first_asked_us};
+    metric_add(METRIC_LEASE_ACQUIRE, LABELS(outcome_word(row->outcome)), 1);
+    begin(p, &term, row, NULL, false);
 }
 
 /* ---- runs that this pod has no key for ---- */
@@ -140,7 +147,7 @@ static bool take_answer(struct acquire *a, const struct term *term,
         return false; /* leave_sealed() has given it back */
     }
     if (row->outcome == OUTCOME_ACQUIRED) {
-        begin(a, term, row, history, prefiltered);
+        begin(a->pool, term, row, history, prefiltered);
         return true;
     }
     if (row->outcome == OUTCOME_GATE_CLOSED) {
@@ -327,23 +334,27 @@ static void claim(struct acquire *a, size_t room)
 
 /* ---- the thread ---- */
 
-static size_t room_of(const struct pool *p)
+size_t pool_free_leases(const struct pool *p)
 {
     size_t held = sessions_count(p->sessions), max = (size_t)p->cfg->pool.max_running;
+    held += atomic_load(&p->granted_leases);
     return held < max && pool_can_record(p) ? max - held : 0;
 }
 
 static void look(struct acquire *a, struct hint *hints)
 {
     struct pool *p = a->pool;
-    size_t room = room_of(p);
+    size_t room = pool_free_leases(p);
     if (followups_poll(&a->followups, p, a->arena) || capacity_wants_claim(p->capacity))
         a->claim_us = 0;
     /* The queue goes before hints, so that new runs overtake neither priority nor age. */
     if (room > 0 && clock_mono_us() >= a->claim_us) {
         arena_reset(a->arena);
-        claim(a, room);
-        room = room_of(p);
+        room = capacity_begin_offer(p->capacity);
+        if (room > 0)
+            claim(a, room);
+        capacity_end_offer(p->capacity);
+        room = pool_free_leases(p);
         if (capacity_wants_claim(p->capacity))
             a->claim_us = 0;
     }
@@ -355,8 +366,12 @@ static void look(struct acquire *a, struct hint *hints)
     if (atomic_load(&p->stopping))
         return;
     arena_reset(a->arena);
-    if (n > 0)
-        acquire_named(a, hints, n);
+    if (n > 0) {
+        room = capacity_begin_offer(p->capacity);
+        nudged |= room < n;
+        acquire_named(a, hints, room < n ? room : n);
+        capacity_end_offer(p->capacity);
+    }
     if (nudged)
         a->claim_us = 0;
     metric_set(METRIC_QUEUE_LENGTH, LABELS("hints"), (double)hints_len(p->hints));

@@ -9,6 +9,7 @@
 /* How long a run that is retried after a crash keeps crash suspects from starting beside it. */
 #define ISOLATION_US (500 * CLOCK_MS)
 #define LIMITED_POLL_US (100 * CLOCK_MS)
+#define OFFER_WAIT_US (50 * CLOCK_MS)
 #define MIN_POLL_US (10 * CLOCK_MS)
 enum {
     SMOOTHING = 8,    /* a new duration has this fraction of the weight in the average */
@@ -29,8 +30,10 @@ struct handler_load {
 };
 
 struct capacity {
-    const struct pool *pool;
+    struct pool *pool;
     struct lock lock;
+    struct condition turn; /* signals a change of the next two */
+    bool offering, granting;
     size_t crash_retries; /* reservations whose previous attempt was lost */
     int64_t isolated_until_us;
     struct handler_load loads[]; /* parallel to the configured handlers */
@@ -52,12 +55,13 @@ static int64_t max_wait_us(const struct config_handler *config)
     return WAIT_WINDOWS * config->prefetch_ms * CLOCK_MS;
 }
 
-struct capacity *capacity_new(const struct pool *p)
+struct capacity *capacity_new(struct pool *p)
 {
     const struct config *cfg = p->cfg;
     struct capacity *c = memory_new(1, sizeof(*c) + cfg->n_handlers * sizeof(c->loads[0]));
     c->pool = p;
     lock_init(&c->lock);
+    condition_init(&c->turn);
     for (size_t i = 0; i < cfg->n_handlers; i++) {
         c->loads[i].config = &cfg->handlers[i];
         c->loads[i].step_us = max_wait_us(&cfg->handlers[i]); /* slow until measured */
@@ -67,6 +71,7 @@ struct capacity *capacity_new(const struct pool *p)
 
 void capacity_free(struct capacity *c)
 {
+    condition_destroy(&c->turn);
     lock_destroy(&c->lock);
     free(c);
 }
@@ -117,6 +122,104 @@ static bool wants_claim(const struct capacity *c, const struct handler_load *loa
     /* Refilling at half keeps the batches large. */
     return spare.slots > 0 ||
            (load->backlog == BACKLOG_MORE && spare.prefetch > spare.prefetch_limit / 2);
+}
+
+size_t capacity_begin_offer(struct capacity *c)
+{
+    {
+        LOCK_SCOPE(&c->lock);
+        while (c->granting)
+            (void)condition_wait_until(&c->turn, &c->lock, CLOCK_FOREVER);
+        c->offering = true;
+    }
+    return pool_free_leases(c->pool);
+}
+
+void capacity_end_offer(struct capacity *c)
+{
+    LOCK_SCOPE(&c->lock);
+    c->offering = false;
+    condition_broadcast(&c->turn);
+}
+
+/* False if the acquire thread is still waiting for the database. */
+static bool begin_grant(struct capacity *c)
+{
+    int64_t deadline_us = clock_deadline_us(OFFER_WAIT_US);
+    LOCK_SCOPE(&c->lock);
+    c->granting = true;
+    while (c->offering)
+        if (!condition_wait_until(&c->turn, &c->lock, deadline_us))
+            return false;
+    return !atomic_load(&c->pool->stopping);
+}
+
+/* Only the queue orders priorities and tenants, so a mixed batch must fit entirely. */
+static size_t grant_to_handler(struct capacity *c, struct handler_load *load,
+                               struct capacity_request **requests, size_t n, size_t limit)
+{
+    struct free_capacity spare = free_capacity(c, load);
+    size_t fitting = 0;
+    while (fitting < n && fitting < limit &&
+           (int64_t)fitting < spare.slots + (requests[fitting]->may_wait ? spare.prefetch : 0))
+        fitting++;
+    for (size_t i = 1; i < n; i++) {
+        if (requests[i]->priority != requests[0]->priority &&
+            (fitting < n || (int64_t)n > spare.slots))
+            return 0;
+        if (fitting < n && !span_eq(requests[i]->tenant, requests[0]->tenant))
+            return 0;
+    }
+    for (size_t i = 0; i < fitting; i++) {
+        requests[i]->granted = true;
+        requests[i]->prefetched = (int64_t)i >= spare.slots;
+    }
+    load->reserved += (int64_t)fitting;
+    return fitting;
+}
+
+void capacity_grant(struct capacity *c, struct capacity_request *requests, size_t n,
+                    struct arena *arena)
+{
+    struct capacity_request **own =
+        (struct capacity_request **)arena_array(arena, n, sizeof(struct capacity_request *));
+    size_t limit = begin_grant(c) ? pool_free_leases(c->pool) : 0;
+    size_t granted = 0;
+    LOCK_SCOPE(&c->lock);
+    for (size_t h = 0; h < c->pool->cfg->n_handlers; h++) {
+        struct handler_load *load = &c->loads[h];
+        size_t own_n = 0;
+        for (size_t i = 0; i < n; i++)
+            if (requests[i].handler == load->config)
+                own[own_n++] = &requests[i];
+        if (own_n > 0 && load->backlog != BACKLOG_MORE && !capacity_is_limited(load->config))
+            granted += grant_to_handler(c, load, own, own_n, limit - granted);
+    }
+    atomic_store(&c->pool->granted_leases, granted);
+    c->granting = false;
+    condition_broadcast(&c->turn);
+}
+
+void capacity_revoke(struct capacity *c, const struct capacity_request *requests, size_t n)
+{
+    {
+        LOCK_SCOPE(&c->lock);
+        for (size_t i = 0; i < n; i++)
+            if (requests[i].granted)
+                load_of(c, requests[i].handler)->reserved--;
+    }
+    if (atomic_exchange(&c->pool->granted_leases, 0) > 0)
+        hints_wake(c->pool->hints);
+}
+
+size_t capacity_executing(struct capacity *c)
+{
+    size_t n = 0;
+    LOCK_SCOPE(&c->lock);
+    for (size_t i = 0; i < c->pool->cfg->n_handlers; i++)
+        if (!handler_kind_of(c->loads[i].config)->runs_on_worker)
+            n += (size_t)c->loads[i].reserved;
+    return n;
 }
 
 void capacity_offer(struct capacity *c, bool by_name, struct arena *arena,

@@ -12,8 +12,31 @@ struct pool;
 struct capacity;
 
 /* Borrows the pool. */
-MUST_CHECK struct capacity *capacity_new(const struct pool *p);
+MUST_CHECK struct capacity *capacity_new(struct pool *p);
 void capacity_free(struct capacity *c);
+
+/* The acquire thread brackets each offer and the start of its runs with these, so that the same
+ * slots are not granted meanwhile. Returns pool_free_leases(). */
+size_t capacity_begin_offer(struct capacity *c);
+void capacity_end_offer(struct capacity *c);
+
+/* A run that is about to be created. */
+struct capacity_request {
+    const struct config_handler *handler; /* NULL: not served here */
+    struct span tenant;
+    int32_t priority;
+    bool may_wait;
+    bool granted, prefetched; /* results */
+};
+
+/* Reserves capacity for as many requests as fit, in order. May wait some milliseconds for an offer
+ * to end. Call capacity_revoke() once the runs have sessions of their own, or will get none. */
+void capacity_grant(struct capacity *c, struct capacity_request *requests, size_t n,
+                    struct arena *arena);
+void capacity_revoke(struct capacity *c, const struct capacity_request *requests, size_t n);
+
+/* The number of leased runs that are in user code or waiting for it. */
+size_t capacity_executing(struct capacity *c);
 
 /* Writes the handlers and their free capacity to `request`, with arrays in `arena`. A request by
  * name gets no capacity for a handler with a backlog, because it would overtake the queue. */

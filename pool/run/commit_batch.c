@@ -74,6 +74,8 @@ void commit_prepare(struct commit_request *request)
     add_texts(&t, d->consume, d->consume_n);
     struct digest digest = digest_bytes(text_span(&t));
     memcpy(request->digest.text, digest.text, sizeof(digest.text));
+    /* Stored with every write, and only detects a commit_id reused by mistake: 64 bits suffice. */
+    request->digest.text[sizeof("sha256:") - 1 + 16] = '\0';
     request->commit_id = uuid_v4();
 }
 

@@ -103,7 +103,7 @@ BEGIN
     -- The views of the tables' schema are for people; tables are for nobody.
     FOR v_object IN
         SELECT c.oid::regclass::text AS name FROM pg_catalog.pg_class c
-         WHERE c.relnamespace = '@schema@'::regnamespace AND c.relkind = 'v'
+         WHERE c.relnamespace = '@schema@'::regnamespace AND c.relkind = 'v' AND c.relname <> 'run_history'
     LOOP
         EXECUTE format('GRANT SELECT ON %s TO %I, %I', v_object.name, '@role@operator', '@role@viewer');
     END LOOP;

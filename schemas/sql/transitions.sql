@@ -7,6 +7,7 @@ INSERT INTO @schema@.run_transition (from_status, verb, to_status, authority) VA
     ('',        'retry',   'pending',   'control'),
     ('pending', 'acquire', 'running',   'acquire'),
     ('pending', 'claim',   'running',   'acquire'),
+    ('pending', 'submit',  'running',   'acquire'), -- leased as it is created
     ('running', 'commit',  'succeeded', 'holder'),
     ('running', 'commit',  'failed',    'holder'),
     ('running', 'acquire', 'failed',    'acquire'), -- attempts_exhausted, deadline_exceeded, context_too_large
@@ -85,9 +86,10 @@ DECLARE
     v_first text;
     v_steps text;
 BEGIN
-    FOR g IN SELECT * FROM (VALUES ('agent_runs', 'run_transition', 'run', 'run_id'),
-                                   ('tool_operations', 'operation_transition', 'operation', 'operation_id'))
-                           AS v(rows_of, steps, what, key)
+    FOR g IN SELECT * FROM (VALUES ('agent_runs', 'run_transition', 'run', 'run_id',
+                                    'NEW.status = ''running'' AND NEW.started_at IS NOT NULL'),
+                                   ('tool_operations', 'operation_transition', 'operation', 'operation_id', 'false'))
+                           AS v(rows_of, steps, what, key, created_leased)
     LOOP
         EXECUTE format($q$SELECT string_agg(DISTINCT quote_literal(x.to_status), ', ') FROM @schema@.%I x
                           WHERE x.from_status = ''$q$, g.steps) INTO STRICT v_first;
@@ -96,10 +98,10 @@ BEGIN
                                             string_agg(DISTINCT quote_literal(x.to_status), ', ')) AS step
                               FROM @schema@.%I x WHERE x.from_status <> '' GROUP BY x.from_status) s$q$, g.steps)
         INTO STRICT v_steps;
-        EXECUTE format('CREATE OR REPLACE TRIGGER guard_new BEFORE INSERT ON @schema@.%I FOR EACH ROW
-            WHEN (NEW.status NOT IN (%s)) EXECUTE FUNCTION @schema@.guard_transition(%L, %L)',
-            g.rows_of, v_first, g.what, g.key);
-        EXECUTE format('CREATE OR REPLACE TRIGGER guard_step BEFORE UPDATE OF status ON @schema@.%I FOR EACH ROW
+        EXECUTE format('CREATE OR REPLACE TRIGGER guard_new AFTER INSERT ON @schema@.%I FOR EACH ROW
+            WHEN (NEW.status NOT IN (%s) AND NOT (%s)) EXECUTE FUNCTION @schema@.guard_transition(%L, %L)',
+            g.rows_of, v_first, g.created_leased, g.what, g.key);
+        EXECUTE format('CREATE OR REPLACE TRIGGER guard_step AFTER UPDATE OF status ON @schema@.%I FOR EACH ROW
             WHEN (NEW.status IS DISTINCT FROM OLD.status AND NOT (%s)) EXECUTE FUNCTION @schema@.guard_transition(%L, %L)',
             g.rows_of, v_steps, g.what, g.key);
     END LOOP;

@@ -6,7 +6,7 @@ import psycopg
 
 import meter
 
-FULL = ("worker_leases", "agent_runs", "tool_operations", "run_history", "outbox_events", "requests", "claims", "service_leases")
+FULL = ("worker_leases", "agent_runs", "tool_operations", "run_events", "outbox_events", "requests", "claims", "service_leases")
 
 
 # Those that make everything stand still, for a while or until a service or a group has found itself again. They come more

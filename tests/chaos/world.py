@@ -115,7 +115,7 @@ class World:
         self.effects = collections.Counter()   # how often the remote executed what, by its key
         self.porcupine_answer, self.events_read = {}, 0
         self.begin, self.stood_still = time.monotonic(), 0.0
-        self.ended, self.last_history = 0, 0   # runs that have ended, as far as somebody looked
+        self.ended = 0   # runs that have ended, as far as somebody looked
         self.functions, self.costs = [], []   # what pods may call; what they cost while it answered errors
 
     def say(self, text):
@@ -278,11 +278,8 @@ class World:
         """Counts them while the server is there."""
         while True:
             with contextlib.suppress(psycopg.OperationalError, OSError):
-                ended, self.last_history = (await self.sql(
-                    "select count(*) filter (where kind in ('succeeded', 'failed', 'cancelled')),"
-                    f" coalesce(max(history_id), {self.last_history}) from holdfast.run_history"
-                    f" where history_id > {self.last_history}", patience=0))[0]
-                self.ended += ended
+                self.ended = (await self.sql(
+                    "select count(*) from holdfast.agent_runs where status not in ('pending', 'running')", patience=0))[0][0]
             await asyncio.sleep(0.5)
 
     def lag(self):

@@ -302,4 +302,23 @@ CALLERS = (
            without("service_release", " AND s.owner = p_owner AND s.epoch = p_epoch);", " AND s.owner = p_owner);"), ledger("services")),
 )
 
-RUN = ACQUIRE + HOLDER + INTENTS + ADOPTION + REQUESTS_KEPT + CALLERS
+LEAN = "runs/test_lean.py::test_"
+QUEUED, REFUSED = sql(LEAN + "a_run_that_must_wait_is_not_leased"), sql(LEAN + "a_plain_commit_is_fenced")
+SHORT_PATHS = (
+    Mutant("submit_gate", "gate at submit", "a new run starts while the gate is closed",
+           without("submit", " AND @schema@.gate_open();", ";"), QUEUED),
+    Mutant("submit_controls", "control grace", "a run starts although its cancellation arrived first",
+           without("submit", "IF v_may_lease AND NOT v_controls THEN", "IF v_may_lease THEN"), QUEUED),
+    Mutant("submit_queue", "queue order", "a new run overtakes the queue or exceeds its handler's limit",
+           without("leasable", "p_handler[n] = ANY (v_queued)", "false"), QUEUED),
+    Mutant("submit_once", "attempt budget", "a run with one attempt starts uncounted",
+           without("leasable", "p_attempt[n] = 0 AND p_max_attempts[n] = 1", "false"), QUEUED),
+    Mutant("submit_repeat", "token", "a repeated submission reports an expired lease as held",
+           without("submit", " AND l.expires_at > t", ""), sql(LEAN + "a_repeated_call_reports_only_valid_leases")),
+    *(Mutant(f"plain_{name}", name, f"a plain commit is accepted without checking its {name}",
+             without("commit_plain", text, "true"), REFUSED)
+      for name, text in (("owner", "l.owner = p_owners[n]"), ("epoch", "l.epoch = p_epochs[n]"), ("expiry", "l.expires_at > t"),
+                         ("status", "r.status = 'running'"), ("revision", "r.revision = p_revisions[n]"))),
+)
+
+RUN = SHORT_PATHS + ACQUIRE + HOLDER + INTENTS + ADOPTION + REQUESTS_KEPT + CALLERS

@@ -119,6 +119,11 @@ class Database:
     def submit(self, *items, **item):
         return self.call("submit", **arrays(SUBMIT_ITEM, [self.record(SUBMIT_ITEM, i) for i in items or [item]]))
 
+    def submit_leased(self, owner, *items, ttl_ms=60000):
+        members = SUBMIT_ITEM | {"attempt": ("p_attempt", "integer")}
+        return self.call("submit", **arrays(members, [self.record(members, {"attempt": 1} | i) for i in items]),
+                         p_owner=(owner, "text"), p_ttl_ms=(ttl_ms, "bigint"))
+
     def cancel(self, *items, **item):
         return self.call("cancel", **arrays(CANCEL_ITEM, [self.record(CANCEL_ITEM, i) for i in items or [item]]))
 

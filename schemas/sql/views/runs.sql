@@ -33,7 +33,14 @@ WHERE coalesce(r.status, '') NOT IN ('pending', 'running')
 UNION ALL
 SELECT 'task', k.tenant_id || '/' || k.task_id, k.active_run_id, 'its active run does not exist'
 FROM @schema@.agent_tasks k LEFT JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id
-WHERE r.run_id IS NULL;
+WHERE r.run_id IS NULL
+UNION ALL
+SELECT 'run', r.run_id::text, r.run_id, 'its task does not exist'
+FROM @schema@.agent_runs r WHERE NOT EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id)
+UNION ALL
+SELECT x.kind, x.run_id::text, x.run_id, 'its run does not exist'
+FROM (SELECT 'lease', run_id FROM @schema@.worker_leases UNION ALL SELECT 'data', run_id FROM @schema@.run_data) AS x(kind, run_id)
+WHERE NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = x.run_id);
 
 CREATE OR REPLACE VIEW @schema@.runs_view AS
 SELECT r.tenant_id, r.task_id, r.run_id, k.active_run_id = r.run_id AS is_last, r.status,

@@ -84,7 +84,8 @@ AS $$
                'checkpoint', CASE WHEN p_values AND @schema@.checkpoint_origin(r.run_id, r.first_run_id, r.checkpoint) = r.run_id
                                   THEN r.checkpoint END,
                'output', CASE WHEN p_values THEN d.output END,
-               'failure', CASE WHEN p_values THEN d.failure END, 'labels', d.labels,
+               'last_failure', CASE WHEN p_values AND r.status = 'running' AND r.failures > 0 THEN d.failure END,
+               'failure', CASE WHEN p_values AND r.status <> 'running' THEN d.failure END, 'labels', d.labels,
                'traceparent', d.traceparent,
                'history', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(

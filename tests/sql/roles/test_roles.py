@@ -15,7 +15,7 @@ from database import intent, item
 
 TABLES = ["run_journal", "handler_limits", "keyed_runs", "child_runs", "followups",
           "agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers",
-          "signals", "claims", "operation_evidence", "run_history", "run_epochs", "refusals", "outbox_events", "relay_positions", "relay_pods", "pod_presence",
+          "signals", "claims", "operation_evidence", "run_events", "run_epochs", "refusals", "outbox_events", "relay_positions", "relay_pods", "pod_presence",
           "service_leases", "tool_limits", "tool_pauses", "schedules", "registry", "control", "gate_log", "gauges", "run_transition", "operation_transition"]
 WORKER = {"submit", "legacy_digests", "acquire", "claim", "renew", "release", "commit", "cancel", "retry", "signal", "sweep", "claim_operations",
           "claim_unknown", "claim_queries", "record_query", "converge", "compensate", "undo_due", "undo_refused", "operation_story", "record_result", "record_not_sent", "record_unknown", "expire_claims", "service_acquire",
@@ -216,7 +216,8 @@ def test_views(login, db, group):
     views = [row.name for row in db.sql("SELECT oid::regclass::text AS name FROM pg_class WHERE relkind = 'v' "
                                         "AND relnamespace = 'holdfast'::regnamespace")]
     assert len(views) > 5
-    assert {view: sqlstate(connection, f"SELECT * FROM {view}") for view in views} == dict.fromkeys(views, "00000")
+    assert {view: sqlstate(connection, f"SELECT * FROM {view}") for view in views} == (
+        dict.fromkeys(views, "00000") | {"holdfast.run_history": "42501"})
 
 
 def test_nobody_has_a_table(db):

@@ -47,7 +47,7 @@ def taken(db):
 
 def test_claim(db):
     ids = [made.run_id for made in db.submit(*[{"task": f"t{n}"} for n in range(6)])]
-    spoil(db, "run_history", "run_id", ids[0])
+    spoil(db, "outbox_events", "run_id", ids[0])
     rows = only_carefully(call, db, "claim", p_handlers=(None, "text[]"))
     assert {(row.run_id, row.outcome) for row in rows} == {(run, "acquired") for run in ids[1:]}
     assert db.run(ids[0]).status == "pending" and db.run(ids[0]).ready
@@ -58,7 +58,7 @@ def test_there_is_room_for_one_run_only(db):
     """It would be the spoilt one each time."""
     ids = [made.run_id for made in db.submit(*[{"task": f"t{n}"} for n in range(3)])]
     first = db.one("SELECT run_id FROM @schema@.ready ORDER BY since, run_id LIMIT 1")
-    spoil(db, "run_history", "run_id", first)
+    spoil(db, "outbox_events", "run_id", first)
     [row] = only_carefully(call, db, "claim", p_handlers=(None, "text[]"), p_limit=(1, "integer"))
     assert row.run_id in set(ids) - {first}
 

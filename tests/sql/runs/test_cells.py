@@ -83,7 +83,7 @@ def child_of_failed_parent(db, started=False):
     if started:
         db.claim("a")
     db.commit(item(parent, "a", revision=saved.revision, finish="failed"))
-    db.sql("DELETE FROM @schema@.run_history WHERE run_id = %s", parent.run_id)
+    db.sql("DELETE FROM @schema@.run_events WHERE run_id = %s", parent.run_id)
     drain(db)
 
 
@@ -96,6 +96,7 @@ RUN_STEPS = {
     ("", "retry", "pending"): lambda db: (run_in(db, "failed"), db.retry(task="t1")),
     ("pending", "acquire", "running"): lambda db: db.acquire("a", run_in(db, "pending").run_id),
     ("pending", "claim", "running"): lambda db: (run_in(db, "pending"), db.claim("a")),
+    ("pending", "submit", "running"): lambda db: db.submit_leased("a", {"task": "t1"}),
     ("running", "commit", "succeeded"): lambda db: run_in(db, "succeeded"),
     ("running", "commit", "failed"): lambda db: run_in(db, "failed"),
     ("running", "acquire", "failed"): lambda db: RUN_VERBS["acquire after expiry"](db, run_in(db, "running")),

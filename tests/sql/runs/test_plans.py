@@ -8,7 +8,7 @@ from test_life import later
 
 BIG = 4000
 TABLES = ("agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers", "signals",
-          "claims", "run_history", "outbox_events", "refusals")
+          "claims", "run_events", "outbox_events", "refusals")
 
 FILL = """
     SET session_replication_role = replica;
@@ -26,7 +26,7 @@ FILL = """
     INSERT INTO @schema@.ready SELECT id, 'nobody', 9, clock_timestamp() FROM n;
     INSERT INTO @schema@.timers SELECT id, 'infinity' FROM n;
     INSERT INTO @schema@.claims (token, owner, made_at) SELECT id, 'x', clock_timestamp() FROM n;
-    INSERT INTO @schema@.run_history (at, tenant_id, task_id, run_id, kind, to_status, epoch, revision)
+    INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, to_status, epoch, revision)
         SELECT clock_timestamp(), 'default', '{old}' || g, id, 'created', 'pending', 0, 0 FROM n;
     INSERT INTO @schema@.refusals SELECT id, 1, 'lost', 'renew', NULL, 1, 1, clock_timestamp(), clock_timestamp() FROM n;
     DROP TABLE n;

@@ -72,7 +72,7 @@ BEGIN
 END $$;
 
 CREATE FUNCTION probe.forget() RETURNS void LANGUAGE sql AS $$
-    DELETE FROM holdfast.outbox_events; DELETE FROM holdfast.run_history; DELETE FROM holdfast.refusals;
+    DELETE FROM holdfast.outbox_events; DELETE FROM holdfast.run_events; DELETE FROM holdfast.refusals;
     DELETE FROM holdfast.operation_evidence; DELETE FROM holdfast.claims; DELETE FROM holdfast.signals;
     DELETE FROM holdfast.timers; DELETE FROM holdfast.ready; DELETE FROM holdfast.requests;
     DELETE FROM holdfast.tool_operations; DELETE FROM holdfast.run_data; DELETE FROM holdfast.worker_leases;

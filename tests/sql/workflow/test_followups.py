@@ -170,7 +170,7 @@ def test_racing_pods_keep_key_limits_and_order(db):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(pod, [db.another() for _ in range(3)]))
     running, started = dict.fromkeys(limits, 0), []
-    for row in db.sql("SELECT task_id, kind FROM @schema@.run_history WHERE kind <> 'created' ORDER BY history_id"):
+    for row in db.sql("SELECT task_id, kind FROM @schema@.run_history WHERE kind <> 'created' ORDER BY at, history_id"):
         running[row.task_id[0]] += 1 if row.kind == "started" else -1
         assert running[row.task_id[0]] <= limits[row.task_id[0]]
         if row.kind == "started" and row.task_id[0] == "a":

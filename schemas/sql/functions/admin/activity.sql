@@ -11,19 +11,23 @@ BEGIN
     END IF;
     SELECT max(a.at) + v_step INTO v_at FROM @schema@.activity a WHERE a.at BETWEEN v_last - interval '1 min' AND v_last;
     FOR v_at IN SELECT generate_series(coalesce(v_at, v_last), v_last, v_step) LOOP
+        WITH ended AS (
+            SELECT h.kind, h.at, h.run_id FROM @schema@.run_events h
+             WHERE h.kind = ANY (ARRAY(SELECT unnest('{succeeded,failed,cancelled}'::text[]))) -- keeps the index condition
+               AND h.kind IN ('succeeded', 'failed', 'cancelled') AND h.at >= v_at AND h.at < v_at + v_step
+            UNION ALL
+            SELECT 'succeeded', r.succeeded_at, r.run_id FROM @schema@.agent_runs r
+             WHERE r.created_at >= v_at - @schema@.short_run() AND r.created_at < v_at + v_step
+               AND r.succeeded_at >= v_at AND r.succeeded_at < v_at + v_step)
         INSERT INTO @schema@.activity (at, submitted, succeeded, failed, cancelled, ready, running, p50_ms, p95_ms)
         SELECT v_at, (SELECT count(*) FROM @schema@.agent_runs r WHERE r.created_at >= v_at AND r.created_at < v_at + v_step),
                e.succeeded, e.failed, e.cancelled, (SELECT count(*) FROM @schema@.ready),
                (SELECT count(*) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL), p.ms[1], p.ms[2]
           FROM (SELECT count(*) FILTER (WHERE h.kind = 'succeeded') AS succeeded, count(*) FILTER (WHERE h.kind = 'failed') AS failed,
-                       count(*) FILTER (WHERE h.kind = 'cancelled') AS cancelled
-                  FROM @schema@.run_history h
-                 WHERE h.kind = ANY (ARRAY(SELECT unnest('{succeeded,failed,cancelled}'::text[]))) -- keeps the index condition
-                   AND h.kind IN ('succeeded', 'failed', 'cancelled') AND h.at >= v_at AND h.at < v_at + v_step) e,
+                       count(*) FILTER (WHERE h.kind = 'cancelled') AS cancelled FROM ended h) e,
                (SELECT percentile_disc('{0.5,0.95}'::float8[]) WITHIN GROUP (ORDER BY 1000 * extract(epoch FROM
                            s.at - (SELECT r.created_at FROM @schema@.agent_runs r WHERE r.run_id = s.run_id))) AS ms
-                  FROM (SELECT h.at, h.run_id FROM @schema@.run_history h
-                         WHERE h.kind = 'succeeded' AND h.at >= v_at AND h.at < v_at + v_step ORDER BY random() LIMIT 500) s) p;
+                  FROM (SELECT h.at, h.run_id FROM ended h WHERE h.kind = 'succeeded' ORDER BY random() LIMIT 500) s) p;
         DELETE FROM @schema@.activity a WHERE a.at < t - interval '1 day';
         DELETE FROM @schema@.pod_reports WHERE pod = ANY (ARRAY(
             SELECT p.pod FROM @schema@.pod_reports p WHERE p.expires_at < t - interval '1 hour' FOR UPDATE SKIP LOCKED));

@@ -32,7 +32,7 @@ BEGIN
                             LATERAL (SELECT r.created_at, r.run_id FROM @schema@.agent_runs r WHERE r.run_id = u.id OFFSET 0) x
                       WHERE (x.created_at, x.run_id) < (p_at, p_id) ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
     ELSIF v_status IN ('failed', 'cancelled') THEN
-        RETURN QUERY SELECT h.at, h.run_id FROM @schema@.run_history h
+        RETURN QUERY SELECT h.at, h.run_id FROM @schema@.run_events h
                       WHERE h.kind = v_status AND h.at BETWEEN v_since AND p_at AND (h.at < p_at OR h.run_id < p_id)
                       ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
     ELSE

@@ -6,7 +6,6 @@
 -- Locks: none. Tables: control.
 CREATE OR REPLACE FUNCTION @schema@.batch_check(p_verb text, p_lengths integer[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
 DECLARE
     v_n integer := p_lengths[1];

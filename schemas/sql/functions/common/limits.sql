@@ -50,4 +50,5 @@ END $$;
 -- of an owner: the token is how a session proves that it is the holder.
 CREATE OR REPLACE FUNCTION @schema@.pod_of(p_owner text) RETURNS text
 LANGUAGE sql IMMUTABLE
-RETURN regexp_replace(p_owner, '(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})*/[^/]*$', '');
+RETURN CASE WHEN p_owner NOT LIKE '%/%/%' THEN split_part(p_owner, '/', 1) -- the usual case, without the slow expression
+            ELSE regexp_replace(p_owner, '(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})*/[^/]*$', '') END;

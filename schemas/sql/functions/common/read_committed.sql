@@ -5,7 +5,6 @@
 -- Locks and tables: none.
 CREATE OR REPLACE FUNCTION @schema@.read_committed(p_verb text) RETURNS void
 LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
 BEGIN
     IF current_setting('transaction_isolation') <> 'read committed' THEN

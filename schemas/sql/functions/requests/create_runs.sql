@@ -2,48 +2,60 @@
 -- active run, and the row in ready or timers. Internal, for submit and retry.
 -- Parallel arrays, in order of run_id or not. p_first: NULL for a submission, else the head of the chain.
 -- Controls that waited for the task are the caller's.
--- Tables: agent_runs, run_data, worker_leases, agent_tasks, ready, timers, run_history.
+-- p_items: the positions to create; NULL means all. p_new_tasks: every task already names its run.
+-- p_attempts: where not NULL, the run is created with that attempt count and leased to p_owner until p_until.
+-- Tables: agent_runs, run_data, worker_leases, agent_tasks, ready, timers, run_events, outbox_events.
 CREATE OR REPLACE FUNCTION @schema@.create_runs(p_t timestamptz, p_run_ids uuid[], p_tenants text[], p_tasks text[],
     p_handlers text[], p_priorities integer[], p_max_attempts integer[], p_deadlines timestamptz[],
     p_not_before timestamptz[], p_first uuid[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[], p_labels jsonb[],
-    p_traceparents text[], p_tracestates text[], p_details jsonb[]) RETURNS void
+    p_traceparents text[], p_tracestates text[], p_details jsonb[], p_items integer[] DEFAULT NULL,
+    p_new_tasks boolean DEFAULT false, p_attempts integer[] DEFAULT NULL, p_owner text DEFAULT NULL,
+    p_until timestamptz DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_n integer := coalesce(cardinality(p_run_ids), 0);
+    v_items  integer[] := coalesce(p_items, @schema@.ordinals(cardinality(p_run_ids)));
+    v_leased integer := coalesce(num_nonnulls(VARIADIC p_attempts), 0);
 BEGIN
-    IF v_n = 0 THEN
+    IF cardinality(v_items) = 0 THEN
         RETURN;
     END IF;
     -- A start in the future is a wait for a time, like any other.
-    INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, status, handler, priority, max_attempts, deadline,
-                                     first_run_id, prev_run_id, fresh, wait_mode, wait_until, created_at, updated_at)
-    SELECT u.run_id, u.tenant_id, u.task_id, 'pending', u.handler, coalesce(u.priority, 0), coalesce(u.max_attempts, 3),
-           u.deadline, coalesce(u.first_run_id, u.run_id), u.prev_run_id, coalesce(u.fresh, false),
-           CASE WHEN u.not_before > p_t THEN 'none' END, CASE WHEN u.not_before > p_t THEN u.not_before END, p_t, p_t
-    FROM unnest(p_run_ids, p_tenants, p_tasks, p_handlers, p_priorities, p_max_attempts, p_deadlines, p_not_before,
-                p_first, p_prev, p_fresh)
-         AS u(run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, not_before, first_run_id,
-              prev_run_id, fresh);
+    INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, first_run_id,
+                                     prev_run_id, fresh, wait_mode, wait_until, created_at, updated_at, inline_created,
+                                     status, revision, attempts, commit_epoch, started_at, started_by)
+    SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0), coalesce(p_max_attempts[n], 3),
+           p_deadlines[n], coalesce(p_first[n], p_run_ids[n]), p_prev[n], coalesce(p_fresh[n], false),
+           CASE WHEN p_not_before[n] > p_t THEN 'none' END, CASE WHEN p_not_before[n] > p_t THEN p_not_before[n] END, p_t, p_t,
+           p_details[n] IS NULL, CASE WHEN leased THEN 'running' ELSE 'pending' END, leased::integer, coalesce(p_attempts[n], 0),
+           CASE WHEN leased THEN 1 END, CASE WHEN leased THEN p_t END, CASE WHEN leased THEN p_owner END
+    FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
     INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate)
-    SELECT u.run_id, coalesce(u.input, '{}'), u.labels, u.traceparent, u.tracestate
-    FROM unnest(p_run_ids, p_inputs, p_labels, p_traceparents, p_tracestates)
-         AS u(run_id, input, labels, traceparent, tracestate);
-    INSERT INTO @schema@.worker_leases (run_id, updated_at) SELECT u.run_id, p_t FROM unnest(p_run_ids) AS u(run_id);
-    UPDATE @schema@.agent_tasks k SET active_run_id = u.run_id, updated_at = p_t
-    FROM unnest(p_run_ids, p_tenants, p_tasks) AS u(run_id, tenant_id, task_id)
-    WHERE k.tenant_id = u.tenant_id AND k.task_id = u.task_id AND k.active_run_id IS DISTINCT FROM u.run_id;
+    SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n] FROM unnest(v_items) n;
+    INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at)
+    SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t
+    FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
+    IF NOT p_new_tasks THEN
+        UPDATE @schema@.agent_tasks k SET active_run_id = p_run_ids[n], updated_at = p_t FROM unnest(v_items) n
+        WHERE k.tenant_id = p_tenants[n] AND k.task_id = p_tasks[n] AND k.active_run_id IS DISTINCT FROM p_run_ids[n];
+    END IF;
 
-    INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-    SELECT u.run_id, u.tenant_id, u.handler, coalesce(u.priority, 0), p_t
-    FROM unnest(p_run_ids, p_tenants, p_handlers, p_priorities, p_not_before) AS u(run_id, tenant_id, handler, priority, not_before)
-    WHERE coalesce(u.not_before <= p_t, true);
-    INSERT INTO @schema@.timers (run_id, at)
-    SELECT u.run_id, least(u.not_before, u.deadline)
-    FROM unnest(p_run_ids, p_not_before, p_deadlines) AS u(run_id, not_before, deadline)
-    WHERE u.not_before > p_t;
-
-    PERFORM @schema@.history(p_t, p_run_ids, p_tenants, p_tasks, array_fill('created'::text, ARRAY[v_n]),
-        array_fill(NULL::text, ARRAY[v_n]), array_fill('pending'::text, ARRAY[v_n]), array_fill(0::bigint, ARRAY[v_n]),
-        array_fill(0::bigint, ARRAY[v_n]), array_fill(NULL::text, ARRAY[v_n]), array_fill(NULL::uuid, ARRAY[v_n]),
-        p_details);
+    IF v_leased < cardinality(v_items) THEN
+        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
+        SELECT p_run_ids[n], p_tenants[n], p_handlers[n], coalesce(p_priorities[n], 0), p_t
+        FROM unnest(v_items) n WHERE coalesce(p_not_before[n] <= p_t, true) AND p_attempts[n] IS NULL;
+    END IF;
+    IF p_t < ANY (p_not_before) THEN
+        INSERT INTO @schema@.timers (run_id, at)
+        SELECT p_run_ids[n], least(p_not_before[n], p_deadlines[n]) FROM unnest(v_items) n WHERE p_not_before[n] > p_t;
+    END IF;
+    IF num_nonnulls(VARIADIC p_details) > 0 THEN
+        INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, to_status, epoch, revision, detail)
+        SELECT p_t, p_tenants[n], p_tasks[n], p_run_ids[n], 'created', 'pending', 0, 0, p_details[n]
+        FROM unnest(v_items) n WHERE p_details[n] IS NOT NULL;
+    END IF;
+    IF v_leased > 0 THEN
+        PERFORM @schema@.emit(p_t, array_agg(p_run_ids[n]), array_agg(p_tenants[n]), array_agg(p_tasks[n]),
+                              array_agg('run.started'::text), array_agg(1::bigint), array_agg(1::bigint), NULL)
+        FROM unnest(v_items) n WHERE p_attempts[n] IS NOT NULL;
+    END IF;
 END $$;

@@ -31,15 +31,19 @@ END $$;
 -- request_keys(p_keys, p_own): where a record's key is kept. A producer's own request_id is in a space of its own, 'r:',
 -- whether the caller has put it there or not: it must never meet the position of somebody else's record.
 CREATE OR REPLACE FUNCTION @schema@.request_keys(p_keys text[], p_own boolean[]) RETURNS text[]
-LANGUAGE sql IMMUTABLE AS $$
-    SELECT coalesce(array_agg(CASE WHEN u.own AND u.key NOT LIKE 'r:%' THEN 'r:' || u.key ELSE u.key END ORDER BY u.ord), '{}')
-    FROM unnest(p_keys, p_own) WITH ORDINALITY AS u(key, own, ord)
-$$;
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN ARRAY(SELECT CASE WHEN u.own AND u.key NOT LIKE 'r:%' THEN 'r:' || u.key ELSE u.key END
+                 FROM unnest(p_keys, p_own) WITH ORDINALITY AS u(key, own, ord) ORDER BY u.ord);
+END $$;
 
 -- check_records: two items of one task or one request key in a batch are a bug of the caller (22023).
 CREATE OR REPLACE FUNCTION @schema@.check_records(p_verb text, p_tenants text[], p_tasks text[], p_keys text[])
 RETURNS void LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
+    IF cardinality(p_tenants) < 2 THEN
+        RETURN;
+    END IF;
     IF EXISTS (SELECT 1 FROM unnest(p_tenants, p_tasks) AS u(tenant_id, task_id)
                WHERE u.tenant_id IS NOT NULL AND u.task_id IS NOT NULL GROUP BY u.tenant_id, u.task_id HAVING count(*) > 1)
        OR EXISTS (SELECT 1 FROM unnest(p_tenants, p_keys) AS u(tenant_id, request_key)
@@ -51,14 +55,22 @@ END $$;
 
 -- oldest_record(p_t) → timestamptz: how old a record may be whose request key is still known.
 CREATE OR REPLACE FUNCTION @schema@.oldest_record(p_t timestamptz) RETURNS timestamptz
-LANGUAGE sql STABLE AS $$ SELECT p_t - c.request_keep_ms * interval '1 millisecond' FROM @schema@.control c $$;
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN p_t - c.request_keep_ms * interval '1 millisecond' FROM @schema@.control c;
+END $$;
 
 -- record_too_old(p_source, p_oldest): whether a record is older than that, by the time in its source
 -- (topic/partition/offset/timestamp ms); what came from elsewhere has no age. Its key may have been forgotten: what it was
 -- answered is not known any more, so it is never applied.
 CREATE OR REPLACE FUNCTION @schema@.record_too_old(p_source text, p_oldest timestamptz) RETURNS boolean
 LANGUAGE sql IMMUTABLE AS $$
-    SELECT coalesce(to_timestamp(substring(p_source FROM '/[0-9]+/[0-9]+/([0-9]{1,15})$')::bigint / 1000.0) < p_oldest, false)
+    -- The regular expression is slow, so only old records reach it.
+    SELECT CASE WHEN octet_length(split_part(p_source, '/', -1)) NOT BETWEEN 1 AND 15
+                     OR ltrim(split_part(p_source, '/', -1), '0123456789') <> '' THEN false
+                WHEN coalesce(to_timestamp(split_part(p_source, '/', -1)::float8 / 1000) < p_oldest, false)
+                    THEN p_source ~ '/[0-9]+/[0-9]+/[0-9]+$'
+                ELSE false END
 $$;
 
 -- prune_requests(p_t, p_limit) → integer: forgets answers, a day after the last record that could ask for them is too old:

@@ -12,7 +12,7 @@ BEGIN
     LOOP
         SELECT r.prev_run_id INTO v_prev FROM @schema@.agent_runs r
         WHERE r.run_id = v_source AND NOT r.fresh AND r.status <> 'succeeded'
-          AND NOT EXISTS (SELECT FROM @schema@.run_history h
+          AND NOT EXISTS (SELECT FROM @schema@.run_events h
                           WHERE h.run_id = v_source AND h.kind = 'created' AND h.detail ? 'resumed_from')
           AND (r.checkpoint = '{}'
                OR EXISTS (SELECT FROM @schema@.refusals f WHERE f.run_id = v_source AND f.reason = 'intent_conflict'));

@@ -10,7 +10,11 @@
 --   p_dedup            if the task already has a run, in any status, the record is a duplicate whatever its key and content:
 --                      run_id is the task's last run, and submission.duplicate is emitted once
 --   p_concurrency_key, p_concurrency_limit   the run waits until fewer than that many (default 1) with its key are active
+--   p_owner, p_ttl_ms, p_attempt   workers only: lease a new task's run as it is created, in epoch 1 and revision 1. p_attempt is
+--                      1 for a free slot, 0 to prefetch, NULL for no lease. A run that has to wait, or would overtake a
+--                      ready run of its handler, is queued as usual. p_owner is new for each batch and the same for a repeat.
 --
+-- attempt, input: set if p_owner holds the run. A repeated call reports the leases that are still valid and extends none.
 -- Outcomes: created; duplicate (first_outcome, run_id and detail are the first delivery's); request_conflict (the key was
 --           used with another content); task_active, unsettled_operations, invalid (detail says what);
 --           too_old (older than request keys are kept: not applied, not recorded, no event).
@@ -19,7 +23,7 @@
 -- due, epoch: the run may be acquired now and would get epoch + 1.
 -- A cancel that waited for its task is applied to the new run.
 -- Errors: 22023, 25001; 55P03; 40001 when another transaction used one of the keys meanwhile: repeat the call.
--- Locks: tasks, requests that wait for them, runs and operations of what is cancelled; then inserts, requests in key order.
+-- Locks: gate (shared, to lease), tasks, requests that wait for them, runs and operations of what is cancelled; then inserts, requests in key order.
 --        A waiting request is locked under its task's lock; the sweep, its only other taker, skips what is locked.
 -- Tables: control, requests, agent_tasks, agent_runs, run_data, worker_leases, ready, timers, tool_operations,
 --         run_history, outbox_events.
@@ -32,8 +36,10 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_reject jsonb[], p_handler text[], p_run_id uuid[], p_input jsonb[], p_priority integer[],
     p_not_before timestamptz[], p_deadline timestamptz[], p_max_attempts integer[], p_cancel_previous boolean[],
     p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL,
-    p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL)
-RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb)
+    p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL,
+    p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL)
+RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb,
+    attempt integer, input jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -52,9 +58,16 @@ DECLARE
         cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts), cardinality(p_cancel_previous),
         cardinality(p_allow_unsettled), cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate),
         coalesce(cardinality(p_reason), cardinality(p_tenant)), coalesce(cardinality(p_dedup), cardinality(p_tenant)),
-        coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)), coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant))]);
+        coalesce(cardinality(p_concurrency_key), cardinality(p_tenant)), coalesce(cardinality(p_concurrency_limit), cardinality(p_tenant)),
+        coalesce(cardinality(p_attempt), cardinality(p_tenant))]);
     v_keys      text[] := @schema@.request_keys(p_key, p_own_key);
     v_max       bigint;
+    v_max_ttl   bigint;
+    v_may_lease boolean := false;
+    v_attempt   integer[]; -- by item: not NULL if the run is created leased
+    v_made_runs uuid[];
+    v_controls  boolean;   -- a cancel or signal waits for one of the tasks
+    v_plain     boolean;   -- every item is a new task under a new key, with nothing else to do
     v_bad       text[];    -- why an item is invalid, from what it says alone
     v_nameless  boolean[]; -- nothing to record it under
     v_made      integer[]; -- items whose task did not exist before
@@ -72,8 +85,12 @@ DECLARE
     h           record;
 BEGIN
     PERFORM @schema@.check_records('submit', p_tenant, p_task, v_keys);
-    SELECT c.max_output_bytes INTO STRICT v_max FROM @schema@.control c WHERE c.the_one;
-    SELECT array_agg(d.nameless ORDER BY d.n), array_agg(CASE
+    SELECT c.max_output_bytes, c.max_lease_ttl_ms INTO STRICT v_max, v_max_ttl FROM @schema@.control c;
+    IF p_owner IS NOT NULL THEN
+        PERFORM @schema@.check_lessee(p_owner), @schema@.check_ttl('submit', p_ttl_ms, v_max_ttl);
+        v_may_lease := num_nonnulls(VARIADIC p_attempt) > 0 AND @schema@.gate_open();
+    END IF;
+    SELECT array_agg(d.nameless), array_agg(CASE
                WHEN d.nameless THEN 'tenant, task, request key, source and digest must be within their lengths'
                WHEN p_reject[d.n] IS NOT NULL THEN coalesce(p_reject[d.n] ->> 'detail', 'rejected')
                WHEN @schema@.too_long('by', p_by[d.n]) IS NOT NULL THEN @schema@.too_long('by', p_by[d.n])
@@ -87,12 +104,12 @@ BEGIN
                WHEN p_max_attempts[d.n] < 1 THEN 'max_attempts must be positive'
                WHEN pg_column_size(p_labels[d.n]) > v_max THEN 'the labels are larger than ' || v_max || ' bytes'
                WHEN pg_column_size(p_input[d.n]) > v_max THEN 'the input is larger than ' || v_max || ' bytes'
-               END ORDER BY d.n)
+               END)
     INTO v_nameless, v_bad
     FROM (SELECT g.n, NOT coalesce(length(p_tenant[g.n]) BETWEEN 1 AND 64 AND length(p_task[g.n]) BETWEEN 1 AND 200
                                    AND length(v_keys[g.n]) BETWEEN 1 AND 1000 AND p_digest[g.n] IS NOT NULL, false)
                       OR @schema@.too_long('source', p_source[g.n]) IS NOT NULL AS nameless
-          FROM generate_series(1, v_n) AS g(n)) d;
+          FROM generate_series(1, v_n) AS g(n) OFFSET 0) d;
 
     -- Lock. A new task is its own lock: whoever else makes it waits here for us. It already names its run; the run is
     -- made below, or the task goes again. (A run_id that is somebody else's names no run of this task; making it fails.)
@@ -100,21 +117,26 @@ BEGIN
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
         SELECT p_tenant[g.n], p_task[g.n], p_run_id[g.n]
         FROM generate_series(1, v_n) AS g(n)
-        LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]
         LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-        WHERE v_bad[g.n] IS NULL AND q.tenant_id IS NULL AND k.tenant_id IS NULL
+        WHERE v_bad[g.n] IS NULL AND k.tenant_id IS NULL
         ORDER BY p_tenant[g.n], p_task[g.n]
         ON CONFLICT DO NOTHING
         RETURNING active_run_id)
-    SELECT array_agg(array_position(p_run_id, m.active_run_id)) INTO v_made FROM made m;
-    PERFORM 1 FROM generate_series(1, v_n) AS g(n)
-    JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-    WHERE v_bad[g.n] IS NULL
-    ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+    SELECT array_agg(m.active_run_id) INTO v_made_runs FROM made m;
+    IF cardinality(v_made_runs) = v_n THEN
+        v_made := @schema@.ordinals(v_n);
+    ELSE
+        SELECT array_agg(array_position(p_run_id, m)) INTO v_made FROM unnest(v_made_runs) m;
+        PERFORM 1 FROM generate_series(1, v_n) AS g(n)
+        JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
+        WHERE v_bad[g.n] IS NULL
+        ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+    END IF;
     PERFORM 1 FROM generate_series(1, v_n) AS g(n)
     JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting'
     WHERE v_bad[g.n] IS NULL
     ORDER BY q.tenant_id, q.request_key FOR NO KEY UPDATE OF q;
+    v_controls := FOUND;
     IF true = ANY (p_cancel_previous) THEN
         SELECT array_agg(r.run_id ORDER BY g.n) INTO v_prev
         FROM generate_series(1, v_n) AS g(n)
@@ -128,6 +150,27 @@ BEGIN
     END IF;
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
+
+    IF v_may_lease AND NOT v_controls THEN
+        v_attempt := @schema@.leasable(t, p_attempt, p_handler, p_max_attempts, p_not_before, p_deadline, p_concurrency_key, p_reason);
+    END IF;
+    v_plain := cardinality(v_made) = v_n AND NOT v_controls AND NOT EXISTS (
+        SELECT FROM generate_series(1, v_n) AS g(n)
+        WHERE p_reason[g.n] IS NOT NULL OR p_concurrency_key[g.n] IS NOT NULL OR @schema@.record_too_old(p_source[g.n], v_oldest)
+           OR (SELECT true FROM @schema@.requests q WHERE q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]));
+    IF v_plain THEN
+        PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
+            NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, NULL, NULL, true, v_attempt, p_owner,
+            t + p_ttl_ms * interval '1 millisecond');
+        PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, p_run_id,
+                                       array_fill('created'::text, ARRAY[v_n]), NULL, p_by);
+        RETURN QUERY
+        SELECT g.n, 'created', NULL, p_run_id[g.n], v_attempt[g.n] IS NULL AND coalesce(p_not_before[g.n] <= t, true),
+               num_nonnulls(v_attempt[g.n])::bigint, NULL::jsonb, v_attempt[g.n],
+               CASE WHEN v_attempt[g.n] IS NOT NULL THEN coalesce(p_input[g.n], '{}') END
+        FROM generate_series(1, v_n) AS g(n);
+        RETURN;
+    END IF;
 
     -- Decide.
     SELECT array_agg(d.outcome), array_agg(d.first_outcome IS NOT NULL),
@@ -193,14 +236,12 @@ BEGIN
         WHERE v_outcome[m.n] <> 'created' AND k.tenant_id = p_tenant[m.n] AND k.task_id = p_task[m.n];
     END IF;
     IF v_new IS NOT NULL THEN
-        PERFORM @schema@.create_runs(t, array_agg(p_run_id[k.n] ORDER BY k.ord), array_agg(p_tenant[k.n] ORDER BY k.ord),
-            array_agg(p_task[k.n] ORDER BY k.ord), array_agg(p_handler[k.n] ORDER BY k.ord),
-            array_agg(p_priority[k.n] ORDER BY k.ord), array_agg(p_max_attempts[k.n] ORDER BY k.ord),
-            array_agg(p_deadline[k.n] ORDER BY k.ord), array_agg(p_not_before[k.n] ORDER BY k.ord),
-            array_agg(NULL::uuid), array_agg(NULL::uuid), array_agg(false), array_agg(p_input[k.n] ORDER BY k.ord),
-            array_agg(p_labels[k.n] ORDER BY k.ord), array_agg(p_traceparent[k.n] ORDER BY k.ord),
-            array_agg(p_tracestate[k.n] ORDER BY k.ord), array_agg(v_detail[k.n] ORDER BY k.ord))
-        FROM unnest(v_new) WITH ORDINALITY AS k(n, ord);
+        -- An existing task may have signals, which only acquire and claim return.
+        v_attempt := ARRAY(SELECT CASE WHEN v_outcome[g.n] = 'created' AND g.n = ANY (v_made) THEN v_attempt[g.n] END
+                           FROM generate_series(1, v_n) AS g(n));
+        PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
+            NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, false, v_attempt, p_owner,
+            t + p_ttl_ms * interval '1 millisecond');
     END IF;
     PERFORM @schema@.keep_requests(t, 'submit',
         array_agg(p_tenant[g.n] ORDER BY g.n),
@@ -234,15 +275,20 @@ BEGIN
     END IF;
 
     -- Controls that came before their task.
-    IF v_new IS NOT NULL THEN
+    IF v_controls AND v_new IS NOT NULL THEN
         PERFORM @schema@.apply_waiting(t, array_agg(p_tenant[k.n] ORDER BY k.ord), array_agg(p_task[k.n] ORDER BY k.ord),
                                        array_agg(p_run_id[k.n] ORDER BY k.ord))
         FROM unnest(v_new) WITH ORDINALITY AS k(n, ord);
     END IF;
 
     RETURN QUERY
-    SELECT g.n, v_outcome[g.n], v_first[g.n], v_run[g.n], y.run_id IS NOT NULL, coalesce(l.epoch, 0), v_detail[g.n]
+    SELECT g.n, v_outcome[g.n], v_first[g.n], v_run[g.n], y.run_id IS NOT NULL, coalesce(l.epoch, 0), v_detail[g.n],
+           held.attempts, held.input
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.ready y ON y.run_id = v_run[g.n] AND v_outcome[g.n] IN ('created', 'duplicate')
-    LEFT JOIN @schema@.worker_leases l ON l.run_id = v_run[g.n];
+    LEFT JOIN @schema@.worker_leases l ON l.run_id = v_run[g.n]
+    LEFT JOIN LATERAL (SELECT r.attempts, (SELECT d.input FROM @schema@.run_data d WHERE d.run_id = r.run_id)
+                       FROM @schema@.agent_runs r
+                       WHERE l.owner = p_owner AND l.epoch = 1 AND l.expires_at > t AND l.run_id = p_run_id[g.n]
+                         AND r.run_id = l.run_id AND r.revision = 1 OFFSET 0) held ON true;
 END $$;

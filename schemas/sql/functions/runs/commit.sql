@@ -63,7 +63,18 @@ DECLARE
         cardinality(p_checkpoints), cardinality(p_finish), cardinality(p_outputs), cardinality(p_release),
         cardinality(p_wait_mode), cardinality(p_wait_signal), cardinality(p_wait_until), cardinality(p_retry_ms),
         coalesce(cardinality(p_wait_ms), cardinality(p_run_ids)), coalesce(cardinality(p_journals), cardinality(p_run_ids))]);
-    c           @schema@.control%ROWTYPE;
+    v_parts     boolean := (cardinality(p_i_item) + cardinality(p_i_operation_id) + cardinality(p_i_step) + cardinality(p_i_version)
+        + cardinality(p_i_tool) + cardinality(p_i_digest) + cardinality(p_i_body) + cardinality(p_i_capability)
+        + cardinality(p_i_declaration) + cardinality(p_i_external_key) + cardinality(p_i_after_settled) + cardinality(p_i_compensates)
+        + cardinality(p_w_item) + cardinality(p_w_operation_id) + cardinality(p_e_item) + cardinality(p_e_type)
+        + cardinality(p_e_body) + cardinality(p_d_item) + cardinality(p_d_operation_id) + cardinality(p_s_item)
+        + cardinality(p_s_signal_id)) IS DISTINCT FROM 0;
+    v_retries   boolean := num_nonnulls(VARIADIC p_retry_ms) > 0;
+    v_waits     boolean := num_nonnulls(VARIADIC p_wait_mode) + num_nonnulls(VARIADIC p_wait_signal)
+                           + num_nonnulls(VARIADIC p_wait_until) + coalesce(num_nonnulls(VARIADIC p_wait_ms), 0) > 0;
+    v_open      boolean := false;  -- a run in v_op_runs has an open operation
+    v_plain     boolean;           -- see commit_is_plain()
+    c           record;
     t           timestamptz;
     v_wait      bigint;
     v_op_runs   uuid[];            -- runs whose open operations this batch may change or must judge
@@ -98,36 +109,41 @@ DECLARE
     h           record;
     v_followups boolean := false;
 BEGIN
-    PERFORM @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
-        cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
-        cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key),
-        cardinality(p_i_after_settled), cardinality(p_i_compensates)], p_i_item, v_n);
-    PERFORM @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)],
-                                 p_w_item, v_n);
-    PERFORM @schema@.check_group('commit', 'events', ARRAY[cardinality(p_e_item), cardinality(p_e_type),
-                                 cardinality(p_e_body)], p_e_item, v_n);
-    PERFORM @schema@.check_group('commit', 'detached', ARRAY[cardinality(p_d_item), cardinality(p_d_operation_id)],
-                                 p_d_item, v_n);
-    PERFORM @schema@.check_group('commit', 'signals', ARRAY[cardinality(p_s_item), cardinality(p_s_signal_id)],
-                                 p_s_item, v_n);
+    IF v_parts THEN
+        PERFORM @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
+            cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
+            cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key),
+            cardinality(p_i_after_settled), cardinality(p_i_compensates)], p_i_item, v_n);
+        PERFORM @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)],
+                                     p_w_item, v_n);
+        PERFORM @schema@.check_group('commit', 'events', ARRAY[cardinality(p_e_item), cardinality(p_e_type),
+                                     cardinality(p_e_body)], p_e_item, v_n);
+        PERFORM @schema@.check_group('commit', 'detached', ARRAY[cardinality(p_d_item), cardinality(p_d_operation_id)],
+                                     p_d_item, v_n);
+        PERFORM @schema@.check_group('commit', 'signals', ARRAY[cardinality(p_s_item), cardinality(p_s_signal_id)],
+                                     p_s_item, v_n);
+    END IF;
     IF (SELECT count(DISTINCT x.run_id) <> count(x.run_id) FROM unnest(p_run_ids) AS x(run_id)) THEN
         RAISE EXCEPTION 'commit: a run is named twice' USING ERRCODE = '22023';
     END IF;
-    SELECT * INTO STRICT c FROM @schema@.control k WHERE k.the_one;
+    SELECT k.max_body_bytes, k.max_output_bytes, k.max_event_bytes INTO STRICT c FROM @schema@.control k;
 
     -- Lock.
     t := clock_timestamp();
     PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;
     v_wait := @schema@.lock_wait(t);
     PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;
-    SELECT array_agg(DISTINCT x.run_id) INTO v_op_runs
-    FROM (SELECT p_run_ids[g.n] FROM generate_series(1, v_n) AS g(n)
-          WHERE p_finish[g.n] IS NOT NULL OR p_retry_ms[g.n] IS NOT NULL
-          UNION ALL SELECT p_run_ids[u.item] FROM unnest(p_i_item, p_i_version) AS u(item, version) WHERE u.version > 1
-          UNION ALL SELECT p_run_ids[u.item] FROM unnest(p_d_item) AS u(item)) AS x(run_id);
-    PERFORM 1 FROM @schema@.tool_operations o
-    WHERE o.run_id = ANY (v_op_runs) AND o.status IN ('prepared', 'dispatching', 'unknown')
-    ORDER BY o.operation_id FOR NO KEY UPDATE;
+    IF v_parts OR v_retries OR num_nonnulls(VARIADIC p_finish) > 0 THEN
+        SELECT array_agg(x.run_id) INTO v_op_runs
+        FROM (SELECT p_run_ids[g.n] FROM generate_series(1, v_n) AS g(n)
+              WHERE p_finish[g.n] IS NOT NULL OR p_retry_ms[g.n] IS NOT NULL
+              UNION ALL SELECT p_run_ids[u.item] FROM unnest(p_i_item, p_i_version) AS u(item, version) WHERE u.version > 1
+              UNION ALL SELECT p_run_ids[u.item] FROM unnest(p_d_item) AS u(item)) AS x(run_id);
+        PERFORM 1 FROM @schema@.tool_operations o
+        WHERE o.run_id = ANY (v_op_runs) AND o.status IN ('prepared', 'dispatching', 'unknown')
+        ORDER BY o.operation_id FOR NO KEY UPDATE;
+        v_open := FOUND;
+    END IF;
     IF cardinality(p_s_item) > 0 THEN
         PERFORM 1 FROM unnest(p_s_item, p_s_signal_id) AS u(item, signal_id)
         JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[u.item]
@@ -186,94 +202,106 @@ BEGIN
         LEFT JOIN @schema@.tool_operations o ON o.operation_id = u.operation_id AND o.run_id = p_run_ids[u.item];
     END IF;
 
-    -- then every item: exactly one outcome. (OFFSET 0 keeps an expression from being evaluated wherever it is named.)
-    SELECT array_agg(d.outcome),
-           array_agg(CASE d.outcome
-               WHEN 'invalid' THEN coalesce(d.why, v_w_bad ->> d.n::text, v_d_bad ->> d.n::text,
-                                            v_i_bad -> d.n::text ->> 1, v_e_bad -> d.n::text ->> 1)
-               WHEN 'open_operations' THEN coalesce(d.open, 'an intent of this commit')
-               WHEN 'event_too_large' THEN v_e_bad -> d.n::text ->> 1
-               WHEN 'intent_conflict' THEN v_i_bad -> d.n::text ->> 1
-               WHEN 'effect_in_doubt' THEN v_i_bad -> d.n::text ->> 1 END),
-           array_agg(d.revision), array_agg(d.epoch), array_agg(d.owner),
-           array_agg(d.ends),
-           array_agg(d.outcome = 'ok' AND d.applied IS NULL),
-           array_agg(d.ends IS NULL AND d.parks),
-           array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL),
-           array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.ends IS NOT NULL),
-           array_agg(p_run_ids[d.n]) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.ends IS NOT NULL),
-           array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.ends IS NULL AND d.parks),
-           array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.leaves)
-    INTO v_outcome, v_detail, v_revision, v_epoch, v_owner, v_end, v_write, v_park, v_ok, v_ended, v_ended_ids, v_parked, v_left
-    FROM (SELECT b.*, CASE
-              WHEN b.why = 'a member is missing' THEN 'invalid'
-              WHEN b.applied IS NOT NULL AND b.applied <> 'same' THEN 'invalid'
-              WHEN b.applied IS NOT NULL THEN 'ok'
-              WHEN b.run_id IS NULL THEN 'lease_lost'
-              WHEN p_epochs[b.n] < b.prev_commit_epoch THEN 'superseded'
-              WHEN NOT b.holds THEN 'lease_lost'
-              WHEN b.status <> 'running' THEN 'not_running'
-              WHEN p_revisions[b.n] <> b.stored_revision THEN 'revision_conflict'
-              WHEN b.why IS NOT NULL OR v_w_bad ? b.n::text OR v_d_bad ? b.n::text THEN 'invalid'
-              WHEN v_i_bad ? b.n::text THEN v_i_bad -> b.n::text ->> 0
-              WHEN v_e_bad ? b.n::text THEN v_e_bad -> b.n::text ->> 0
-              WHEN p_finish[b.n] = 'succeeded' AND (b.open IS NOT NULL OR v_i_open ? b.n::text) THEN 'open_operations'
-              ELSE 'ok' END AS outcome,
-              coalesce(b.replayed_revision, b.stored_revision) AS revision,
-              b.ends IS NOT NULL OR b.parks OR coalesce(p_release[b.n], false) AS leaves
-          FROM (SELECT g.n, r.run_id, r.status, r.revision AS stored_revision, r.prev_commit_epoch, l.epoch, l.owner,
-                       coalesce(l.owner = p_owners[g.n] AND l.epoch = p_epochs[g.n] AND l.expires_at > t, false) AS holds,
-                       CASE WHEN r.commit_id = p_commit_ids[g.n] AND r.commit_epoch = p_epochs[g.n]
-                                THEN CASE WHEN r.commit_digest IS NOT DISTINCT FROM p_digests[g.n] THEN 'same' ELSE 'other' END
-                            WHEN r.prev_commit_id = p_commit_ids[g.n] AND r.prev_commit_epoch = p_epochs[g.n]
-                                THEN CASE WHEN r.prev_commit_digest IS NOT DISTINCT FROM p_digests[g.n] THEN 'same' ELSE 'other' END
-                       END AS applied,
-                       CASE WHEN r.commit_id = p_commit_ids[g.n] AND r.commit_epoch = p_epochs[g.n] THEN r.commit_revision
-                            WHEN r.prev_commit_id = p_commit_ids[g.n] AND r.prev_commit_epoch = p_epochs[g.n]
-                                THEN r.prev_commit_revision END AS replayed_revision,
-                       CASE WHEN p_finish[g.n] IS NOT NULL THEN p_finish[g.n]
-                            WHEN p_retry_ms[g.n] IS NOT NULL AND r.failures + 1 >= r.max_attempts THEN 'failed' END AS ends,
-                       (p_wait_mode[g.n] IS NOT NULL OR p_wait_signal[g.n] IS NOT NULL OR p_wait_until[g.n] IS NOT NULL
-                        OR p_wait_ms[g.n] IS NOT NULL OR p_retry_ms[g.n] IS NOT NULL) AS parks,
-                       CASE WHEN p_run_ids[g.n] IS NULL OR p_owners[g.n] IS NULL OR p_epochs[g.n] IS NULL
-                                 OR p_revisions[g.n] IS NULL OR p_commit_ids[g.n] IS NULL THEN 'a member is missing'
-                            WHEN (r.commit_id = p_commit_ids[g.n] AND r.commit_epoch = p_epochs[g.n]
-                                  AND r.commit_digest IS DISTINCT FROM p_digests[g.n])
-                                 OR (r.prev_commit_id = p_commit_ids[g.n] AND r.prev_commit_epoch = p_epochs[g.n]
-                                     AND r.prev_commit_digest IS DISTINCT FROM p_digests[g.n])
-                                THEN 'this commit_id was applied with another content'
-                            WHEN p_finish[g.n] NOT IN ('succeeded', 'failed') THEN 'finish is succeeded or failed'
-                            WHEN (p_finish[g.n] IS NOT NULL)::integer + (p_retry_ms[g.n] IS NOT NULL)::integer
-                                 + (p_wait_mode[g.n] IS NOT NULL OR p_wait_signal[g.n] IS NOT NULL
-                                    OR p_wait_until[g.n] IS NOT NULL OR p_wait_ms[g.n] IS NOT NULL)::integer > 1
-                                THEN 'more than one of finish, wait and retry'
-                            WHEN p_wait_until[g.n] IS NOT NULL AND p_wait_ms[g.n] IS NOT NULL THEN 'a wait until a time and for a time'
-                            WHEN p_wait_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'a wait into the past, or for ever'
-                            WHEN NOT isfinite(p_wait_until[g.n]) THEN 'a wait until ' || p_wait_until[g.n]
-                            WHEN p_retry_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'a retry in the past, or never'
-                            WHEN p_wait_mode[g.n] NOT IN ('all', 'any', 'none') THEN 'wait_mode is all, any or none'
-                            WHEN p_wait_mode[g.n] IN ('all', 'any') AND NOT v_w ? g.n::text THEN 'a wait for no operation'
-                            WHEN coalesce(p_wait_mode[g.n], 'none') = 'none' AND v_w ? g.n::text
-                                THEN 'operations to wait for without a wait_mode'
-                            WHEN p_wait_mode[g.n] = 'none' AND p_wait_signal[g.n] IS NULL AND p_wait_until[g.n] IS NULL
-                                 AND p_wait_ms[g.n] IS NULL THEN 'a wait for nothing'
-                            WHEN pg_column_size(p_checkpoints[g.n]) > c.max_body_bytes
-                                THEN 'the checkpoint is larger than ' || c.max_body_bytes || ' bytes'
-                            WHEN pg_column_size(p_journals[g.n]) > c.max_body_bytes
-                                THEN 'the journal entries are larger than ' || c.max_body_bytes || ' bytes'
-                            WHEN pg_column_size(p_outputs[g.n]) > c.max_output_bytes
-                                THEN 'the output is larger than ' || c.max_output_bytes || ' bytes'
-                       END AS why,
-                       CASE WHEN p_finish[g.n] = 'succeeded' THEN
-                           (SELECT string_agg(o.operation_id, ' ' ORDER BY o.operation_id)
-                            FROM @schema@.tool_operations o
-                            WHERE o.run_id = p_run_ids[g.n] AND NOT v_i_gone ? o.operation_id
-                              AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent)
-                                   OR (o.status IN ('dispatching', 'unknown') AND NOT o.detached
-                                       AND NOT v_d ? o.operation_id))) END AS open
-                FROM generate_series(1, v_n) AS g(n)
-                LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[g.n]
-                LEFT JOIN @schema@.worker_leases l ON l.run_id = p_run_ids[g.n] OFFSET 0) b ORDER BY b.n OFFSET 0) d;
+    v_plain := NOT (v_parts OR v_retries OR v_waits OR v_open)
+               AND @schema@.commit_is_plain(t, least(c.max_body_bytes, c.max_output_bytes), p_run_ids, p_owners, p_epochs, p_revisions,
+                                            p_commit_ids, p_checkpoints, p_journals, p_finish, p_outputs);
+    IF v_plain THEN
+        v_ok := @schema@.ordinals(v_n);
+        v_end := p_finish;
+        v_revision := p_revisions;
+        SELECT array_agg(n) FILTER (WHERE p_finish[n] IS NOT NULL), array_agg(p_run_ids[n]) FILTER (WHERE p_finish[n] IS NOT NULL),
+               array_agg(n)
+        INTO v_ended, v_ended_ids, v_left FROM unnest(v_ok) n WHERE p_finish[n] IS NOT NULL OR p_release[n];
+    ELSE
+        -- then every item: exactly one outcome. (OFFSET 0 keeps an expression from being evaluated wherever it is named.)
+        SELECT array_agg(d.outcome),
+               array_agg(CASE d.outcome
+                   WHEN 'invalid' THEN coalesce(d.why, v_w_bad ->> d.n::text, v_d_bad ->> d.n::text,
+                                                v_i_bad -> d.n::text ->> 1, v_e_bad -> d.n::text ->> 1)
+                   WHEN 'open_operations' THEN coalesce(d.open, 'an intent of this commit')
+                   WHEN 'event_too_large' THEN v_e_bad -> d.n::text ->> 1
+                   WHEN 'intent_conflict' THEN v_i_bad -> d.n::text ->> 1
+                   WHEN 'effect_in_doubt' THEN v_i_bad -> d.n::text ->> 1 END),
+               array_agg(d.revision), array_agg(d.epoch), array_agg(d.owner),
+               array_agg(d.ends),
+               array_agg(d.outcome = 'ok' AND d.applied IS NULL),
+               array_agg(d.ends IS NULL AND d.parks),
+               array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL),
+               array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.ends IS NOT NULL),
+               array_agg(p_run_ids[d.n]) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.ends IS NOT NULL),
+               array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.ends IS NULL AND d.parks),
+               array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.leaves)
+        INTO v_outcome, v_detail, v_revision, v_epoch, v_owner, v_end, v_write, v_park, v_ok, v_ended, v_ended_ids, v_parked, v_left
+        FROM (SELECT b.*, CASE
+                  WHEN b.why = 'a member is missing' THEN 'invalid'
+                  WHEN b.applied IS NOT NULL AND b.applied <> 'same' THEN 'invalid'
+                  WHEN b.applied IS NOT NULL THEN 'ok'
+                  WHEN b.run_id IS NULL THEN 'lease_lost'
+                  WHEN p_epochs[b.n] < b.prev_commit_epoch THEN 'superseded'
+                  WHEN NOT b.holds THEN 'lease_lost'
+                  WHEN b.status <> 'running' THEN 'not_running'
+                  WHEN p_revisions[b.n] <> b.stored_revision THEN 'revision_conflict'
+                  WHEN b.why IS NOT NULL OR v_w_bad ? b.n::text OR v_d_bad ? b.n::text THEN 'invalid'
+                  WHEN v_i_bad ? b.n::text THEN v_i_bad -> b.n::text ->> 0
+                  WHEN v_e_bad ? b.n::text THEN v_e_bad -> b.n::text ->> 0
+                  WHEN p_finish[b.n] = 'succeeded' AND (b.open IS NOT NULL OR v_i_open ? b.n::text) THEN 'open_operations'
+                  ELSE 'ok' END AS outcome,
+                  coalesce(b.replayed_revision, b.stored_revision) AS revision,
+                  b.ends IS NOT NULL OR b.parks OR coalesce(p_release[b.n], false) AS leaves
+              FROM (SELECT g.n, r.run_id, r.status, r.revision AS stored_revision, r.prev_commit_epoch, l.epoch, l.owner,
+                           coalesce(l.owner = p_owners[g.n] AND l.epoch = p_epochs[g.n] AND l.expires_at > t, false) AS holds,
+                           CASE WHEN r.commit_id = p_commit_ids[g.n] AND r.commit_epoch = p_epochs[g.n]
+                                    THEN CASE WHEN r.commit_digest IS NOT DISTINCT FROM p_digests[g.n] THEN 'same' ELSE 'other' END
+                                WHEN r.prev_commit_id = p_commit_ids[g.n] AND r.prev_commit_epoch = p_epochs[g.n]
+                                    THEN CASE WHEN r.prev_commit_digest IS NOT DISTINCT FROM p_digests[g.n] THEN 'same' ELSE 'other' END
+                           END AS applied,
+                           CASE WHEN r.commit_id = p_commit_ids[g.n] AND r.commit_epoch = p_epochs[g.n] THEN r.commit_revision
+                                WHEN r.prev_commit_id = p_commit_ids[g.n] AND r.prev_commit_epoch = p_epochs[g.n]
+                                    THEN r.prev_commit_revision END AS replayed_revision,
+                           CASE WHEN p_finish[g.n] IS NOT NULL THEN p_finish[g.n]
+                                WHEN p_retry_ms[g.n] IS NOT NULL AND r.failures + 1 >= r.max_attempts THEN 'failed' END AS ends,
+                           (p_wait_mode[g.n] IS NOT NULL OR p_wait_signal[g.n] IS NOT NULL OR p_wait_until[g.n] IS NOT NULL
+                            OR p_wait_ms[g.n] IS NOT NULL OR p_retry_ms[g.n] IS NOT NULL) AS parks,
+                           CASE WHEN p_run_ids[g.n] IS NULL OR p_owners[g.n] IS NULL OR p_epochs[g.n] IS NULL
+                                     OR p_revisions[g.n] IS NULL OR p_commit_ids[g.n] IS NULL THEN 'a member is missing'
+                                WHEN (r.commit_id = p_commit_ids[g.n] AND r.commit_epoch = p_epochs[g.n]
+                                      AND r.commit_digest IS DISTINCT FROM p_digests[g.n])
+                                     OR (r.prev_commit_id = p_commit_ids[g.n] AND r.prev_commit_epoch = p_epochs[g.n]
+                                         AND r.prev_commit_digest IS DISTINCT FROM p_digests[g.n])
+                                    THEN 'this commit_id was applied with another content'
+                                WHEN p_finish[g.n] NOT IN ('succeeded', 'failed') THEN 'finish is succeeded or failed'
+                                WHEN (p_finish[g.n] IS NOT NULL)::integer + (p_retry_ms[g.n] IS NOT NULL)::integer
+                                     + (p_wait_mode[g.n] IS NOT NULL OR p_wait_signal[g.n] IS NOT NULL
+                                        OR p_wait_until[g.n] IS NOT NULL OR p_wait_ms[g.n] IS NOT NULL)::integer > 1
+                                    THEN 'more than one of finish, wait and retry'
+                                WHEN p_wait_until[g.n] IS NOT NULL AND p_wait_ms[g.n] IS NOT NULL THEN 'a wait until a time and for a time'
+                                WHEN p_wait_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'a wait into the past, or for ever'
+                                WHEN NOT isfinite(p_wait_until[g.n]) THEN 'a wait until ' || p_wait_until[g.n]
+                                WHEN p_retry_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'a retry in the past, or never'
+                                WHEN p_wait_mode[g.n] NOT IN ('all', 'any', 'none') THEN 'wait_mode is all, any or none'
+                                WHEN p_wait_mode[g.n] IN ('all', 'any') AND NOT v_w ? g.n::text THEN 'a wait for no operation'
+                                WHEN coalesce(p_wait_mode[g.n], 'none') = 'none' AND v_w ? g.n::text
+                                    THEN 'operations to wait for without a wait_mode'
+                                WHEN p_wait_mode[g.n] = 'none' AND p_wait_signal[g.n] IS NULL AND p_wait_until[g.n] IS NULL
+                                     AND p_wait_ms[g.n] IS NULL THEN 'a wait for nothing'
+                                WHEN pg_column_size(p_checkpoints[g.n]) > c.max_body_bytes
+                                    THEN 'the checkpoint is larger than ' || c.max_body_bytes || ' bytes'
+                                WHEN pg_column_size(p_journals[g.n]) > c.max_body_bytes
+                                    THEN 'the journal entries are larger than ' || c.max_body_bytes || ' bytes'
+                                WHEN pg_column_size(p_outputs[g.n]) > c.max_output_bytes
+                                    THEN 'the output is larger than ' || c.max_output_bytes || ' bytes'
+                           END AS why,
+                           CASE WHEN p_finish[g.n] = 'succeeded' THEN
+                               (SELECT string_agg(o.operation_id, ' ' ORDER BY o.operation_id)
+                                FROM @schema@.tool_operations o
+                                WHERE o.run_id = p_run_ids[g.n] AND NOT v_i_gone ? o.operation_id
+                                  AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent)
+                                       OR (o.status IN ('dispatching', 'unknown') AND NOT o.detached
+                                           AND NOT v_d ? o.operation_id))) END AS open
+                    FROM generate_series(1, v_n) AS g(n)
+                    LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[g.n]
+                    LEFT JOIN @schema@.worker_leases l ON l.run_id = p_run_ids[g.n] OFFSET 0) b ORDER BY b.n OFFSET 0) d;
+    END IF;
 
     -- Write: only the successes.
     UPDATE @schema@.agent_runs r
@@ -295,6 +323,8 @@ BEGIN
                           WHEN p_retry_ms[k.n] IS NOT NULL THEN t + p_retry_ms[k.n] * interval '1 millisecond'
                           ELSE coalesce(p_wait_until[k.n], t + p_wait_ms[k.n] * interval '1 millisecond') END,
         woke_reason = NULL,
+        succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND p_epochs[k.n] = 1 AND r.started_by = p_owners[k.n]
+                                 AND t <= r.created_at + @schema@.short_run() THEN t END,
         commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
         commit_digest = p_digests[k.n], updated_at = t
     FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n];
@@ -372,34 +402,36 @@ BEGIN
 
     IF v_ended IS NOT NULL THEN
         -- Cancels what was not sent (only a failed run can have such) before the run's last event.
-        PERFORM @schema@.cancel_open(t, v_ended_ids);
+        IF NOT v_plain THEN
+            PERFORM @schema@.cancel_open(t, v_ended_ids);
+        END IF;
         IF @schema@.runs_ended(v_ended_ids) THEN
             v_followups := true;
         END IF;
         UPDATE @schema@.run_data d
         SET output = CASE WHEN v_end[k.n] = 'succeeded' THEN p_outputs[k.n] END,
             failure = CASE WHEN v_end[k.n] = 'failed' THEN p_outputs[k.n] END
-        FROM unnest(v_ended) AS k(n) WHERE d.run_id = p_run_ids[k.n] AND p_outputs[k.n] IS NOT NULL;
-        DELETE FROM @schema@.ready y WHERE y.run_id = ANY (v_ended_ids);
-        DELETE FROM @schema@.timers m WHERE m.run_id = ANY (v_ended_ids);
-        SELECT array_agg(r.tenant_id ORDER BY k.ord) AS tenants, array_agg(r.task_id ORDER BY k.ord) AS tasks,
-               array_agg(r.status ORDER BY k.ord) AS statuses, array_agg('running'::text ORDER BY k.ord) AS befores,
-               array_agg('run.' || r.status ORDER BY k.ord) AS types,
-               array_agg(p_epochs[k.n] ORDER BY k.ord) AS epochs, array_agg(r.revision ORDER BY k.ord) AS revisions,
-               array_agg(p_owners[k.n] ORDER BY k.ord) AS owners, array_agg(p_commit_ids[k.n] ORDER BY k.ord) AS commits,
-               array_agg(NULL::jsonb) AS details,
-               array_agg(CASE WHEN r.status = 'succeeded'
-                              THEN jsonb_build_object('output', coalesce(p_outputs[k.n], 'null'))
-                              ELSE jsonb_build_object('failure', coalesce(p_outputs[k.n], 'null')) END
-                         ORDER BY k.ord) AS bodies
+        FROM unnest(v_ended) AS k(n) WHERE d.run_id = p_run_ids[k.n] AND coalesce(p_outputs[k.n], d.failure) IS NOT NULL;
+        SELECT array_agg(r.run_id) AS run_ids, array_agg(r.tenant_id) AS tenants, array_agg(r.task_id) AS tasks,
+               array_agg('run.' || r.status) AS types, array_agg(p_epochs[k.n]) AS epochs, array_agg(r.revision) AS revisions,
+               array_agg(jsonb_set('{}', CASE r.status WHEN 'succeeded' THEN '{output}'::text[] ELSE '{failure}' END,
+                                   coalesce(p_outputs[k.n], 'null'))) AS bodies,
+               array_agg(k.n) FILTER (WHERE r.succeeded_at IS NULL) AS stored
         INTO h
-        FROM unnest(v_ended) WITH ORDINALITY AS k(n, ord) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n];
-        PERFORM @schema@.history(t, v_ended_ids, h.tenants, h.tasks, h.statuses, h.befores, h.statuses, h.epochs,
-                                 h.revisions, h.owners, h.commits, h.details);
-        PERFORM @schema@.emit(t, v_ended_ids, h.tenants, h.tasks, h.types, h.epochs, h.revisions, h.bodies);
+        FROM unnest(v_ended) AS k(n) LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n];
+        IF h.stored IS NOT NULL THEN
+            INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, from_status, to_status, epoch, revision, owner, commit_id)
+            SELECT t, r.tenant_id, r.task_id, r.run_id, r.status, 'running', r.status, p_epochs[k.n], r.revision, p_owners[k.n], r.commit_id
+            FROM unnest(h.stored) AS k(n) LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n];
+        END IF;
+        PERFORM @schema@.emit(t, h.run_ids, h.tenants, h.tasks, h.types, h.epochs, h.revisions, h.bodies);
     END IF;
 
-    IF v_left IS NOT NULL THEN
+    IF v_retries THEN
+        UPDATE @schema@.run_data d SET failure = p_outputs[k.n]
+        FROM unnest(v_parked) AS k(n) WHERE d.run_id = p_run_ids[k.n] AND p_retry_ms[k.n] IS NOT NULL;
+    END IF;
+    IF v_parked IS NOT NULL THEN
         INSERT INTO @schema@.timers (run_id, at)
         SELECT r.run_id, least(r.wait_until, r.deadline)
         FROM unnest(v_parked) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n]
@@ -407,12 +439,22 @@ BEGIN
         ORDER BY r.run_id
         ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
         PERFORM @schema@.wake_runs(array_agg(p_run_ids[k.n]), t) FROM unnest(v_parked) AS k(n);
+    END IF;
+    IF cardinality(v_left) > coalesce(cardinality(v_ended || v_parked), 0) THEN
         INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
         SELECT r.run_id, r.tenant_id, r.handler, r.priority, t
         FROM unnest(v_left) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n]
         WHERE r.status = 'running' AND r.wait_mode IS NULL
         ORDER BY r.run_id
         ON CONFLICT (run_id) DO NOTHING;
+    END IF;
+
+    IF v_plain THEN
+        RETURN QUERY
+        SELECT n, 'ok', p_revisions[n] + 1, p_epochs[n], @schema@.pod_of(p_owners[n]), NULL::jsonb,
+               p_finish[n] IS NULL AND p_release[n] IS TRUE, NULL, NULL, NULL::text[], v_wait, v_followups
+        FROM unnest(v_ok) n;
+        RETURN;
     END IF;
 
     IF v_outcome <> array_fill('ok'::text, ARRAY[v_n]) THEN

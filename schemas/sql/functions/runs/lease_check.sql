@@ -14,4 +14,5 @@ END $$;
 
 -- ordinals(p_n) → {1 … n}
 CREATE OR REPLACE FUNCTION @schema@.ordinals(p_n integer) RETURNS integer[]
-LANGUAGE sql IMMUTABLE AS $$ SELECT coalesce(array_agg(g), '{}') FROM generate_series(1, p_n) g $$;
+LANGUAGE sql IMMUTABLE
+RETURN array_positions(array_fill(true, ARRAY[coalesce(p_n, 0)]), true);

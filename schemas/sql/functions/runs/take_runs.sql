@@ -17,6 +17,7 @@ DECLARE
     v_ends    constant text[] := '{attempts_exhausted,deadline_exceeded,context_too_large}';
     v_queued  text[] := CASE WHEN NOT p_skip THEN @schema@.limited_handlers() END; -- only claim applies their limits
     v_take    uuid[];
+    v_epochs  bigint[];
     v_limited boolean;
     v_waiting uuid[];
     v_fail    uuid[];
@@ -74,24 +75,28 @@ BEGIN
     END IF;
 
     -- Before the leases are written: what the previous term left behind.
-    SELECT array_agg(u.run_id) AS run_ids, array_agg(u.tenant_id) AS tenants, array_agg(u.task_id) AS tasks,
-           array_agg(u.kind) AS kinds, array_agg(u.status) AS befores, array_agg('running'::text) AS afters,
-           array_agg('run.' || u.kind) AS types, array_agg(u.epoch + 1) AS epochs, array_agg(u.revision) AS revisions,
-           array_agg(p_owner) AS owners, array_agg(NULL::uuid) AS commits,
-           array_agg(CASE WHEN u.kind = 'taken_over' THEN jsonb_strip_nulls(jsonb_build_object(
-               'from_epoch', u.epoch, 'from_owner', u.owner,
-               'after_ms', (extract(epoch FROM p_t - u.lapsed_at) * 1000)::bigint)) END) AS details,
-           array_agg(CASE WHEN u.kind = 'taken_over' THEN jsonb_build_object('takeover', jsonb_build_object(
-               'from_epoch', u.epoch, 'after_ms', (extract(epoch FROM p_t - u.lapsed_at) * 1000)::bigint))
-               ELSE '{}' END) AS bodies
-    INTO e
-    FROM (SELECT r.run_id, r.tenant_id, r.task_id, r.status, l.epoch, l.owner,
-                 r.revision + (r.status = 'pending')::integer AS revision,
-                 CASE WHEN r.status = 'pending' THEN 'started' ELSE 'taken_over' END AS kind,
-                 CASE WHEN l.ran_out THEN l.lapsed_at ELSE l.expires_at END AS lapsed_at
-          FROM @schema@.agent_runs r JOIN @schema@.worker_leases l ON l.run_id = r.run_id
-          WHERE r.run_id = ANY (v_take) AND (r.status = 'pending' OR l.ran_out OR l.owner IS NOT NULL)
-          OFFSET 0) u;
+    IF true = ANY (o_started || o_takeovers) THEN
+        WITH begun AS (
+            SELECT r.run_id, r.tenant_id, r.task_id, r.status, l.epoch, l.owner, r.inline_created AND l.epoch = 0 AND r.revision = 0 AS inline,
+                   r.revision + (r.status = 'pending')::integer AS revision,
+                   CASE WHEN r.status = 'pending' THEN 'started' ELSE 'taken_over' END AS kind,
+                   CASE WHEN r.status <> 'pending' THEN jsonb_build_object('from_epoch', l.epoch, 'after_ms',
+                       (extract(epoch FROM p_t - CASE WHEN l.ran_out THEN l.lapsed_at ELSE l.expires_at END) * 1000)::bigint)
+                   END AS takeover
+            FROM @schema@.agent_runs r JOIN @schema@.worker_leases l ON l.run_id = r.run_id
+            WHERE r.run_id = ANY (v_take) AND (r.status = 'pending' OR l.ran_out OR l.owner IS NOT NULL)
+        ), stored AS (
+            INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, from_status, to_status, epoch, revision, owner, detail)
+            SELECT p_t, u.tenant_id, u.task_id, u.run_id, u.kind, u.status, 'running', u.epoch + 1, u.revision, p_owner,
+                   jsonb_strip_nulls(u.takeover || jsonb_build_object('from_owner', u.owner))
+            FROM begun u WHERE NOT u.inline
+        )
+        SELECT array_agg(u.run_id) AS run_ids, array_agg(u.tenant_id) AS tenants, array_agg(u.task_id) AS tasks,
+               array_agg('run.' || u.kind) AS types, array_agg(u.epoch + 1) AS epochs, array_agg(u.revision) AS revisions,
+               array_agg(CASE WHEN u.takeover IS NOT NULL THEN jsonb_build_object('takeover', u.takeover) END) AS bodies
+        INTO e FROM begun u;
+        PERFORM @schema@.emit(p_t, e.run_ids, e.tenants, e.tasks, e.types, e.epochs, e.revisions, e.bodies);
+    END IF;
 
     -- A first acquisition is in run_history, so a run with one step writes nothing here.
     IF cardinality(array_positions(o_started, true)) < cardinality(v_take) THEN
@@ -108,27 +113,25 @@ BEGIN
             ready_at = excluded.ready_at, pod = excluded.pod, cause = excluded.cause;
     END IF;
 
-    UPDATE @schema@.worker_leases l
-    SET owner = p_owner, epoch = l.epoch + 1, expires_at = v_until, ran_out = false, lapsed_at = NULL, updated_at = p_t
-    WHERE l.run_id = ANY (v_take);
+    WITH leased AS (
+        UPDATE @schema@.worker_leases l
+        SET owner = p_owner, epoch = l.epoch + 1, expires_at = v_until, ran_out = false, lapsed_at = NULL, updated_at = p_t
+        WHERE l.run_id = ANY (v_take) RETURNING l.run_id, l.epoch)
+    INSERT INTO @schema@.claims (token, owner, run_ids, epochs, made_at)
+    SELECT p_token, p_owner, array_agg(l.run_id), array_agg(l.epoch), p_t FROM leased l
+    RETURNING run_ids, epochs INTO v_take, v_epochs;
     -- The last write of the term before is kept beside its number: the answer to its COMMIT may have been lost.
     UPDATE @schema@.agent_runs r
     SET status = 'running', revision = r.revision + (r.status = 'pending')::integer,
         attempts = r.attempts + ((r.run_id = ANY (v_waiting)) IS NOT TRUE)::integer,
+        started_at = CASE WHEN r.inline_created AND l.epoch = 1 AND r.revision = 0 THEN p_t ELSE r.started_at END,
+        started_by = CASE WHEN r.inline_created AND l.epoch = 1 AND r.revision = 0 THEN p_owner ELSE r.started_by END,
         prev_commit_id = r.commit_id, prev_commit_epoch = r.commit_epoch, prev_commit_revision = r.commit_revision,
         prev_commit_digest = r.commit_digest,
         commit_id = NULL, commit_epoch = l.epoch, commit_revision = NULL, commit_digest = NULL, updated_at = p_t
-    FROM @schema@.worker_leases l
-    WHERE r.run_id = ANY (v_take) AND l.run_id = r.run_id;
+    FROM unnest(v_take, v_epochs) AS l(run_id, epoch)
+    WHERE r.run_id = l.run_id;
     DELETE FROM @schema@.ready y WHERE y.run_id = ANY (v_take);
-
-    INSERT INTO @schema@.claims (token, owner, run_ids, epochs, made_at)
-    SELECT p_token, p_owner, array_agg(l.run_id), array_agg(l.epoch), p_t
-    FROM @schema@.worker_leases l WHERE l.run_id = ANY (v_take);
-
-    PERFORM @schema@.history(p_t, e.run_ids, e.tenants, e.tasks, e.kinds, e.befores, e.afters, e.epochs, e.revisions,
-                             e.owners, e.commits, e.details);
-    PERFORM @schema@.emit(p_t, e.run_ids, e.tenants, e.tasks, e.types, e.epochs, e.revisions, e.bodies);
 END $$;
 
 -- A token that took nothing is kept too: a call that arrives late, after its repetition was answered, must not take
