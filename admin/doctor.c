@@ -5,6 +5,7 @@
 // "fail" must be fixed.
 #include "admin/admin_int.h"
 #include "admin/durability.h"
+#include "admin/retention.h"
 #include "fence/calls/failover.h"
 #include "fence/calls/rekey.h"
 
@@ -239,6 +240,19 @@ static void check_keys(struct doctor *d, struct db *db)
               (long long)sealed);
 }
 
+static void check_retention(struct doctor *d)
+{
+    struct admin_reply policy = admin_retention(d->admin);
+    const char *keep = json_text(json_get(policy.value, "keep")).p;
+    if (policy.error != NULL)
+        found(d, VERDICT_WARN, "retention", policy.fix, "cannot read the policy: %s", policy.error);
+    else if (keep == NULL)
+        found(d, VERDICT_WARN, "retention", "holdfast retention set 30d; see docs/RETENTION.md",
+              "off: the database grows unless you run holdfast purge");
+    else
+        found(d, VERDICT_OK, "retention", NULL, "finished runs are deleted after %s", keep);
+}
+
 static void check_postgres(struct doctor *d)
 {
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
@@ -272,6 +286,7 @@ static void check_postgres(struct doctor *d)
     check_server(d, row);
     check_login(d, row);
     check_keys(d, db);
+    check_retention(d);
 }
 
 // One key nobody else uses: whether it was won says whether Redis answers.

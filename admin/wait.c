@@ -14,6 +14,8 @@ static bool has_request(const struct json_value *found)
 
 static bool has_ended(const struct json_value *found)
 {
+    if (json_bool(json_get(found, "purged")))
+        return true;
     struct span status = value_text(json_get(found, "run"), "status");
     if (span_is_null(status))
         return !span_is_null(value_text(json_get(found, "request"), "detail")); // rejected
@@ -113,6 +115,8 @@ struct admin_reply admin_wait(struct admin *a, struct span tenant, const char *t
     struct admin_reply found = poll_until(a, query, has_ended, deadline_us);
     if (found.error != NULL)
         return found;
+    if (json_bool(json_get(found.value, "purged")))
+        return admin_fail(a, OUTCOME_MISSING, NULL, "%s has ended and was purged", task_or_run);
     const struct json_value *run = json_get(found.value, "run");
     bool exists = json_is(run, JSON_OBJECT);
     if (has_ended(found.value) && (!exists || json_bool(json_get(run, "superseded"))))

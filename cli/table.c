@@ -349,6 +349,30 @@ const struct command command_table[] = {
      EXAMPLES({"holdfast config docs | less", "every option with its default"})},
     {"config sample", "", 0, 0, command_config_sample, "print a commented configuration file", NULL,
      NULL, EXAMPLES({"holdfast config sample > holdfast.conf", "create a configuration file"})},
+    {"retention show", "", 0, 0, command_retention_show, "show how long finished runs are kept",
+     NULL, NULL, EXAMPLES_AND_JSON({"holdfast retention show", "print the policy"})},
+    {"retention set", "AGE|off", 1, 1, command_retention_set,
+     "set how long finished runs are kept (operator)",
+     "AGE is a number and s, m, h or d. Pods start deleting older runs within seconds, without\n"
+     "an archive. Preview the effect with holdfast purge --older-than AGE --dry-run.",
+     OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast retention set 7d", "keep finished runs for a week"})},
+    {"purge", "", 0, 0, command_purge, "delete or archive old finished runs (operator)",
+     "Works in small batches while pods run, and can be interrupted and repeated. Keeps runs\n"
+     "that are still needed and says why. Progress goes to standard error.",
+     OPTIONS({"older-than", 0, "AGE", "time since a run ended, such as 30d (default: the policy)"},
+             {"archive", 0, "FILE", "append each run to this JSON Lines file before deleting it"},
+             {"dry-run", 0, NULL, "count the runs and change nothing"}, OPTION_RECORD_REASON,
+             OPTION_BY),
+     EXAMPLES_AND_JSON(
+         {"holdfast purge --older-than 7d --dry-run", "preview"},
+         {"holdfast purge --older-than 7d --archive runs.jsonl", "archive, then delete"})},
+    {"erase", "TASK", 1, 1, command_erase, "erase the payloads of a finished task (operator)",
+     "Removes inputs, outputs, labels, checkpoints, signal payloads, and tool requests and\n"
+     "responses of the task and its children from PostgreSQL. IDs, statuses and times remain.\n"
+     "An erased task cannot be retried. Needs --reason. Exits with 1 if the task is in use.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast erase signup-17 --reason 'ticket 4711'", "remove personal data"})},
     {"rekey", "", 0, 0, command_rekey, "re-encrypt stored data with the current key (operator)",
      "Use it after rotating a key or enabling encryption. It works in batches while pods run,\n"
      "and can be interrupted and repeated. Prints how many values each key still encrypts. Exits\n"

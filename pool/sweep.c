@@ -9,6 +9,7 @@
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 #include "pool/report_int.h"
+#include "pool/retention_int.h"
 
 #define LOOK_US (2 * CLOCK_SECOND)
 #define REGISTER_US (30 * CLOCK_SECOND)
@@ -26,6 +27,7 @@ struct sweep {
     int64_t epoch; /* of the service lease; 0: not held */
     int64_t look_us, register_us;
     struct report_timer report;
+    struct retention_pass retention;
     uint64_t generation; /* of the connection that expire_dead_pods() last used */
     int64_t hold_off_us; /* no pod is declared dead before this time */
 };
@@ -245,6 +247,10 @@ void *sweep_run(void *pool)
             if (p->cfg->sweep.enabled)
                 recheck_us = expire_dead_pods(&s);
             more = p->cfg->sweep.enabled && holds(&s) && sweep_once(&s);
+            if (s.epoch != 0) {
+                int64_t purge_us = retention_step(&s.retention, s.fence, s.arena);
+                recheck_us = purge_us < recheck_us ? purge_us : recheck_us;
+            }
         }
         int64_t next_us = clock_deadline_us(p->cfg->sweep.interval_ms * CLOCK_MS);
         if (!more)

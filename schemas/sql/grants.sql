@@ -22,6 +22,9 @@ DECLARE
         "followups_apply": "w",
         "followups_due": "w",
 
+        "retention_policy": "wov", "retention_set": "o", "retention_sweep": "w",
+        "purge_plan": "o", "purge_export": "o", "purge_apply": "o", "erase_task": "o",
+
         "claim_operations": "w", "claim_unknown": "w", "claim_queries": "w", "record_query": "w",
         "record_result": "w", "record_not_sent": "w", "record_unknown": "w", "expire_claims": "w",
         "tool_pause": "o", "tool_hold": "w", "tool_pauses": "wov",

@@ -6,6 +6,7 @@ guards_*.py, and what each scene must notice in guards_scenes.py.
 from guards_failover import FAILOVER
 from guards_ledger import LEDGER
 from guards_pod import POD
+from guards_retention import RETENTION
 from guards_run import RUN
 from guards_scenes import scenes
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
@@ -122,6 +123,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + RUN + LEDGER + FAILOVER + POD
+GUARDS = LISTED + RUN + LEDGER + FAILOVER + POD + RETENTION
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

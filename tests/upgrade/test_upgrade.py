@@ -70,6 +70,10 @@ def test_migration_keeps_every_row(rollout):
         assert missing(rows, rollout.after["rows"][table]) == [], table
 
 
+def test_an_upgrade_leaves_retention_off(rollout):
+    assert rollout.sql(f"SELECT run_keep_ms FROM {rollout.world.schema}.control") == [(None,)]
+
+
 def test_history_is_intact_at_the_end(rollout):
     for table in ("run_history", "operation_evidence"):
         assert rollout.before["rows"][table]

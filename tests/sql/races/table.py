@@ -66,6 +66,8 @@ ELSEWHERE = {
     "handler_limits": "reads",
     "handler_pause": "no run's rows",
     "followups_apply": "workflow/test_followups.py",
+    "retention_policy": "reads", "retention_set": "no run's rows", "purge_plan": "reads", "purge_export": "reads",
+    "purge_apply": "retention/test_purge.py", "retention_sweep": "locks as purge_apply", "erase_task": "retention/test_erase.py",
     "followups_due": "reads",
     "admin_runs": "reads", "admin_operations": "reads", "admin_status": "reads", "admin_activity": "reads",
     "admin_run_details": "reads", "admin_lookup": "reads", "admin_actions": "reads", "admin_replays": "reads",

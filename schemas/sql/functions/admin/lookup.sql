@@ -3,6 +3,7 @@
 -- A cheap read for polling: {now, run, request}, each null if not found.
 --   run       by "run", or else the latest of "tenant" and "task"
 --   request   by "tenant" and "key", or else the task's latest submission after "since" whose source begins with "source"
+--   purged    true if only a tombstone of the run or task remains
 -- With "operation", the document is {body}: that operation's stored request, or null unless the login is an operator.
 -- run.superseded: an invalid submission came after the run's last change.
 -- Errors: 25001. Locks: none.
@@ -45,6 +46,8 @@ BEGIN
     END IF;
     RETURN QUERY
     SELECT jsonb_build_object('now', clock_timestamp(),
+               'purged', v_run IS NULL AND (@schema@.remembered_run(v_tenant, p_query ->> 'task') IS NOT NULL OR EXISTS (
+                             SELECT FROM @schema@.purged_runs p WHERE p.run_id = @schema@.as_uuid(p_query ->> 'run'))),
                'run', (SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id, 'status', r.status,
                                                  'superseded', q.created_at > r.updated_at AND q.outcome = 'invalid')
                          FROM @schema@.agent_runs r WHERE r.run_id = v_run),

@@ -3,7 +3,7 @@
 -- audit_runs(p_run_ids[], p_epochs[], p_revisions[], p_statuses[]) → item, verdict, epoch, revision, status
 --                                                                            interface; operator, viewer
 -- One item a run: the highest epoch and revision that the result topic has of it, and how it ended there (NULL: it did not).
--- Verdicts: same; ahead (this database knows more: what is not published yet)
+-- Verdicts: same; ahead (this database knows more: what is not published yet, or that the run was purged)
 --           lost      this database has never heard of the run
 --           behind    it knows a lower epoch or revision: what was acknowledged above that is lost
 --           reopened  it ended there, and has not ended here
@@ -22,6 +22,7 @@ BEGIN
                                                      cardinality(p_statuses)]);
     RETURN QUERY
     SELECT i.ord::integer, CASE
+               WHEN r.run_id IS NULL AND @schema@.was_purged(i.run_id) THEN 'ahead'
                WHEN r.run_id IS NULL THEN 'lost'
                WHEN i.status IS NOT NULL AND r.status IN ('pending', 'running') THEN 'reopened'
                WHEN i.status <> r.status THEN 'forked'
@@ -55,6 +56,7 @@ BEGIN
                                                            cardinality(p_statuses)]);
     RETURN QUERY
     SELECT i.ord::integer, CASE
+               WHEN o.operation_id IS NULL AND @schema@.was_purged(@schema@.as_uuid(split_part(i.operation_id, '/', 2))) THEN 'same'
                WHEN o.operation_id IS NULL THEN CASE WHEN i.attempt > 0 OR i.status IN ('succeeded', 'unknown') THEN 'orphan' ELSE 'lost' END
                WHEN i.status IN ('succeeded', 'failed_final', 'cancelled') AND o.status <> i.status
                     THEN CASE WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN 'forked' ELSE 'lost' END

@@ -62,6 +62,7 @@ BEGIN
                         OR e.request_digest IS DISTINCT FROM i.digest
                        THEN n.name || ' is registered with another operation, tool or request' END
                WHEN r.status IN ('pending', 'running') THEN 'its run has not ended'
+               WHEN @schema@.is_erased(o.run_id) THEN 'its payloads were erased'
                WHEN o.compensates IS NOT NULL THEN 'it undoes another operation itself'
                WHEN coalesce(i.tool, '') = '' OR i.tool IS DISTINCT FROM o.declaration ->> (i.kind || '_tool')
                    THEN 'its declaration names ' || coalesce(o.declaration ->> (i.kind || '_tool'), 'no tool') || ' for that'

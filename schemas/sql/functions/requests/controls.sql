@@ -35,20 +35,26 @@ CREATE OR REPLACE FUNCTION @schema@.lock_controls(p_tenant text[], p_task text[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_n integer := cardinality(p_tenant);
+    v_locked integer[];
 BEGIN
-    WITH made AS (
-        INSERT INTO @schema@.agent_tasks (tenant_id, task_id)
-        SELECT p_tenant[g.n], p_task[g.n]
-        FROM generate_series(1, v_n) AS g(n)
-        LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-        WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL AND k.tenant_id IS NULL
-        ORDER BY p_tenant[g.n], p_task[g.n]
-        ON CONFLICT DO NOTHING
-        RETURNING tenant_id, task_id)
-    SELECT array_agg(m.tenant_id), array_agg(m.task_id) INTO o_made_tenants, o_made_tasks FROM made m;
-    PERFORM 1 FROM generate_series(1, v_n) AS g(n)
-    JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_tasks[g.n]
-    ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+    LOOP
+        WITH made AS (
+            INSERT INTO @schema@.agent_tasks (tenant_id, task_id)
+            SELECT p_tenant[g.n], p_task[g.n]
+            FROM generate_series(1, v_n) AS g(n)
+            LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
+            WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL AND k.tenant_id IS NULL
+            ORDER BY p_tenant[g.n], p_task[g.n]
+            ON CONFLICT DO NOTHING
+            RETURNING tenant_id, task_id)
+        SELECT o_made_tenants || array_agg(m.tenant_id), o_made_tasks || array_agg(m.task_id)
+        INTO o_made_tenants, o_made_tasks FROM made m;
+        v_locked := ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n)
+                          JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_tasks[g.n]
+                          ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k);
+        -- Repeat if a purge deleted a task between the two statements.
+        EXIT WHEN v_locked @> ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n) WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL);
+    END LOOP;
     SELECT array_agg(coalesce(p_run_id[g.n], k.active_run_id) ORDER BY g.n) INTO o_runs
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_tasks[g.n];

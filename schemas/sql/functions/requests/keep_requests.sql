@@ -78,7 +78,7 @@ $$;
 CREATE OR REPLACE FUNCTION @schema@.prune_requests(p_t timestamptz, p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_before timestamptz := @schema@.oldest_record(p_t) - interval '1 day';
+    v_before timestamptz := @schema@.request_horizon(p_t);
     v_pruned integer;
 BEGIN
     -- Chosen once: a sub-select that locks and skips would give others each time that a join asks it again.

@@ -11,7 +11,7 @@
 --
 -- Outcomes: created, task_active, unsettled_operations (named: of the run that is retried; and of all runs of the submission the
 --           effects that are being undone, or whose undoing failed), run_mismatch, missing; duplicate (first_outcome),
---           request_conflict; too_old; invalid.
+--           request_conflict; too_old; invalid; not_allowed (the run's payloads were erased).
 -- The new run has the old one's handler, input, priority, labels and limits; a deadline that has passed is dropped.
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
 -- Locks: tasks; requests by insert in key order. A run that has ended does not change and is not locked.
@@ -87,6 +87,7 @@ BEGIN
               WHEN b.run_id IS NULL OR b.tenant_id <> p_tenant[b.n] OR b.task_id <> v_tasks[b.n]
                    OR b.run_id <> b.active_run_id THEN 'run_mismatch'
               WHEN b.status IN ('pending', 'running') THEN 'task_active'
+              WHEN @schema@.is_erased(b.run_id) THEN 'not_allowed'
               WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'
               ELSE 'created' END AS outcome
           FROM (SELECT g.n, q.outcome AS first_outcome, q.digest = p_digest[g.n] AND q.verb = 'retry' AS same,

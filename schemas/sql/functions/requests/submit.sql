@@ -66,6 +66,7 @@ DECLARE
     v_may_lease boolean := false;
     v_attempt   integer[]; -- by item: not NULL if the run is created leased
     v_made_runs uuid[];
+    v_locked    integer;
     v_controls  boolean;   -- a cancel or signal waits for one of the tasks
     v_plain     boolean;   -- every item is a new task under a new key, with nothing else to do
     v_bad       text[];    -- why an item is invalid, from what it says alone
@@ -113,25 +114,30 @@ BEGIN
 
     -- Lock. A new task is its own lock: whoever else makes it waits here for us. It already names its run; the run is
     -- made below, or the task goes again. (A run_id that is somebody else's names no run of this task; making it fails.)
-    WITH made AS (
-        INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
-        SELECT p_tenant[g.n], p_task[g.n], p_run_id[g.n]
-        FROM generate_series(1, v_n) AS g(n)
-        LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
-        WHERE v_bad[g.n] IS NULL AND k.tenant_id IS NULL
-        ORDER BY p_tenant[g.n], p_task[g.n]
-        ON CONFLICT DO NOTHING
-        RETURNING active_run_id)
-    SELECT array_agg(m.active_run_id) INTO v_made_runs FROM made m;
-    IF cardinality(v_made_runs) = v_n THEN
-        v_made := @schema@.ordinals(v_n);
-    ELSE
+    LOOP
+        WITH made AS (
+            INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
+            SELECT p_tenant[g.n], p_task[g.n], p_run_id[g.n]
+            FROM generate_series(1, v_n) AS g(n)
+            LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
+            WHERE v_bad[g.n] IS NULL AND k.tenant_id IS NULL
+            ORDER BY p_tenant[g.n], p_task[g.n]
+            ON CONFLICT DO NOTHING
+            RETURNING active_run_id)
+        SELECT v_made_runs || array_agg(m.active_run_id) INTO v_made_runs FROM made m;
+        IF cardinality(v_made_runs) = v_n THEN
+            v_made := @schema@.ordinals(v_n);
+            EXIT;
+        END IF;
         SELECT array_agg(array_position(p_run_id, m)) INTO v_made FROM unnest(v_made_runs) m;
         PERFORM 1 FROM generate_series(1, v_n) AS g(n)
         JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_task[g.n]
         WHERE v_bad[g.n] IS NULL
         ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
-    END IF;
+        -- Repeat if a purge deleted a task between the two statements.
+        GET DIAGNOSTICS v_locked = ROW_COUNT;
+        EXIT WHEN v_locked = coalesce(num_nulls(VARIADIC v_bad), 0);
+    END LOOP;
     PERFORM 1 FROM generate_series(1, v_n) AS g(n)
     JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting'
     WHERE v_bad[g.n] IS NULL
@@ -157,6 +163,8 @@ BEGIN
     v_plain := cardinality(v_made) = v_n AND NOT v_controls AND NOT EXISTS (
         SELECT FROM generate_series(1, v_n) AS g(n)
         WHERE p_reason[g.n] IS NOT NULL OR p_concurrency_key[g.n] IS NOT NULL OR @schema@.record_too_old(p_source[g.n], v_oldest)
+           OR (p_dedup[g.n] AND (SELECT true FROM @schema@.purged_runs p
+                                 WHERE p.task = @schema@.task_key(p_tenant[g.n], p_task[g.n]) LIMIT 1))
            OR (SELECT true FROM @schema@.requests q WHERE q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]));
     IF v_plain THEN
         PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
@@ -211,8 +219,8 @@ BEGIN
                        q.run_id AS known_run_id, q.source AS known_source, q.detail AS known_detail,
                        s.tenant_id IS NOT NULL AS seen, r.run_id AS active_run_id,
                        -- A task inserted above names a run that does not exist yet.
-                       CASE WHEN p_dedup[g.n] THEN (SELECT x.run_id FROM @schema@.agent_runs x
-                                                    WHERE x.run_id = k.active_run_id) END AS dedup_run_id,
+                       CASE WHEN p_dedup[g.n] THEN coalesce((SELECT x.run_id FROM @schema@.agent_runs x WHERE x.run_id = k.active_run_id),
+                           @schema@.remembered_run(p_tenant[g.n], p_task[g.n])) END AS dedup_run_id,
                        CASE WHEN p_cancel_previous[g.n] AND r.run_id IS NOT NULL THEN @schema@.in_doubt(r.run_id) END AS doubt
                 FROM generate_series(1, v_n) AS g(n)
                 LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]

@@ -1,0 +1,34 @@
+#include "admin/retention.h"
+
+#include "admin/query_int.h"
+#include "fence/calls/retention.h"
+
+struct admin_reply admin_retention(struct admin *a)
+{
+    return admin_query(a, &retention_policy, NULL);
+}
+
+struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep)
+{
+    const struct json_value *query = value_with_text(a->arena, NULL, "keep", span_of(keep));
+    if (!admin_audit_begin(a, who, "setRetention", query))
+        return a->failure;
+    return admin_audit_end(a, admin_query(a, &retention_set, query));
+}
+
+struct admin_reply admin_erase(struct admin *a, struct admin_actor who, const char *tenant,
+                               const char *task)
+{
+    const struct json_value *query = value_with_text(a->arena, NULL, "task", span_of(task));
+    if (!span_eq_text(value_text(query, "task"), task)) // the replacement could name another task
+        return admin_fail(a, OUTCOME_INVALID, NULL, "the task ID is not valid UTF-8");
+    query =
+        value_with_text(a->arena, query, "tenant", span_of(tenant != NULL ? tenant : "default"));
+    if (!admin_audit_begin(a, who, "eraseTask", query))
+        return a->failure;
+    struct admin_reply reply = admin_query(a, &erase_task, query);
+    if (reply.error == NULL &&
+        !outcome_from_word(value_text(reply.value, "outcome"), &reply.outcome))
+        reply.outcome = OUTCOME_CHECK_FAILED;
+    return admin_audit_end(a, reply);
+}

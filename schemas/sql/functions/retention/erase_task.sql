@@ -1,0 +1,100 @@
+-- task_family: a task and the child tasks below it, sorted. Children share their parent's tenant. Internal.
+CREATE OR REPLACE FUNCTION @schema@.task_family(p_tenant text, p_task text) RETURNS text[]
+LANGUAGE sql STABLE AS $$
+    WITH RECURSIVE family(task_id) AS (
+        SELECT k.task_id FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant AND k.task_id = p_task
+        UNION
+        SELECT (SELECT y.task_id FROM @schema@.agent_runs y WHERE y.run_id = c.run_id) FROM family f
+         CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.agent_runs x WHERE x.tenant_id = p_tenant AND x.task_id = f.task_id OFFSET 0) r
+         CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = r.run_id OFFSET 0) c)
+    SELECT array_agg(f.task_id ORDER BY f.task_id) FROM family f
+$$;
+
+CREATE OR REPLACE FUNCTION @schema@.is_erased(p_run_id uuid) RETURNS boolean
+LANGUAGE sql STABLE
+RETURN EXISTS (SELECT FROM @schema@.run_data d WHERE d.run_id = p_run_id AND d.erased_at IS NOT NULL);
+
+-- erase_runs: overwrites the payloads of locked runs. Internal.
+CREATE OR REPLACE FUNCTION @schema@.erase_runs(p_runs uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_mark constant jsonb := '{"$erased": true}';
+BEGIN
+    UPDATE @schema@.agent_runs r SET checkpoint = '{}' WHERE r.run_id = ANY (p_runs);
+    UPDATE @schema@.run_data d
+       SET input = v_mark, output = CASE WHEN d.output IS NOT NULL THEN v_mark END,
+           failure = CASE WHEN d.failure IS NOT NULL THEN v_mark || '{"reason": "erased"}' END,
+           labels = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
+     WHERE d.run_id = ANY (p_runs);
+    DELETE FROM @schema@.run_journal j WHERE j.run_id = ANY (p_runs);
+    WITH erased AS (
+        UPDATE @schema@.tool_operations o SET request_body = v_mark, result = CASE WHEN o.result IS NOT NULL THEN v_mark END
+         WHERE o.run_id = ANY (p_runs) RETURNING o.operation_id)
+    UPDATE @schema@.operation_evidence e
+       SET detail = (SELECT coalesce(jsonb_object_agg(f.name, e.detail -> f.name), '{}')
+                       FROM unnest('{verb,verdict,status,remote_id,by,who,why,login}'::text[]) AS f(name) WHERE e.detail ? f.name)
+     WHERE e.operation_id = ANY (ARRAY(SELECT x.operation_id FROM erased x));
+END $$;
+
+-- erase_task(p_query) → document                                        interface; operator
+--
+-- Erases the payloads of {tenant, task} and of its child tasks, all or nothing. Returns {outcome, tasks, runs, detail}.
+-- Outcomes: ok; missing; not_allowed (a child task); task_active; unsettled_operations; busy (unpublished events).
+-- Errors: 25001, 55P03. Locks: tasks, runs, operations, signals.
+CREATE OR REPLACE FUNCTION @iface@.erase_task(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+SET timezone = 'UTC'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_tenant   text := coalesce(p_query ->> 'tenant', 'default');
+    v_task     text := p_query ->> 'task';
+    v_tasks    text[];
+    v_runs     uuid[];
+    v_chains   uuid[];
+    v_parent   text;
+    v_blockers text[];
+    v_refusal  text[]; -- outcome and detail
+BEGIN
+    PERFORM @schema@.read_committed('erase_task');
+    v_tasks := @schema@.task_family(v_tenant, v_task);
+    PERFORM FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = ANY (v_tasks) ORDER BY k.task_id FOR NO KEY UPDATE;
+    SELECT array_agg(r.run_id), array_agg(DISTINCT r.first_run_id),
+           min(@schema@.run_parent(r.run_id) ->> 'task_id') FILTER (WHERE r.task_id = v_task)
+      INTO v_runs, v_chains, v_parent FROM @schema@.agent_runs r WHERE r.tenant_id = v_tenant AND r.task_id = ANY (v_tasks);
+    PERFORM FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) ORDER BY r.run_id FOR NO KEY UPDATE;
+    PERFORM FROM @schema@.tool_operations o WHERE o.run_id = ANY (v_runs) ORDER BY o.operation_id FOR NO KEY UPDATE;
+
+    v_blockers := ARRAY(SELECT b.blocker FROM @schema@.chain_blockers(v_chains, 'infinity') b);
+    v_refusal := CASE
+        WHEN v_runs IS NULL THEN ARRAY['missing', format('tenant %s has no such task', v_tenant)]
+        WHEN v_parent IS NOT NULL THEN ARRAY['not_allowed', format('its parent holds copies of the payloads; erase task %s', v_parent)]
+        WHEN 'active' = ANY (v_blockers) OR v_tasks <> @schema@.task_family(v_tenant, v_task)
+            THEN ARRAY['task_active', 'the task or one of its children is still running; cancel it or wait for it to stop']
+        WHEN 'unsettled' = ANY (v_blockers)
+            THEN ARRAY['unsettled_operations', 'a tool call or compensation is not settled; see holdfast op list']
+        WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs))
+            THEN ARRAY['busy', 'the task has unpublished events; try again when the relay has caught up'] END;
+    IF v_refusal IS NOT NULL THEN
+        RETURN QUERY SELECT jsonb_build_object('outcome', v_refusal[1], 'tasks', 0, 'runs', 0, 'detail', v_refusal[2]);
+        RETURN;
+    END IF;
+
+    PERFORM @schema@.erase_runs(v_runs);
+    -- A later submission must not receive a signal whose payload is gone, so unconsumed ones are tied to an ended run.
+    UPDATE @schema@.signals s
+       SET payload = NULL, run_id = coalesce(s.run_id, (SELECT k.active_run_id FROM @schema@.agent_tasks k
+                                     WHERE k.tenant_id = v_tenant AND k.task_id = s.task_id AND s.consumed_by IS NULL))
+     WHERE s.tenant_id = v_tenant AND s.task_id = ANY (v_tasks);
+    UPDATE @schema@.requests q SET payload = NULL WHERE q.task_id = ANY (v_tasks) AND q.tenant_id = v_tenant
+       AND q.outcome = 'missing' AND q.payload IS NOT NULL;
+    RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'tasks', cardinality(v_tasks), 'runs', cardinality(v_runs), 'detail', NULL);
+END $$;

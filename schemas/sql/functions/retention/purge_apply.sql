@@ -1,0 +1,107 @@
+-- lock_chains: locks the tasks, leases, runs and operations of these chains without waiting. Returns the chains that are
+-- completely locked. Internal.
+CREATE OR REPLACE FUNCTION @schema@.lock_chains(p_chains uuid[]) RETURNS uuid[]
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    -- Separate statements: the task's lock fixes the set of runs, and a run's lock fixes its set of operations.
+    p_chains := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_chains) AND r.run_id = r.first_run_id
+        AND EXISTS (SELECT FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id FOR UPDATE SKIP LOCKED));
+    p_chains := ARRAY(SELECT r.first_run_id FROM @schema@.runs_of_chains(p_chains) r GROUP BY 1 HAVING bool_and(
+        EXISTS (SELECT FROM @schema@.worker_leases l WHERE l.run_id = r.run_id FOR UPDATE SKIP LOCKED)
+        AND EXISTS (SELECT FROM @schema@.agent_runs x WHERE x.run_id = r.run_id FOR UPDATE SKIP LOCKED)));
+    RETURN ARRAY(SELECT unnest(p_chains) EXCEPT
+        SELECT c.id FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o
+         WHERE NOT EXISTS (SELECT FROM @schema@.tool_operations x WHERE x.operation_id = o.operation_id FOR UPDATE SKIP LOCKED));
+END $$;
+
+-- delete_chains: deletes locked chains and returns the number of runs. Internal.
+CREATE OR REPLACE FUNCTION @schema@.delete_chains(p_chains uuid[]) RETURNS integer
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_runs  uuid[];
+    v_tasks tid[]; -- stable, because the rows are locked
+    t       timestamptz := clock_timestamp();
+    g       record;
+BEGIN
+    SELECT array_agg(r.run_id), array_agg((SELECT k.ctid FROM @schema@.agent_tasks k
+               WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id AND k.active_run_id = r.run_id))
+      INTO v_runs, v_tasks FROM @schema@.runs_of_chains(p_chains) r;
+    IF v_runs IS NULL THEN
+        RETURN 0;
+    END IF;
+    FOR g IN SELECT r.run_id, s.tenant_id, s.task_id, s.signal_id
+               FROM @schema@.runs_of_chains(p_chains) r, @schema@.signals_of_run(r.tenant_id, r.task_id, r.run_id) s
+    LOOP
+        UPDATE @schema@.signals s SET payload = NULL, purged_at = t, consumed_by = g.run_id, consumed_at = coalesce(s.consumed_at, t)
+         WHERE s.tenant_id = g.tenant_id AND s.task_id = g.task_id AND s.signal_id = g.signal_id;
+    END LOOP;
+    WITH gone AS (DELETE FROM @schema@.tool_operations o WHERE o.run_id = ANY (v_runs) RETURNING o.operation_id)
+    DELETE FROM @schema@.operation_evidence e WHERE e.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x));
+    DELETE FROM @schema@.child_runs x WHERE x.parent_run_id = ANY (v_runs);
+    DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.refusals x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.run_epochs x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.run_events x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.run_journal x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.run_data x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.worker_leases x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.agent_runs x WHERE x.run_id = ANY (v_runs);
+    WITH gone AS (DELETE FROM @schema@.agent_tasks k WHERE k.ctid = ANY (v_tasks)
+                  RETURNING k.active_run_id, @schema@.task_key(k.tenant_id, k.task_id) AS task)
+    INSERT INTO @schema@.purged_runs (run_id, task)
+    SELECT u.run_id, max(u.task) FROM (SELECT * FROM gone UNION ALL SELECT unnest(v_runs), NULL) AS u(run_id, task)
+     GROUP BY 1 ORDER BY 1 ON CONFLICT DO NOTHING;
+    RETURN cardinality(v_runs);
+END $$;
+
+-- purge_chains: deletes those of the chains that can be purged and returns the number of runs. The caller has checked the gate.
+-- p_digests, unless NULL, maps each chain to the digest of its archive. Internal.
+CREATE OR REPLACE FUNCTION @schema@.purge_chains(p_chains uuid[], p_before timestamptz, p_digests jsonb) RETURNS integer
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_chains  uuid[] := @schema@.lock_chains(p_chains);
+    v_waiting uuid[];
+BEGIN
+    v_chains := ARRAY(SELECT b.chain FROM @schema@.chain_blockers(v_chains, p_before) b WHERE b.blocker IS NULL);
+    IF p_digests IS NOT NULL THEN
+        v_chains := ARRAY(SELECT c.id FROM unnest(v_chains) AS c(id)
+                           WHERE p_digests ->> c.id::text = @schema@.archive_digest(@schema@.chain_archive(c.id)));
+    END IF;
+    WITH RECURSIVE edges AS MATERIALIZED (SELECT * FROM @schema@.chain_prerequisites(v_chains)),
+    waiting AS (SELECT e.chain FROM edges e WHERE e.prerequisite <> ALL (v_chains)
+                UNION SELECT e.chain FROM waiting w JOIN edges e ON e.prerequisite = w.chain)
+    SELECT array_agg(w.chain) INTO v_waiting FROM waiting w;
+    RETURN @schema@.delete_chains(ARRAY(SELECT unnest(v_chains) EXCEPT SELECT unnest(v_waiting)));
+END $$;
+
+-- purge_apply(p_query) → document                                       interface; operator
+--
+-- Deletes the {chains} of a plan that still qualify for its {before}. With {digests}, a map from chain to the digest from
+-- purge_export(), a chain is deleted only if it has not changed since. Returns {runs}, or {gate_closed: reason}.
+-- Errors: 22023, 25001, 55P03. Locks: gate (shared); tasks, leases, runs, operations (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @iface@.purge_apply(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '500ms'
+SET timezone = 'UTC'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_bitmapscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_chains uuid[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'chains')::uuid);
+BEGIN
+    PERFORM @schema@.batch_check('purge_apply', ARRAY[cardinality(v_chains)]);
+    IF p_query ->> 'before' IS NULL THEN
+        RAISE EXCEPTION 'purge_apply: before is required' USING ERRCODE = '22023';
+    END IF;
+    IF NOT @schema@.gate_open() THEN
+        RETURN QUERY SELECT jsonb_build_object('gate_closed', coalesce(@schema@.gate_reason(), 'closed'));
+        RETURN;
+    END IF;
+    RETURN QUERY SELECT jsonb_build_object('runs', @schema@.purge_chains(v_chains, (p_query ->> 'before')::timestamptz, p_query -> 'digests'));
+END $$;

@@ -1,0 +1,57 @@
+-- The traces of purged runs that deduplication and failover audits rely on. Internal.
+
+CREATE OR REPLACE FUNCTION @schema@.task_key(p_tenant text, p_task text) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN length(p_tenant)::text || ':' || p_tenant || p_task;
+
+-- remembered_run: the latest run of a task that was purged within its deduplication window, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.remembered_run(p_tenant text, p_task text) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT p.run_id FROM (SELECT x.run_id FROM @schema@.purged_runs x WHERE x.task = @schema@.task_key(p_tenant, p_task) OFFSET 0) p
+             ORDER BY p.run_id DESC LIMIT 1);
+END $$;
+
+-- is_time_ordered: true for a version 7 UUID. Only a direct caller of submit() can choose another kind of run ID.
+CREATE OR REPLACE FUNCTION @schema@.is_time_ordered(p_run_id uuid) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN get_byte(uuid_send(p_run_id), 6) >> 4 = 7;
+
+-- was_purged: a run lost in a failover was created after the last surviving write, and the horizon trails that write by the
+-- deduplication window. So a missing run below the horizon was purged.
+CREATE OR REPLACE FUNCTION @schema@.was_purged(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
+       AND (EXISTS (SELECT FROM @schema@.purged_runs p WHERE p.run_id = p_run_id)
+            OR EXISTS (SELECT FROM @schema@.purge_horizon h
+                        WHERE h.the_one AND p_run_id <= h.run_id AND @schema@.is_time_ordered(p_run_id)));
+END $$;
+
+-- request_horizon: request keys and tombstones from before this time can be deleted.
+CREATE OR REPLACE FUNCTION @schema@.request_horizon(p_t timestamptz) RETURNS timestamptz
+LANGUAGE sql STABLE AS $$
+    SELECT @schema@.oldest_record(p_t) - c.request_skew_ms * interval '1 millisecond' FROM @schema@.control c
+$$;
+
+-- prune_tombstones: deletes up to p_limit expired tombstones of each kind. True if there may be more.
+CREATE OR REPLACE FUNCTION @schema@.prune_tombstones(p_t timestamptz, p_limit integer) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_before  timestamptz := greatest(@schema@.request_horizon(p_t), 'epoch');
+    v_below   uuid := rpad(lpad(to_hex((extract(epoch FROM v_before) * 1000)::bigint), 12, '0'), 32, '0')::uuid;
+    v_runs    uuid[];
+    v_signals integer;
+BEGIN
+    v_runs := ARRAY(SELECT p.run_id FROM @schema@.purged_runs p WHERE p.run_id < v_below AND @schema@.is_time_ordered(p.run_id)
+                     ORDER BY p.run_id LIMIT p_limit FOR UPDATE SKIP LOCKED);
+    IF v_runs <> '{}' THEN
+        DELETE FROM @schema@.purged_runs p WHERE p.run_id = ANY (v_runs);
+        INSERT INTO @schema@.purge_horizon AS h (run_id) VALUES (v_runs[cardinality(v_runs)])
+        ON CONFLICT (the_one) DO UPDATE SET run_id = greatest(h.run_id, excluded.run_id);
+    END IF;
+    DELETE FROM @schema@.signals s WHERE s.ctid = ANY (ARRAY(
+        SELECT x.ctid FROM @schema@.signals x WHERE x.purged_at < v_before LIMIT p_limit FOR UPDATE SKIP LOCKED));
+    GET DIAGNOSTICS v_signals = ROW_COUNT;
+    RETURN p_limit IN (cardinality(v_runs), v_signals);
+END $$;
