@@ -228,8 +228,17 @@ class Console:
         return console.measure(HOLDFAST, repetitions)
 
 
+class Soak:
+    """100 runs a second for 20 minutes with retention on; disk usage, pod memory and throughput must stay flat."""
+
+    @staticmethod
+    def measure_with(arguments):
+        import soak
+        return soak.measure(HOLDFAST, arguments.seconds)
+
+
 BENCHES = {"protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
-           "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console}
+           "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak}
 
 
 def table(rows):
@@ -282,7 +291,7 @@ def main():
     parser.add_argument("name", nargs="?", choices=[*BENCHES, "--list"])
     parser.add_argument("--list", action="store_true", help="the names, a line each")
     parser.add_argument("--repetitions", type=int, default=3, help="pairs of product and other (default 3)")
-    parser.add_argument("--seconds", type=int, default=10, help="length of a timed side (default 10)")
+    parser.add_argument("--seconds", type=int, help="length of a timed side (default 10) or of the soak (default 1200)")
     group = parser.add_argument_group("peers and scale")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "scale: history, renewal, memory, redis (default: all)")
@@ -291,6 +300,8 @@ def main():
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")
     group.add_argument("--write", action="store_true", help="put the results into docs/BENCHMARKS.md")
     arguments = parser.parse_args()
+    if arguments.seconds is None:
+        arguments.seconds = 1200 if arguments.name == "soak" else 10
     arguments.repetitions = max(1, arguments.repetitions)
     if arguments.write and (arguments.workloads or arguments.systems or arguments.set or arguments.size != 1):
         parser.error("--write needs a whole run: omit --workloads, --systems, --size and --set")

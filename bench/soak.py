@@ -1,0 +1,138 @@
+"""A fixed load with retention on: do disk usage, pod memory and throughput stay flat? See docs/RETENTION.md."""
+
+import contextlib
+import json
+import pathlib
+import statistics
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from typing import Any
+
+import psycopg
+import stack as servers
+from confluent_kafka import Consumer, KafkaException, Producer
+
+RATE = 100  # runs per second
+INTERVALS = 20
+MAX_GROWTH = 1.10
+MIN_SHARE = 0.90  # of RATE
+TABLES = """SELECT relname, pg_total_relation_size(relid) / 1048576.0::float8
+              FROM pg_stat_user_tables WHERE schemaname = 'holdfast' ORDER BY 2 DESC"""
+
+Sample = dict[str, float]
+
+
+class Load:
+    """Submits at RATE and counts the runs that succeed."""
+
+    def __init__(self, bootstrap: str) -> None:
+        self.producer = Producer({"bootstrap.servers": bootstrap})
+        self.consumer = Consumer(
+            {
+                "bootstrap.servers": bootstrap,
+                "group.id": "soak",
+                "auto.offset.reset": "earliest",
+                "isolation.level": "read_committed",
+            }
+        )
+        self.consumer.subscribe(["holdfast.results"])
+        self.started, self.sent, self.finished = time.monotonic(), 0, 0
+
+    def run_until(self, seconds: float) -> None:
+        while (elapsed := time.monotonic() - self.started) < seconds:
+            while self.sent < elapsed * RATE:
+                task = f"soak-{self.sent:09}"
+                record = {"task_id": task, "dedup": "task_id", "handler": "plan", "input": {"steps": []}}
+                self.producer.produce("holdfast.tasks", key=task, value=json.dumps(record))
+                self.sent += 1
+            self.producer.poll(0)
+            for message in self.consumer.consume(1000, 0.05):
+                if message.error():
+                    raise KafkaException(message.error())
+                self.finished += json.loads(message.value() or "")["type"].endswith("run.succeeded")
+
+    def close(self) -> None:
+        self.producer.flush(10)
+        self.consumer.close()
+
+
+@contextlib.contextmanager
+def running(command: list[str]) -> Iterator["subprocess.Popen[bytes]"]:
+    with tempfile.TemporaryFile() as log, subprocess.Popen(command, stdout=log, stderr=log) as pod:
+        try:
+            yield pod
+        finally:
+            pod.kill()
+            log.seek(0)
+            print(log.read()[-2000:].decode(errors="replace"), end="")
+
+
+def resident_mib(pod: "subprocess.Popen[bytes]") -> float:
+    if pod.poll() is not None:
+        raise RuntimeError(f"the pod exited with status {pod.returncode}")
+    return int(pathlib.Path(f"/proc/{pod.pid}/status").read_text().split("VmRSS:")[1].split()[0]) / 1024
+
+
+def observe(db: psycopg.Connection[Any], pod: "subprocess.Popen[bytes]", load: Load, interval: int) -> list[Sample]:
+    samples: list[Sample] = []
+    finished = purged = 0
+    for number in range(1, INTERVALS + 1):
+        load.run_until(number * interval)
+        [(stored,)] = db.execute("SELECT count(*) FROM holdfast.agent_runs WHERE status = 'succeeded'")
+        sample = {
+            "seconds": number * interval,
+            "finished_per_s": (load.finished - finished) / interval,
+            "purged_per_s": (max(0, load.finished - stored) - purged) / interval,
+            "stored_runs": stored,
+            "disk_mib": sum(size for _, size in db.execute(TABLES)),
+            "memory_mib": resident_mib(pod),
+        }
+        finished, purged = load.finished, max(0, load.finished - stored)
+        if not samples:
+            print("".join(f"{name:>16}" for name in sample))
+        print("".join(f"{value:16.1f}" for value in sample.values()), flush=True)
+        samples.append(sample)
+    print("largest tables, MiB:", ", ".join(f"{name} {size:.1f}" for name, size in db.execute(TABLES + " LIMIT 8")))
+    return samples
+
+
+def judge(samples: list[Sample]) -> dict[str, Any]:
+    """Compares the last two quarters. The first half is the warm-up."""
+    quarter = len(samples) // 4
+    third, last = (
+        {name: statistics.mean(sample[name] for sample in part) for name in part[0]}
+        for part in (samples[-2 * quarter : -quarter], samples[-quarter:])
+    )
+    disk, memory = (last[name] / third[name] for name in ("disk_mib", "memory_mib"))
+    slowest = min(part[name] for part in (third, last) for name in ("finished_per_s", "purged_per_s"))
+    ratio = min(MAX_GROWTH / disk, MAX_GROWTH / memory, slowest / (MIN_SHARE * RATE))
+    figures = last | {"seconds": samples[-1]["seconds"], "disk_growth": disk, "memory_growth": memory, "ratio": ratio}
+    return {"name": "soak", "flat": ratio >= 1, "bar": 1.0} | {name: round(value, 3) for name, value in figures.items()}
+
+
+def measure(holdfast: str, seconds: int) -> int:
+    interval = seconds // INTERVALS
+    if interval < 5:
+        raise ValueError(f"--seconds must be at least {5 * INTERVALS}")
+    naptime = max(1, interval // 6)
+    print(f"shortened to {interval} s: retention, request_keep_ms, request_skew_ms, token_keep_ms")
+    print(f"shortened to {naptime} s: autovacuum_naptime", flush=True)
+    postgres = {"durable": True, "settings": {"autovacuum": "on", "autovacuum_naptime": f"{naptime}s"}}
+    with servers.Stack("pg", "kafka", pg=postgres) as stack:
+        dsn = stack.pg.create_database("soak")
+        settings = [f"postgres.dsn={dsn}", f"kafka.bootstrap.servers={stack.kafka.bootstrap}"]
+        settings += ["topics.replication_factor=1", "pod.development=true", "log.level=warn"]
+        flags = [word for setting in settings for word in ("--set", setting)]
+        for command in (["migrate"], ["topics", "apply"], ["retention", "set", f"{interval}s"]):
+            subprocess.run([holdfast, *command, *flags], check=True, timeout=120, stdout=subprocess.DEVNULL)
+        with psycopg.connect(dsn, autocommit=True) as db:
+            db.execute(
+                "UPDATE holdfast.control SET request_keep_ms = %s, request_skew_ms = %s, token_keep_ms = %s",
+                [interval * 1000] * 3,
+            )
+            with running([holdfast, "run", *flags]) as pod, contextlib.closing(Load(stack.kafka.bootstrap)) as load:
+                verdict = judge(observe(db, pod, load, interval))
+    print(json.dumps(verdict))
+    return 0 if verdict["flat"] else 1
