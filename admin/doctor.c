@@ -6,6 +6,7 @@
 #include "admin/admin_int.h"
 #include "admin/durability.h"
 #include "admin/retention.h"
+#include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
 #include "fence/calls/rekey.h"
 
@@ -175,6 +176,29 @@ static void check_login(struct doctor *d, const struct server_row *s)
          "lower the option, or raise max_lease_ttl_ms or max_claim_ttl_ms in the control table");
 }
 
+static void check_direct_writers(struct doctor *d, struct db *db)
+{
+    const char *check = "roles.direct_writes";
+    struct direct_writers_row *row;
+    size_t n;
+    if (db_call(db, &direct_writers, NULL, NULL, d->arena, &row, &n) != OUTCOME_OK || n != 1) {
+        found(d, VERDICT_WARN, check, "holdfast migrate", "cannot list the roles: %s",
+              db_error(db)->message);
+        return;
+    }
+    if (row->others.n > 0)
+        found(d, VERDICT_WARN, check,
+              "revoke their table privileges or memberships; see docs/ROLLOUT.md",
+              "these roles can write to the tables and bypass fencing: %.*s",
+              SPAN_ARG(row->others));
+    else
+        found(d, VERDICT_OK, check, NULL, "only administrators can write to the tables");
+    if (row->administrators.n > 0)
+        found(d, VERDICT_OK, "roles.administrators", NULL,
+              "can bypass fencing, so no application should use them: %.*s",
+              SPAN_ARG(row->administrators));
+}
+
 // The round trip bounds what can be said: the database read its clock somewhere inside it.
 static void check_clock(struct doctor *d, const struct server_row *s, int64_t before_us,
                         int64_t after_us)
@@ -285,6 +309,7 @@ static void check_postgres(struct doctor *d)
     check_clock(d, row, before_us, clock_wall_us());
     check_server(d, row);
     check_login(d, row);
+    check_direct_writers(d, db);
     check_keys(d, db);
     check_retention(d);
 }

@@ -65,6 +65,11 @@ static const struct db_column pause_columns[] = {DB_COLUMN(struct pause_row, out
 const struct db_call pause_handler = DB_CALL("handler_pause", handler_params, pause_columns, 0);
 const struct db_call pause_tool = DB_CALL("tool_pause", tool_params, pause_columns, 0);
 
+static const struct db_column writers_columns[] = {
+    DB_COLUMN(struct direct_writers_row, administrators),
+    DB_COLUMN(struct direct_writers_row, others)};
+const struct db_call direct_writers = DB_CALL_BARE("direct_writers", writers_columns, DB_READ);
+
 #define STATS(member) DB_COLUMN(struct stats_row, member)
 static const struct db_column stats_columns[] = {
     STATS(ready),    STATS(held),   STATS(parked),

@@ -71,6 +71,12 @@ struct pause_row {
 };
 extern const struct db_call pause_handler, pause_tool;
 
+// Comma-separated names of the roles that can write to the tables; null if there are none.
+struct direct_writers_row {
+    struct span administrators, others;
+};
+extern const struct db_call direct_writers;
+
 struct stats_row {
     int64_t ready, held, parked, stranded, outbox;
     double outbox_oldest_seconds;

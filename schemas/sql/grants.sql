@@ -40,7 +40,7 @@ DECLARE
         "gate_status": "wov", "gate_close": "wo", "gate_open": "o",
         "audit_runs": "ov", "audit_operations": "ov", "audit_pods": "ov", "audit_adopt": "o",
         "register": "w", "known": "wov", "server_facts": "wov", "stats": "wov", "backlog": "wov", "story": "wov",
-        "handler_backlog": "wov",
+        "handler_backlog": "wov", "direct_writers": "wov",
         "operation_story": "wov", "sealed_keys": "wov", "sealed_values": "o", "sealed_replace": "o"
     }';
     v_function record;

@@ -83,6 +83,7 @@ ELSEWHERE = {
     "tool_pause": "no run's rows", "tool_hold": "no run's rows", "tool_pauses": "reads",
     "presence_join": "no run's rows", "presence_leave": "no run's rows", "presence_check": "runs/test_presence.py",
     "relay_doubt": "ledger/relay.sql: no run's rows", "letters_sent": "runs/test_requests.py: no run's rows",
+    "direct_writers": "reads",
     "sealed_keys": "reads", "sealed_values": "reads", "sealed_replace": "effects/test_sealed.py: rows of one table",
 }
 

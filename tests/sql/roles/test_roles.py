@@ -45,6 +45,7 @@ VIEWER |= {"tool_pauses"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():
+    functions.add("direct_writers")
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays"}
 WORKER.add("pod_report")
