@@ -5,9 +5,6 @@ holdfast_room(cli DEPENDS base config net schemas db broker fence worker pool ou
 add_executable(holdfast main.c)
 target_link_libraries(holdfast PRIVATE room_cli)
 install(TARGETS holdfast RUNTIME DESTINATION bin)
-install(FILES "${CMAKE_SOURCE_DIR}/config/holdfast.conf" DESTINATION share/doc/holdfast/examples OPTIONAL)
-install(DIRECTORY "${CMAKE_SOURCE_DIR}/docs/" DESTINATION share/doc/holdfast OPTIONAL
-        FILES_MATCHING PATTERN "*.md")
 
 # Installs the output of `holdfast ARGUMENTS` as DESTINATION/NAME.
 function(install_output arguments destination name)
