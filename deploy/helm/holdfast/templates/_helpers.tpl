@@ -1,0 +1,76 @@
+{{- define "holdfast.name" -}}
+{{ ternary .Release.Name (printf "%s-holdfast" .Release.Name) (contains "holdfast" .Release.Name) | trunc 53 | trimSuffix "-" }}
+{{- end }}
+
+{{- define "holdfast.selector" -}}
+app.kubernetes.io/name: holdfast
+app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+app.kubernetes.io/component: {{ .component }}
+{{- end }}
+
+{{/* PromQL matchers for the series that this release's ServiceMonitor collects. */}}
+{{- define "holdfast.series" -}}
+namespace="{{ .Release.Namespace }}",service="{{ include "holdfast.name" . }}"
+{{- end }}
+
+{{/* A pod template up to its containers. Takes root, component, configMap and, optionally, the component's own secret. */}}
+{{- define "holdfast.pod" -}}
+{{- $values := .root.Values -}}
+metadata:
+  labels: {{- merge (include "holdfast.selector" . | fromYaml) $values.podLabels | toYaml | nindent 4 }}
+  annotations: {{- merge (dict "checksum/config" (sha256sum $values.config)) $values.podAnnotations | toYaml | nindent 4 }}
+spec:
+  automountServiceAccountToken: false
+  enableServiceLinks: false
+  securityContext: {{- toYaml $values.podSecurityContext | nindent 4 }}
+  {{- range $key, $value := pick $values "serviceAccountName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
+  {{- if $value }}
+  {{ $key }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
+  volumes:
+    - {name: tmp, emptyDir: {}}
+    - {name: secret, secret: {secretName: {{ quote $values.secret.name }}}}
+    {{- with .secret }}
+    - {name: login, secret: {secretName: {{ quote . }}}}
+    {{- end }}
+    {{- if $values.config }}
+    - {name: config, configMap: {name: {{ .configMap }}}}
+    {{- end }}
+    {{- range $values.extraVolumes }}
+    - {{ toJson . }}
+    {{- end }}
+{{- end }}
+
+{{/* The common fields of a container, ending in env. `options` are read from the component's own secret. */}}
+{{- define "holdfast.container" -}}
+{{- $values := .root.Values -}}
+{{- $files := dict -}}
+{{- range concat (list "postgres.dsn" "admin.token") $values.secret.options }}{{ $_ := set $files . "holdfast" }}{{ end -}}
+{{- range .options }}{{ $_ := set $files . "login" }}{{ end -}}
+image: {{ printf "%s:%s" (required "image.repository is required" $values.image.repository) ($values.image.tag | default .root.Chart.AppVersion) | quote }}
+imagePullPolicy: {{ $values.image.pullPolicy }}
+securityContext: {{- toYaml $values.securityContext | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
+volumeMounts:
+  - {name: tmp, mountPath: /tmp}
+  - {name: secret, mountPath: /run/secrets/holdfast, readOnly: true}
+  {{- if .secret }}
+  - {name: login, mountPath: /run/secrets/login, readOnly: true}
+  {{- end }}
+  {{- if $values.config }}
+  - {name: config, mountPath: /etc/holdfast, readOnly: true}
+  {{- end }}
+  {{- range $values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+env:
+  - {name: HOLDFAST_CONFIG, value: /etc/holdfast/holdfast.conf}
+  - {name: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, value: {{ required "bootstrapServers is required" $values.bootstrapServers | quote }}}
+  {{- range $option, $folder := $files }}
+  - {name: HOLDFAST_{{ $option | replace "." "_" | upper }}_FILE, value: /run/secrets/{{ $folder }}/{{ $option }}}
+  {{- end }}
+  {{- range $values.extraEnv }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}

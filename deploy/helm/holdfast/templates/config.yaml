@@ -1,0 +1,12 @@
+{{- if regexMatch `(?m)^grace_ms\s*=` .Values.config }}
+{{- fail "remove pool.grace_ms from config and set drainSeconds, so that Kubernetes waits long enough" }}
+{{- end }}
+{{- if .Values.config }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "holdfast.name" . }}
+  labels: {{- include "holdfast.selector" (dict "root" . "component" "pod") | nindent 4 }}
+data:
+  holdfast.conf: {{ toJson .Values.config }}
+{{- end }}

@@ -1,0 +1,44 @@
+{{- if .Values.migration.enabled }}
+{{- $name := printf "%s-migration" (include "holdfast.name" .) }}
+{{- $pod := dict "root" . "component" "migration" "configMap" $name "secret" .Values.migration.secretName "options" (list "postgres.dsn") }}
+{{- if .Values.config }}
+# Hooks run before the release's own ConfigMap is created or updated.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{- include "holdfast.selector" $pod | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+data:
+  holdfast.conf: {{ toJson .Values.config }}
+---
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  labels: {{- include "holdfast.selector" $pod | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 3
+  template:
+    {{- include "holdfast.pod" $pod | nindent 4 }}
+      restartPolicy: Never
+      {{ ternary "initContainers" "containers" .Values.migration.createTopics }}:
+        - name: migrate
+          args: {{ prepend .Values.migration.args "migrate" | toJson }}
+          {{- include "holdfast.container" $pod | nindent 10 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+      {{- if .Values.migration.createTopics }}
+      containers:
+        - name: topics
+          args: [topics, apply]
+          {{- include "holdfast.container" $pod | nindent 10 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+      {{- end }}
+{{- end }}

@@ -1,0 +1,72 @@
+{{- $name := include "holdfast.name" . }}
+{{- $pod := dict "root" . "component" "pod" "configMap" $name }}
+{{- $labels := include "holdfast.selector" $pod -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  labels: {{- nindent 4 $labels }}
+spec:
+  {{- if not .Values.keda.enabled }}
+  replicas: {{ int .Values.replicas }}
+  {{- end }}
+  strategy:
+    # Each extra pod needs its own database connections.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels: {{- nindent 6 $labels }}
+  template:
+    {{- include "holdfast.pod" $pod | nindent 4 }}
+      # A pod exits within pool.grace_ms + 20 s.
+      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 25 }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- nindent 14 $labels }}
+      containers:
+        - name: holdfast
+          args: [run]
+          {{- include "holdfast.container" $pod | nindent 10 }}
+            - {name: HOLDFAST_ADMIN_LISTEN, value: "0.0.0.0:9464"}
+            - {name: HOLDFAST_POOL_GRACE_MS, value: "{{ mul .Values.drainSeconds 1000 }}"}
+          ports:
+            - {name: admin, containerPort: 9464}
+          startupProbe:
+            httpGet: {path: /livez, port: admin}
+            periodSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: {path: /livez, port: admin}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{- nindent 4 $labels }}
+spec:
+  selector: {{- nindent 4 $labels }}
+  ports:
+    - {name: admin, port: 9464, targetPort: admin}
+{{- if .Values.podDisruptionBudget.enabled }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  labels: {{- nindent 4 $labels }}
+spec:
+  maxUnavailable: {{ toJson .Values.podDisruptionBudget.maxUnavailable }}
+  # A database outage makes every pod unready, which must not block node maintenance.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {{- nindent 6 $labels }}
+{{- end }}

@@ -1,0 +1,94 @@
+image:
+  # Required. An image built from deploy/Containerfile, usually with your application added.
+  repository: ""
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Required. Kafka brokers, as host:port separated by commas.
+bootstrapServers: ""
+
+# The text of holdfast.conf, without secrets: --set-file config=holdfast.conf. Empty: the file in the image.
+config: ""
+
+secret:
+  # An existing Secret with the keys postgres.dsn (a worker login) and admin.token.
+  # Every key is a file in /run/secrets/holdfast, for options such as credential_file.
+  name: holdfast
+  # Further options to read from keys of the same name, such as kafka.sasl.password and redis.url.
+  options: []
+
+# Ignored when keda.enabled is set.
+replicas: 2
+# Time that steps and tool calls have to finish when a pod stops. Sets pool.grace_ms.
+drainSeconds: 10
+resources:
+  requests: {cpu: 250m, memory: 256Mi}
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# A job that runs before each installation and upgrade.
+migration:
+  enabled: true
+  # An existing Secret whose key postgres.dsn is a login that can create roles and schemas.
+  secretName: holdfast-migration
+  # Arguments of `holdfast migrate`, such as [--shards, "16"].
+  args: []
+  createTopics: true
+
+# The HTTP API and web console.
+console:
+  enabled: false
+  # An existing Secret with the keys postgres.dsn (an operator login) and api.operator_tokens.
+  secretName: holdfast-console
+  # Further options to read from it, such as api.viewer_tokens and api.viewer_dsn.
+  secretOptions: []
+  # Host names of your ingress. The Service's names are always accepted.
+  hosts: []
+  replicas: 1
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+
+# A ServiceMonitor and a PrometheusRule. Needs the Prometheus Operator.
+monitoring:
+  enabled: false
+  alerts: true
+  interval: 15s
+  # Labels by which your Prometheus selects these objects.
+  labels: {}
+
+# Needs KEDA and monitoring.enabled.
+keda:
+  enabled: false
+  prometheusAddress: ""
+  # Further metadata and the TriggerAuthentication of both triggers, if Prometheus needs a login.
+  metadata: {}
+  authenticationRef: {}
+  minReplicas: 2
+  # `holdfast doctor` prints how many pods max_connections allows.
+  maxReplicas: 4
+  # Ready and executing runs per pod. Set it a little below a pod's handler slots.
+  runsPerPod: 500
+  # Unread Kafka records per pod.
+  lagPerPod: 10000
+
+# These apply to the pods, the console and the migration job.
+serviceAccountName: ""
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+podSecurityContext:
+  runAsNonRoot: true
+  fsGroup: 10001
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
