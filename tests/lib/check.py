@@ -251,6 +251,7 @@ def stages(full):
         Stage("build release", build("release") + " && DESTDIR=build/install cmake --install build/release",
               limit=2400, fills=True),
         Stage("lint", "scripts/lint", limit=2400, fills=True),
+        Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600),
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",
               ["build release"], functools.partial(count_cases, least=least), 1200, slots=4 if full else 3),

@@ -1,0 +1,60 @@
+"""Packages build/release, and starts servers with the Compose file's broker settings and database scripts."""
+
+import os
+import re
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from tests.lib import stack
+from tests.package.installation import DEPLOY, ROOT, SERVICES, UNPRIVILEGED, Installation, run, tool
+
+
+@pytest.fixture(scope="session")
+def outside():
+    """A folder outside the checkout that every user can enter."""
+    previous = os.umask(0o022)
+    with tempfile.TemporaryDirectory(prefix="holdfast-package-", dir="/tmp") as folder:
+        os.chmod(folder, 0o755)
+        yield Path(folder)
+    os.umask(previous)
+
+
+@pytest.fixture(scope="session")
+def package(outside):
+    dpkg = tool("dpkg-deb")
+    run("cpack", "--config", ROOT / "build/release/CPackConfig.cmake", "-B", outside / "cpack")
+    (deb,) = outside.glob("cpack/*.deb")
+    run(dpkg, "--raw-extract", deb, outside / "package")
+    return outside / "package"
+
+
+@pytest.fixture(scope="session")
+def kafka():
+    server = stack.Kafka()
+    ports = {"9092": stack.free_port(), "9093": server.controller, "9094": server.port}
+    for name, value in SERVICES["kafka"]["environment"].items():
+        if name != "KAFKA_LOG_DIRS":
+            local = re.sub(r"[\w.]+:(909\d)", lambda match: f"127.0.0.1:{ports[match[1]]}", value)
+            server.settings[name.removeprefix("KAFKA_").lower().replace("_", ".")] = local
+    with server:
+        yield server
+
+
+@pytest.fixture(scope="session")
+def postgres():
+    with stack.Postgres() as server:
+        for volume in SERVICES["postgres"]["volumes"]:
+            if "initdb.d" in volume:
+                server.psql((DEPLOY / "compose" / volume.split(":")[0]).read_text())
+        yield server
+
+
+@pytest.fixture
+def site(package, postgres, kafka, outside):
+    folder = Path(tempfile.mkdtemp(dir=outside))
+    os.chown(folder, UNPRIVILEGED.get("user", -1), -1)
+    installation = Installation(package, postgres, kafka, folder)
+    yield installation
+    installation.close()

@@ -1,0 +1,168 @@
+"""Lints and renders the chart, and starts its containers' commands with their rendered environments and volumes."""
+
+import json
+import re
+import signal
+import tempfile
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.lib.stack import free_port, wait_until
+from tests.package.installation import DEPLOY, PATIENCE, ROOT, await_ready, get, run, tool
+
+CHART = DEPLOY / "helm/holdfast"
+MINIMAL = {"image": {"repository": "shop"}, "bootstrapServers": "kafka:9092"}
+EVERYTHING = MINIMAL | {
+    "config": "[log]\nlevel = info\n",
+    "console": {"enabled": True},
+    "monitoring": {"enabled": True},
+    "keda": {"enabled": True, "prometheusAddress": "http://prometheus:9090", "lagPerPod": 2000000},
+}
+SERIES = 'namespace="prod",service="shop-holdfast"'
+TOKEN = "0123456789abcdef0123456789abcdef"
+
+
+def template(values, *flags, code=0):
+    return run(
+        tool("helm"), "template", "shop", CHART, "-n", "prod", "-f", "-", *flags, input=json.dumps(values), code=code
+    )
+
+
+def render(values):
+    return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(template(values)) if item}
+
+
+@pytest.fixture(scope="module")
+def objects():
+    return render(EVERYTHING)
+
+
+def test_lint():
+    assert "0 chart(s) failed" in run(tool("helm"), "lint", "--strict", CHART, "-f", "-", input=json.dumps(EVERYTHING))
+
+
+def test_defaults_need_no_custom_resources():
+    assert {kind for kind, _ in render(MINIMAL)} == {"Deployment", "Service", "PodDisruptionBudget", "Job"}
+
+
+@pytest.mark.parametrize(
+    "setting, message",
+    [
+        ("bootstrapServers=", "bootstrapServers is required"),
+        ("replicaCount=3", "replicaCount"),
+        ("keda.minReplicas=0", "minReplicas"),
+        ("monitoring.enabled=false", "needs monitoring.enabled"),
+        ("config=[pool]\ngrace_ms = 60s", "set drainSeconds"),
+    ],
+)
+def test_bad_values_are_rejected(setting, message):
+    assert message in template(EVERYTHING, "--set", setting, code=1)
+
+
+def test_selectors_match_only_their_own_component(objects):
+    pods = {name: item["spec"]["template"] for (kind, name), item in objects.items() if kind in ("Deployment", "Job")}
+    services = {name: item for (kind, name), item in objects.items() if kind == "Service"}
+    for (kind, name), item in objects.items():
+        if kind in ("Deployment", "Service", "PodDisruptionBudget", "ServiceMonitor"):
+            selector = item["spec"]["selector"].get("matchLabels", item["spec"]["selector"]).items()
+            targets = services if kind == "ServiceMonitor" else pods
+            assert [key for key, target in targets.items() if selector <= target["metadata"]["labels"].items()] == [
+                name
+            ]
+
+
+def test_alerts_and_scaling_queries_see_only_this_release(objects, tmp_path):
+    rules = objects["PrometheusRule", "shop-holdfast"]["spec"]
+    expressions = [rule["expr"] for group in rules["groups"] for rule in group["rules"]]
+    assert len(expressions) == (ROOT / "docs/alerts.yml").read_text().count("- alert:")
+    metrics = re.findall(r'^METRIC\(\w+, \w+, "(\w+)"', (ROOT / "base/metric.tbl.h").read_text(), re.M)
+    assert re.findall(rf"\b(?:{'|'.join(metrics)})\w*\b(?!{{{SERIES})", " ".join(expressions)) == []
+
+    assert "replicas" not in objects["Deployment", "shop-holdfast"]["spec"]
+    runs, lag = (trigger["metadata"] for trigger in objects["ScaledObject", "shop-holdfast"]["spec"]["triggers"])
+    assert lag["threshold"] == "2000000"
+    # Each pod reports the installation's ready runs, but its own held runs and lag.
+    values = {"holdfast_handler_ready_runs": 100, "holdfast_runs_held": 4, "holdfast_kafka_consumer_lag": 7}
+    assert set(values) <= set(metrics)
+    pods = (f'{SERIES},pod="a"', f'{SERIES},pod="b"', 'namespace="prod",service="other"')
+    case = {
+        "interval": "1m",
+        "input_series": [
+            {"series": f"{name}{{{pod}}}", "values": str(n)} for name, n in values.items() for pod in pods
+        ],
+        "promql_expr_test": [
+            {"expr": trigger["query"], "exp_samples": [{"labels": "{}", "value": n}]}
+            for trigger, n in ((runs, 108), (lag, 14))
+        ],
+    }
+    (tmp_path / "rules.yml").write_text(yaml.safe_dump(rules))
+    (tmp_path / "test.yml").write_text(yaml.safe_dump({"rule_files": ["rules.yml"], "tests": [case]}))
+    assert "SUCCESS" in run(tool("promtool"), "test", "rules", tmp_path / "test.yml")
+
+
+def localize(site, spec, container, data):
+    """Writes a container's volumes into a folder. Returns its command, environment and loopback address."""
+    root, address = Path(tempfile.mkdtemp(dir=site.folder)), f"127.0.0.1:{free_port()}"
+    root.chmod(0o755)
+    volumes = {volume["name"]: volume for volume in spec["volumes"]}
+    for mount in container["volumeMounts"]:
+        volume, folder = volumes[mount["name"]], Path(f"{root}{mount['mountPath']}")
+        folder.mkdir(parents=True)
+        if "emptyDir" not in volume:
+            name = volume["secret"]["secretName"] if "secret" in volume else volume["configMap"]["name"]
+            for key, text in data[name].items():
+                (folder / key).write_text(text)
+    local = {f"0.0.0.0:{port['containerPort']}": address for port in container.get("ports", [])}
+    env = {item["name"]: re.sub("^/", f"{root}/", local.get(item["value"], item["value"])) for item in container["env"]}
+    return ["holdfast", *container["args"]], env, address
+
+
+def test_rendered_release_migrates_runs_a_task_and_drains(site):
+    config = (
+        "[pod]\ndevelopment = true\n[topics]\nreplication_factor = 1\n"
+        "[handler.slow]\nkind = command\ncommand = touch started; until test -e finish; do sleep 0.2; done; echo 42\n"
+    )
+    secret = {"options": ["kafka.client.rack"]}
+    objects = render(
+        EVERYTHING | {"bootstrapServers": site.bootstrap, "config": config, "drainSeconds": 1000, "secret": secret}
+    )
+    data = {name: item["data"] for (kind, name), item in objects.items() if kind == "ConfigMap"} | {
+        "holdfast": {"postgres.dsn": site.dsn("holdfast_pod"), "admin.token": TOKEN, "kafka.client.rack": "rack-7"},
+        "holdfast-migration": {"postgres.dsn": site.dsn("postgres")},
+        "holdfast-console": {"postgres.dsn": site.dsn("holdfast_oncall"), "api.operator_tokens": f"ann:{TOKEN}"},
+    }
+    spec = objects["Job", "shop-holdfast-migration"]["spec"]["template"]["spec"]
+    for container in spec["initContainers"] + spec["containers"]:
+        site.run(*localize(site, spec, container, data)[:2])
+    del data["holdfast-migration"]
+
+    spec = objects["Deployment", "shop-holdfast-console"]["spec"]["template"]["spec"]
+    command, env, console = localize(site, spec, spec["containers"][0], data)
+    site.start(command, env)
+    del data["holdfast-console"]
+    wait_until(
+        lambda: get(console, spec["containers"][0]["readinessProbe"]["httpGet"]["path"]), PATIENCE, "the console"
+    )
+
+    spec = objects["Deployment", "shop-holdfast"]["spec"]["template"]["spec"]
+    command, env, address = localize(site, spec, spec["containers"][0], data)
+    assert "rack-7" in site.run(["holdfast", "config", "print"], env)
+    assert spec["terminationGracePeriodSeconds"] > int(env["HOLDFAST_POOL_GRACE_MS"]) / 1000 + 20
+    pod = await_ready(site.start(command, env))
+    for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
+        wait_until(lambda probe=probe: get(address, spec["containers"][0][probe]["httpGet"]["path"]), PATIENCE, probe)
+    (endpoint,) = objects["ServiceMonitor", "shop-holdfast"]["spec"]["endpoints"]
+    credentials = endpoint["authorization"]["credentials"]
+    # The scaling query has no value unless an idle pod reports this gauge.
+    assert "\nholdfast_runs_held 0" in get(address, endpoint["path"], data[credentials["name"]][credentials["key"]])
+
+    site.cli("submit", "--task", "t1", "--handler", "slow", "--input", "{}")
+    wait_until((site.folder / "started").exists, PATIENCE, "the step starts")
+    pod.signal(signal.SIGTERM)
+    pod.await_events("pod.signal", PATIENCE)
+    (site.folder / "finish").touch()
+    assert pod.wait(PATIENCE) == 0
+    runs = json.loads(get(console, "/api/v1/runs", TOKEN, Host="shop-holdfast-console.prod.svc:7420"))
+    assert [item["status"] for item in runs["items"]] == ["succeeded"]
