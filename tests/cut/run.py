@@ -47,7 +47,7 @@ IDLE_S = 4.0
 BY_CLOCK = {("pg", kind) for kind in (
     "events_read", "events_waiting", "relay_position", "sweep", "renew", "service_renew", "service_acquire", "server_facts", "stats", "handler_backlog", "pod_report",
     "claim", "claim_operations", "claim_unknown", "claim_queries", "register", "gate_status", "barrier",
-    "presence_check", "followups_due")} | {
+    "presence_check", "followups_due", "retention_sweep")} | {
     ("kafka", kind) for kind in ("Fetch", "Heartbeat", "Metadata", "ApiVersions", "ListOffsets", "OffsetFetch", "FindCoordinator")}
 # Without these there is no run.
 CORE = {("pg", kind) for kind in ("submit", "commit", "claim_operations", "record_result", "events_read",
