@@ -20,6 +20,7 @@ MAX_GROWTH = 1.10
 MIN_SHARE = 0.90  # of RATE
 TABLES = """SELECT relname, pg_total_relation_size(relid) / 1048576.0::float8
               FROM pg_stat_user_tables WHERE schemaname = 'holdfast' ORDER BY 2 DESC"""
+RUNS = "SELECT count(*), pg_stat_get_tuples_deleted('holdfast.agent_runs'::regclass) FROM holdfast.agent_runs"
 
 Sample = dict[str, float]
 
@@ -28,7 +29,8 @@ class Load:
     """Submits at RATE and counts the runs that succeed."""
 
     def __init__(self, bootstrap: str) -> None:
-        self.producer = Producer({"bootstrap.servers": bootstrap})
+        # Without batching, every record is a request of its own, which a slow broker cannot sustain.
+        self.producer = Producer({"bootstrap.servers": bootstrap, "linger.ms": 250})
         self.consumer = Consumer(
             {
                 "bootstrap.servers": bootstrap,
@@ -80,16 +82,16 @@ def observe(db: psycopg.Connection[Any], pod: "subprocess.Popen[bytes]", load: L
     finished = purged = 0
     for number in range(1, INTERVALS + 1):
         load.run_until(number * interval)
-        [(stored,)] = db.execute("SELECT count(*) FROM holdfast.agent_runs WHERE status = 'succeeded'")
+        [(stored, deleted)] = db.execute(RUNS)
         sample = {
             "seconds": number * interval,
             "finished_per_s": (load.finished - finished) / interval,
-            "purged_per_s": (max(0, load.finished - stored) - purged) / interval,
+            "purged_per_s": (deleted - purged) / interval,
             "stored_runs": stored,
             "disk_mib": sum(size for _, size in db.execute(TABLES)),
             "memory_mib": resident_mib(pod),
         }
-        finished, purged = load.finished, max(0, load.finished - stored)
+        finished, purged = load.finished, deleted
         if not samples:
             print("".join(f"{name:>16}" for name in sample))
         print("".join(f"{value:16.1f}" for value in sample.values()), flush=True)
@@ -123,7 +125,7 @@ def measure(holdfast: str, seconds: int) -> int:
     with servers.Stack("pg", "kafka", pg=postgres) as stack:
         dsn = stack.pg.create_database("soak")
         settings = [f"postgres.dsn={dsn}", f"kafka.bootstrap.servers={stack.kafka.bootstrap}"]
-        settings += ["topics.replication_factor=1", "pod.development=true", "log.level=warn"]
+        settings += ["topics.partitions=4", "topics.replication_factor=1", "pod.development=true", "log.level=warn"]
         flags = [word for setting in settings for word in ("--set", setting)]
         for command in (["migrate"], ["topics", "apply"], ["retention", "set", f"{interval}s"]):
             subprocess.run([holdfast, *command, *flags], check=True, timeout=120, stdout=subprocess.DEVNULL)
