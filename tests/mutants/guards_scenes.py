@@ -63,7 +63,7 @@ SHOWN = (
        (("pool/handlers/context.c", "clock_wall_us() + (p != NULL ? atomic_load(&p->clock_offset_us) : 0);", "clock_wall_us() + (p != NULL ? 0 : 1);"),)),
     of("stale_worker_pack", "owner and epoch", "who was taken over completes, fails and saves", FENCE),
     of("strict_is_kept", "strict mode", "a pod that is told strict works where less is kept",
-       (("cli/pod.c", "    if (cfg->failover.mode != FAILOVER_STRICT)\n", "    if (cfg->failover.mode <= FAILOVER_STRICT)\n"),)),
+       (("cli/pod.c", "cfg->failover.mode != FAILOVER_STRICT", "cfg->failover.mode <= FAILOVER_STRICT"),)),
     of("schema_changed", "drift", "records are dead-lettered, runs failed and answers dropped while somebody mends the schema",
        (("db/db_exchange.c", "    enum outcome o = OUTCOME_DB_DRIFT;\n    for", "    enum outcome o = OUTCOME_DB_BUG;\n    for"),)),
     of("end_in_silence", "the end of a pod", "a pod that nobody answers never ends",
