@@ -145,10 +145,11 @@ def read(text, name):
     limit = DEFAULT_LIMIT
     if statements and statements[0].words[0] == "limit":
         limit = language.seconds(statements.pop(0).words[1].text)
-    return limit * SLOW_MACHINE, statements
+    return limit, statements
 
 
 def play(shared, path, limit, statements, directory, arguments):
+    limit *= SLOW_MACHINE
     name = os.path.basename(path).removesuffix(".scn")
     started = time.monotonic()
     world, where = None, None
