@@ -6,6 +6,8 @@ import json
 import pytest
 from test_sealed import Sealed
 
+from tests.lib.stack import wait_until
+
 OPTIONS = """
 [privacy]
 mask = /pin, /stdout
@@ -45,3 +47,14 @@ def test_only_an_operator_sees_the_request(site):
     assert request(site.config("keyless", [], "", site.boss_dsn)).startswith("not shown: ")
     site.db.sql("UPDATE @schema@.tool_operations SET compensates = operation_id")
     assert request(site.operator).startswith("not shown: a compensation")
+
+
+def test_a_run_that_waits_for_its_retry_shows_the_failure(site):
+    site.submit("retried", "broken")
+    failures = "SELECT failures FROM @schema@.agent_runs WHERE task_id = 'retried'"
+    wait_until(lambda: site.db.one(failures), 120, "the first attempt fails")
+    text = site.command(site.operator, "show", "retried")
+    assert "last error" in text and "CANARY-REASON" in text and "CANARY-MASKED" not in text
+    [run] = json.loads(site.command(site.operator, "show", "retried", "--json"))["runs"]
+    assert (run["status"], run["failure"], run["last_failure"]["stdout"]) == ("running", None, "[masked]")
+    assert "CANARY" not in site.command(site.viewer, "show", "retried", "--json") + site.dump()
