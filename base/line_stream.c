@@ -65,9 +65,17 @@ enum stream_status stream_write(int fd, struct span data, size_t *written)
 
 enum stream_status stream_flush(int fd, struct text *data, size_t *written)
 {
+    enum { KEEP_BYTES = 1 << 20 };
     enum stream_status status = stream_write(fd, text_span(data), written);
     if (status == STREAM_DONE) {
+        if (data->n > KEEP_BYTES)
+            text_free(data);
         text_reset(data);
+        *written = 0;
+    } else if (*written > KEEP_BYTES && *written >= data->n - *written) {
+        /* A reader that is always behind never lets the buffer become empty. */
+        data->n -= *written;
+        memmove(data->p, data->p + *written, data->n + 1);
         *written = 0;
     }
     return status;

@@ -28,7 +28,8 @@ enum stream_status { STREAM_CLOSED = -1, STREAM_FULL, STREAM_DONE };
 /* Writes `data` from offset *written and advances the offset. SIGPIPE must be blocked or ignored.
  */
 enum stream_status stream_write(int fd, struct span data, size_t *written);
-/* The same for a buffer that the caller appends to. Resets both once everything is written. */
+/* The same for a buffer that the caller appends to. May remove written bytes and lower the offset;
+ * resets both once everything is written. */
 enum stream_status stream_flush(int fd, struct text *data, size_t *written);
 
 #endif

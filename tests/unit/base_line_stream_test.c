@@ -65,9 +65,32 @@ static void a_full_pipe_differs_from_a_closed_one(void **state)
     close(fds[1]);
 }
 
+static void a_lagging_reader_gets_every_byte_from_a_bounded_buffer(void **state)
+{
+    (void)state;
+    enum { CHUNK = 4096, LAG = 300, CHUNKS = 3000 };
+    struct text data CLEANUP(text_free) = TEXT_EMPTY;
+    unsigned char chunk[CHUNK], got[CHUNK];
+    size_t written = 0;
+    int ends[2];
+    assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
+    for (int i = 0; i < CHUNKS; i++) {
+        text_add(&data, memset(chunk, i % 251, CHUNK), CHUNK);
+        assert_true(stream_flush(ends[1], &data, &written) != STREAM_CLOSED);
+        assert_true(data.n <= 2 * LAG * CHUNK);
+        if (i >= LAG) {
+            assert_int_equal(read(ends[0], got, CHUNK), CHUNK);
+            assert_memory_equal(got, memset(chunk, (i - LAG) % 251, CHUNK), CHUNK);
+        }
+    }
+    close(ends[0]);
+    close(ends[1]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_lagging_reader_gets_every_byte_from_a_bounded_buffer),
         cmocka_unit_test(lines_survive_any_fragmentation),
         cmocka_unit_test(endless_input_stops_at_the_limit),
         cmocka_unit_test(a_full_pipe_differs_from_a_closed_one),
