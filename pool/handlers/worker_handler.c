@@ -127,6 +127,7 @@ static void saved(void *argument)
     session_advance(s, r->new_revision, r->decision.checkpoint.text);
     if (r->decision.intent_n + r->decision.event_n > 0)
         step_hints(step->pool, s, r);
+    arena_drop(&s->step); /* most of a lease's memory, and the next message may be minutes away */
     /* The reply starts the next step. After a long pause, another pod may have recorded it. */
     if (step->abandoned || !session_is_valid(s)) {
         finish(step, SESSION_REPEAT);
