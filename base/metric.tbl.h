@@ -27,6 +27,7 @@ METRIC(GAUGE, INGEST_PAUSED, "holdfast_ingest_paused", "", "1 while intake is pa
 
 /* Pool */
 METRIC(GAUGE, RUNS_HELD, "holdfast_runs_held", "", "Runs this pod holds now.")
+METRIC(GAUGE, CONTEXT_BYTES, "holdfast_context_bytes", "", "Size of the step contexts of this pod's runs. Leasing pauses at pool.max_context_bytes.")
 METRIC(GAUGE, RUNS_LEFT, "holdfast_runs_left_to_others", "", "Runs that this pod skipped in the last minute because it lacks an encryption key or a tool.")
 METRIC(COUNTER, STEPS, "holdfast_steps_total", "handler,outcome", "Handler steps by outcome.")
 METRIC(HISTOGRAM, STEP_SECONDS, "holdfast_step_seconds", "handler", "Duration of a step from start to decision.")

@@ -82,6 +82,9 @@ static inline bool pool_has_memory(const struct pool *p)
     return atomic_load(&p->record_bytes) < (size_t)p->cfg->ingest.max_bytes;
 }
 
+/* Bytes left under pool.max_context_bytes; negative if it is exceeded. Thread: any. */
+int64_t pool_free_bytes(const struct pool *p);
+
 /* False while a run leased now could not be renewed or committed. Thread: any. */
 static inline bool pool_can_record(const struct pool *p)
 {

@@ -49,10 +49,11 @@ static enum outcome fetch(struct fence *f, const struct fence_history *items, si
 }
 
 enum outcome fence_history(struct fence *f, struct fence_history *items, size_t n,
-                           struct arena *arena)
+                           int64_t max_bytes, struct arena *arena)
 {
     size_t done = 0;
-    while (done < n) {
+    int64_t loaded = 0;
+    while (done < n && (done == 0 || loaded < max_bytes)) {
         struct history_row *got = NULL;
         enum outcome o = fetch(f, items + done, n - done, arena, &got);
         if (o != OUTCOME_OK)
@@ -62,11 +63,14 @@ enum outcome fence_history(struct fence *f, struct fence_history *items, size_t 
             item->outcome = got->outcome;
             item->open = got->open;
             item->bytes = got->bytes;
+            loaded += got->outcome == OUTCOME_OK ? got->bytes : 0;
             item->row->operations = got->operations;
             item->row->journal = got->journal;
             item->row->earlier = got->earlier;
             sealed_open_history(fence_seal(f), item->row, arena);
         }
     }
+    for (; done < n; done++)
+        items[done].outcome = OUTCOME_BUSY;
     return OUTCOME_OK;
 }

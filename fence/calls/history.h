@@ -8,11 +8,13 @@ struct fence_history {
     struct fence_acquired *row; /* receives operations, journal, earlier and sealed */
     struct db_int since;        /* the revision up to which the history is known; NULL: none */
     struct db_texts open;       /* unsettled operations: at `since` on entry, now on return */
-    enum outcome outcome;       /* returned: ok or context_too_large */
+    enum outcome outcome;       /* returned: ok, busy or context_too_large */
     int64_t bytes;              /* returned: size of the loaded payloads */
 };
 
+/* Loads at least one item, and sends no further statement once `max_bytes` are loaded. The
+ * remaining items are busy. */
 MUST_CHECK enum outcome fence_history(struct fence *f, struct fence_history *items, size_t n,
-                                      struct arena *arena);
+                                      int64_t max_bytes, struct arena *arena);
 
 #endif

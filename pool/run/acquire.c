@@ -263,7 +263,8 @@ static void acquire_named(struct acquire *a, struct hint *hints, size_t n)
     } while (o != OUTCOME_OK && ask_again(a, &term, o));
     if (o != OUTCOME_OK)
         return;
-    struct history **histories = history_load(a->pool->histories, a->fence, rows, n, a->arena);
+    struct history **histories =
+        history_load(a->pool->histories, a->fence, rows, n, pool_free_bytes(a->pool), a->arena);
     leave_sealed(a, &term, rows, n);
     capacity_observe(a->pool->capacity, &term.session, rows, n, false);
     /* Runs that were given a slot start before prefetched ones. */
@@ -309,7 +310,8 @@ static void claim(struct acquire *a, size_t room)
         o = fence_claim(a->fence, &term.session, (int32_t)limit, a->arena, &rows, &n);
     } while (o != OUTCOME_OK && ask_again(a, &term, o));
     a->gate_closed = false;
-    struct history **histories = history_load(a->pool->histories, a->fence, rows, n, a->arena);
+    struct history **histories =
+        history_load(a->pool->histories, a->fence, rows, n, pool_free_bytes(a->pool), a->arena);
     if (o == OUTCOME_OK)
         leave_sealed(a, &term, rows, n);
     for (size_t i = 0; o == OUTCOME_OK && i < n; i++)
@@ -338,7 +340,7 @@ size_t pool_free_leases(const struct pool *p)
 {
     size_t held = sessions_count(p->sessions), max = (size_t)p->cfg->pool.max_running;
     held += atomic_load(&p->granted_leases);
-    return held < max && pool_can_record(p) ? max - held : 0;
+    return held < max && pool_free_bytes(p) > 0 && pool_can_record(p) ? max - held : 0;
 }
 
 static void look(struct acquire *a, struct hint *hints)

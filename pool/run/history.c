@@ -114,7 +114,6 @@ static void advance(struct history *h, const struct fence_history *loaded)
     for (size_t i = 0; i < loaded->open.n; i++)
         open[i] = arena_dup(h->arena, loaded->open.v[i]);
     h->open = (struct db_texts){open, loaded->open.n, false};
-    h->outcome = loaded->outcome;
     h->since_epoch = h->epoch;
     h->epoch = loaded->row->epoch;
     h->revision = loaded->row->revision;
@@ -122,7 +121,8 @@ static void advance(struct history *h, const struct fence_history *loaded)
 }
 
 struct history **history_load(struct history_cache *cache, struct fence *f,
-                              struct fence_acquired *rows, size_t n, struct arena *arena)
+                              struct fence_acquired *rows, size_t n, int64_t max_bytes,
+                              struct arena *arena)
 {
     struct history **all = (struct history **)arena_array(arena, n + 1, sizeof(struct history *));
     struct fence_history *items = arena_array(arena, n + 1, sizeof(*items));
@@ -134,15 +134,14 @@ struct history **history_load(struct history_cache *cache, struct fence *f,
         items[item_n++] = (struct fence_history){
             .row = &rows[i], .since = {all[i]->revision, all[i]->epoch == 0}, .open = all[i]->open};
     }
-    enum outcome o = fence_history(f, items, item_n, arena);
+    enum outcome o = fence_history(f, items, item_n, max_bytes, arena);
     if (o != OUTCOME_OK)
         log_event(LOG_WARN, "acquire.failed", LOG_OUTCOME(o), LOG_TEXT("detail", fence_error(f)));
     for (size_t i = 0; i < item_n; i++) {
         struct history *h = all[items[i].row - rows];
-        if (o == OUTCOME_OK)
+        h->outcome = o == OUTCOME_OK ? items[i].outcome : o;
+        if (h->outcome == OUTCOME_OK)
             advance(h, &items[i]);
-        else
-            h->outcome = o;
     }
     LOCK_SCOPE(&cache->lock);
     evict(cache);

@@ -9,7 +9,7 @@
 /* Owned by a session during a step, and by the cache between steps. */
 struct history {
     struct uuid run_id;
-    enum outcome outcome;    /* of the last load: ok, context_too_large or a database error */
+    enum outcome outcome;    /* of the last load: ok, busy, context_too_large or a database error */
     int64_t epoch, revision; /* of the last load */
     int64_t since_epoch;     /* the last load holds the changes since this epoch; 0: everything */
     int64_t bytes;           /* of all payloads loaded so far */
@@ -24,9 +24,9 @@ MUST_CHECK struct history_cache *history_cache_new(void);
 void history_cache_free(struct history_cache *cache);
 
 /* Completes the rows with history_deferred. Returns an array in `arena`, parallel to `rows`, whose
- * non-NULL entries the caller owns. */
+ * non-NULL entries the caller owns. `max_bytes` is as for fence_history(). */
 MUST_CHECK struct history **history_load(struct history_cache *cache, struct fence *f,
-                                         struct fence_acquired *rows, size_t n,
+                                         struct fence_acquired *rows, size_t n, int64_t max_bytes,
                                          struct arena *arena);
 /* Takes ownership of `h`, which may be NULL. */
 void history_keep(struct history_cache *cache, struct history *h);

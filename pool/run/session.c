@@ -11,6 +11,22 @@
 #include "base/metric.h"
 #include "net/trace/trace.h"
 
+struct sessions {
+    struct lock lock;
+    struct condition empty;
+    struct session **slots;
+    size_t mask;
+    struct session *first;
+    size_t n, bytes;
+};
+
+/* Locks: all->lock. */
+static void set_bytes(struct sessions *all, size_t bytes)
+{
+    all->bytes = bytes;
+    metric_set(METRIC_CONTEXT_BYTES, NO_LABELS, (double)bytes);
+}
+
 const char *session_stop_word(enum session_stop stop)
 {
     switch (stop) {
@@ -78,6 +94,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
         size += texts[i].n + 1;
     struct session *s = memory_new(1, sizeof(*s) + size);
     struct packer p = {(char *)(s + 1)};
+    s->bytes = size;
     s->owner = pack(&p, owner);
     s->tenant = pack(&p, row->tenant_id);
     s->task = pack(&p, row->task_id);
@@ -122,6 +139,12 @@ void session_advance(struct session *s, int64_t revision, struct span checkpoint
     s->revision = revision;
     if (span_is_null(checkpoint))
         return;
+    size_t replaced = s->checkpoint_own != NULL ? s->checkpoint.n : 0;
+    s->bytes = s->bytes - replaced + checkpoint.n;
+    if (s->registry != NULL) {
+        LOCK_SCOPE(&s->registry->lock);
+        set_bytes(s->registry, s->registry->bytes - replaced + checkpoint.n);
+    }
     char *own = memory_copy_bytes(checkpoint.p, checkpoint.n);
     free(s->checkpoint_own);
     s->checkpoint_own = own;
@@ -144,15 +167,6 @@ bool session_is_valid(const struct session *s)
 }
 
 /* ---- the registry ---- */
-
-struct sessions {
-    struct lock lock;
-    struct condition empty;
-    struct session **slots;
-    size_t mask;
-    struct session *first;
-    size_t n;
-};
 
 struct sessions *sessions_new(size_t capacity)
 {
@@ -220,6 +234,8 @@ bool sessions_add(struct sessions *all, struct session *s, struct queue *wake)
         all->first->before = s;
     all->first = s;
     all->n++;
+    s->registry = all;
+    set_bytes(all, all->bytes + s->bytes);
     metric_set(METRIC_RUNS_HELD, NO_LABELS, (double)all->n);
     return older;
 }
@@ -236,6 +252,7 @@ static void unlink_session(struct sessions *all, struct session *s)
         all->first = s->after;
     if (s->after != NULL)
         s->after->before = s->before;
+    set_bytes(all, all->bytes - s->bytes);
     if (--all->n == 0)
         condition_broadcast(&all->empty);
     metric_set(METRIC_RUNS_HELD, NO_LABELS, (double)all->n);
@@ -254,6 +271,12 @@ size_t sessions_count(struct sessions *all)
 {
     LOCK_SCOPE(&all->lock);
     return all->n;
+}
+
+size_t sessions_bytes(struct sessions *all)
+{
+    LOCK_SCOPE(&all->lock);
+    return all->bytes;
 }
 
 bool sessions_holds(struct sessions *all, struct uuid run_id, int64_t epoch)

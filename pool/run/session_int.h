@@ -75,6 +75,8 @@ struct session {
     _Atomic int64_t valid_until_us; /* monotonic; it may only stop work */
 
     /* the registry's */
+    struct sessions *registry; /* NULL until it is added */
+    size_t bytes;              /* of the acquired context and checkpoint_own */
     bool shelved;
     struct session *slot_next, *before, *after;
 };
@@ -105,6 +107,8 @@ bool sessions_add(struct sessions *all, struct session *s, struct queue *wake);
 /* Takes it out and frees it. */
 void sessions_end(struct sessions *all, struct session *s);
 size_t sessions_count(struct sessions *all);
+/* Combined size of the step contexts, in bytes. */
+size_t sessions_bytes(struct sessions *all);
 /* Is this term of the run, or a later one, held here already? */
 bool sessions_holds(struct sessions *all, struct uuid run_id, int64_t epoch);
 size_t sessions_in_doubt(struct sessions *all);

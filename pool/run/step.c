@@ -19,10 +19,21 @@ void step_push(struct pool *p, struct session *s)
     CHECK(queue_force_push(p->steps, s));
 }
 
+int64_t pool_free_bytes(const struct pool *p)
+{
+    return p->cfg->pool.max_context_bytes - (int64_t)sessions_bytes(p->sessions);
+}
+
+static bool is_full(const struct pool *p)
+{
+    return sessions_count(p->sessions) >= (size_t)p->cfg->pool.max_running ||
+           pool_free_bytes(p) <= 0;
+}
+
 void step_end(struct pool *p, struct session *s)
 {
     trace_step(s, NULL);
-    bool was_full = sessions_count(p->sessions) >= (size_t)p->cfg->pool.max_running;
+    bool was_full = is_full(p);
     bool limited = capacity_is_limited(s->config);
     capacity_release(p->capacity, s);
     sessions_end(p->sessions, s);
@@ -58,8 +69,7 @@ void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span han
     for (size_t i = 0; i < p->cfg->n_handlers && !span_is_null(handler); i++)
         if (span_eq(handler, span_of(p->cfg->handlers[i].name)))
             hint.handler = &p->cfg->handlers[i];
-    bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) &&
-                sessions_count(p->sessions) < (size_t)p->cfg->pool.max_running;
+    bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) && !is_full(p);
     if (room && capacity_is_limited(hint.handler))
         hints_nudge(p->hints);
     else if (!room || !hints_add(p->hints, hint))

@@ -96,6 +96,22 @@ static void a_session_keeps_its_own_copy_of_the_context(void **state)
     sessions_end(all, s);
 }
 
+static void context_bytes_follow_sessions_and_their_checkpoints(void **state)
+{
+    (void)state;
+    struct session *first = held(1, 1);
+    size_t one = sessions_bytes(all);
+    assert_true(one > first->checkpoint.n);
+    struct session *second = held(2, 1);
+    session_advance(second, 4, SPAN_LIT("{\"a\":1234}"));
+    assert_int_equal(sessions_bytes(all), 2 * one + 10);
+    session_advance(second, 5, SPAN_LIT("{}"));
+    assert_int_equal(sessions_bytes(all), 2 * one + 2);
+    sessions_end(all, second);
+    sessions_end(all, first);
+    assert_int_equal(sessions_bytes(all), 0);
+}
+
 static void doubt_ends_by_a_renewal_only(void **state)
 {
     (void)state;
@@ -309,6 +325,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(validity_counts_from_before_the_token_was_sent),
         CASE(a_session_keeps_its_own_copy_of_the_context),
+        CASE(context_bytes_follow_sessions_and_their_checkpoints),
         CASE(doubt_ends_by_a_renewal_only),
         CASE(a_lost_lease_stays_lost),
         CASE(a_later_epoch_of_the_same_pod_ends_the_earlier),
