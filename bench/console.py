@@ -1,7 +1,7 @@
 """Response times of the API and /metrics with 1,000,000 finished runs, against the times with 100,000.
 
 Two installations run side by side and are measured in turn. Both have the same unfinished work. The finished runs are
-inserted with SQL. BENCH_RUNS changes the larger number.
+copies of 1,000 real ones. BENCH_RUNS changes the larger number.
 """
 
 # mypy: allow-untyped-calls
@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from typing import Any
 
 import psycopg
+import seed
 import stack as servers
 
 ALLOWED_SLOWDOWN = 2.0
@@ -43,18 +44,34 @@ class Installation:
     metrics: str
 
 
+def execute_runs(holdfast: str, config: str, db: "psycopg.Connection[Any]") -> None:
+    """Ends 1,000 runs of 10 handlers and 100 customers. One of them fails."""
+    records: list[dict[str, object]] = [
+        {"task_id": f"task-{n}", "handler": f"h{n % 10}", "input": {"steps": []}, "labels": {"customer": n % 100}}
+        for n in range(1000)
+    ]
+    records[0] |= {"handler": "failing", "max_attempts": 1}
+    command = [holdfast, "submit", "--config", config, "-"]
+    subprocess.run(command, input=json.dumps(records), text=True, check=True, stdout=subprocess.DEVNULL)
+    ended = "SELECT count(*) FROM holdfast.agent_runs WHERE status IN ('succeeded', 'failed')"
+    servers.wait_until(lambda: db.execute(ended).fetchone() == (len(records),), 120, "the runs ended")
+
+
 @contextlib.contextmanager
 def installation(holdfast: str, runs: int) -> Iterator[Installation]:
     with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as folder:
         path = pathlib.Path(folder, "stack.json")
         path.parent.chmod(0o755)
         command = [holdfast, "up", "--dir", folder, "--set", "api.listen=127.0.0.1:0"]
+        for setting in ["failing.kind=command", "failing.command=false", *(f"h{n}.kind=plan" for n in range(10))]:
+            command += ["--set", f"handler.{setting}"]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as up:
             try:
                 servers.wait_until(path.exists, 180, "holdfast up")
                 facts = json.loads(path.read_text())
                 with psycopg.connect(facts["admin_dsn"], autocommit=True) as db:
-                    db.execute("SELECT set_config('bench.runs', %s, false)", [str(runs)])
+                    execute_runs(holdfast, facts["config"], db)
+                    seed.multiply(db, facts["admin_dsn"], runs)
                     db.execute(pathlib.Path(__file__).with_suffix(".sql").read_bytes())
                     db.execute("VACUUM ANALYZE")
                     yield Installation(

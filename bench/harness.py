@@ -147,6 +147,15 @@ class Peers:
         return peers.measure(options)
 
 
+class Scale:
+    """1,000,000 ended runs, 30,000 leases, and one and eight pods with and without the Redis pre-filter."""
+
+    @staticmethod
+    def measure_with(options):
+        import scale
+        return scale.measure(options)
+
+
 class ToolCalls:
     """Operations that are registered already, through claim, HTTP and record by one pod, against the same number of bare
     libcurl calls; the server answers after 0.4 s. Fails below 3,000 a second, or above 3 statements for 100 calls, too."""
@@ -238,7 +247,8 @@ class Soak:
 
 
 BENCHES = {"protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
-           "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak}
+           "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
+           "scale": Scale}
 
 
 def table(rows):
@@ -294,7 +304,7 @@ def main():
     parser.add_argument("--seconds", type=int, help="length of a timed side (default 10) or of the soak (default 1200)")
     group = parser.add_argument_group("peers and scale")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
-                       "scale: history, renewal, memory, redis (default: all)")
+                       "scale: leases, redis, history (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos (default: all)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")

@@ -9,11 +9,13 @@ import contextlib
 import json
 import os
 import platform
+import re
 import select
 import shlex
 import subprocess
 import sys
 import time
+import urllib.request
 import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -57,6 +59,17 @@ class System:
     driver: "subprocess.Popen[str]"
     groups: dict[str, list[int]]
     prefix: str = ""
+    admin_addresses: list[str] = field(default_factory=list)
+
+    def metric(self, pattern: str) -> float:
+        """The sum, over all pods, of the series that match a regular expression."""
+        values = []
+        for address in self.admin_addresses:
+            with urllib.request.urlopen(f"http://{address}/metrics", timeout=30) as response:
+                values += [float(m["n"]) for m in re.finditer(f"^{pattern} (?P<n>.+)", response.read().decode(), re.M)]
+        if not values:
+            raise RuntimeError(f"no metric matches {pattern}")
+        return sum(values)
 
     def number(self, query: str) -> int:
         [(value,)] = self.db.execute(query)
@@ -142,7 +155,11 @@ def holdfast(stack: Any, options: dict[str, str], pods: int = 1) -> Iterator[Sys
         flags = [word for name, value in settings.items() for word in ("--set", f"{name}={value}")]
         for command in (["migrate"], ["topics", "apply"]):
             subprocess.run([harness.HOLDFAST, *command, *flags], check=True, timeout=120, stdout=subprocess.DEVNULL)
-        workers = [running.enter_context(process(harness.HOLDFAST, "run", *flags)).pid for _ in range(pods)]
+        addresses = [f"{servers.HOST}:{servers.free_port()}" for _ in range(pods)]
+        workers = [
+            running.enter_context(process(harness.HOLDFAST, "run", "--set", f"admin.listen={address}", *flags)).pid
+            for address in addresses
+        ]
         with process(PROGRAMS / "kafka_driver", stack.kafka.bootstrap, prefix + "tasks", prefix + "results") as driver:
             groups = {
                 "PostgreSQL": [stack.pg.process.pid],
@@ -151,7 +168,7 @@ def holdfast(stack: Any, options: dict[str, str], pods: int = 1) -> Iterator[Sys
                 "Redis": [stack.redis.process.pid],
                 "client": [driver.pid],
             }
-            yield System(db, driver, groups, prefix)
+            yield System(db, driver, groups, prefix, addresses)
 
 
 def install(name: str) -> list[Path]:

@@ -1,0 +1,30 @@
+"""A minimal worker (docs/WORKER-PROTOCOL.md) for scale.py.
+
+`hold` records one step and then keeps its lease. `resume` needs three leases: it continues, sleeps and succeeds.
+"""
+
+import json
+
+SAVE = {"decision": "continue", "journal": [{"type": "done", "name": "work", "value": "x" * 100}]}
+DECISIONS: list[dict[str, object]] = [
+    {"decision": "continue", "checkpoint": {"next": 1}},
+    {"decision": "sleep", "ms": 100, "checkpoint": {"next": 2}},
+    {"decision": "succeed"},
+]
+
+with open(3, encoding="utf-8") as requests, open(4, "w", encoding="utf-8", buffering=1) as replies:
+    print(
+        "0 hello",
+        json.dumps({"protocol": 1, "tasks": {"hold": {"max_in_flight": 100_000}, "resume": {}}, "tools": {}}),
+        file=replies,
+    )
+    for line in requests:
+        call, verb, body = line.split(" ", 2)
+        if verb == "ping":
+            print("0 pong {}", file=replies)
+        elif verb == "start":
+            context = json.loads(body)["context"]
+            if context["handler"] == "hold":
+                print(call, "save", json.dumps(SAVE), file=replies)
+            else:
+                print(call, "decide", json.dumps(DECISIONS[context["checkpoint"].get("next", 0)]), file=replies)

@@ -1,0 +1,126 @@
+"""holdfast with many ended runs, many leases and many pods. docs/BENCHMARKS.md describes the method."""
+
+import argparse
+import shlex
+import statistics
+import sys
+import time
+from dataclasses import dataclass, field
+from typing import Any
+
+import report
+import seed
+import stack as servers
+import systems
+import usage
+
+WORKLOADS = ("leases", "redis", "history")
+WORKER = {"worker.app.command": "exec " + shlex.join([sys.executable, "-S", str(systems.DRIVERS / "lease_worker.py")])}
+HEARTBEAT_S = 5
+
+
+def hold(system: systems.System, count: int, heartbeats: int) -> systems.Round:
+    """Makes the pod hold `count` leases, and measures it while it renews them."""
+    print("hold", count, 0, file=system.driver.stdin, flush=True)  # these runs never end, so there is no reply
+    saved = "SELECT count(*) FROM holdfast.run_journal"
+    servers.wait_until(lambda: system.number(saved) >= count, 120, f"{count} runs recorded a step", every=0.5)
+    time.sleep(2)  # the relay publishes the last events
+    used = system.observe(heartbeats * HEARTBEAT_S)
+    renewed = system.number(  # lease.ttl_ms is 30 s
+        "SELECT count(*) FROM holdfast.worker_leases WHERE epoch = 1 AND expires_at > now() + interval '22 s'"
+    )
+    if renewed != count:
+        raise RuntimeError(f"only {renewed} of {count} leases were renewed on time")
+    return used
+
+
+def acquisitions(system: systems.System) -> tuple[float, float, float]:
+    """Lease requests that Redis checked, that Redis stopped, and that PostgreSQL refused."""
+    return (
+        system.metric('holdfast_prefilter_total{outcome="(won|lost)"}'),
+        system.metric('holdfast_prefilter_total{outcome="lost"}'),
+        system.metric('lease_acquire_total{outcome="(?!acquired).*"}'),
+    )
+
+
+@dataclass
+class Workloads:
+    """Each workload adds table rows and returns named figures."""
+
+    stack: Any
+    options: argparse.Namespace
+    rows: list[list[str]] = field(default_factory=list)
+    redis_rows: list[list[str]] = field(default_factory=list)
+    margins: list[float] = field(default_factory=list)
+
+    def scaled(self, count: int) -> int:
+        return max(10, round(count * float(self.options.size)))
+
+    def add(self, title: str, result: str, target: str, margin: float) -> None:
+        self.margins.append(margin)
+        self.rows.append([title, result, report.verdict(target, margin)])
+
+    def leases(self) -> dict[str, float]:
+        few, many = self.scaled(10_000), self.scaled(30_000)
+        with systems.holdfast(self.stack, WORKER | {"pool.max_running": str(few)} | dict(self.options.set)) as system:
+            hold(system, few, 1)
+            peak = usage.status(system.groups["worker"][0], "VmHWM") / 1024
+        self.add(f"Peak resident memory of a pod with {few:,} leases", f"{peak:.0f} MiB", "≤ 64 MiB", 64 / peak)
+        with systems.holdfast(self.stack, WORKER | {"pool.max_running": str(many)} | dict(self.options.set)) as system:
+            used = hold(system, many, 3)
+        database, pod = (100 * used.cpu[group] / used.seconds for group in ("PostgreSQL", "worker"))
+        result = f"{database + pod:.1f}% of a core (PostgreSQL {database:.1f}%, pod {pod:.1f}%)"
+        self.add(f"Renewing {many:,} leases every {HEARTBEAT_S} s", result, "≤ 25%", 25 / (database + pod))
+        return {"peak_mib": peak, "postgres_percent": database, "pod_percent": pod}
+
+    def redis(self) -> dict[str, float]:
+        figures: dict[str, float] = {}
+        for pods, state in ((8, "on"), (8, "off"), (1, "on"), (1, "off")):
+            url = self.stack.redis.url if state == "on" else ""
+            with systems.holdfast(self.stack, WORKER | {"redis.url": url} | dict(self.options.set), pods) as system:
+                system.run("resume", 50)
+                system.run("resume", 300 if pods > 1 else 100, 50)  # outlasts the rebalancing of partitions
+                before = acquisitions(system)
+                used = system.run("resume", self.scaled(400), 50)
+                counts = [round(after - earlier) for earlier, after in zip(before, acquisitions(system), strict=True)]
+            cpu = [1000 * used.cpu[group] / used.count for group in ("PostgreSQL", "worker", "Redis")]
+            self.redis_rows.append([str(pods), state, *map(report.number, [*counts, *cpu])])
+            figures |= {f"{pods}_{state}_cpu_ms": sum(cpu), f"{pods}_{state}_stopped": counts[1]}
+        return figures
+
+    def history(self) -> dict[str, float]:
+        settings, count = dict(self.options.set), self.scaled(20_000)
+        with systems.holdfast(self.stack, settings) as new, systems.holdfast(self.stack, settings) as full:
+            full.run("plan", count // 2)
+            runs = seed.multiply(full.db, self.stack.pg.url(full.db.info.dbname), self.scaled(1_000_000))
+            full.db.execute("CHECKPOINT")
+            sides: list[tuple[systems.System, list[float]]] = [(new, []), (full, [])]
+            for system, _ in sides:
+                system.run("plan", count // 2)
+            for repetition in range(self.options.repetitions):
+                for system, rates in reversed(sides) if repetition % 2 else sides:
+                    rates.append(system.run("plan", count).rate)
+        before, after = (statistics.median(rates) for _, rates in sides)
+        result = f"{after:,.0f}/s, {after / before:.2f} of a new database ({before:,.0f}/s)"
+        self.add(f"No-op runs after {runs:,} ended runs", result, "≥ 0.9", after / before / 0.9)
+        return {"new": before, "full": after}
+
+    def tables(self) -> str:
+        redis = ["Pods", "Redis", "Requests checked", "Stopped by Redis", "Refused by PostgreSQL"]
+        redis += ["PostgreSQL CPU (ms/run)", "Pod CPU (ms/run)", "Redis CPU (ms/run)"]
+        parts = [(["Measurement", "Result", "Target"], self.rows), (redis, self.redis_rows)]
+        return "\n\n".join(report.table(header, rows) for header, rows in parts if rows)
+
+
+def measure(options: argparse.Namespace) -> int:
+    names, figures = report.selected(options.workloads, WORKLOADS), {}
+    with systems.start_servers() as stack:
+        workloads = Workloads(stack, options)
+        for name in names:
+            begin = time.monotonic()
+            figures[name] = getattr(workloads, name)()
+            print(f"{name} took {time.monotonic() - begin:.0f} s: {figures[name]}", file=sys.stderr)
+    print(workloads.tables())
+    if options.write:
+        report.write("scale", workloads.tables())
+    return report.finish("scale", workloads.margins, figures)
