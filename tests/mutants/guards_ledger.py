@@ -198,7 +198,7 @@ PERSONS = (
     Mutant("raise_revision", "expected revision", "a declaration is raised of a state that nobody has seen",
            without("raise_capability", "               WHEN o.revision IS DISTINCT FROM i.revision THEN 'stale'\n"), sql(PEOPLE + "raised_how_not")),
     Mutant("rekey_meanwhile", "sealed values", "sealing anew puts back a checkpoint that was written over meanwhile",
-           without("sealed_replace", "WHERE r.run_id = u.id AND md5(r.checkpoint::text) = u.mark RETURNING", "WHERE r.run_id = u.id RETURNING"),
+           without("sealed_replace", "WHERE r.run_id = u.id AND @schema@.digest_of(r.checkpoint::text) = u.mark RETURNING", "WHERE r.run_id = u.id RETURNING"),
            sql(SEALED + "a_checkpoint_that_was_written_meanwhile_is_left")),
     Mutant("rekey_plain", "sealed values", "a sealed value is replaced by an open one",
            without("sealed_replace", "IF EXISTS (SELECT FROM unnest(p_values) AS u(value) WHERE @schema@.keys_of(u.value) IS NULL) THEN", "IF false THEN"),

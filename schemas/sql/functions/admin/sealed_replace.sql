@@ -38,7 +38,7 @@ BEGIN
                 failure = CASE p_part WHEN 'failure' THEN u.value ELSE d.failure END
             FROM unnest(p_ids::uuid[], p_marks, p_values) AS u(id, mark, value)
             WHERE d.run_id = u.id
-              AND md5((CASE p_part WHEN 'input' THEN d.input WHEN 'output' THEN d.output ELSE d.failure END)::text) = u.mark
+              AND @schema@.digest_of((CASE p_part WHEN 'input' THEN d.input WHEN 'output' THEN d.output ELSE d.failure END)::text) = u.mark
             RETURNING d.run_id::text AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'checkpoint' THEN
@@ -46,7 +46,7 @@ BEGIN
         WITH done AS (
             UPDATE @schema@.agent_runs r SET checkpoint = u.value
             FROM unnest(p_ids::uuid[], p_marks, p_values) AS u(id, mark, value)
-            WHERE r.run_id = u.id AND md5(r.checkpoint::text) = u.mark RETURNING r.run_id::text AS id)
+            WHERE r.run_id = u.id AND @schema@.digest_of(r.checkpoint::text) = u.mark RETURNING r.run_id::text AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'request', 'result' THEN
         PERFORM 1 FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_ids) ORDER BY o.operation_id FOR NO KEY UPDATE;
@@ -56,7 +56,7 @@ BEGIN
                 result = CASE p_part WHEN 'result' THEN u.value ELSE o.result END
             FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE o.operation_id = u.id
-              AND md5((CASE p_part WHEN 'request' THEN o.request_body ELSE o.result END)::text) = u.mark
+              AND @schema@.digest_of((CASE p_part WHEN 'request' THEN o.request_body ELSE o.result END)::text) = u.mark
             RETURNING o.operation_id AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'evidence' THEN
@@ -65,7 +65,7 @@ BEGIN
         WITH done AS (
             UPDATE @schema@.operation_evidence e SET detail = u.value
             FROM unnest(p_ids::bigint[], p_marks, p_values) AS u(id, mark, value)
-            WHERE e.evidence_id = u.id AND md5(e.detail::text) = u.mark RETURNING e.evidence_id::text AS id)
+            WHERE e.evidence_id = u.id AND @schema@.digest_of(e.detail::text) = u.mark RETURNING e.evidence_id::text AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'signal' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.signals s
@@ -75,18 +75,18 @@ BEGIN
         WITH done AS (
             UPDATE @schema@.signals s SET payload = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
-              AND s.signal_id = @schema@.id_part(u.id, 3) AND md5(s.payload::text) = u.mark RETURNING u.id)
+              AND s.signal_id = @schema@.id_part(u.id, 3) AND @schema@.digest_of(s.payload::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'journal' THEN
         WITH done AS (
             UPDATE @schema@.run_journal j SET entries = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE j.run_id = split_part(u.id, '/', 1)::uuid AND j.revision = split_part(u.id, '/', 2)::bigint
-              AND md5(j.entries::text) = u.mark RETURNING u.id)
+              AND @schema@.digest_of(j.entries::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'schedule' THEN
         WITH done AS (
             UPDATE @schema@.schedules s SET input = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
-            WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.name = split_part(u.id, '/', 2) AND md5(s.input::text) = u.mark
+            WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.name = split_part(u.id, '/', 2) AND @schema@.digest_of(s.input::text) = u.mark
             RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'event' THEN
@@ -96,7 +96,7 @@ BEGIN
         WITH done AS (
             UPDATE @schema@.outbox_events v SET body = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE v.shard = split_part(u.id, '/', 1)::integer AND v.seq = split_part(u.id, '/', 2)::bigint
-              AND md5(v.body::text) = u.mark RETURNING u.id)
+              AND @schema@.digest_of(v.body::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     ELSE
         RAISE EXCEPTION 'sealed_replace: there is no part %', coalesce(p_part, 'NULL') USING ERRCODE = '22023';

@@ -27,7 +27,7 @@ BEGIN
             USING ERRCODE = '22023';
     END IF;
     RETURN QUERY
-    SELECT v.id, v.place, k.keys, md5(v.value::text),
+    SELECT v.id, v.place, k.keys, @schema@.digest_of(v.value::text),
            CASE WHEN k.keys <> ARRAY[p_key] OR (k.keys IS NULL AND p_plain AND p_part NOT IN ('evidence', 'event'))
                      OR (p_plain AND @schema@.has_plain(p_part, v.value)) THEN v.value END
     FROM @schema@.sealed_page(p_part, v_run, p_after, p_limit) v
