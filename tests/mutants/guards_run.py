@@ -115,7 +115,7 @@ HOLDER = (
            without("wake_runs", "                    AND s.consumed_by IS NULL AND", "                    AND"),
            sql(SIGNAL + "consumed_by_the_commit_that_answers_it_and_by_no_other", LIFE + "parking_on_a_signal_and_consuming_it")),
     Mutant("signal_run", "signals", "a signal for one run wakes the next one",
-           without("wake_runs", " AND coalesce(s.run_id, r.run_id) = r.run_id) THEN 'signal'", ") THEN 'signal'"),
+           without("wake_runs", " AND coalesce(s.run_id, r.run_id) = r.run_id OFFSET 0) THEN 'signal'", ") THEN 'signal'"),
            sql(LIFE + "a_signal_for_another_run_wakes_nobody")),
     Mutant("signal_shown", "signals", "a signal for one run is shown to the next one",
            without("step_contexts", "              AND coalesce(s.run_id, r.run_id) = r.run_id) s),\n", ") s),\n"),

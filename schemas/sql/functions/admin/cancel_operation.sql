@@ -69,7 +69,7 @@ BEGIN
     RETURN QUERY
     SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'cancelled' ELSE i.outcome END, o.run_id,
            CASE i.outcome WHEN 'apply' THEN o.run_id = ANY (v_woken)
-                WHEN 'cancelled' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id)
+                WHEN 'cancelled' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id OFFSET 0)
                 ELSE false END,
            l.epoch, o.status, o.revision,
            CASE WHEN i.outcome = 'not_allowed' THEN @schema@.policy_of(o.declaration) END,

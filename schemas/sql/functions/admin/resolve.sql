@@ -81,7 +81,7 @@ BEGIN
     RETURN QUERY
     SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'resolved' ELSE i.outcome END, o.run_id,
            CASE i.outcome WHEN 'apply' THEN o.run_id = ANY (v_woken)
-                WHEN 'resolved' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id)
+                WHEN 'resolved' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id OFFSET 0)
                 ELSE false END,
            l.epoch, o.status, o.revision
       FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY AS i(operation_id, outcome, ord)

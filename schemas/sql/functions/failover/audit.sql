@@ -186,7 +186,7 @@ BEGIN
                                     WHERE o.run_id = r.run_id AND o.status = 'unknown'
                                       AND EXISTS (SELECT FROM @schema@.operation_evidence e
                                                    WHERE e.operation_id = o.operation_id AND e.kind = 'lost_history'
-                                                     AND e.detail ->> 'verb' = 'audit_adopt')
+                                                     AND e.detail ->> 'verb' = 'audit_adopt' OFFSET 0)
                                     ORDER BY o.operation_id)
      WHERE r.run_id = ANY (v_parked);
     DELETE FROM @schema@.ready y WHERE y.run_id = ANY (v_parked);

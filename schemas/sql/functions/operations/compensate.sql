@@ -163,7 +163,8 @@ CREATE OR REPLACE FUNCTION @schema@.counted_on_by(o @schema@.tool_operations) RE
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT y.run_id FROM @schema@.later_names(o) x
-              JOIN @schema@.agent_runs y ON y.run_id = x.run_id AND y.status IN ('pending', 'running', 'succeeded') LIMIT 1);
+              JOIN LATERAL (SELECT r.run_id, r.status FROM @schema@.agent_runs r WHERE r.run_id = x.run_id OFFSET 0) y
+                ON y.status IN ('pending', 'running', 'succeeded') LIMIT 1);
 END $$;
 
 -- is_in_use(o) → whether a later run of the submission that goes on has the same effect: whether it is to be undone shows at its end.
@@ -171,7 +172,8 @@ CREATE OR REPLACE FUNCTION @schema@.is_in_use(o @schema@.tool_operations) RETURN
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.later_names(o) x
-                     JOIN @schema@.agent_runs y ON y.run_id = x.run_id AND y.status IN ('pending', 'running'));
+                     JOIN LATERAL (SELECT r.run_id, r.status FROM @schema@.agent_runs r WHERE r.run_id = x.run_id OFFSET 0) y
+                ON y.status IN ('pending', 'running'));
 END $$;
 
 -- undo_due(p_limit, p_tools[], p_after_tool, p_after_operation) → rows       interface; worker, operator

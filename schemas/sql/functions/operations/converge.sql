@@ -109,7 +109,7 @@ BEGIN
                    WHEN i.verdict = 'failed_final' AND o.status = 'succeeded' AND (i.attempt IS NULL OR EXISTS (
                         SELECT FROM @schema@.operation_evidence e
                          WHERE e.operation_id = o.operation_id AND e.kind IN ('response', 'converged')
-                           AND e.attempt = i.attempt AND e.detail ->> 'verdict' = 'succeeded')) THEN 'contradiction'
+                           AND e.attempt = i.attempt AND e.detail ->> 'verdict' = 'succeeded' OFFSET 0)) THEN 'contradiction'
                    WHEN i.verdict = 'absent' AND o.status = 'succeeded' AND n.declared THEN 'contradiction'
                    ELSE 'evidence_only' END AS outcome
               FROM unnest(p_operation_ids, p_attempts, p_owners, p_digests, p_verdicts, p_remote_ids, p_results)
@@ -121,7 +121,7 @@ BEGIN
                         SELECT FROM @schema@.operation_evidence e
                          WHERE e.operation_id = i.operation_id AND e.attempt = i.attempt
                            AND ((e.kind = 'claimed' AND (i.owner IS NULL OR e.dispatch_owner = i.owner))
-                                OR e.kind = 'lost_history')) OFFSET 0) AS c(existed)
+                                OR e.kind = 'lost_history') OFFSET 0) OFFSET 0) AS c(existed)
              CROSS JOIN LATERAL (SELECT
                         -- Attempts that may have been sent beside the one that this fact is about. One that was said not to
                         -- have been sent counts for nothing; a fact about the operation as such is about the only one there
@@ -130,7 +130,7 @@ BEGIN
                              THEN o.attempts - o.attempts_not_sent - (NOT EXISTS (
                                   SELECT FROM @schema@.operation_evidence e
                                    WHERE e.operation_id = i.operation_id AND ((e.kind = 'not_sent' AND e.attempt = i.attempt)
-                                         OR (e.kind = 'absent' AND e.attempt >= i.attempt))))::integer
+                                         OR (e.kind = 'absent' AND e.attempt >= i.attempt)) OFFSET 0))::integer
                              WHEN @schema@.has_one_answer(o, t) THEN 0
                              WHEN o.status = 'dispatching' AND o.attempts > 1 THEN 1
                              ELSE greatest(o.attempts - o.attempts_not_sent - 1, 0) END,
@@ -175,7 +175,7 @@ BEGIN
     RETURN QUERY
     SELECT i.ord::integer, CASE WHEN i.outcome IN ('apply', 'unsent') THEN 'settled' ELSE i.outcome END, o.run_id,
            CASE i.outcome WHEN 'apply' THEN o.run_id = ANY (v_woken)
-                WHEN 'settled' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id)
+                WHEN 'settled' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id OFFSET 0)
                 ELSE false END,
            l.epoch, o.status
       FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY AS i(operation_id, outcome, ord)

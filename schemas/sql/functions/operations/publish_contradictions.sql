@@ -19,7 +19,7 @@ BEGIN
      WHERE NOT EXISTS (
            SELECT FROM @schema@.operation_evidence e
             WHERE e.operation_id = i.operation_id AND e.kind = 'contradiction' AND e.attempt IS NOT DISTINCT FROM i.attempt
-              AND e.detail ->> 'verdict' = i.verdict AND e.detail ->> 'remote_id' IS NOT DISTINCT FROM i.remote_id);
+              AND e.detail ->> 'verdict' = i.verdict AND e.detail ->> 'remote_id' IS NOT DISTINCT FROM i.remote_id OFFSET 0);
     IF v_ids IS NOT NULL THEN
         PERFORM @schema@.emit_operations(p_t, v_ids, array_fill('operation.contradiction'::text, ARRAY[cardinality(v_ids)]),
                                          v_facts);

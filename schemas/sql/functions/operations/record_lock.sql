@@ -11,8 +11,8 @@ DECLARE
     v_runs uuid[];
 BEGIN
     PERFORM @schema@.record_check(p_verb, p_operation_ids, p_lengths, p_bodies);
-    SELECT array_agg(DISTINCT o.run_id) INTO v_runs
-      FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids);
+    SELECT array_agg(DISTINCT o.run_id) INTO v_runs -- OFFSET 0: or PostgreSQL 16 reads a whole index to avoid the sort
+      FROM (SELECT x.run_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (p_operation_ids) OFFSET 0) o;
     PERFORM FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) ORDER BY r.run_id FOR NO KEY UPDATE;
     PERFORM FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids)
       ORDER BY o.operation_id FOR NO KEY UPDATE;

@@ -51,7 +51,7 @@ BEGIN
              CROSS JOIN LATERAL (SELECT o.status <> 'dispatching' AND c.latest AND EXISTS (
                         SELECT FROM @schema@.operation_evidence e
                          WHERE e.operation_id = i.operation_id AND e.kind = v_kind AND e.attempt = i.attempt
-                           AND e.dispatch_owner = i.owner AND e.dispatch_revision = i.revision)) e (told)
+                           AND e.dispatch_owner = i.owner AND e.dispatch_revision = i.revision OFFSET 0)) e (told)
              CROSS JOIN LATERAL (SELECT v_not_sent AND c.latest AND EXISTS (
                         SELECT FROM @schema@.operation_evidence e
                          WHERE e.operation_id = i.operation_id
@@ -59,7 +59,7 @@ BEGIN
                                  AND ((e.kind IN ('response', 'unknown', 'late', 'digest_mismatch', 'contradiction')
                                        AND e.dispatch_owner = i.owner AND e.dispatch_revision = i.revision)
                                       OR (e.kind = 'fact' AND e.detail ->> 'verdict' <> 'absent')))
-                                OR (e.kind = 'absent' AND e.attempt >= i.attempt)))) s (sent)) d;
+                                OR (e.kind = 'absent' AND e.attempt >= i.attempt)) OFFSET 0)) s (sent)) d;
 
     IF v_not_sent AND 'apply' = ANY (v_outcomes) THEN
         v_lost := @schema@.history_in_doubt();

@@ -42,7 +42,7 @@ BEGIN
                WHEN o.query_owner = i.owner AND o.queries = i.number AND o.status = 'unknown' THEN 'apply'
                WHEN EXISTS (SELECT FROM @schema@.operation_evidence e
                              WHERE e.operation_id = i.operation_id AND e.kind = 'query' AND e.dispatch_owner = i.owner
-                               AND e.detail -> 'query' = to_jsonb(i.number)) THEN 'recorded'
+                               AND e.detail -> 'query' = to_jsonb(i.number) OFFSET 0) THEN 'recorded'
                ELSE 'late' END ORDER BY i.ord)
       INTO v_outcomes
       FROM unnest(p_operation_ids, p_owners, p_queries) WITH ORDINALITY AS i(operation_id, owner, number, ord)

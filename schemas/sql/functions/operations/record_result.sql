@@ -85,7 +85,7 @@ BEGIN
                    WHEN o.status = 'unknown' AND c.latest AND i.verdict = 'failed_final' AND EXISTS (
                         SELECT FROM @schema@.operation_evidence e
                          WHERE e.operation_id = o.operation_id AND e.kind = 'response' AND e.attempt = i.attempt
-                           AND e.dispatch_owner = i.owner AND e.dispatch_revision = i.revision) THEN 'evidence_only'
+                           AND e.dispatch_owner = i.owner AND e.dispatch_revision = i.revision OFFSET 0) THEN 'evidence_only'
                    WHEN o.status = i.verdict AND c.latest AND o.remote_id IS NOT DISTINCT FROM coalesce(i.remote_id, o.remote_id)
                         AND @schema@.same_value(o.result, i.result) THEN 'recorded'
                    WHEN NOT c.latest
@@ -161,7 +161,7 @@ BEGIN
     SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'recorded' WHEN 'doubt' THEN 'evidence_only' ELSE i.outcome END,
            o.run_id,
            CASE i.outcome WHEN 'apply' THEN o.run_id = ANY (v_woken)
-                WHEN 'recorded' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id)
+                WHEN 'recorded' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id OFFSET 0)
                 ELSE false END,
            l.epoch, o.status
       FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY i (operation_id, outcome, ord)

@@ -23,7 +23,7 @@ BEGIN
     PERFORM @schema@.emit_operations(p_t, p_operation_ids, (
         SELECT array_agg(CASE i.verdict WHEN 'succeeded' THEN 'operation.succeeded' ELSE 'operation.failed' END ORDER BY i.ord)
           FROM unnest(p_verdicts) WITH ORDINALITY AS i(verdict, ord)), p_details);
-    SELECT array_agg(DISTINCT o.run_id) INTO v_runs
-      FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids);
+    SELECT array_agg(DISTINCT o.run_id) INTO v_runs -- OFFSET 0: or PostgreSQL 16 reads a whole index to avoid the sort
+      FROM (SELECT x.run_id FROM @schema@.tool_operations x WHERE x.operation_id = ANY (p_operation_ids) OFFSET 0) o;
     RETURN @schema@.wake_runs(v_runs, p_t);
 END $$;

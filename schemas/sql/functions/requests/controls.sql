@@ -6,7 +6,9 @@ CREATE OR REPLACE FUNCTION @schema@.control_tasks(p_tenants text[], p_tasks text
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN ARRAY(SELECT coalesce(p_tasks[g.n], r.task_id) FROM generate_series(1, cardinality(p_tenants)) AS g(n)
-                 LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[g.n] AND r.tenant_id = p_tenants[g.n]
+                 -- OFFSET 0: or a plan made for a small table reads all runs of the tenant.
+                 LEFT JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x
+                                     WHERE x.run_id = p_run_ids[g.n] OFFSET 0) r ON r.tenant_id = p_tenants[g.n]
                  ORDER BY g.n);
 END $$;
 

@@ -110,7 +110,7 @@ BEGIN
     RETURN QUERY
     SELECT g.n, v_outcome[g.n], v_first[g.n], v_run[g.n],
            CASE v_outcome[g.n] WHEN 'delivered' THEN v_run[g.n] = ANY (v_woken)
-                WHEN 'duplicate' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = v_run[g.n])
+                WHEN 'duplicate' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = v_run[g.n] OFFSET 0)
                 ELSE false END,
            l.epoch
     FROM generate_series(1, v_n) AS g(n)

@@ -52,7 +52,7 @@ LANGUAGE sql STABLE
 RETURN coalesce(o.undo_state = 'refused' OR (o.undo_state = 'registered' AND EXISTS (
     SELECT FROM @schema@.tool_operations u
      WHERE u.compensates = o.operation_id AND u.step_id = o.step_id || '.' || o.undo
-       AND (u.status IN ('failed_final', 'cancelled') OR (u.status = 'succeeded' AND o.undo = 'remote_cancel')))), false);
+       AND (u.status IN ('failed_final', 'cancelled') OR (u.status = 'succeeded' AND o.undo = 'remote_cancel')) OFFSET 0)), false);
 
 -- is_to_be_undone(o): an effect that is to be compensated since its run was cancelled, and nothing has registered that yet; or
 -- that a person has to decide about. Nobody may count on it, nor do it again beside it.

@@ -340,7 +340,8 @@ BEGIN
     IF cardinality(p_i_item) > 0 THEN
         PERFORM @schema@.cancel_operations(t, array_agg(o.operation_id ORDER BY o.operation_id))
         FROM unnest(i.o_replaces) AS u(operation_id)
-        JOIN @schema@.tool_operations o ON o.operation_id = u.operation_id
+        CROSS JOIN LATERAL (SELECT x.operation_id, x.run_id FROM @schema@.tool_operations x
+                             WHERE x.operation_id = u.operation_id OFFSET 0) o
         WHERE v_write[array_position(p_run_ids, o.run_id)];
         INSERT INTO @schema@.tool_operations (operation_id, run_id, step_id, effect_version, tool_name, request_digest,
             request_body, status, remote_id, result, capability, declaration, retention_ms, external_key,

@@ -94,7 +94,7 @@ BEGIN
               WHEN e.operation_id IS NULL AND p.newest > k.version THEN 'version ' || p.newest || ' is registered'
               WHEN k.compensates IS NOT NULL AND NOT EXISTS (
                   SELECT 1 FROM @schema@.tool_operations o JOIN @schema@.agent_runs c ON c.run_id = o.run_id
-                  WHERE o.operation_id = k.compensates AND c.first_run_id = r.first_run_id)
+                  WHERE o.operation_id = k.compensates AND c.first_run_id = r.first_run_id OFFSET 0)
                   THEN 'compensates no operation of this submission'
               END AS why OFFSET 0) w OFFSET 0) d;
 

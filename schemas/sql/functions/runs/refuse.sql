@@ -16,7 +16,7 @@ BEGIN
          AS u(run_id, epoch, reason, owner, current_epoch)
     CROSS JOIN LATERAL (SELECT CASE
         WHEN EXISTS (SELECT FROM @schema@.refusals k WHERE k.run_id = u.run_id AND k.epoch = u.epoch
-                                                       AND k.reason = u.reason AND k.verb = p_verb) THEN u.epoch
+                                                       AND k.reason = u.reason AND k.verb = p_verb OFFSET 0) THEN u.epoch
         WHEN (SELECT count(*) FROM (SELECT FROM @schema@.refusals k WHERE k.run_id = u.run_id LIMIT 100) x) < 100
             THEN u.epoch ELSE -1 END OFFSET 0) AS w(epoch)
     WHERE u.run_id IS NOT NULL AND u.epoch IS NOT NULL

@@ -20,16 +20,16 @@ BEGIN
     FROM (SELECT r.run_id, CASE
               WHEN r.wait_mode = 'all' AND cardinality(r.wait_operations) > 0 AND NOT EXISTS (
                   SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
-                  LEFT JOIN @schema@.tool_operations o ON o.operation_id = w.operation_id
+                  LEFT JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
                   WHERE coalesce(o.status, 'prepared') IN ('prepared', 'dispatching', 'unknown')) THEN 'operations'
               WHEN r.wait_mode = 'any' AND EXISTS (
                   SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
-                  JOIN @schema@.tool_operations o ON o.operation_id = w.operation_id
+                  JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
                   WHERE o.status IN ('succeeded', 'failed_final', 'cancelled')) THEN 'operations'
               WHEN r.wait_signal IS NOT NULL AND EXISTS (
                   SELECT 1 FROM @schema@.signals s
                   WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.name = ANY (string_to_array(r.wait_signal, ' '))
-                    AND s.consumed_by IS NULL AND coalesce(s.run_id, r.run_id) = r.run_id) THEN 'signal'
+                    AND s.consumed_by IS NULL AND coalesce(s.run_id, r.run_id) = r.run_id OFFSET 0) THEN 'signal'
               WHEN r.wait_until <= p_t THEN 'timeout'
               WHEN r.deadline <= p_t THEN 'deadline'
           END AS reason
