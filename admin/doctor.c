@@ -155,9 +155,9 @@ static void check_login(struct doctor *d, const struct server_row *s)
     must(d, s->login_worker, VERDICT_WARN, "login.worker", "has the worker role",
          "lacks the worker role, which only pods need",
          "GRANT holdfast_worker TO the login of the pods");
-    must(d, !s->login_can_make_temp, in_production(d), "login.temp",
-         "cannot create temporary tables", "can create temporary tables",
-         "REVOKE TEMPORARY ON DATABASE … FROM PUBLIC (holdfast migrate does it)");
+    found(d, VERDICT_OK, "login.temp", NULL, "%s",
+          s->login_can_make_temp ? "can create temporary tables, which holdfast's functions ignore"
+                                 : "cannot create temporary tables");
     bool limits = s->lock_timeout_ms > 0 && s->statement_timeout_ms > 0 &&
                   s->idle_in_transaction_timeout_ms > 0 &&
                   s->client_connection_check_interval_ms > 0;

@@ -48,8 +48,7 @@ struct drill {
     char prefix[48], schema[64], iface[72], role_prefix[64], topic_prefix[72];
     char dir[64]; // logs of the pods, and the files that handlers wait for
     char exe[PATH_MAX];
-    bool made;                       // the place is ours to take away
-    bool public_temp, public_create; // what PUBLIC could do in this database before
+    bool made; // the place is ours to take away
 
     const char *dsn_admin;
     struct text dsn_pod, dsn_pod_direct; // through the proxy; straight to the server

@@ -123,8 +123,6 @@ static bool is_ours(struct drill *d, bool *ret_left)
             "nspname = '%s' and obj_description(oid, 'pg_namespace') like '" MARK "%%'",
             d->schema);
     *ret_left = *mark != '\0';
-    d->public_temp = strstr(mark, "TEMPORARY") != NULL;
-    d->public_create = strstr(mark, "CREATE") != NULL;
     if (*ret_left || !topics_there(d, &topic))
         return *ret_left;
     if (schemas != 0)
@@ -183,13 +181,6 @@ static bool remove_from_servers(struct drill *d)
                     d->iface, d->schema) &&
          ok;
     remove_roles(d);
-    if (d->public_temp)
-        ok = administer(d, "PUBLIC's privileges",
-                        "do $$ begin execute format('grant temporary on database %%I to public', "
-                        "current_database()); end $$") &&
-             ok;
-    if (d->public_create)
-        ok = administer(d, "PUBLIC's privileges", "grant create on schema public to public") && ok;
     return ok;
 }
 
@@ -282,17 +273,8 @@ static bool make_schema(struct drill *d)
         .shards = d->shards,
     };
     // Before anything else is made: what carries the mark may be taken away again.
-    d->public_temp = strcmp(ask(d, "select has_database_privilege('public', current_database(), "
-                                   "'TEMPORARY')"),
-                            "t") == 0;
-    d->public_create =
-        strcmp(ask(d, "select coalesce(bool_or(has_schema_privilege('public', oid, "
-                      "'CREATE')), false) from pg_namespace where nspname = 'public'"),
-               "t") == 0;
-    if (!administer(d, "the schema",
-                    "create schema %s; comment on schema %s is '" MARK "; PUBLIC could%s%s'",
-                    d->schema, d->schema, d->public_temp ? " TEMPORARY" : "",
-                    d->public_create ? " CREATE" : ""))
+    if (!administer(d, "the schema", "create schema %s; comment on schema %s is '" MARK "'",
+                    d->schema, d->schema))
         return false;
     d->made = true;
     if (migrate_run(&options, &lines) != OUTCOME_OK)

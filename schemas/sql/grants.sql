@@ -112,3 +112,20 @@ BEGIN
     END LOOP;
 END
 $$;
+
+-- Restores the privileges that roles.sql saved, on objects that were recreated under the same name.
+DO $$
+DECLARE
+    g record;
+BEGIN
+    FOR g IN
+        SELECT * FROM jsonb_to_recordset(nullif(current_setting('holdfast.saved_grants', true), '')::jsonb)
+                   AS s(kind text, oid oid, name text, grantee text, privilege_type text, is_grantable boolean)
+         WHERE s.oid <> CASE s.kind WHEN 'FUNCTION' THEN to_regproc(s.name)::oid ELSE to_regclass(s.name)::oid END
+    LOOP
+        EXECUTE format('GRANT %s ON %s %s TO %s %s', g.privilege_type, g.kind, g.name, g.grantee,
+                       CASE WHEN g.is_grantable THEN 'WITH GRANT OPTION' END);
+    END LOOP;
+    PERFORM set_config('holdfast.saved_grants', '', false);
+END
+$$;

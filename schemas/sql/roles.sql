@@ -49,16 +49,18 @@ ALTER SCHEMA @schema@ OWNER TO @role@owner;
 ALTER SCHEMA @iface@ OWNER TO @role@owner;
 REVOKE ALL ON SCHEMA @schema@, @iface@ FROM PUBLIC, @role@worker, @role@operator, @role@viewer;
 
--- Nobody makes objects in this database but its owner. TEMP above all: a temporary table is the tool with which a
--- stale worker can put a table of its own before ours (functions name pg_temp last, so that even this does nothing).
+-- A function or view that has to be recreated loses its privileges. grants.sql restores those of other roles from this list.
 DO $$
 BEGIN
-    EXECUTE format('REVOKE CREATE, TEMPORARY ON DATABASE %I FROM PUBLIC, %I, %I, %I', pg_catalog.current_database(),
-                   '@role@worker', '@role@operator', '@role@viewer');
-    IF EXISTS (SELECT FROM pg_catalog.pg_namespace n
-                WHERE n.nspname = 'public' AND pg_catalog.pg_has_role(current_user, n.nspowner, 'USAGE')) THEN
-        REVOKE CREATE ON SCHEMA public FROM PUBLIC;
-    END IF;
+    PERFORM set_config('holdfast.saved_grants', coalesce(jsonb_agg(g), '[]')::text, false)
+       FROM (SELECT o.kind, o.oid, format('%s.%I', o.namespace::regnamespace, o.name) AS name,
+                    a.grantee::regrole::text AS grantee, a.privilege_type, a.is_grantable
+               FROM (SELECT 'FUNCTION', oid, pronamespace, proname, proowner, proacl FROM pg_catalog.pg_proc
+                     UNION ALL
+                     SELECT 'TABLE', oid, relnamespace, relname, relowner, relacl FROM pg_catalog.pg_class
+                    ) AS o(kind, oid, namespace, name, owner, acl), aclexplode(o.acl) a
+              WHERE o.namespace IN ('@schema@'::regnamespace, '@iface@'::regnamespace) AND a.grantee NOT IN (0, o.owner)
+                AND a.grantee::regrole::text NOT IN ('@role@worker', '@role@operator', '@role@viewer')) g;
 END
 $$;
 

@@ -33,6 +33,6 @@ class Logins:
 @pytest.fixture
 def logins(server, dsn):
     name = urllib.parse.urlsplit(dsn).path.lstrip("/")
-    # A copy of a database has not the grants of its template on the database itself.
+    # Optional hardening, which migrate leaves to the administrator. test_shadowing covers logins that keep TEMPORARY.
     server.admin(f"REVOKE CREATE, TEMPORARY ON DATABASE {name} FROM PUBLIC")
     return Logins(server, name)
