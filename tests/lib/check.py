@@ -142,6 +142,7 @@ class Stage:
         self.name, self.command, self.after, self.count = name, command, tuple(after), count
         self.limit, self.slots = limit, slots
         self.full = full  # runs only with --full or --only
+        self.available = True  # False: an optional dependency is missing
         self.fills = fills  # only computes: beside the others, one at a time, with what they leave of the processors
         self.alone = alone  # judges how much is done in a time: after all others
         self.environment = {**os.environ, **(environment or {})}
@@ -218,6 +219,14 @@ def unit(build_folder):
     return f"{PYTHON} tests/unit/run.py build/{build_folder} -V -j {4 * CORES} --timeout 600"
 
 
+def postgres_stage(version, full, selection):
+    tests = selection + ("" if full else " -k 'plans or shared_database or test_files or test_life or test_commit'")
+    stage = Stage(f"sql {version}", f"{PYTHON} tests/sql/run.py --postgres {version} -- {tests}", count=count_summary, limit=1800,
+                  full=version != 16)
+    stage.available = pathlib.Path(os.environ.get("HOLDFAST_DEPS", f"{ROOT}/.deps"), f"postgresql-{version}", "installed").exists()
+    return stage
+
+
 def stages(full):
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
             "HOLDFAST_TEST_BINARY": os.path.join(ROOT, "build", "asan", "cli", "holdfast-test"),
@@ -244,6 +253,7 @@ def stages(full):
         Stage("browser", "node --test-reporter=tap tests/browser/console.test.mjs", ["build asan"], count_tap, 900, environment=asan,
               slots=2),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
+        *(postgres_stage(version, full, selection) for version in (16, 17, 18)),
         Stage("unit tsan", unit("tsan"), ["build tsan"], count_cmocka, 1200, full=True),
         Stage("threads", f"{PYTHON} tests/scenario/run.py --binary build/tsan/cli/holdfast-test {THREADS}", ["build tsan"],
               count_summary, 1200, environment={"HOLDFAST_BUILD": os.path.join(ROOT, "build", "tsan")}, full=True),
@@ -309,8 +319,10 @@ def main():
         return 2
     for name in list(chosen):
         chosen.update(ALL[name].after)
-    picked = [stage for stage in ALL.values() if stage.name in chosen]
+    picked = [stage for stage in ALL.values() if stage.name in chosen and (stage.available or arguments.only)]
     run(list(picked))
+    for name in sorted(chosen - {stage.name for stage in picked}):
+        say(f"== {name}: skipped, because scripts/deps could not install its server with micromamba")
     print(f"\n{'stage':16} {'passed':>7} {'failed':>7} {'seconds':>8} {'CPU':>6}")
     for stage in picked:
         print(f"{stage.name:16} {stage.passed:7} {stage.failed:7} {stage.seconds:8.0f} {stage.cpu:6.0f}")
