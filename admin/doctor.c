@@ -332,6 +332,13 @@ static void check_redis(struct doctor *d)
     bool won = metric_read(METRIC_PREFILTER, LABELS("won")) > 0;
     prefilter_drop(p, &key, 1);
     prefilter_close(p);
+    char info[64];
+    if (redis_ask(d->cfg, (const char *[]){"INFO", "cluster", NULL}, info, sizeof info) &&
+        strcmp(info, "cluster_enabled:1") == 0) {
+        found(d, VERDICT_WARN, "redis", "use a single server, or unset redis.url",
+              "Redis Cluster is not supported");
+        return;
+    }
     must(d, won, VERDICT_WARN, "redis", "connected",
          "no response; pods continue without Redis (redis.on_failure)",
          "start Redis, or correct redis.url");

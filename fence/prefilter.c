@@ -1,15 +1,18 @@
 /* prefilter: the only file that speaks to Redis. */
 #include "fence/prefilter.h"
 
+#include <ctype.h>
 #include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/text.h"
+#include "config/secret.h"
 #include "fence/redis_tls_int.h"
 
 /* After a failure Redis is left alone for this long, doubled at every further one. */
@@ -34,6 +37,8 @@ struct prefilter {
     bool off; /* no Redis configured */
     char *host, *password, *prefix;
     char *user; /* "" : none */
+    char *url_file; /* NULL: the login never changes */
+    int64_t log_after_us;
     bool unix_socket;
     int port, database;
     int64_t timeout_us, ttl_ms;
@@ -58,23 +63,38 @@ static bool parse_number(const char *text, int max, int *ret)
     return true;
 }
 
+/* A percent sign that starts no valid escape is kept. */
+static char *percent_decode(const char *text)
+{
+    char *decoded = memory_copy_text(text), *out = decoded;
+    while (*text != '\0') {
+        long byte = 0;
+        if (*text == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2]))
+            byte = strtol((char[]){text[1], text[2], '\0'}, NULL, 16);
+        *out++ = (char)(byte != 0 ? byte : *text);
+        text += byte != 0 ? 3 : 1;
+    }
+    *out = '\0';
+    return decoded;
+}
+
 static bool parse_authority(struct prefilter *p, char *rest)
 {
-    char *slash = strchr(rest, '/');
-    if (slash != NULL) {
-        *slash = '\0';
-        if (slash[1] != '\0' && !parse_number(slash + 1, 65535, &p->database))
-            return false;
-    }
     char *at = strrchr(rest, '@');
     if (at != NULL) {
         *at = '\0';
         char *colon = strchr(rest, ':');
         if (colon != NULL)
             *colon = '\0';
-        p->user = memory_copy_text(colon ? rest : "");
-        p->password = memory_copy_text(colon ? colon + 1 : rest);
+        p->user = percent_decode(colon ? rest : "");
+        p->password = percent_decode(colon ? colon + 1 : rest);
         rest = at + 1;
+    }
+    char *slash = strchr(rest, '/');
+    if (slash != NULL) {
+        *slash = '\0';
+        if (slash[1] != '\0' && !parse_number(slash + 1, 65535, &p->database))
+            return false;
     }
     char *colon = strrchr(rest, ':');
     bool bracketed = rest[0] == '[';
@@ -112,6 +132,7 @@ enum outcome prefilter_open(const struct config *cfg, struct prefilter **ret)
 {
     struct prefilter *p = memory_new(1, sizeof(*p));
     p->port = 6379;
+    p->url_file = memory_copy_text(config_secret_file(cfg, "redis", "url"));
     p->prefix = memory_copy_text(cfg->redis.prefix);
     p->timeout_us = cfg->redis.timeout_ms * CLOCK_MS;
     p->ttl_ms = cfg->redis.key_life == REDIS_KEYS_LEASE ? cfg->lease.ttl_ms : cfg->redis.key_ttl_ms;
@@ -148,13 +169,28 @@ void prefilter_close(struct prefilter *p)
     free(p->user);
     free(p->password);
     free(p->prefix);
+    free(p->url_file);
     free(p);
 }
 
 /* ---- connection and breaker ---- */
 
+/* At most once a minute, because a server may alternate between errors and successes. */
+static void log_failure(struct prefilter *p, const char *error)
+{
+    if (clock_mono_us() < p->log_after_us)
+        return;
+    p->log_after_us = clock_deadline_us(60 * CLOCK_SECOND);
+    if (strncmp(error, "MOVED ", 6) == 0 || strncmp(error, "CLUSTERDOWN ", 12) == 0)
+        error = "Redis Cluster is not supported; use a single server or unset redis.url";
+    else if (strncmp(error, "ERR unknown command", 19) == 0)
+        error = "ERR unknown command"; /* the rest may quote the password */
+    log_event(LOG_WARN, "redis.failed", LOG_TEXT("detail", error));
+}
+
 static void trip(struct prefilter *p)
 {
+    log_failure(p, p->redis != NULL && p->redis->err != 0 ? p->redis->errstr : "no valid response");
     disconnect(p);
     p->closed_until_us = clock_deadline_us(p->breaker_us);
     p->breaker_us = p->breaker_us * 2 > BREAKER_LAST_US ? BREAKER_LAST_US : p->breaker_us * 2;
@@ -202,16 +238,38 @@ static redisReply *next_reply(struct prefilter *p)
     return p->redis != NULL && redisGetReply(p->redis, &reply) == REDIS_OK ? reply : NULL;
 }
 
-static bool reply_ok(redisReply *reply)
+static bool reply_ok(struct prefilter *p, redisReply *reply)
 {
     bool ok = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+    if (reply != NULL && !ok)
+        log_failure(p, reply->str);
     if (reply != NULL)
         freeReplyObject(reply);
     return ok;
 }
 
+/* A login for another server must not be sent to this one, so a new address needs a restart. */
+static void reload_login(struct prefilter *p)
+{
+    char *url CLEANUP(memory_drop) = config_secret_read(p->url_file);
+    char *authority = url != NULL ? strstr(url, "//") : NULL;
+    struct prefilter fresh = {.port = 6379};
+    if (authority != NULL && parse_authority(&fresh, authority + 2) &&
+        strcmp(fresh.host, p->host) == 0 && fresh.port == p->port) {
+        free(p->user);
+        free(p->password);
+        p->user = fresh.user;
+        p->password = fresh.password;
+    } else {
+        free(fresh.user);
+        free(fresh.password);
+    }
+    free(fresh.host);
+}
+
 static bool greet(struct prefilter *p)
 {
+    reload_login(p);
     int asked = 0;
     if (p->password != NULL && p->password[0] != '\0') {
         if (p->user[0] != '\0')
@@ -225,7 +283,7 @@ static bool greet(struct prefilter *p)
         asked++;
     }
     for (int i = 0; i < asked; i++)
-        if (!reply_ok(next_reply(p)))
+        if (!reply_ok(p, next_reply(p)))
             return false;
     return true;
 }
@@ -274,7 +332,7 @@ static bool take_some(struct prefilter *p, const struct prefilter_key *keys, siz
     for (size_t i = 0; i < n; i++) {
         redisReply *reply = next_reply(p);
         if (reply == NULL || reply->type == REDIS_REPLY_ERROR) {
-            reply_ok(reply);
+            reply_ok(p, reply);
             *ret_done = i;
             return false;
         }
@@ -332,7 +390,7 @@ static bool load(struct prefilter *p, struct script *script)
         reply != NULL && reply->type == REDIS_REPLY_STRING && reply->len == sizeof(script->sha) - 1;
     if (ok)
         memcpy(script->sha, reply->str, sizeof(script->sha));
-    reply_ok(reply);
+    reply_ok(p, reply);
     return ok;
 }
 
