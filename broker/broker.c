@@ -13,6 +13,7 @@
 #include "base/ending.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "broker/auth_int.h"
 #include "config/config.h"
 
 const char *broker_result_word(enum broker_result result)
@@ -127,6 +128,7 @@ enum broker_result broker_client_new(struct broker *broker, rd_kafka_type_t type
     rd_kafka_conf_set_log_cb(conf, on_log);
     CHECK(!rd_kafka_conf_interceptor_add_on_new(conf, "timer-slack", on_new, NULL));
     broker_address_map_use(broker, conf);
+    broker_auth_configure(broker->auth, type, conf);
     if (conf_hook)
         conf_hook(conf);
     rd_kafka_t *rk = rd_kafka_new(type, conf, text, sizeof text);
@@ -134,6 +136,7 @@ enum broker_result broker_client_new(struct broker *broker, rd_kafka_type_t type
         rd_kafka_conf_destroy(conf);
         return broker_fail(ret_error, BROKER_REFUSED, "the Kafka client cannot start: %s", text);
     }
+    broker_auth_attach(broker->auth, rk);
     *ret = rk;
     return BROKER_OK;
 }
@@ -251,19 +254,35 @@ enum broker_result broker_open_config(const struct config *config, const char *b
 
     for (size_t i = 0; i < config->n_kafka; i++) {
         const struct config_kafka *from = &config->kafka[i];
-        if (bootstrap && strcmp(from->name, "bootstrap.servers") == 0)
+        if (broker_is_auth_property(from->name) ||
+            (bootstrap && strcmp(from->name, "bootstrap.servers") == 0))
             continue;
         properties[n++] = (struct broker_property){from->name, from->value, scope_of(from->scope)};
     }
     if (bootstrap)
         properties[n++] = (struct broker_property){"bootstrap.servers", bootstrap, BROKER_ALL};
-    return broker_open(properties, n, hooks, ret, ret_error);
+    struct broker *broker = NULL;
+    enum broker_result result = broker_open(properties, n, hooks, &broker, ret_error);
+    if (result == BROKER_OK)
+        result = broker_auth_start(broker, config, ret_error);
+    if (result != BROKER_OK) {
+        broker_close(broker);
+        return result;
+    }
+    broker->topic_settings = memory_copy_text(config->topics.settings);
+    *ret = broker;
+    return BROKER_OK;
 }
 
 void broker_close(struct broker *broker)
 {
-    if (!broker || atomic_load(&broker->has_abandoned_client))
+    if (!broker)
         return;
+    broker_auth_stop(broker->auth);
+    if (atomic_load(&broker->has_abandoned_client))
+        return;
+    broker_auth_free(broker->auth);
+    free(broker->topic_settings);
     rd_kafka_conf_destroy(broker->consumer_conf);
     rd_kafka_conf_destroy(broker->producer_conf);
     lock_destroy(&broker->lock);
@@ -313,8 +332,11 @@ enum broker_result broker_cluster_id(struct broker *broker, int timeout_ms, char
         }
         rd_kafka_destroy(rk);
         if (!broker->cluster_id[0])
-            return broker_fail(ret_error, BROKER_RETRY, "no Kafka broker answered within %d ms%s",
-                               timeout_ms, asking.said);
+            return broker_fail(ret_error, BROKER_RETRY, "no Kafka broker answered within %d ms%s%s",
+                               timeout_ms, asking.said,
+                               rd_kafka_version() < 0x020601ff && strstr(asking.said, "SCRAM")
+                                   ? "; SCRAM with Kafka 4 needs librdkafka 2.6.1 or later"
+                                   : "");
     }
     if (strlen(broker->cluster_id) >= size)
         return broker_fail(ret_error, BROKER_REFUSED, "the cluster id is longer than %zu bytes",

@@ -61,7 +61,7 @@ struct broker_hooks {
     void *opaque;
     /* Thread: librdkafka's own. */
     void (*log)(void *opaque, int syslog_level, const char *facility, const char *text);
-    /* What a person should know. Thread: the polling one. */
+    /* What a person should know. Thread: the polling one, or the one that refreshes tokens. */
     void (*error)(void *opaque, const char *text, bool fatal);
 };
 
@@ -358,6 +358,7 @@ MUST_CHECK enum broker_result broker_group_position(struct broker *broker, const
 
 struct broker_topic {
     char name[250];
+    const char *role; /* the name without the prefix; may be NULL */
     int32_t partitions;
     bool compact_only;         /* the relay's memory: cleanup.policy=compact, small segments */
     bool partitions_are_order; /* adding some would break the order per key: apply never does */

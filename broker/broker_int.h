@@ -29,6 +29,8 @@ struct broker {
     rd_kafka_conf_t *consumer_conf,
         *producer_conf; /* templates: what users set and what we prefer */
     char *address_map;  /* checked; NULL: none */
+    char *topic_settings;     /* topics.settings; NULL: none */
+    struct broker_auth *auth; /* NULL: the credentials never change */
     struct broker_hooks hooks;
     _Atomic uint64_t counts[COUNT_KINDS];
     _Atomic size_t waiting; /* partitions, of all consumers */

@@ -30,6 +30,7 @@ void broker_topics_of(const char *prefix, int32_t partitions, int32_t shards,
 
     for (size_t i = 0; i < BROKER_TOPIC_ROLES; i++) {
         ret[i] = (struct broker_topic){.partitions = i == BROKER_RELAY ? shards : partitions,
+                                       .role = roles[i].name,
                                        .compact_only = roles[i].compact_only,
                                        .partitions_are_order = roles[i].order,
                                        .log_append_time = roles[i].log_append_time};
@@ -151,29 +152,92 @@ static enum broker_result look_until_there(struct admin *a, const struct broker_
 
 /* ---- Making ---- */
 
-static rd_kafka_NewTopic_t *new_topic(const struct broker_topic *topic, int replication, char *text,
-                                      size_t size)
+struct settings {
+    struct broker_setting items[64];
+    size_t n;
+};
+
+static bool put(struct settings *s, const char *name, const char *value)
 {
+    size_t i = 0;
+    while (i < s->n && strcmp(s->items[i].name, name) != 0)
+        i++;
+    if (i == COUNT_OF(s->items))
+        return false;
+    s->items[i] = (struct broker_setting){name, value};
+    s->n += i == s->n;
+    return true;
+}
+
+static bool is_role(const char *name)
+{
+    struct broker_topic all[BROKER_TOPIC_ROLES];
+    broker_topics_of("", 1, 1, all);
+    for (size_t i = 0; i < COUNT_OF(all); i++)
+        if (strcmp(all[i].role, name) == 0)
+            return true;
+    return false;
+}
+
+/* Applies one [TOPIC:]NAME=VALUE of topics.settings. Returns what is wrong with it, or NULL. */
+static const char *put_configured(struct settings *s, const char *role, char *item)
+{
+    char *value = strchr(item, '=');
+    if (!value || value == item)
+        return "is not of the form name=value";
+    *value++ = '\0';
+    char *colon = strchr(item, ':');
+    const char *name = colon ? colon + 1 : item;
+    if (strcmp(name, "cleanup.policy") == 0)
+        return "may not be set: records could be lost";
+    if (colon) {
+        *colon = '\0';
+        if (!is_role(item))
+            return "is not a holdfast topic; omit topics.prefix";
+        if (!role || strcmp(item, role) != 0)
+            return NULL;
+    }
+    return put(s, name, value) ? NULL : "exceeds the limit of 64 settings";
+}
+
+static rd_kafka_NewTopic_t *new_topic(const struct broker *broker, const struct broker_topic *topic,
+                                      int replication, bool tuned, char *text, size_t size)
+{
+    struct settings s = {0};
+    if (topic->compact_only)
+        put(&s, "cleanup.policy", "compact");
+    if (tuned) {
+        put(&s, "segment.bytes", SEGMENT_BYTES);
+        put(&s, "min.cleanable.dirty.ratio", DIRTY_RATIO);
+    }
+    /* else Kafka refuses all from a pod whose clock is an hour ahead */
+    put(&s, "message.timestamp.type", "LogAppendTime");
+    if (replication >= ENOUGH_REPLICAS)
+        put(&s, "min.insync.replicas", "2");
+    char *list CLEANUP(memory_drop) = memory_copy_text(broker->topic_settings);
+    for (char *rest = list; rest;) {
+        char *item = strsep(&rest, ", ");
+        const char *problem = *item ? put_configured(&s, topic->role, item) : NULL;
+        if (problem) {
+            (void)snprintf(text, size, "topics.settings: \"%s\" %s", item, problem);
+            return NULL;
+        }
+    }
     rd_kafka_NewTopic_t *fresh = rd_kafka_NewTopic_new(
         topic->name, topic->partitions, replication > 0 ? replication : -1, text, size);
-
-    if (fresh && topic->compact_only) {
-        (void)rd_kafka_NewTopic_set_config(fresh, "cleanup.policy", "compact");
-        (void)rd_kafka_NewTopic_set_config(fresh, "segment.bytes", SEGMENT_BYTES);
-        (void)rd_kafka_NewTopic_set_config(fresh, "min.cleanable.dirty.ratio", DIRTY_RATIO);
-    }
-    if (fresh) /* else Kafka refuses all from a pod whose clock is an hour ahead */
-        (void)rd_kafka_NewTopic_set_config(fresh, "message.timestamp.type", "LogAppendTime");
-    if (fresh && replication >= ENOUGH_REPLICAS)
-        (void)rd_kafka_NewTopic_set_config(fresh, "min.insync.replicas", "2");
+    for (size_t i = 0; fresh && i < s.n; i++)
+        if (s.items[i].value[0])
+            (void)rd_kafka_NewTopic_set_config(fresh, s.items[i].name, s.items[i].value);
     return fresh;
 }
 
 static enum broker_result create(struct admin *a, const struct broker_topic *topic, int replication,
-                                 struct broker_topic_state *state, struct broker_error *ret_error)
+                                 bool tuned, struct broker_topic_state *state,
+                                 struct broker_error *ret_error)
 {
     char text[300];
-    rd_kafka_NewTopic_t *fresh = new_topic(topic, replication, text, sizeof text);
+    rd_kafka_NewTopic_t *fresh =
+        new_topic(a->client.broker, topic, replication, tuned, text, sizeof text);
     rd_kafka_event_t *event;
 
     if (!fresh)
@@ -190,6 +254,12 @@ static enum broker_result create(struct admin *a, const struct broker_topic *top
         rd_kafka_CreateTopics_result_topics(rd_kafka_event_CreateTopics_result(event), &count);
     rd_kafka_resp_err_t err =
         count ? rd_kafka_topic_result_error(made[0]) : RD_KAFKA_RESP_ERR__FAIL;
+    if (tuned &&
+        (err == RD_KAFKA_RESP_ERR_POLICY_VIOLATION || err == RD_KAFKA_RESP_ERR_INVALID_CONFIG)) {
+        /* Managed services restrict the compaction tuning, which only saves disk space. */
+        rd_kafka_event_destroy(event);
+        return create(a, topic, replication, false, state, ret_error);
+    }
     if (err && err != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS) /* another pod was first: fine */
         result = broker_fail(
             ret_error, BROKER_REFUSED, "%s cannot be created: %s%s", topic->name,
@@ -354,7 +424,8 @@ enum broker_result broker_topics_apply(struct broker *broker, const struct broke
         result = look(&a, topics, n, states, ret_error);
     for (size_t i = 0; i < n && result == BROKER_OK; i++) {
         if (!states[i].exists)
-            result = create(&a, &topics[i], replication, &states[i], ret_error);
+            result =
+                create(&a, &topics[i], replication, topics[i].compact_only, &states[i], ret_error);
         else if (states[i].partitions < topics[i].partitions && !topics[i].partitions_are_order)
             result = grow(&a, &topics[i], ret_error);
     }

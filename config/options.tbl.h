@@ -34,6 +34,9 @@ OPTION(topics, prefix, TEXT, "holdfast.", 0, 0, "", 0,
 OPTION(topics, partitions, INT, "8", 1, 10000, "", 0,
        "Partitions of each topic that `topics apply` creates. Existing topics are not changed. The relay topic has one partition per shard")
 OPTION(topics, replication_factor, INT, "3", 1, 15, "", 0, "Replicas of each topic that `topics apply` creates. With 3 or more, min.insync.replicas is set to 2")
+OPTION(topics, settings, TEXT, "", 0, 0, "", 0,
+       "Kafka settings of the topics that `topics apply` creates, as name=value pairs separated by commas. "
+       "A prefix selects one topic, as in results:retention.ms=2592000000. The last match wins; an empty value selects the broker's default")
 
 OPTION(pod, name, TEXT, "", 0, 0, "", 0, "Name of this pod in logs and as owner of leases. Empty: host name and process id")
 OPTION(pod, development, BOOL, "false", 0, 0, "", 0,

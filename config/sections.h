@@ -30,6 +30,7 @@ struct config_redis {
 };
 
 struct config_topics {
+    const char *settings;
     const char *prefix;
     int64_t partitions;
     int64_t replication_factor;

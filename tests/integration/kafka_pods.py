@@ -1,0 +1,38 @@
+"""Pods for the tests of Kafka clusters, logins and client versions."""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.integration.outbox_stack import CONFIG, FullPods
+from tests.lib.stack import DEPS, wait_until
+
+
+def current_librdkafka():
+    """The environment in which a pod loads conda-forge's librdkafka. Skips the test if that is not installed."""
+    home = Path(DEPS, "librdkafka").resolve()
+    if not (home / "installed").exists():
+        pytest.skip("needs micromamba and scripts/deps --full")
+    return {"LD_LIBRARY_PATH": str(home / "lib")}
+
+
+class KafkaPods(FullPods):
+    program = "holdfast-test"
+
+    def start(self, **environment):
+        config = Path(self.folder, "pod.conf")
+        text = CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="pod")
+        config.write_text(text + "[admin]\nlisten = 127.0.0.1:0\n[handler.noop]\nkind = command\ncommand = echo {}\n")
+        return self.full_pod(config, **{name: os.fspath(value) for name, value in environment.items()})
+
+    def published(self, count):
+        """The task IDs of all run.succeeded events, once there are `count` of them."""
+
+        def enough():
+            events = [json.loads(record.value()) for record in self.read("results", count, 180, settle=True)]
+            tasks = sorted(event["task_id"] for event in events if event["type"] == "run.succeeded")
+            return len(tasks) >= count and tasks
+
+        return wait_until(enough, 180, f"{count} results", every=1)
