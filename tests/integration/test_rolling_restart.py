@@ -1,0 +1,111 @@
+"""Three Kafka brokers restart in turn while tasks arrive."""
+
+import contextlib
+import json
+import threading
+import types
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic
+
+from tests.integration.kafka_pods import KafkaPods, current_librdkafka
+from tests.integration.outbox_stack import Installation
+from tests.lib.stack import HOST, Kafka, wait_until
+
+pytestmark = pytest.mark.full
+
+
+class ReplicatedPods(KafkaPods):
+    def __init__(self, *arguments):
+        Installation.__init__(self, *arguments)  # FullPods would create an unreplicated tasks topic
+        self.processes = []
+
+    def make_topics(self):
+        topics = [
+            NewTopic(self.topic(name), 3, 3) for name in ("tasks", "intents", "wakeups", "dead-letters", "results")
+        ]
+        topics.append(NewTopic(self.topic("relay"), 2, 3, config={"cleanup.policy": "compact"}))
+        for made in self.admin.create_topics(topics).values():
+            made.result(120)
+
+    def in_sync(self):
+        return all(
+            len(p.isrs) == 3
+            for topic in self.admin.list_topics(timeout=10).topics.values()
+            for p in topic.partitions.values()
+        )
+
+
+@pytest.fixture
+def brokers():
+    nodes = [Kafka(heap="384m") for _ in range(3)]
+    with contextlib.ExitStack() as cleanup:
+        for number, node in enumerate(nodes):
+            node.settings |= {
+                "node.id": number,
+                "controller.quorum.voters": ",".join(f"{i}@{HOST}:{voter.controller}" for i, voter in enumerate(nodes)),
+                "initial.broker.registration.timeout.ms": 300_000,
+                "offsets.topic.replication.factor": 3,
+                "transaction.state.log.replication.factor": 3,
+                "transaction.state.log.min.isr": 2,
+                "min.insync.replicas": 2,
+                "log.message.timestamp.type": "LogAppendTime",
+            }
+            cleanup.callback(node.close)
+            node.launch()
+        yield [node.wait_ready() for node in nodes]
+
+
+@contextlib.contextmanager
+def load(bootstrap, topics):
+    """Submits a task to each topic twice a second, and yields the growing list of task IDs."""
+    producer, tasks, stop = (
+        Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True}),
+        [],
+        threading.Event(),
+    )
+
+    def submit():
+        while not stop.wait(0.5):
+            tasks.append(f"t{len(tasks):05}")
+            for topic in topics:
+                producer.produce(topic, json.dumps({"task_id": tasks[-1], "handler": "noop"}), tasks[-1])
+
+    thread = threading.Thread(target=submit)
+    thread.start()
+    try:
+        yield tasks
+    finally:
+        stop.set()
+        thread.join()
+    assert producer.flush(120) == 0
+
+
+def test_every_result_is_published_once_with_both_client_versions(build, postgres, brokers, tmp_path_factory, request):
+    cluster = types.SimpleNamespace(bootstrap=",".join(node.bootstrap for node in brokers))
+    environments, installations = [{}], []
+    with contextlib.suppress(pytest.skip.Exception):
+        environments.append(current_librdkafka())
+    for environment in environments:
+        pods = ReplicatedPods(build, postgres, cluster, tmp_path_factory.mktemp("pods"))
+        request.addfinalizer(pods.close)
+        pods.start(**environment)
+        installations.append(pods)
+
+    with load(cluster.bootstrap, [pods.topic("tasks") for pods in installations]) as tasks:
+        for node in brokers:
+            for pods in installations:
+                pods.published(len(tasks) + 1)
+            wait_until(pods.in_sync, 180, "all replicas are in sync", every=0.5)
+            node.stop(patience=120)
+            node.start()
+
+    for pods, environment in zip(installations, environments, strict=True):
+        wait_until(
+            lambda pods=pods: len(pods.published(len(tasks))) and not pods.db.events(), 180, "the outbox is empty"
+        )
+        assert pods.published(len(tasks)) == tasks
+        [pod] = pods.processes
+        assert environment.get("LD_LIBRARY_PATH", "") + "/librdkafka.so" in Path(f"/proc/{pod.pid}/maps").read_text()
