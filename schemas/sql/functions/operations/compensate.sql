@@ -135,10 +135,10 @@ CREATE OR REPLACE FUNCTION @schema@.lock_submissions(p_operation_ids text[]) RET
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     PERFORM FROM @schema@.tool_operations o
-       JOIN @schema@.agent_runs r ON r.run_id = o.run_id
+       CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r
        JOIN @schema@.agent_tasks k ON k.tenant_id = r.tenant_id AND k.task_id = r.task_id
       WHERE o.operation_id = ANY (p_operation_ids)
-      ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+      ORDER BY k.tenant_id || '', k.task_id FOR NO KEY UPDATE OF k;
     PERFORM FROM @schema@.agent_runs r
       WHERE r.run_id IN (SELECT h.run_id FROM @schema@.tool_operations o
                            JOIN @schema@.agent_runs a ON a.run_id = o.run_id

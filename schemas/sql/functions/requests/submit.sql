@@ -139,9 +139,14 @@ BEGIN
         EXIT WHEN v_locked = coalesce(num_nulls(VARIADIC v_bad), 0);
     END LOOP;
     PERFORM 1 FROM generate_series(1, v_n) AS g(n)
-    JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting'
-    WHERE v_bad[g.n] IS NULL
-    ORDER BY q.tenant_id, q.request_key FOR NO KEY UPDATE OF q;
+    CROSS JOIN LATERAL (SELECT FROM @schema@.requests q
+                        WHERE q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting' OFFSET 0) q;
+    IF FOUND THEN -- rare; a plan for this join that was made on an empty table may read all requests
+        PERFORM 1 FROM generate_series(1, v_n) AS g(n)
+        JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting'
+        WHERE v_bad[g.n] IS NULL
+        ORDER BY q.tenant_id, q.request_key FOR NO KEY UPDATE OF q;
+    END IF;
     v_controls := FOUND;
     IF true = ANY (p_cancel_previous) THEN
         SELECT array_agg(r.run_id ORDER BY g.n) INTO v_prev

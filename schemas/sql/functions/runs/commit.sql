@@ -141,7 +141,7 @@ BEGIN
               UNION ALL SELECT p_run_ids[u.item] FROM unnest(p_d_item) AS u(item)) AS x(run_id);
         PERFORM 1 FROM @schema@.tool_operations o
         WHERE o.run_id = ANY (v_op_runs) AND o.status IN ('prepared', 'dispatching', 'unknown')
-        ORDER BY o.operation_id FOR NO KEY UPDATE;
+        ORDER BY o.operation_id || '' FOR NO KEY UPDATE; -- an expression, so that no plan reads the whole index for its order
         v_open := FOUND;
     END IF;
     IF cardinality(p_s_item) > 0 THEN
@@ -292,7 +292,7 @@ BEGIN
                                     THEN 'the output is larger than ' || c.max_output_bytes || ' bytes'
                            END AS why,
                            CASE WHEN p_finish[g.n] = 'succeeded' THEN
-                               (SELECT string_agg(o.operation_id, ' ' ORDER BY o.operation_id)
+                               (SELECT string_agg(o.operation_id, ' ' ORDER BY o.operation_id || '')
                                 FROM @schema@.tool_operations o
                                 WHERE o.run_id = p_run_ids[g.n] AND NOT v_i_gone ? o.operation_id
                                   AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent)

@@ -93,7 +93,8 @@ BEGIN
               WHEN v_times ? (k.item || '/' || k.step) THEN 'the step is planned twice in one commit'
               WHEN e.operation_id IS NULL AND p.newest > k.version THEN 'version ' || p.newest || ' is registered'
               WHEN k.compensates IS NOT NULL AND NOT EXISTS (
-                  SELECT 1 FROM @schema@.tool_operations o JOIN @schema@.agent_runs c ON c.run_id = o.run_id
+                  SELECT 1 FROM @schema@.tool_operations o
+                  CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) c
                   WHERE o.operation_id = k.compensates AND c.first_run_id = r.first_run_id OFFSET 0)
                   THEN 'compensates no operation of this submission'
               END AS why OFFSET 0) w OFFSET 0) d;
@@ -177,7 +178,8 @@ BEGIN
         SELECT r.run_id, r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id
         UNION ALL
         SELECT n.run_id, n.first_run_id FROM later l
-          JOIN @schema@.agent_runs n ON n.first_run_id = l.first_run_id AND n.prev_run_id = l.run_id)
+          CROSS JOIN LATERAL (SELECT n.run_id, n.first_run_id FROM @schema@.agent_runs n
+                               WHERE n.first_run_id = l.first_run_id AND n.prev_run_id = l.run_id OFFSET 0) n)
     SELECT x.* FROM @schema@.same_effect(o) x JOIN later l ON l.run_id = x.run_id
      WHERE x.run_id <> o.run_id AND x.status NOT IN ('cancelled', 'failed_final');
 END $$;
