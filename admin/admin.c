@@ -50,6 +50,7 @@ struct db *session_db_new(const struct config *cfg, bool any_server)
     char *iface = migrate_iface(cfg->postgres.schema);
     struct db_options options = {
         .dsn = cfg->postgres.dsn,
+        .dsn_file = cfg->postgres.dsn_file,
         .schema = cfg->postgres.schema,
         .iface = iface,
         .name = "holdfast cli",

@@ -82,6 +82,7 @@ static void found_durability(struct doctor *d, const struct durability *durable)
 static int64_t pod_max_connections(const struct config *cfg)
 {
     int64_t n = *cfg->admin.listen != '\0' ? 1 : 0; // metrics
+    n += cfg->failover.auto_open;
     if (cfg->pool.enabled || cfg->ingest.enabled || cfg->sweep.enabled)
         n += 4 + cfg->pool.enabled + cfg->ingest.enabled; // 4: heartbeat, sweep, two for commits
     if (cfg->dispatch.enabled && cfg->n_tools + cfg->n_workers > 0)
@@ -293,6 +294,10 @@ static void check_postgres(struct doctor *d)
     }
     found(d, VERDICT_OK, "postgres.connect", NULL, "connected, version %d",
           db_identity(db)->version / 10000);
+    if (!db_identity(db)->in_recovery && db_check_wal_functions(db) != OUTCOME_OK)
+        found(d, VERDICT_WARN, "postgres.wal_functions",
+              "allow this login and the owner role to execute them", "%s",
+              db_error(db)->message);
     check_schema(d);
     struct server_row *row;
     size_t n;

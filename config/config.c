@@ -6,6 +6,7 @@
 
 #include "base/memory.h"
 #include "config/config_int.h"
+#include "config/secret.h"
 
 void config_error(struct loading *l, const char *origin, const char *format, ...)
 {
@@ -103,6 +104,7 @@ static bool finish_loading(struct loading *l, size_t before)
 {
     refuse_unknown(l);
     apply_options(l);
+    l->cfg->postgres.dsn_file = config_secret_file(l->cfg, "postgres", "dsn");
     name_pod(l);
     config_apply_kafka(l);
     config_apply_named(l);

@@ -10,6 +10,7 @@
 
 struct config_postgres {
     const char *dsn;
+    const char *dsn_file; /* where dsn was read from, or NULL; change both together */
     const char *schema;
     const char *role_prefix;
     int64_t connect_timeout_ms;
@@ -132,6 +133,7 @@ enum config_failover_mode { FAILOVER_ASYNC, FAILOVER_STRICT };
 struct config_failover {
     enum config_failover_mode mode;
     const char *fencing;
+    bool auto_open;
 };
 
 enum config_encoding { ENCODING_JSON, ENCODING_MSGPACK };

@@ -43,7 +43,8 @@ struct db_options {
     const char *schema; /* tables, "holdfast" */
     const char *iface;  /* functions, "holdfast_v1" */
     const char *name;   /* application_name, for people: "holdfast commit pod-3" */
-    int64_t connect_timeout_ms;
+    const char *dsn_file; /* if not NULL, dsn is read from it again at every connect */
+    int64_t connect_timeout_ms; /* for each address of each host */
     /* Client-side deadline of a call; after it the connection is closed: db_unknown. */
     int64_t call_timeout_ms;
     bool pooler; /* transaction pooler between: unnamed statements only */
@@ -68,6 +69,9 @@ void db_free(struct db *db);
  * what was open. OK, db_down, not_primary, other_system, db_refused (login, database or rights:
  * asking again does not help). */
 MUST_CHECK enum outcome db_connect(struct db *db);
+/* Calls each built-in function that failover detection needs, on a connected primary. OK, db_down,
+ * or db_refused with all that failed in db_error(). */
+MUST_CHECK enum outcome db_check_wal_functions(struct db *db);
 bool db_is_connected(const struct db *db);
 void db_close(struct db *db);
 /* Closes the connection if the server has ended it. Sends nothing and does not block. */
@@ -77,8 +81,8 @@ void db_close_if_broken(struct db *db);
 void db_set_deadline(struct db *db, int64_t deadline_us);
 
 /* For the caller's loop: connects unless connected or still backing off. Never waits beyond
- * connect_timeout_ms. On anything but OK *ret_again_us is the monotonic time of the next useful try
- * (with jitter, 100 ms to 5 s). */
+ * connect_timeout_ms per address. On anything but OK *ret_again_us is the monotonic time of the
+ * next useful try (with jitter, 100 ms to 1 s; up to 5 s after a refusal). */
 MUST_CHECK enum outcome db_reconnect(struct db *db, int64_t *ret_again_us);
 
 /* Items of a group. n == 0 is an empty array. items may be NULL then. */

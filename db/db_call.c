@@ -189,7 +189,7 @@ static bool broke_while_idle(struct db *db)
 
 void db_close_if_broken(struct db *db)
 {
-    if (db->conn && broke_while_idle(db))
+    if (db->conn && (broke_while_idle(db) || db_is_demoted(db)))
         db_close(db);
 }
 
@@ -282,6 +282,9 @@ enum outcome db_call(struct db *db, const struct db_call *call, const void *scal
         db_close(db);
     } else if (db->conn == NULL) {
         o = db_fail(db, OUTCOME_DB_DOWN, "not connected");
+    } else if (db_is_demoted(db)) {
+        o = db_fail(db, OUTCOME_NOT_PRIMARY, "the server is no longer the writable primary");
+        db_close(db);
     } else {
         struct db_statement *s = db_statement_of(db, call);
         o = db_prepare(db, s);

@@ -11,12 +11,6 @@
 #include "base/metric.h"
 #include "db/db_int.h"
 
-struct db_history {
-    struct lock lock;
-    uint64_t system_identifier; /* 0: none seen */
-    uint32_t timeline;          /* the highest */
-};
-
 struct db_history *db_history_new(void)
 {
     struct db_history *h = memory_new(1, sizeof(*h));
@@ -49,7 +43,8 @@ static enum outcome remember(struct db *db, struct db_history *h)
                        "the server is on timeline %u, timeline %u was seen before", id->timeline,
                        h->timeline);
     h->system_identifier = id->system_identifier;
-    h->timeline = id->timeline;
+    db->timeline = h->timeline = id->timeline;
+    memcpy(h->endpoint, db->endpoint, sizeof(h->endpoint));
     return OUTCOME_OK;
 }
 
@@ -57,7 +52,8 @@ struct db *db_new(const struct db_options *options)
 {
     struct db *db = memory_new(1, sizeof(*db));
     db->options = *options;
-    db->options.dsn = memory_copy_text(options->dsn);
+    db->options.dsn = db->dsn = memory_copy_text(options->dsn);
+    db->options.dsn_file = options->dsn_file ? memory_copy_text(options->dsn_file) : NULL;
     db->options.schema = memory_copy_text(options->schema);
     db->options.iface = memory_copy_text(options->iface);
     db->options.name = memory_copy_text(options->name ? options->name : "holdfast");
@@ -87,7 +83,8 @@ void db_free(struct db *db)
     text_free(&db->encoded.bytes);
     for (size_t i = 0; i < COUNT_OF(db->error_texts); i++)
         text_free(&db->error_texts[i]);
-    free((char *)(size_t)db->options.dsn);
+    free(db->dsn);
+    free((char *)(size_t)db->options.dsn_file);
     free((char *)(size_t)db->options.schema);
     free((char *)(size_t)db->options.iface);
     free((char *)(size_t)db->options.name);
@@ -126,38 +123,16 @@ static void on_notice(void *arg, const PGresult *notice)
         db->server_went = true;
 }
 
-/* With several hosts libpq looks for the writable one itself, unless the string says what to look
- * for. */
-static bool names_several_hosts(const PQconninfoOption *options)
-{
-    for (const PQconninfoOption *o = options; o && o->keyword; o++)
-        if ((strcmp(o->keyword, "host") == 0 || strcmp(o->keyword, "hostaddr") == 0) && o->val &&
-            strchr(o->val, ','))
-            return true;
-    return false;
-}
-
-/* libpq quotes what it cannot read, and that may be a part of the password: also a host's name that
- * begins within it, behind an "@". */
-static bool is_readable(const PQconninfoOption *options)
-{
-    for (const PQconninfoOption *o = options; o && o->keyword; o++)
-        if (strcmp(o->keyword, "host") == 0 && o->val && strchr(o->val, '@') && o->val[0] != '@')
-            return false; /* "@name" is an abstract socket */
-    return options != NULL;
-}
-
 /* What stands before dbname can be overridden by the connection string, what stands behind it
  * cannot. No "options" and no other start-up parameter that a pooler refuses. */
-static PGconn *start_dial(const struct db *db, const PQconninfoOption *options)
+static PGconn *start_dial(const struct db *db, const struct db_endpoint *endpoint)
 {
-    const char *primary =
-        !db->options.any_server && names_several_hosts(options) ? "read-write" : NULL;
+    const char *primary = !db->options.any_server && endpoint->several_hosts ? "read-write" : NULL;
     const char *const keywords[] = {
         "fallback_application_name", "keepalives_idle", "keepalives_interval", "keepalives_count",
         "target_session_attrs",      "dbname",          "client_encoding",     NULL};
     const char *const values[] = {db->options.name, "10",   "5", "3", primary,
-                                  db->options.dsn,  "UTF8", NULL};
+                                  endpoint->dsn,    "UTF8", NULL};
     return PQconnectStartParams(keywords, values, 1);
 }
 
@@ -201,21 +176,11 @@ static enum outcome fail_dial(struct db *db, PGconn *conn, const char *otherwise
     return o;
 }
 
-PGconn *db_dial(struct db *db, enum outcome *ret_outcome)
+static PGconn *dial(struct db *db, const struct db_endpoint *endpoint, enum outcome *ret_outcome)
 {
     int64_t start = clock_mono_us();
     int64_t deadline = db_cap_deadline(db, start + db->options.connect_timeout_ms * CLOCK_MS);
-    PQconninfoOption *options = PQconninfoParse(db->options.dsn, NULL);
-    if (!is_readable(options)) {
-        PQconninfoFree(options);
-        *ret_outcome =
-            db_fail(db, OUTCOME_DB_DOWN,
-                    "the connection string cannot be read: in a URL, user and password need "
-                    "percent-encoding");
-        return NULL;
-    }
-    PGconn *conn = start_dial(db, options);
-    PQconninfoFree(options);
+    PGconn *conn = start_dial(db, endpoint);
     CHECK(conn != NULL); /* out of memory */
     PQsetErrorVerbosity(conn, PQERRORS_VERBOSE);
     PostgresPollingStatusType want =
@@ -224,10 +189,11 @@ PGconn *db_dial(struct db *db, enum outcome *ret_outcome)
     while (want != PGRES_POLLING_OK && want != PGRES_POLLING_FAILED && !late) {
         struct pollfd p = {.fd = PQsocket(conn),
                            .events = want == PGRES_POLLING_READING ? POLLIN : POLLOUT};
-        if (poll(&p, 1, clock_poll_ms(deadline)) > 0)
+        int64_t look_us = clock_deadline_us(250 * CLOCK_MS);
+        if (poll(&p, 1, clock_poll_ms(look_us < deadline ? look_us : deadline)) > 0)
             want = PQconnectPoll(conn);
         else
-            late = clock_poll_ms(deadline) == 0;
+            late = clock_poll_ms(deadline) == 0 || db_is_superseded(db);
     }
     if (want == PGRES_POLLING_OK && PQsetnonblocking(conn, 1) == 0) {
         PQsetNoticeReceiver(conn, on_notice, db);
@@ -245,20 +211,73 @@ PGconn *db_dial(struct db *db, enum outcome *ret_outcome)
 static const char identity_sql[] =
     "select r.in_recovery, current_setting('transaction_read_only') = 'on', s.system_identifier,"
     " case when r.in_recovery then 0"
-    " else ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint end"
+    " else ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint end,"
+    " current_setting('transaction_isolation')"
     " from pg_control_system() s, (select pg_is_in_recovery() as in_recovery) r";
+
+enum outcome db_query(struct db *db, const char *sql, PGresult **ret)
+{
+    int64_t deadline = clock_deadline_us(db->options.connect_timeout_ms * CLOCK_MS);
+    if (!PQsendQueryParams(db->conn, sql, 0, NULL, NULL, NULL, NULL, 0))
+        return db_fail(db, OUTCOME_DB_DOWN, "%s", PQerrorMessage(db->conn));
+    enum outcome o = db_only_result(db, deadline, true, ret);
+    if (o == OUTCOME_OK && PQresultStatus(*ret) != PGRES_TUPLES_OK)
+        return db_fail_result(db, *ret, true);
+    return o;
+}
+
+enum outcome db_check_wal_functions(struct db *db)
+{
+    static const char *const queries[] = {
+        "select pg_control_system()", "select pg_control_checkpoint()",
+        "select pg_current_wal_lsn()", "select pg_current_wal_flush_lsn()",
+        "select pg_walfile_name('0/1')"};
+    struct text failed CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t i = 0; i < COUNT_OF(queries); i++) {
+        PGresult *result CLEANUP(db_result_clear) = NULL;
+        enum outcome o = db_query(db, queries[i], &result);
+        if (o == OUTCOME_DB_DOWN)
+            return o;
+        if (o != OUTCOME_OK)
+            text_addf(&failed, "; %s: %s", queries[i], db->error.message);
+    }
+    if (failed.n == 0)
+        return OUTCOME_OK;
+    return db_fail(db, OUTCOME_DB_REFUSED,
+                   "the server refuses functions that holdfast needs to detect a failover (see "
+                   "Supported servers in FAILOVER.md)%s",
+                   failed.p);
+}
+
+/* Through a transaction pooler, a session setting would end up with other clients. */
+static enum outcome use_read_committed(struct db *db, const char *isolation)
+{
+    if (strcmp(isolation, "read committed") == 0)
+        return OUTCOME_OK;
+    if (db->options.pooler)
+        return db_fail(db, OUTCOME_DB_REFUSED,
+                       "the isolation level is %s; run ALTER ROLE \"%s\" SET "
+                       "default_transaction_isolation = 'read committed'",
+                       isolation, PQuser(db->conn));
+    PGresult *result CLEANUP(db_result_clear) = NULL;
+    return db_query(
+        db, "select set_config('default_transaction_isolation', 'read committed', false)", &result);
+}
 
 static enum outcome read_identity(struct db *db)
 {
-    int64_t deadline = clock_deadline_us(db->options.connect_timeout_ms * CLOCK_MS);
-    if (!PQsendQueryParams(db->conn, identity_sql, 0, NULL, NULL, NULL, NULL, 0))
-        return db_fail(db, OUTCOME_DB_DOWN, "%s", PQerrorMessage(db->conn));
     PGresult *result CLEANUP(db_result_clear) = NULL;
-    enum outcome o = db_only_result(db, deadline, true, &result);
+    enum outcome o = db_query(db, identity_sql, &result);
+    if (o == OUTCOME_DB_REFUSED || o == OUTCOME_DB_DRIFT) {
+        const char *standby = PQparameterStatus(db->conn, "in_hot_standby");
+        enum outcome functions =
+            standby && strcmp(standby, "on") == 0 ? OUTCOME_NOT_PRIMARY : db_check_wal_functions(db);
+        return functions != OUTCOME_OK ? functions : o;
+    }
+    if (o == OUTCOME_OK)
+        o = use_read_committed(db, PQgetvalue(result, 0, 4));
     if (o != OUTCOME_OK)
         return o;
-    if (PQresultStatus(result) != PGRES_TUPLES_OK)
-        return db_fail_result(db, result, true);
     db->identity = (struct db_identity){
         .in_recovery = PQgetvalue(result, 0, 0)[0] == 't',
         .read_only = PQgetvalue(result, 0, 1)[0] == 't',
@@ -277,11 +296,11 @@ static enum outcome read_identity(struct db *db)
     return remember(db, db->options.history);
 }
 
-enum outcome db_connect(struct db *db)
+enum outcome db_open(struct db *db, const struct db_endpoint *endpoint)
 {
     db_close(db);
     enum outcome o = OUTCOME_OK;
-    db->conn = db_dial(db, &o);
+    db->conn = dial(db, endpoint, &o);
     db->server_went = false;
     if (db->conn) {
         metric_move(METRIC_DB_CONNECTED, NO_LABELS, 1);
@@ -291,13 +310,12 @@ enum outcome db_connect(struct db *db)
         if (o != OUTCOME_OK)
             db_close(db);
     }
-    metric_add(METRIC_DB_CONNECTS, LABELS(outcome_word(o)), 1);
     return o;
 }
 
 enum outcome db_reconnect(struct db *db, int64_t *ret_again_us)
 {
-    enum { FIRST_MS = 100, LONGEST_MS = 5000 };
+    enum { FIRST_MS = 100, FAILOVER_MS = 1000, LONGEST_MS = 5000 };
     if (db->conn)
         return OUTCOME_OK;
     int64_t now = clock_mono_us();
@@ -311,8 +329,9 @@ enum outcome db_reconnect(struct db *db, int64_t *ret_again_us)
         return o;
     }
     int64_t wait_ms = (int64_t)FIRST_MS << (db->failures < 6 ? db->failures : 6);
-    if (wait_ms > LONGEST_MS)
-        wait_ms = LONGEST_MS;
+    int64_t longest_ms = o == OUTCOME_DB_DOWN || o == OUTCOME_NOT_PRIMARY ? FAILOVER_MS : LONGEST_MS;
+    if (wait_ms > longest_ms)
+        wait_ms = longest_ms;
     uint16_t dice; /* half to whole of it, so that the pods of a cluster do not come back in step */
     uuid_random_bytes(&dice, sizeof(dice));
     db->failures++;

@@ -158,35 +158,6 @@ static enum outcome lose(struct db *db, bool is_read, const char *why)
     return o;
 }
 
-static const char wait_sql[] =
-    "select 1 from pg_stat_activity where pid = $1::int and wait_event = 'SyncRep'";
-
-/* Looks, from a connection of its own, whether the backend of db waits for a synchronous standby.
- * */
-static bool waits_for_standby(struct db *db)
-{
-    struct db_options options = db->options;
-    options.history = NULL;
-    options.wait_for_standby = false;
-    struct db *probe = db_new(&options);
-    bool waits = false;
-    enum outcome o = OUTCOME_OK;
-    probe->conn = db_dial(probe, &o);
-    if (probe->conn) {
-        metric_move(METRIC_DB_CONNECTED, NO_LABELS, 1); /* db_close takes it back */
-        char pid[16];
-        snprintf(pid, sizeof(pid), "%d", db->identity.pid);
-        const char *const values[] = {pid};
-        PGresult *result CLEANUP(db_result_clear) = NULL;
-        if (PQsendQueryParams(probe->conn, wait_sql, 1, NULL, values, NULL, NULL, 0) &&
-            db_only_result(probe, clock_deadline_us(options.connect_timeout_ms * CLOCK_MS), true,
-                           &result) == OUTCOME_OK)
-            waits = PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) == 1;
-    }
-    db_free(probe);
-    return waits;
-}
-
 /* A call that began before the process was asked to end hears of it this much later. */
 #define LOOK_US CLOCK_SECOND
 
@@ -204,10 +175,14 @@ static enum outcome wait_ready(struct db *db, int64_t *deadline_us, bool is_read
         int ready = poll(&p, 1, clock_poll_ms(look_us < until_us ? look_us : until_us));
         if (ready > 0 || (ready < 0 && errno == EINTR))
             break;
+        if (db_is_superseded(db)) {
+            o = lose(db, is_read, "another server was promoted; the connection was closed");
+            break;
+        }
         if (ready == 0 && clock_mono_us() < until_us)
             continue;
         if (ready == 0 && until_us == *deadline_us && db->options.wait_for_standby &&
-            !db->options.pooler && waits_for_standby(db)) {
+            !db->options.pooler && db_backend_waits_for_standby(db)) {
             if (!counted)
                 metric_set(METRIC_DB_WAITS_FOR_STANDBY, NO_LABELS,
                            atomic_fetch_add(&standby_waits, 1) + 1);

@@ -4,10 +4,28 @@
 
 #include <libpq-fe.h>
 
+#include "base/lock.h"
 #include "base/text.h"
 #include "db/db.h"
 
-enum { DB_MAX_PARAMS = 64 };
+enum { DB_MAX_PARAMS = 64, DB_MAX_ENDPOINTS = 64, DB_ENDPOINT_SIZE = 128 };
+
+struct db_history {
+    struct lock lock;
+    uint64_t system_identifier;      /* 0: none seen */
+    uint32_t timeline;               /* the highest */
+    char endpoint[DB_ENDPOINT_SIZE]; /* where it was last seen */
+};
+
+/* One address of one host of a connection string. */
+struct db_endpoint {
+    const char *name, *dsn;
+    bool several_hosts; /* the string could not be split */
+};
+struct db_endpoints {
+    struct db_endpoint list[DB_MAX_ENDPOINTS];
+    size_t n; /* at least 1 */
+};
 
 /* A call on this connection: its SQL text, made once, and whether the server knows it and it was
  * compared. */
@@ -29,6 +47,9 @@ struct db_encoded {
 struct db {
     struct db_options options; /* texts owned */
     PGconn *conn;              /* NULL: closed */
+    char *dsn;                 /* options.dsn; replaced when options.dsn_file changes */
+    char endpoint[DB_ENDPOINT_SIZE]; /* of this connection, or the one to try next */
+    uint32_t timeline;               /* the history's when connecting; 0: none */
     struct db_identity identity;
     bool standby_wait_cancelled; /* said by a notice during this call */
     bool server_went;            /* said by a notice while idle */
@@ -60,9 +81,19 @@ enum outcome db_fail(struct db *db, enum outcome o, const char *format, ...) PRI
 enum outcome db_fail_result(struct db *db, const PGresult *result, bool is_read);
 enum outcome db_classify(const char *sqlstate, bool is_read);
 
-/* A connection to db's server within db's connect time-out; NULL with the error remembered and
- * *ret_outcome. */
-PGconn *db_dial(struct db *db, enum outcome *ret_outcome);
+/* Resolves host names, which may block. False: the string is malformed. */
+bool db_endpoints_of(const char *dsn, struct arena *arena, struct db_endpoints *ret);
+void db_dsn_append(struct text *dsn, const char *keyword, const char *value);
+/* db_connect() for one endpoint. */
+enum outcome db_open(struct db *db, const struct db_endpoint *endpoint);
+/* Runs a statement that writes nothing, within the connect timeout. The caller clears *ret. */
+enum outcome db_query(struct db *db, const char *sql, PGresult **ret);
+/* Whether another connection of this process has found a later timeline. */
+bool db_is_superseded(const struct db *db);
+/* The same, or the server of this open connection has become read-only. */
+bool db_is_demoted(const struct db *db);
+/* Checks, on a second connection, that the running statement waits for a synchronous standby. */
+bool db_backend_waits_for_standby(const struct db *db);
 
 /* After a PQsend…: flushes, waits, and takes the next result (NULL: the command is complete). OK or
  * db_unknown with the connection closed. deadline_us is moved while the statement waits for a

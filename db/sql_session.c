@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "db/db_int.h"
 
 struct sql_session {
     PGconn *conn;
@@ -15,17 +16,6 @@ struct sql_session {
     bool busy, failed;
     struct text error;
 };
-
-static void quote(struct text *t, const char *keyword, const char *value)
-{
-    text_addf(t, "%s%s='", t->n > 0 ? " " : "", keyword);
-    for (; *value != '\0'; value++) {
-        if (*value == '\'' || *value == '\\')
-            text_add_char(t, '\\');
-        text_add_char(t, *value);
-    }
-    text_add_char(t, '\'');
-}
 
 static const char *changed(const struct sql_dsn_changes *c, const char *keyword)
 {
@@ -54,7 +44,7 @@ bool sql_dsn_change(const char *dsn, const struct sql_dsn_changes *changes, stru
         if (value == NULL)
             value = o->val;
         if (value != NULL && *value != '\0')
-            quote(ret_dsn, o->keyword, value);
+            db_dsn_append(ret_dsn, o->keyword, value);
     }
     PQconninfoFree(options);
     return true;

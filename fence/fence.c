@@ -54,6 +54,7 @@ enum outcome fence_open(const struct config *cfg, const char *lane, int64_t call
     (void)snprintf(name, sizeof(name), "holdfast %s %s", lane, cfg->pod.name);
     struct db_options options = {
         .dsn = cfg->postgres.dsn,
+        .dsn_file = cfg->postgres.dsn_file,
         .schema = cfg->postgres.schema,
         .iface = iface,
         .name = name,

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/lock.h"
 #include "base/memory.h"
+#include "config/secret.h"
 
 enum { QUEUE_SECONDS = 10 };
 
@@ -28,8 +29,10 @@ struct api_sessions *api_sessions_new(const struct config *cfg, bool for_viewers
     struct api_sessions *pool = memory_new(1, sizeof *pool);
     pool->cfg = *cfg;
     pool->for_viewers = for_viewers;
-    if (for_viewers)
+    if (for_viewers) {
         pool->cfg.postgres.dsn = cfg->api.viewer_dsn;
+        pool->cfg.postgres.dsn_file = config_secret_file(cfg, "api", "viewer_dsn");
+    }
     pool->sessions = memory_new((size_t)cfg->api.sessions, sizeof *pool->sessions);
     lock_init(&pool->lock);
     condition_init(&pool->released);
