@@ -83,6 +83,9 @@ struct admin_reply admin_gate_open(struct admin *a, const struct gate_in *in);
 // Items: differences between PostgreSQL and Kafka, then pods from before the failover.
 struct admin_reply admin_failover_audit(struct admin *a, struct adopt_in who, bool dry_run,
                                         bool keep_closed);
+// Counts the differences from what Kafka received since Unix time since_ms, and changes nothing.
+// a->lane and a->broker must be open. False: a->failure is set.
+MUST_CHECK bool admin_failover_differences(struct admin *a, int64_t since_ms, int64_t *ret);
 
 // Items: progress per kind of value. `plain` also encrypts plain values; `count` changes nothing.
 struct admin_reply admin_rekey(struct admin *a, bool plain, bool count);

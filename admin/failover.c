@@ -11,6 +11,7 @@ enum { BATCH = 500 };
 struct audit {
     struct admin *admin;
     struct arena *arena; // of a batch
+    struct fence *lane;  // if not NULL, compares on this connection
     bool dry_run, keep_closed;
     struct text note;
     struct adopt_in who;
@@ -61,8 +62,10 @@ static bool compare(struct audit *a)
     const struct db_group group = {a->items, a->n};
     struct audit_row *rows;
     size_t n_rows, n_orphans = 0;
-    if (!admin_call(a->admin, a->of_runs ? &audit_runs : &audit_operations, NULL, &group, a->arena,
-                    &rows, &n_rows))
+    const struct db_call *call = a->of_runs ? &audit_runs : &audit_operations;
+    if (a->lane != NULL
+            ? fence_call(a->lane, call, NULL, &group, a->arena, &rows, &n_rows) != OUTCOME_OK
+            : !admin_call(a->admin, call, NULL, &group, a->arena, &rows, &n_rows))
         return false;
     struct audit_item *orphans = arena_array(a->arena, a->n, sizeof *orphans);
     for (size_t i = 0; i < n_rows; i++) {
@@ -185,7 +188,7 @@ struct admin_reply admin_failover_audit(struct admin *a, struct adopt_in who, bo
         return a->failure;
     struct memory_of_kafka memory CLEANUP(memory_of_kafka_free) = {0};
     struct broker_error error = {.text = ""};
-    if (!memory_of_kafka_read(&memory, a->broker, a->cfg, &error))
+    if (!memory_of_kafka_read(&memory, a->broker, a->cfg, 0, &error))
         return admin_fail(a, OUTCOME_KAFKA_ERROR, "check kafka.bootstrap.servers: holdfast doctor",
                           "Kafka: %s", error.text);
     struct arena *batch CLEANUP(arena_drop) = arena_new();
@@ -198,4 +201,23 @@ struct admin_reply admin_failover_audit(struct admin *a, struct adopt_in who, bo
     struct admin_reply reply = done ? totals(audit, &memory, open) : a->failure;
     text_free(&audit->note);
     return reply;
+}
+
+bool admin_failover_differences(struct admin *a, int64_t since_ms, int64_t *ret)
+{
+    struct memory_of_kafka memory CLEANUP(memory_of_kafka_free) = {0};
+    struct broker_error error = {.text = ""};
+    if (!memory_of_kafka_read(&memory, a->broker, a->cfg, since_ms, &error)) {
+        admin_fail(a, OUTCOME_KAFKA_ERROR, "holdfast doctor", "Kafka: %s", error.text);
+        return false;
+    }
+    struct arena *batch CLEANUP(arena_drop) = arena_new();
+    struct audit *audit = arena_alloc(a->arena, sizeof *audit);
+    *audit = (struct audit){.admin = a, .arena = batch, .lane = a->lane, .dry_run = true};
+    if (!compare_all(audit, &memory, true) || !compare_all(audit, &memory, false)) {
+        admin_fail(a, OUTCOME_DB_DOWN, "holdfast doctor", "PostgreSQL: %s", fence_error(a->lane));
+        return false;
+    }
+    *ret = (int64_t)(audit->forks + audit->orphans);
+    return true;
 }

@@ -164,13 +164,16 @@ static bool on_intent(void *opaque, const struct broker_record *record)
 }
 
 bool memory_of_kafka_read(struct memory_of_kafka *memory, struct broker *broker,
-                          const struct config *cfg, struct broker_error *ret_error)
+                          const struct config *cfg, int64_t since_ms,
+                          struct broker_error *ret_error)
 {
     char topic[300];
     *memory = (struct memory_of_kafka){.arena = arena_new()};
     (void)snprintf(topic, sizeof topic, "%sintents", cfg->topics.prefix);
-    if (broker_read_since(broker, topic, 0, READ_MS, on_intent, memory, ret_error) != BROKER_OK)
+    if (broker_read_since(broker, topic, since_ms, READ_MS, on_intent, memory, ret_error) !=
+        BROKER_OK)
         return false;
     (void)snprintf(topic, sizeof topic, "%sresults", cfg->topics.prefix);
-    return broker_read_since(broker, topic, 0, READ_MS, on_result, memory, ret_error) == BROKER_OK;
+    return broker_read_since(broker, topic, since_ms, READ_MS, on_result, memory, ret_error) ==
+           BROKER_OK;
 }

@@ -35,8 +35,9 @@ struct memory_of_kafka {
 };
 
 void memory_of_kafka_free(struct memory_of_kafka *memory);
-// Reads the result topic and the intents topic, both whole. False: ret_error says why.
+// Reads the results and intents topics from Unix time since_ms (0: all). False: ret_error says why.
 MUST_CHECK bool memory_of_kafka_read(struct memory_of_kafka *memory, struct broker *broker,
-                                     const struct config *cfg, struct broker_error *ret_error);
+                                     const struct config *cfg, int64_t since_ms,
+                                     struct broker_error *ret_error);
 
 #endif

@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "admin/auto_open.h"
 #include "admin/durability.h"
 #include "base/clock.h"
 #include "base/ending.h"
@@ -409,6 +410,7 @@ int pod_run(const struct config *cfg)
     trace_start(cfg->pod.name);
     int code = start(&pod, &signals);
     if (pod.pool != NULL || pod.outbox != NULL) {
+        struct auto_open *auto_open = auto_open_start(pod.cfg, pod.broker);
         log_event(LOG_INFO, "pod.running", LOG_BOOL("embedded_broker", pod.embedded_broker));
         asked_to_end(&signals, CLOCK_FOREVER);
         // From here on a second signal has its default effect: the process ends, leases run out by
@@ -416,6 +418,7 @@ int pod_run(const struct config *cfg)
         sigdelset(&signals, SIGHUP); // which is for the log file, and stays blocked
         pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
         stop_rooms(&pod);
+        auto_open_stop(auto_open);
     }
     console_stop(pod.console);
     trace_stop();

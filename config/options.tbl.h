@@ -12,7 +12,7 @@ OPTION(postgres, schema, TEXT, "holdfast", 0, 0, "", 0,
        "Schema for the tables. The functions are in a schema of the same name plus _v1. Installations with different schemas can share a database")
 OPTION(postgres, role_prefix, TEXT, "holdfast_", 0, 0, "", 0,
        "Prefix of the owner, worker, operator and viewer roles that `migrate` creates")
-OPTION(postgres, connect_timeout_ms, INT, "5000", 100, 600000, "ms", 0, "Timeout of one connection attempt")
+OPTION(postgres, connect_timeout_ms, INT, "5000", 100, 600000, "ms", 0, "Timeout of a connection attempt, for each host and address")
 OPTION(postgres, call_timeout_ms, INT, "10000", 100, 600000, "ms", 0,
        "Timeout of a statement. After a timeout its result is unknown, and it is retried")
 OPTION(postgres, pooler, BOOL, "false", 0, 0, "", 0,
@@ -126,6 +126,8 @@ OPTION(log, file, TEXT, "", 0, 0, "", 0, "File to append to, reopened on SIGHUP.
 OPTION(failover, mode, CHOICE, "async", 0, 0, "async|strict", 0,
        "strict: a synchronous standby is required and nothing acknowledged is lost; async: a failover may lose "
        "acknowledged writes. Fixed by the first migration")
+OPTION(failover, auto_open, BOOL, "false", 0, 0, "", 0,
+       "After a standby is promoted, run the audit and open the failover gate if it finds no difference. The old primary must be fenced automatically")
 OPTION(failover, fencing, TEXT, "", 0, 0, "", 0,
        "Free-text description of how the old primary is fenced before a promotion. `doctor` warns if it is empty")
 

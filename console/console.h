@@ -1,7 +1,7 @@
 /* console: what a pod tells about itself over HTTP.
  *
  *   /livez              200 while the process answers
- *   /readyz[?verbose]   200 when records flow, else 503; verbose: one line a reason
+ *   /readyz[?verbose]   200 when connected, even if the gate is closed, else 503; verbose: why
  *   /metrics            OpenMetrics: this pod's counters, and the backlog as the database sees it
  *   POST /v1/completions   what a remote says later about an operation; only where admin.token is
  * set

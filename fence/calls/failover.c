@@ -105,3 +105,16 @@ static const struct db_param adopt_params[] = {
 static const struct db_column adopt_columns[] = {DB_COLUMN(struct adopt_row, item),
                                                  DB_COLUMN(struct adopt_row, outcome)};
 const struct db_call audit_adopt = DB_CALL("audit_adopt", adopt_params, adopt_columns, DB_LONG);
+
+#define FAILOVER(member) DB_COLUMN(struct failover_row, member)
+static const struct db_param poll_params[] = {DB_SCALAR(struct failover_in, pod),
+                                              DB_SCALAR(struct failover_in, claim_ttl_ms)};
+static const struct db_column poll_columns[] = {FAILOVER(state), FAILOVER(detail),
+                                                FAILOVER(timeline), FAILOVER(since)};
+const struct db_call failover_poll = DB_CALL("failover_poll", poll_params, poll_columns, 0);
+static const struct db_param finish_params[] = {DB_SCALAR(struct failover_in, pod),
+                                                DB_SCALAR(struct failover_in, timeline),
+                                                DB_SCALAR(struct failover_in, differences)};
+static const struct db_column finish_columns[] = {FAILOVER(state), FAILOVER(detail)};
+const struct db_call failover_finish =
+    DB_CALL("failover_finish", finish_params, finish_columns, DB_LONG);

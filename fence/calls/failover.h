@@ -61,4 +61,16 @@ struct adopt_row {
 };
 extern const struct db_call audit_runs, audit_operations, audit_pods, audit_adopt;
 
+struct failover_in {
+    struct span pod;
+    int64_t claim_ttl_ms;          // failover_poll only
+    int64_t timeline, differences; // failover_finish only
+};
+struct failover_row {
+    struct span state, detail;
+    int64_t timeline;     // failover_poll only
+    struct db_time since; // failover_poll only
+};
+extern const struct db_call failover_poll, failover_finish;
+
 #endif

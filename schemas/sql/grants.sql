@@ -38,7 +38,8 @@ DECLARE
         "relay_share": "w", "events_waiting": "w", "barrier": "w",
 
         "gate_status": "wov", "gate_close": "wo", "gate_open": "o",
-        "audit_runs": "ov", "audit_operations": "ov", "audit_pods": "ov", "audit_adopt": "o",
+        "failover_poll": "w", "failover_finish": "w",
+        "audit_runs": "wov", "audit_operations": "wov", "audit_pods": "ov", "audit_adopt": "o",
         "register": "w", "known": "wov", "server_facts": "wov", "stats": "wov", "backlog": "wov", "story": "wov",
         "handler_backlog": "wov", "direct_writers": "wov",
         "operation_story": "wov", "sealed_keys": "wov", "sealed_values": "o", "sealed_replace": "o"

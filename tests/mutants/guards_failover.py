@@ -110,4 +110,22 @@ RELAY = (
            integration("test_failover.py::test_nothing_is_published_that_the_standby_has_not_got")),
 )
 
-FAILOVER = GATE + LOST + RELAY
+AUTO_OPEN = tuple(
+    Mutant(f"auto_open_{name}", "unattended failover", harm, without(function, old, new), ledger("auto_open"))
+    for name, harm, function, old, new in (
+        ("system", "a pod opens the gate of another cluster", "auto_open", "IS DISTINCT FROM 'other_timeline'", "IS NULL"),
+        ("closed", "a pod opens a gate that an operator closed", "auto_open", " OR (SELECT c.gate_closed FROM @schema@.control c)", ""),
+        ("backwards", "a pod accepts an earlier timeline", "auto_open", "@schema@.server_timeline() < c.timeline", "false"),
+        ("unwatched", "an audit runs without a starting time", "auto_open", "WHEN w.open_at IS NULL THEN", "WHEN false THEN"),
+        ("restore", "a point-in-time restore passes for a promotion", "auto_open", "WHEN pg_postmaster_start_time() >", "WHEN NULL >"),
+        ("wait", "the audit runs while lost claims can be sent", "auto_open", "c.lost_claims_until > clock_timestamp()", "false"),
+        ("timeline", "the audit of one timeline opens another", "auto_open", " OR p_timeline <> @schema@.server_timeline()", ""),
+        ("fork", "the gate opens after a fork", "auto_open", "p_differences > 0", "false"),
+        ("duration", "the wait ignores the claims in use", "claim_dispatches", "@schema@.note_claim_duration(p_ttl_ms)", "1"),
+        ("backup", "the wait after a restore trusts the backup", "claim_durations", "c.set_back OR ", ""),
+        ("longer", "a longer claim does not extend the wait", "history_in_doubt", "c.lost_claim_ms <", "NULL <"),
+        ("again", "a second promotion does not restart the wait", "history_in_doubt", "c.foreign_timeline <>", "NULL <>"),
+    )
+)
+
+FAILOVER = GATE + LOST + RELAY + AUTO_OPEN

@@ -228,6 +228,7 @@ DECLARE
 BEGIN
     UPDATE holdfast.tool_operations SET dispatch_until = clock_timestamp() - interval '1 day';
     UPDATE holdfast.control SET max_claim_ttl_ms = 40000, lost_claims_until = NULL;
+    DELETE FROM holdfast.claim_durations; -- auto_open.sql covers recorded durations
     PERFORM probe.same((SELECT sendable_until < clock_timestamp() FROM holdfast_v1.gate_status()), true);
     PERFORM probe.promoted();
     -- Not noticed by anybody yet: it counts from now, whenever that is.

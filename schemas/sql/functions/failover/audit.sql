@@ -1,7 +1,7 @@
 -- What the audit of a failover compares and keeps (protocol section 10): PostgreSQL with what Kafka remembers.
 
 -- audit_runs(p_run_ids[], p_epochs[], p_revisions[], p_statuses[]) → item, verdict, epoch, revision, status
---                                                                            interface; operator, viewer
+--                                                                            interface; worker, operator, viewer
 -- One item a run: the highest epoch and revision that the result topic has of it, and how it ended there (NULL: it did not).
 -- Verdicts: same; ahead (this database knows more: what is not published yet, or that the run was purged)
 --           lost      this database has never heard of the run
@@ -36,7 +36,7 @@ BEGIN
 END
 $$;
 
--- audit_operations(p_operation_ids[], p_attempts[], p_statuses[]) → item, verdict, status, attempts     interface; operator, viewer
+-- audit_operations(p_operation_ids[], p_attempts[], p_statuses[]) → item, verdict, status, attempts     interface; worker, operator, viewer
 -- One item an operation: the highest attempt that Kafka holds a claim of (0: none), and how it was settled there (NULL).
 -- Verdicts: same
 --           orphan    this ledger does not know it, and it may have been sent, or was: audit_adopt()

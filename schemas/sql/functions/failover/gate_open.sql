@@ -29,16 +29,15 @@ $$;
 -- gate_key() → bigint: the advisory lock of this installation's gate; several may share one database.
 CREATE OR REPLACE FUNCTION @schema@.gate_key() RETURNS bigint
 LANGUAGE sql IMMUTABLE
-SET search_path = pg_catalog, @schema@, pg_temp
-AS $$ SELECT hashtextextended('holdfast gate @schema@', 0) $$;
+RETURN hashtextextended('holdfast gate @schema@', 0);
 
 -- server_timeline() → bigint: the timeline of the WAL that this primary writes; NULL on a standby.
 CREATE OR REPLACE FUNCTION @schema@.server_timeline() RETURNS bigint
-LANGUAGE sql VOLATILE
-SET search_path = pg_catalog, @schema@, pg_temp
-AS $$
-    SELECT CASE WHEN NOT pg_is_in_recovery()
-                THEN ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint END
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN CASE WHEN NOT pg_is_in_recovery()
+                THEN ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint END;
+END
 $$;
 
 -- gate_reason() → text: why the gate is closed, NULL when it is open. Takes no lock: alone it only informs.

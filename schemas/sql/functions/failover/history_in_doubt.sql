@@ -70,10 +70,14 @@ CREATE OR REPLACE FUNCTION @schema@.note_foreign(p_t timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     UPDATE @schema@.control c
-       SET foreign_since = p_t, lost_claims_until = p_t + c.max_claim_ttl_ms * interval '1 millisecond'
+       SET foreign_since = coalesce(c.foreign_since, p_t), foreign_timeline = @schema@.server_timeline(),
+           lost_claim_ms = @schema@.longest_claim_ms(),
+           lost_claims_until = p_t + @schema@.longest_claim_ms() * interval '1 millisecond'
       FROM pg_control_system() s
-     WHERE c.foreign_since IS NULL
-       AND (c.set_back OR (s.system_identifier, @schema@.server_timeline()) IS DISTINCT FROM (c.system_identifier, c.timeline));
+     WHERE CASE WHEN c.foreign_since IS NULL
+                THEN c.set_back OR (s.system_identifier, @schema@.server_timeline()) IS DISTINCT FROM (c.system_identifier, c.timeline)
+                -- The wait restarts after a second promotion, which may have lost the opening of the gate, and for a longer claim.
+                ELSE c.foreign_timeline <> @schema@.server_timeline() OR c.lost_claim_ms < @schema@.longest_claim_ms() END;
 END $$;
 
 -- sendable_until(p_t) → until when claims already given out can still send: those of this history, and those of a lost one.
@@ -84,6 +88,6 @@ BEGIN
                             CASE WHEN c.lost_claims_until > p_t THEN c.lost_claims_until
                                  WHEN c.foreign_since IS NULL AND (s.system_identifier, @schema@.server_timeline())
                                       IS DISTINCT FROM (c.system_identifier, c.timeline)
-                                 THEN p_t + c.max_claim_ttl_ms * interval '1 millisecond' END)
+                                 THEN p_t + @schema@.longest_claim_ms() * interval '1 millisecond' END)
               FROM @schema@.control c, pg_control_system() s);
 END $$;

@@ -24,6 +24,7 @@ DECLARE
     v_until    timestamptz;
 BEGIN
     PERFORM @schema@.claim_check(p_verb, p_owner, p_token, p_limit, p_ttl_ms, p_operation_ids);
+    PERFORM @schema@.note_claim_duration(p_ttl_ms);
     SELECT a.ids, a.outcomes INTO v_ids, v_outcomes FROM @schema@.claim_again(p_owner, p_token) a;
     IF v_ids IS NOT NULL THEN
         RETURN QUERY SELECT * FROM @schema@.claim_answer(v_ids, v_outcomes, clock_timestamp());

@@ -1,0 +1,98 @@
+"""An installation made with the documented commands, whose pods have failover.auto_open and a worker login."""
+
+import contextlib
+import json
+import subprocess
+import uuid
+
+import psycopg
+from confluent_kafka import Producer
+
+from tests.integration.outbox_stack import CONFIG, Installation
+from tests.lib.pod import Pod
+from tests.lib.remote_client import Remote
+from tests.lib.stack import wait_until
+
+SECTIONS = """
+[topics]
+replication_factor = 1
+[failover]
+mode = {mode}
+auto_open = true
+[tool.pay]
+kind = http
+url = {url}/pay
+allow_private = true
+"""
+
+
+class Unattended(contextlib.ExitStack):
+    topic, read, unread = Installation.topic, Installation.read, staticmethod(Installation.unread)
+
+    def __init__(self, build, kafka, folder):
+        super().__init__()
+        self.program, self.kafka, self.folder = f"{build}/cli/holdfast-test", kafka, folder
+        self.prefix, self.config = f"t{uuid.uuid4().hex[:12]}.", folder / "holdfast.conf"
+        self.remote = self.enter_context(contextlib.closing(Remote()))
+        self.producer = Producer({"bootstrap.servers": kafka.bootstrap})
+        self.submitted = 0
+
+    def install(self, dsn, mode, more=""):
+        self.dsn = dsn
+        text = CONFIG.format(dsn=dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="operator")
+        self.config.write_text(
+            text.replace("= debug", "= info") + SECTIONS.format(mode=mode, url=self.remote.url) + more
+        )
+        self.command("migrate")
+        self.command("topics", "apply")
+        self.value("CREATE ROLE pod LOGIN IN ROLE holdfast_worker")
+
+    def command(self, *words, code=0):
+        command = [self.program, *words, "-c", self.config, "--set", f"postgres.dsn={self.dsn}"]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout + done.stderr
+
+    def value(self, sql, *parameters):
+        with psycopg.connect(self.dsn, autocommit=True, target_session_attrs="read-write") as connection:
+            cursor = connection.execute(sql, parameters or None)
+            return cursor.fetchone()[0] if cursor.description else None
+
+    def wait(self, sql, *parameters):
+        return wait_until(lambda: self.value(sql, *parameters), 120, sql, every=0.25)
+
+    def pod(self, name):
+        secret = self.folder / "dsn"
+        secret.write_text(self.dsn.replace("//postgres@", "//pod@"))
+        pod = Pod(name, str(self.folder / f"{name}.log"))
+        self.callback(pod.kill)
+        pod.launch(
+            [self.program, "run", "-c", self.config, "--name", name], {"HOLDFAST_POSTGRES_DSN_FILE": str(secret)}
+        )
+        pod.await_events("pod.running", 120)
+        self.wait("SELECT open_at FROM holdfast.failover_watch")
+        return pod
+
+    def submit(self):
+        self.submitted += 1
+        task = f"t{self.submitted}"
+        record = {
+            "task_id": task,
+            "handler": "plan",
+            "input": {"steps": [{"id": "a", "tool": "pay", "request": {"for": task}}]},
+        }
+        self.producer.produce(self.topic("tasks"), key=task, value=json.dumps(record))
+        assert self.producer.flush(60) == 0
+
+    def drain(self):
+        self.wait("SELECT count(*) = %s FROM holdfast.agent_runs WHERE status = 'succeeded'", self.submitted)
+        self.wait("SELECT count(*) = 0 FROM holdfast.outbox_events")
+
+    def assert_exactly_once(self):
+        self.drain()
+        assert list(self.remote.ledger()["by_key"].values()) == [1] * self.submitted
+        events = [json.loads(record.value()) for record in self.read("results", self.submitted, settle=True)]
+        assert len({event["event_id"] for event in events}) == len(events)
+        finished = sorted(event["task_id"] for event in events if event["type"] == "run.succeeded")
+        assert finished == sorted(f"t{n + 1}" for n in range(self.submitted))
+        assert self.value("SELECT count(*) FROM holdfast.stranded") == 0
