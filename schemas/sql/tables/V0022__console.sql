@@ -5,7 +5,7 @@ CREATE INDEX IF NOT EXISTS agent_runs_created_idx ON @schema@.agent_runs (create
 CREATE INDEX IF NOT EXISTS agent_runs_waiting_idx ON @schema@.agent_runs (wait_mode) WHERE num_nulls(wait_mode) = 0;
 CREATE INDEX IF NOT EXISTS run_history_ended_idx ON @schema@.run_history (kind, at)
     WHERE kind IN ('succeeded', 'failed', 'cancelled');
-CREATE INDEX IF NOT EXISTS requests_task_idx ON @schema@.requests (task_id);
+CREATE INDEX IF NOT EXISTS requests_task_idx ON @schema@.requests (task_id) WHERE outcome <> 'created'; -- see requests_of_task()
 
 -- Progress of the search for stranded runs, which covers one slice of agent_runs per call.
 ALTER TABLE @schema@.gauges ADD COLUMN checked_up_to uuid, ADD COLUMN stranded_so_far bigint NOT NULL DEFAULT 0;

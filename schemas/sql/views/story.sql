@@ -49,9 +49,8 @@ BEGIN
                               'request_key', q.request_key, 'verb', q.verb, 'outcome', q.outcome, 'run_id', q.run_id,
                               'source', q.source, 'by', q.requested_by, 'at', q.created_at, 'detail', q.detail)
                               ORDER BY q.created_at)
-                     FROM @schema@.requests q
-                    WHERE q.tenant_id = k.tenant_id AND q.task_id = k.task_id
-                      AND (p_run IS NULL OR q.run_id = p_run)), '[]'))
+                     FROM @schema@.requests_of_task(k.tenant_id, k.task_id) q
+                    WHERE p_run IS NULL OR q.run_id = p_run), '[]'))
       FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = v_task;
     IF NOT FOUND THEN
         RETURN QUERY SELECT NULL::jsonb;

@@ -1,3 +1,15 @@
+-- Every tenant that has a task, with one index probe each.
+CREATE OR REPLACE FUNCTION @schema@.tenants() RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(
+        WITH RECURSIVE tenants (id) AS (
+            SELECT min(k.tenant_id) FROM @schema@.agent_tasks k
+            UNION ALL
+            SELECT (SELECT min(k.tenant_id) FROM @schema@.agent_tasks k WHERE k.tenant_id > t.id) FROM tenants t WHERE t.id IS NOT NULL)
+        SELECT id FROM tenants WHERE id IS NOT NULL);
+END $$;
+
 -- The next p_limit runs before a position, newest first, from the narrowest index that fits the filter.
 -- Status is not indexed, because that would rule out HOT updates: failures are found in the history, open runs in the queues.
 CREATE OR REPLACE FUNCTION @schema@.run_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
@@ -14,13 +26,8 @@ BEGIN
         v_ids := ARRAY[v_run];
     ELSIF p_query ? 'task' THEN
         v_ids := ARRAY(
-            WITH RECURSIVE tenants (id) AS (
-                SELECT min(k.tenant_id) FROM @schema@.agent_tasks k
-                UNION ALL
-                SELECT (SELECT min(k.tenant_id) FROM @schema@.agent_tasks k WHERE k.tenant_id > t.id)
-                  FROM tenants t WHERE t.id IS NOT NULL)
             SELECT r.run_id FROM @schema@.agent_runs r
-             WHERE r.tenant_id = ANY (ARRAY(SELECT id FROM tenants)) AND r.task_id = p_query ->> 'task');
+             WHERE r.tenant_id = ANY (@schema@.tenants()) AND r.task_id = p_query ->> 'task');
     ELSIF v_status IN ('pending', 'running', 'unfinished') THEN
         v_ids := ARRAY(SELECT y.run_id FROM @schema@.ready y
                        UNION SELECT l.run_id FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL

@@ -34,7 +34,7 @@ BEGIN
     IF p_query ? 'key' THEN
         SELECT x.* INTO q FROM @schema@.requests x WHERE x.tenant_id = v_tenant AND x.request_key = p_query ->> 'key';
     ELSE
-        SELECT x.* INTO q FROM (SELECT * FROM @schema@.requests a WHERE a.task_id = p_query ->> 'task' OFFSET 0) x
+        SELECT x.* INTO q FROM @schema@.requests_of_task(CASE WHEN NOT p_query ? 'source' THEN v_tenant END, p_query ->> 'task') x
          WHERE x.verb = 'submit' AND x.created_at >= coalesce(p_query ->> 'since', '-infinity')::timestamptz
            AND CASE WHEN p_query ? 'source' THEN starts_with(x.source, p_query ->> 'source') ELSE x.tenant_id = v_tenant END
          ORDER BY x.created_at DESC LIMIT 1;

@@ -37,6 +37,23 @@ BEGIN
                  FROM unnest(p_keys, p_own) WITH ORDINALITY AS u(key, own, ord) ORDER BY u.ord);
 END $$;
 
+-- requests_of_task: the stored requests of a task; p_tenant NULL means any tenant. A request that created a run is not indexed
+-- by task, but it has the run's creation time.
+CREATE OR REPLACE FUNCTION @schema@.requests_of_task(p_tenant text, p_task text) RETURNS SETOF @schema@.requests
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_tenants text[] := CASE WHEN p_tenant IS NULL THEN @schema@.tenants() ELSE ARRAY[p_tenant] END;
+BEGIN
+    RETURN QUERY
+    SELECT q.* FROM (SELECT * FROM @schema@.requests a WHERE a.task_id = p_task AND a.outcome <> 'created' OFFSET 0) q
+    WHERE q.tenant_id = coalesce(p_tenant, q.tenant_id)
+    UNION ALL
+    SELECT q.* FROM @schema@.agent_runs r
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.requests a
+                        WHERE a.created_at = r.created_at AND a.run_id = r.run_id AND a.outcome = 'created' OFFSET 0) q
+    WHERE r.tenant_id = ANY (v_tenants) AND r.task_id = p_task;
+END $$;
+
 -- check_records: two items of one task or one request key in a batch are a bug of the caller (22023).
 CREATE OR REPLACE FUNCTION @schema@.check_records(p_verb text, p_tenants text[], p_tasks text[], p_keys text[])
 RETURNS void LANGUAGE plpgsql IMMUTABLE AS $$

@@ -94,7 +94,7 @@ BEGIN
        SET payload = NULL, run_id = coalesce(s.run_id, (SELECT k.active_run_id FROM @schema@.agent_tasks k
                                      WHERE k.tenant_id = v_tenant AND k.task_id = s.task_id AND s.consumed_by IS NULL))
      WHERE s.tenant_id = v_tenant AND s.task_id = ANY (v_tasks);
-    UPDATE @schema@.requests q SET payload = NULL WHERE q.task_id = ANY (v_tasks) AND q.tenant_id = v_tenant
+    UPDATE @schema@.requests q SET payload = NULL WHERE q.task_id = ANY (v_tasks) AND q.outcome <> 'created' AND q.tenant_id = v_tenant
        AND q.outcome = 'missing' AND q.payload IS NOT NULL;
     RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'tasks', cardinality(v_tasks), 'runs', cardinality(v_runs), 'detail', NULL);
 END $$;
