@@ -2,6 +2,7 @@
 #include "fence/calls/ledger.h"
 
 #include <string.h>
+#include "fence/calls/idle.h"
 
 // Copies the only row of a call to ret. For a row of one column, ret may be that column's type.
 static enum outcome single_row(struct fence *lane, const struct db_call *call, const void *in,
@@ -365,6 +366,7 @@ const struct db_call *const ledger_calls[] = {
     &record_calls[LEDGER_UNKNOWN],
     &events_read,
     &events_waiting,
+    &work_waiting,
     &events_delete,
     &relay_position,
     &relay_checked,

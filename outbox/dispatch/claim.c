@@ -8,9 +8,11 @@
 #include "base/ending.h"
 #include "base/log.h"
 #include "base/stop_point.h"
+#include "fence/calls/idle.h"
 
 enum {
     POLL_MS = 50,          // how long a round waits for hints
+    POLL_IDLE_MS = 250,    // the same with nothing in flight
     POLL_FULL_MS = 2,      // the same while there is more in the ledger than room here
     GATE_CLOSED_MS = 1000, // between looks at a closed gate
     LAST_TRIES_MS = 2000,  // at the end: for the answer of a claim whose first answer was lost
@@ -216,6 +218,12 @@ static void look_if_due(struct claimer *c)
     if (!(any_waits(outbox, &c->full) || all) || claim_room(outbox) == 0) {
         return;
     }
+    bool routine = !told && !c->more && !c->full && atomic_load(&outbox->ledger_connected) &&
+                   !atomic_load(&outbox->gate_closed);
+    if (routine && fence_operations_idle(c->lane, c->arena)) {
+        c->sweep_us = now + config->interval_ms * CLOCK_MS;
+        return;
+    }
     // First what is to be sent again: new ones, however many, do not put it off.
     bool more = look_for(c, LEDGER_AGAIN, swept);
     more = look_for(c, LEDGER_FIRST, all) || more;
@@ -236,6 +244,17 @@ static bool open_lane(struct claimer *c)
     return fence_open(c->outbox->config, "dispatch claim", 0, &c->lane) == OUTCOME_OK;
 }
 
+static int poll_ms(const struct claimer *c)
+{
+    // Kafka's acknowledgement of a claim is only seen when the producer is polled.
+    if (c->more || c->full || c->acks.first != NULL) {
+        return POLL_FULL_MS;
+    }
+    int64_t ms = least(clock_poll_ms(c->sweep_us), POLL_IDLE_MS);
+    bool idle = c->consumer != NULL && !c->paused && atomic_load(&c->outbox->in_flight) == 0;
+    return idle && ms > POLL_MS ? (int)ms : POLL_MS;
+}
+
 void *claim_thread(void *argument)
 {
     struct claimer c = {.outbox = argument, .arena = arena_new()};
@@ -243,10 +262,8 @@ void *claim_thread(void *argument)
     CHECK(open_lane(&c)); // connects to nothing yet
     while (!atomic_load(&outbox->stop_claiming)) {
         arena_reset(c.arena);
-        // Kafka's acknowledgement of a claim is only seen when the producer is polled.
-        int timeout_ms = c.more || c.full || c.acks.first != NULL ? POLL_FULL_MS : POLL_MS;
         letters_again(outbox);
-        claim_hints(&c, timeout_ms);
+        claim_hints(&c, poll_ms(&c));
         look_if_due(&c);
         broker_producer_poll(outbox->producer, 0);
         claim_ack_sweep(&c.acks, false);

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "fence/calls/idle.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_int.h"
 #include "outbox/reconcile/undo_int.h"
@@ -381,7 +382,9 @@ static void round_of(struct reconciler *r, struct undoing *undoing)
     undo_look(undoing, r->arena);
     int64_t now = clock_mono_us();
     if (now >= r->look_us) {
-        look(r);
+        if (!fence_operations_idle(r->lane, r->arena)) {
+            look(r);
+        }
         r->look_us = now + r->outbox->config->dispatch.interval_ms * CLOCK_MS;
     }
     record_answered(r); // what could not be asked at all

@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "fence/calls/idle.h"
 #include "fence/calls/presence.h"
 #include "fence/prefilter.h"
 #include "pool/handlers/handler_int.h"
@@ -29,6 +30,7 @@ struct acquire {
     struct arena *arena; /* of one round */
     size_t batch;
     int64_t claim_us; /* when to look at what is ready */
+    bool found_none;  /* at the last look */
     struct followups followups;
     int64_t forward_until_us;
     size_t forwarded;            /* wake-ups sent in the window that ends then */
@@ -306,9 +308,12 @@ static void claim(struct acquire *a, size_t room)
     struct fence_acquired *rows = NULL;
     size_t n = 0;
     enum outcome o;
+    bool idle = a->claim_us != 0 && a->found_none && fence_runs_idle(a->fence, a->arena);
     do {
-        o = fence_claim(a->fence, &term.session, (int32_t)limit, a->arena, &rows, &n);
+        o = idle ? OUTCOME_OK
+                 : fence_claim(a->fence, &term.session, (int32_t)limit, a->arena, &rows, &n);
     } while (o != OUTCOME_OK && ask_again(a, &term, o));
+    a->found_none = o == OUTCOME_OK && n == 0;
     a->gate_closed = false;
     struct history **histories =
         history_load(a->pool->histories, a->fence, rows, n, pool_free_bytes(a->pool), a->arena);

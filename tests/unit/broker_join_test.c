@@ -15,6 +15,7 @@
 #include <librdkafka/rdkafka_mock.h>
 
 #include "base/clock.h"
+#include "base/lock.h"
 #include "broker/broker.h"
 
 #define JOIN_MS 20000
@@ -191,9 +192,39 @@ static void closing_with_an_assignment_unserved_comes_back(void **state)
     alarm(0);
 }
 
+static void *wake_soon(void *consumer)
+{
+    usleep(100 * 1000);
+    broker_consumer_wake(consumer);
+    return NULL;
+}
+
+static void a_wake_ends_the_current_or_the_next_poll(void **state)
+{
+    struct world *w = *state;
+    /* No answer from the broker may end the wait instead. */
+    rd_kafka_mock_broker_set_rtt(w->cluster, 1, 2 * JOIN_MS);
+    static const char *const topics[] = {"t"};
+    const struct broker_consumer_options options = {
+        .group = "g", .topics = topics, .topic_count = 1};
+    struct broker_consumer *c;
+    assert_int_equal(broker_consumer_open(w->broker, &options, &c, NULL), BROKER_OK);
+    int64_t timeout_us = clock_deadline_us(JOIN_MS * CLOCK_MS);
+    pthread_t waker;
+    assert_true(thread_start(&waker, "waker", wake_soon, c));
+    assert_null(broker_poll(c, JOIN_MS));
+    thread_join(waker);
+    broker_consumer_wake(c);
+    assert_null(broker_poll(c, JOIN_MS));
+    assert_true(clock_mono_us() < timeout_us);
+    broker_consumer_close(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_wake_ends_the_current_or_the_next_poll, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(closing_after_a_rejected_generation_does_not_abort, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(closing_waits_for_the_first_assignment, set_up, tear_down),

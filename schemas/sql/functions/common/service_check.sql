@@ -32,8 +32,10 @@ $$;
 -- service for as long as the clock was wrong. A holder that is there renews it by the new clock, or learns that it has lost it.
 -- Locks: none. Tables: control.
 CREATE OR REPLACE FUNCTION @schema@.service_runs(p_expires_at timestamptz, p_t timestamptz) RETURNS boolean
-LANGUAGE sql STABLE AS $$
-    SELECT p_expires_at > p_t AND p_expires_at <= p_t + c.max_service_ttl_ms * interval '1 millisecond' FROM @schema@.control c
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT p_expires_at > p_t AND p_expires_at <= p_t + c.max_service_ttl_ms * interval '1 millisecond' FROM @schema@.control c);
+END
 $$;
 
 -- service_holds(p_name, p_owner, p_epoch) → boolean: locks the service's row to the end of the transaction, so that a

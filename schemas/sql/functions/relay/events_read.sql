@@ -69,7 +69,7 @@ BEGIN
     RETURN QUERY
     SELECT i.n::integer, 'ok', q.seq, q.event_id, q.tenant_id, q.task_id, q.run_id, q.type, q.epoch,
            q.revision, q.timeline, q.at, CASE WHEN NOT p_names_only THEN q.body END, q.traceparent, q.tracestate,
-           pg_current_wal_flush_lsn()::text, v_system, v_line, v_start,
+           (SELECT pg_current_wal_flush_lsn()::text), v_system, v_line, v_start,
            v_writer, (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint)
       FROM unnest(p_shards, p_afters, p_limits) WITH ORDINALITY i (shard, after, most, n),
            LATERAL (SELECT * FROM @schema@.outbox_events e

@@ -47,7 +47,7 @@ DECLARE
     v_ready    uuid[];
     v_fail     uuid[];
     v_woken    uuid[];
-    v_deadline integer;
+    v_deadline integer := 0;
     v_claims   integer;
     v_missing  integer := 0;
     v_records  jsonb;
@@ -93,23 +93,29 @@ BEGIN
         v_leases := @schema@.possible(format('SELECT @schema@.sweep_leases(%L, $1::uuid[])', t), v_leases::text[])::uuid[];
         v_parked := @schema@.possible(format('SELECT @schema@.wake_runs($1::uuid[], %L)', t), v_parked::text[])::uuid[];
     END IF;
-    SELECT l.o_ready, l.o_failed INTO v_ready, v_fail FROM @schema@.sweep_leases(t, v_leases) l;
+    IF v_leases IS NOT NULL THEN
+        SELECT l.o_ready, l.o_failed INTO v_ready, v_fail FROM @schema@.sweep_leases(t, v_leases) l;
+    END IF;
 
     -- Times reached. A timer of a run that does not wait any more is nobody's; it should not be there.
-    v_woken := @schema@.wake_runs(v_parked, t);
-    SELECT count(*) FILTER (WHERE r.woke_reason = 'deadline') INTO v_deadline
-    FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_woken);
-    DELETE FROM @schema@.timers m USING @schema@.agent_runs r
-    WHERE m.run_id = ANY (v_parked) AND r.run_id = m.run_id
-      AND (r.status NOT IN ('pending', 'running') OR r.wait_mode IS NULL OR r.woke_reason IS NOT NULL);
+    IF v_parked IS NOT NULL THEN
+        v_woken := @schema@.wake_runs(v_parked, t);
+        SELECT count(*) FILTER (WHERE r.woke_reason = 'deadline') INTO v_deadline
+        FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_woken);
+        DELETE FROM @schema@.timers m USING @schema@.agent_runs r
+        WHERE m.run_id = ANY (v_parked) AND r.run_id = m.run_id
+          AND (r.status NOT IN ('pending', 'running') OR r.wait_mode IS NULL OR r.woke_reason IS NOT NULL);
+    END IF;
 
     -- Controls that waited in vain.
-    UPDATE @schema@.requests q
-    SET outcome = 'missing', waiting_until = NULL, letter_due = CASE WHEN q.record IS NOT NULL THEN t END
-    FROM unnest(v_keys.tenants, v_keys.keys) AS u(tenant_id, request_key)
-    WHERE q.tenant_id = u.tenant_id AND q.request_key = u.request_key AND q.outcome = 'waiting' AND q.waiting_until <= t;
-    GET DIAGNOSTICS v_missing = ROW_COUNT;
-    v_records := @schema@.tell_letters(t, v_keys.tenants || v_letters.tenants, v_keys.keys || v_letters.keys);
+    IF v_keys.keys IS NOT NULL OR v_letters.keys IS NOT NULL THEN
+        UPDATE @schema@.requests q
+        SET outcome = 'missing', waiting_until = NULL, letter_due = CASE WHEN q.record IS NOT NULL THEN t END
+        FROM unnest(v_keys.tenants, v_keys.keys) AS u(tenant_id, request_key)
+        WHERE q.tenant_id = u.tenant_id AND q.request_key = u.request_key AND q.outcome = 'waiting' AND q.waiting_until <= t;
+        GET DIAGNOSTICS v_missing = ROW_COUNT;
+        v_records := @schema@.tell_letters(t, v_keys.tenants || v_letters.tenants, v_keys.keys || v_letters.keys);
+    END IF;
 
     SELECT x.expired, x.doubtful INTO v_claims, v_doubtful FROM @iface@.expire_claims(p_limit, p_careful) x;
     v_escalated := @schema@.escalate(p_limit, p_careful);
