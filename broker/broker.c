@@ -213,6 +213,7 @@ enum broker_result broker_open(const struct broker_property *properties, size_t 
     struct broker *broker = memory_new(1, sizeof *broker);
     if (hooks)
         broker->hooks = *hooks;
+    broker->fetch_wait_configured = named(properties, n, "fetch.wait.max.ms") != NULL;
     lock_init(&broker->lock);
     broker->consumer_conf = rd_kafka_conf_new();
     broker->producer_conf = rd_kafka_conf_new();

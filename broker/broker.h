@@ -167,6 +167,9 @@ struct broker_consumer_options {
     /* For topics whose records must not be missed: exports lag, reports records removed unread, and
      * fails the consumer (broker_consumer_failed) when a topic is recreated. */
     bool monitored;
+    /* For hints, which a poll of the database backs up: fetches less often while idle, and so takes
+     * longer to start or resume a partition. A configured fetch.wait.max.ms takes precedence. */
+    bool long_poll;
     struct broker_consumer_callbacks callbacks;
 };
 

@@ -31,6 +31,7 @@ struct broker {
     char *address_map;  /* checked; NULL: none */
     char *topic_settings;     /* topics.settings; NULL: none */
     struct broker_auth *auth; /* NULL: the credentials never change */
+    bool fetch_wait_configured;
     struct broker_hooks hooks;
     _Atomic uint64_t counts[COUNT_KINDS];
     _Atomic size_t waiting; /* partitions, of all consumers */

@@ -323,7 +323,9 @@ enum broker_result broker_consumer_open(struct broker *broker,
                                         struct broker_consumer **ret,
                                         struct broker_error *ret_error)
 {
-    const struct broker_setting fixed[] = {{"group.id", options->group}, {NULL, NULL}};
+    struct broker_setting fixed[3] = {{"group.id", options->group}};
+    if (options->long_poll && !broker->fetch_wait_configured)
+        fixed[1] = (struct broker_setting){"fetch.wait.max.ms", "500"};
     struct broker_consumer *c = memory_new(1, sizeof *c);
 
     c->callbacks = options->callbacks;

@@ -35,6 +35,7 @@ static void open_consumer(struct claimer *c)
         .group = outbox->config->dispatch.group,
         .topics = topics,
         .topic_count = 1,
+        .long_poll = true,
     };
     struct broker_error error;
     if (broker_consumer_open(outbox->broker, &options, &c->consumer, &error) != BROKER_OK) {

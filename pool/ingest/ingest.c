@@ -350,7 +350,7 @@ void *wakeups_run(void *pool)
     struct pool *p = pool;
     const char *topic = p->wakeups_topic;
     struct broker_consumer_options options = {
-        .group = p->wakeups_group, .topics = &topic, .topic_count = 1};
+        .group = p->wakeups_group, .topics = &topic, .topic_count = 1, .long_poll = true};
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     while (!atomic_load(&p->stopping)) {
         struct broker_consumer *consumer;
