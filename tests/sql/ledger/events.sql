@@ -22,8 +22,10 @@ DO $$
 BEGIN
     PERFORM probe.event(2, s) FROM unnest('{9,5,7,6,8}'::bigint[]) s;
     PERFORM probe.event(3, 4);
-    ASSERT holdfast_v1.events_waiting('{1,2,4}', '{0,8,0}') AND holdfast_v1.events_waiting('{3}', '{NULL}');
-    ASSERT NOT holdfast_v1.events_waiting('{1,2,3}', '{0,9,4}') AND NOT holdfast_v1.events_waiting('{}', '{}');
+    ASSERT (SELECT waiting FROM holdfast_v1.events_waiting('{1,2,4}', '{0,8,0}'));
+    ASSERT (SELECT waiting FROM holdfast_v1.events_waiting('{3}', '{NULL}'));
+    ASSERT NOT (SELECT waiting FROM holdfast_v1.events_waiting('{1,2,3}', '{0,9,4}'));
+    ASSERT NOT (SELECT waiting FROM holdfast_v1.events_waiting('{}', '{}'));
     PERFORM probe.same(probe.read('a', 1, NULL), 'not_holder');
     PERFORM holdfast_v1.service_acquire('shard:2', 'a', 2000);
     PERFORM probe.same(probe.read('a', 1, NULL), 'ok5 ok6 ok7 ok8 ok9');
