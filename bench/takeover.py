@@ -40,7 +40,7 @@ def pod(holdfast: str, flags: list[str], log: pathlib.Path) -> Iterator["subproc
 
 
 def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, delay_s: float) -> tuple[float, float]:
-    """Kills the pod that holds the run, the sweep and half of the relay shards.
+    """Kills the pod that holds the run, the sweep and the relay shard.
 
     Returns the seconds until the step restarts, and until its result is published and all shards have a live holder.
     """
@@ -69,7 +69,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, delay_s: fl
         shards = "(SELECT count(*) FROM holdfast.service_leases WHERE name ^@ 'shard:' AND owner ^@ 'second/')"
         servers.wait_until((folder / "started-1").exists, LIMIT_S, "the step starts")
         with pod(holdfast, [*flags, "--name", "second"], folder / "second.log"):
-            wait_for(f"{shards} = shards / 2 FROM holdfast.control")
+            wait_for("count(*) = 2 FROM holdfast.relay_pods")
             time.sleep(delay_s)
             killed = time.monotonic()
             first.kill()
