@@ -56,15 +56,16 @@ def test_a_right_that_is_missing_costs_no_event_its_body(guarded, right, mode, t
              for operation, kind in ((AclOperation.ALL, AclPermissionType.ALLOW), (AclOperation[right], AclPermissionType.DENY))]
     for made in house.admin.create_acls(rules).values():
         made.result(30)
+    ours = AclBindingFilter(ResourceType.TOPIC, house.topic("results"), ResourcePatternType.LITERAL, None, None, AclOperation.ANY,
+                            AclPermissionType.ANY)
+    wait_until(lambda: len(house.admin.describe_acls(ours).result(30)) == 2, 60, "the broker has applied the ACLs")
     runs(house, 4)
     expected = outbox(house)
     pod = house.pod(ONLY_RELAY, QUICK + f"\nmode = {mode}")
     wait_until(lambda: pod.events(told), 60, "it says so")
     assert "authorization" in pod.events(told)[0]["detail"]
     assert outbox(house) == expected
-    [gone] = house.admin.delete_acls([AclBindingFilter(
-        ResourceType.TOPIC, house.topic("results"), ResourcePatternType.LITERAL, None, None, AclOperation.ANY,
-        AclPermissionType.ANY)]).values()
+    [gone] = house.admin.delete_acls([ours]).values()
     assert len(gone.result(30)) == 2
     drained(house)
     steps = [value for r in published(house, expected) if (value := json.loads(r.value()))["type"] == "step.done"]
