@@ -2,6 +2,7 @@
 
 import json
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -31,7 +32,17 @@ class KafkaPods(FullPods):
         """The task IDs of all run.succeeded events, once there are `count` of them."""
 
         def enough():
-            events = [json.loads(record.value()) for record in self.read("results", count, 180, settle=True)]
+            command = [
+                "kcat",
+                "-Ceq",
+                "-b",
+                self.kafka.bootstrap,
+                "-t",
+                self.topic("results"),
+                "-X",
+                "isolation.level=read_committed",
+            ]
+            events = map(json.loads, subprocess.check_output(command, timeout=60).splitlines())
             tasks = sorted(event["task_id"] for event in events if event["type"] == "run.succeeded")
             return len(tasks) >= count and tasks
 

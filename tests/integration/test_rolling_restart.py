@@ -30,6 +30,14 @@ class ReplicatedPods(KafkaPods):
         for made in self.admin.create_topics(topics).values():
             made.result(120)
 
+    def await_published(self, task):
+        wait_until(
+            lambda: self.run_status(task).status == "succeeded" and not self.db.events(task=task),
+            180,
+            f"the result of {task} is published",
+            every=0.5,
+        )
+
     def in_sync(self):
         return all(
             len(p.isrs) == 3
@@ -60,7 +68,7 @@ def brokers():
 
 @contextlib.contextmanager
 def load(bootstrap, topics):
-    """Submits a task to each topic twice a second, and yields the growing list of task IDs."""
+    """Submits a task to each topic every second, and yields the growing list of task IDs."""
     producer, tasks, stop = (
         Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True}),
         [],
@@ -68,7 +76,7 @@ def load(bootstrap, topics):
     )
 
     def submit():
-        while not stop.wait(0.5):
+        while not stop.wait(1):
             tasks.append(f"t{len(tasks):05}")
             for topic in topics:
                 producer.produce(topic, json.dumps({"task_id": tasks[-1], "handler": "noop"}), tasks[-1])
@@ -97,15 +105,14 @@ def test_every_result_is_published_once_with_both_client_versions(build, postgre
     with load(cluster.bootstrap, [pods.topic("tasks") for pods in installations]) as tasks:
         for node in brokers:
             for pods in installations:
-                pods.published(len(tasks) + 1)
+                pods.await_published(f"t{len(tasks):05}")
             wait_until(pods.in_sync, 180, "all replicas are in sync", every=0.5)
             node.stop(patience=120)
             node.start()
 
     for pods, environment in zip(installations, environments, strict=True):
-        wait_until(
-            lambda pods=pods: len(pods.published(len(tasks))) and not pods.db.events(), 180, "the outbox is empty"
-        )
+        for task in tasks:
+            pods.await_published(task)
         assert pods.published(len(tasks)) == tasks
         [pod] = pods.processes
         assert environment.get("LD_LIBRARY_PATH", "") + "/librdkafka.so" in Path(f"/proc/{pod.pid}/maps").read_text()
