@@ -563,6 +563,7 @@ def test_topics_are_made_checked_and_judged(probe, prefix, kafka):
     assert made["relay"]["partitions"] == 8 and made["results"]["partitions"] == 4
     again = p.ok("topics", "apply", prefix, 4, 8)["topics"]
     assert all(t["ok"] and not t["created"] for t in again.values())
+    assert p.ok("topics", "check", prefix, 4, 4)["topics"]["relay"]["ok"]  # spare partitions stay unused
     more = p.ok("topics", "apply", prefix, 6, 8)["topics"]
     assert more["intents"]["partitions"] == 6 and more["intents"]["ok"], "hints may grow"
     assert more["results"]["partitions"] == 4 and "order" in more["results"]["detail"], "an order is not broken"
@@ -581,7 +582,6 @@ def test_topics_are_made_checked_and_judged(probe, prefix, kafka):
         ConfigEntry("message.timestamp.type", "CreateTime", incremental_operation=AlterConfigOpType.SET)])
     admin.incremental_alter_configs([times])[times].result(30)
     assert "LogAppendTime" in found("results")
-    assert p.ok("topics", "check", prefix, 4, 4)["topics"]["relay"]["ok"]  # spare partitions stay unused
 
 
 def test_kcat_reads_and_writes_with_no_tool_of_ours(probe, topic, kafka):
