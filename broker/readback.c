@@ -358,6 +358,7 @@ static enum broker_result scan_start(struct scan *s, int64_t since_ms, struct br
 
     if (result == BROKER_OK)
         result = find_ends(s, ends, ret_error);
+    int64_t *starts CLEANUP(memory_drop) = memory_new((size_t)s->count + 1, sizeof *starts);
     s->queue = rd_kafka_queue_new(s->r.committed);
     for (int32_t p = 0; p < s->count && result == BROKER_OK; p++) {
         int64_t low, high, from;
@@ -366,14 +367,18 @@ static enum broker_result scan_start(struct scan *s, int64_t since_ms, struct br
             result = begin_of(s, p, since_ms, low, high, &from, ret_error);
         if (result != BROKER_OK)
             break;
-        s->begun = p + 1;
         if (from < ends->next[p])
             from = ends->next[p];
-        if (from >= high)
+        starts[p] = from;
+        s->high[p] = from < high ? high : 0;
+    }
+    /* Only now: an offset query would wait behind the long poll of a partition being read. */
+    for (int32_t p = 0; p < s->count && result == BROKER_OK; p++) {
+        if (s->high[p] == 0)
             continue;
-        if (rd_kafka_consume_start_queue(s->r.topic, p, from, s->queue) == -1)
+        if (rd_kafka_consume_start_queue(s->r.topic, p, starts[p], s->queue) == -1)
             return failed(&s->r, rd_kafka_last_error(), "read", ret_error);
-        s->high[p] = high;
+        s->begun = p + 1;
         s->open++;
     }
     return result;

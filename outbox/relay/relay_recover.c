@@ -16,7 +16,7 @@ enum {
     CHECK_MS = 15000,
     SCAN_MS = 30000,
     LATER_MS = 500,
-    BLOCKED_MS = 5000, // by the gate: until a person acts
+    BLOCKED_MS = 2000, // by the gate, which failover.auto_open may open at any moment
     ROWS_A_READ = 5000,
     DELETE_CHUNK = 5000,
     HEADERS_MAX = 64,
