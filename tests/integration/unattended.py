@@ -8,7 +8,7 @@ import uuid
 import psycopg
 from confluent_kafka import Producer
 
-from tests.integration.outbox_stack import CONFIG, Installation
+from tests.integration.outbox_stack import CONFIG
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
 from tests.lib.stack import wait_until
@@ -27,8 +27,6 @@ allow_private = true
 
 
 class Unattended(contextlib.ExitStack):
-    topic, read, unread = Installation.topic, Installation.read, staticmethod(Installation.unread)
-
     def __init__(self, build, kafka, folder):
         super().__init__()
         self.program, self.kafka, self.folder = f"{build}/cli/holdfast-test", kafka, folder
@@ -81,7 +79,7 @@ class Unattended(contextlib.ExitStack):
             "handler": "plan",
             "input": {"steps": [{"id": "a", "tool": "pay", "request": {"for": task}}]},
         }
-        self.producer.produce(self.topic("tasks"), key=task, value=json.dumps(record))
+        self.producer.produce(f"{self.prefix}tasks", key=task, value=json.dumps(record))
         assert self.producer.flush(60) == 0
 
     def drain(self):
@@ -91,7 +89,8 @@ class Unattended(contextlib.ExitStack):
     def assert_exactly_once(self):
         self.drain()
         assert list(self.remote.ledger()["by_key"].values()) == [1] * self.submitted
-        events = [json.loads(record.value()) for record in self.read("results", self.submitted, settle=True)]
+        read = ["kcat", "-Ceq", "-b", self.kafka.bootstrap, "-t", f"{self.prefix}results"]  # read_committed by default
+        events = [json.loads(line) for line in subprocess.check_output(read, timeout=120).splitlines()]
         assert len({event["event_id"] for event in events}) == len(events)
         finished = sorted(event["task_id"] for event in events if event["type"] == "run.succeeded")
         assert finished == sorted(f"t{n + 1}" for n in range(self.submitted))
