@@ -1,4 +1,4 @@
--- note_claim_duration(p_ttl_ms): records that claims of this length are in use. Idle dispatchers record it too, so a standby
+-- note_claim_duration(p_ttl_ms): records that claims of this length are in use. Empty claims record it too, so a standby
 -- normally has the row before the first claim. Writes once in ten minutes. Locks: claim_durations (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.note_claim_duration(p_ttl_ms bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
