@@ -1,11 +1,13 @@
 """Connections find the writable primary, and explain servers that they cannot use."""
 
 import contextlib
+import os
 import socket
 import subprocess
 
 import pytest
 
+from tests.integration.api_stack import OPERATOR, VIEWER, send
 from tests.integration.test_database_server import NOTE, Probe
 from tests.lib.proxy import Wire
 from tests.lib.replica import Standby
@@ -94,3 +96,36 @@ def test_doctor_names_refused_wal_functions(build, primary):
         revoked.append(function)
         _, report = holdfast(build, primary.url("managed", "tenant"), "doctor")
         assert all(text in report for text in ("Supported servers", *revoked)), report
+
+
+def test_viewer_sessions_read_their_own_dsn_file(build, kafka, primary, tmp_path):
+    dsn = primary.create_database("served")
+    assert holdfast(build, dsn, "migrate")[0] == 0
+    primary.psql("CREATE ROLE rotated LOGIN IN ROLE holdfast_viewer")
+    (tmp_path / "operator").write_text(dsn)
+    (tmp_path / "viewer").write_text(primary.url("served", "expired"))
+    environment = os.environ | {
+        "HOLDFAST_POSTGRES_DSN_FILE": str(tmp_path / "operator"),
+        "HOLDFAST_API_VIEWER_DSN_FILE": str(tmp_path / "viewer"),
+        "HOLDFAST_API_OPERATOR_TOKENS": f"ops:{OPERATOR}",
+        "HOLDFAST_API_VIEWER_TOKENS": f"dashboard:{VIEWER}",
+        "HOLDFAST_API_LISTEN": f"{HOST}:0",
+        "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": kafka.bootstrap,
+    }
+    with subprocess.Popen(
+        [f"{build}/cli/holdfast-test", "serve"], env=environment, stdout=subprocess.PIPE, text=True
+    ) as server:
+        try:
+            request = (
+                server.stdout.readline().split()[-1],
+                "GET",
+                "/api/v1/runs",
+                None,
+                {"Authorization": f"Bearer {VIEWER}"},
+            )
+            assert send(*request).status != 200
+            (tmp_path / "viewer").write_text(primary.url("served", "rotated"))
+            assert send(*request).status == 200
+        finally:
+            server.terminate()
+    assert server.returncode == 0
