@@ -22,6 +22,7 @@ from typing import Any
 import psycopg
 import seed
 import stack as servers
+import systems
 
 ALLOWED_SLOWDOWN = 2.0
 # Name: the API paths that are requested, each with a field that must not be empty.
@@ -63,11 +64,13 @@ def installation(holdfast: str, runs: int) -> Iterator[Installation]:
         path = pathlib.Path(folder, "stack.json")
         path.parent.chmod(0o755)
         command = [holdfast, "up", "--dir", folder, "--set", "api.listen=127.0.0.1:0"]
-        for setting in ["failing.kind=command", "failing.command=false", *(f"h{n}.kind=plan" for n in range(10))]:
-            command += ["--set", f"handler.{setting}"]
+        handlers = {"handler.failing.kind": "command", "handler.failing.command": "false"}
+        for n in range(10):
+            handlers |= systems.exec_handler(f"h{n}", 0)
+        command += [word for name, value in handlers.items() for word in ("--set", f"{name}={value}")]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as up:
             try:
-                servers.wait_until(path.exists, 180, "holdfast up")
+                servers.wait_until(lambda: path.exists() or up.poll() is not None, 180, "holdfast up")
                 facts = json.loads(path.read_text())
                 with psycopg.connect(facts["admin_dsn"], autocommit=True) as db:
                     execute_runs(holdfast, facts["config"], db)
