@@ -52,7 +52,7 @@ OPTION(lease, takeover_grace_ms, INT, "750", 0, 600000, "ms", 0,
 
 OPTION(pool, enabled, BOOL, "true", 0, 0, "", 0, "Execute runs on this pod")
 OPTION(pool, workers, INT, "4", 1, 256, "", 0, "Threads that evaluate plans and decisions. Handlers do not occupy them")
-OPTION(pool, queue, INT, "4096", 1, 1000000, "", 0, "Capacity of each queue between the pool's threads")
+OPTION(pool, queue, INT, "2048", 1, 1000000, "", 0, "Capacity of each queue between the pool's threads")
 OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Maximum number of runs leased by this pod")
 OPTION(pool, max_context_bytes, INT, "268435456", 1, 1000000000000, "bytes", 0,
        "Combined size of step contexts at which this pod stops leasing further runs. The last batch can exceed it")
