@@ -246,9 +246,18 @@ class Soak:
         return soak.measure(HOLDFAST, arguments.seconds)
 
 
+class Capacity:
+    """CPU, WAL and disk per run, step, tool call and lease renewal, for docs/CAPACITY.md."""
+
+    @staticmethod
+    def measure_with(options):
+        import capacity
+        return capacity.measure(options)
+
+
 BENCHES = {"protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
-           "scale": Scale}
+           "scale": Scale, "capacity": Capacity}
 
 
 def table(rows):
@@ -302,13 +311,13 @@ def main():
     parser.add_argument("--list", action="store_true", help="the names, a line each")
     parser.add_argument("--repetitions", type=int, default=3, help="pairs of product and other (default 3)")
     parser.add_argument("--seconds", type=int, help="length of a timed side (default 10) or of the soak (default 1200)")
-    group = parser.add_argument_group("peers and scale")
+    group = parser.add_argument_group("peers, scale and capacity")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
                        "scale: leases, redis, history (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos (default: all)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")
-    group.add_argument("--write", action="store_true", help="put the results into docs/BENCHMARKS.md")
+    group.add_argument("--write", action="store_true", help="put the results into the docs")
     arguments = parser.parse_args()
     if arguments.seconds is None:
         arguments.seconds = 1200 if arguments.name == "soak" else 10

@@ -124,7 +124,7 @@ static bool record(struct round *round, const rd_kafka_message_t *message)
     check(message->err);
     snprintf(event, sizeof event, "%.*s", (int)message->len, (const char *)message->payload);
     long long number = number_after(event, round->prefix);
-    if (number < 0 || strstr(event, "run.started\""))
+    if (number < 0 || strstr(event, "run.started\"") || strstr(event, "operation.succeeded\""))
         return false;
     require(number < round->count && (round->transactional || strstr(event, "run.succeeded\"")),
             event);
