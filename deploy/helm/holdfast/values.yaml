@@ -34,7 +34,7 @@ migration:
   enabled: true
   # An existing Secret whose key postgres.dsn is a login that can create roles and schemas.
   secretName: holdfast-migration
-  # Arguments of `holdfast migrate`, such as [--shards, "16"].
+  # Arguments of `holdfast migrate`, such as [--shards, "4"].
   args: []
   createTopics: true
 
