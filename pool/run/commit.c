@@ -16,6 +16,8 @@
 #include "base/stop_point.h"
 #include "fence/prefilter.h"
 
+#define GROUP_WAIT_US CLOCK_MS
+
 struct commit_lane {
     const char *name;
     struct fence *fence;
@@ -24,6 +26,7 @@ struct commit_lane {
     struct fence_limits limits;
     struct commit_request **pending; /* taken from the queue and not yet answered, in order */
     size_t pending_n;
+    size_t expected; /* likely size of the next batch, for wait_for_group() */
     struct aside aside;  /* what the schema does not let pass */
     struct arena *arena; /* of the statement under way */
     struct arena *names; /* of the batch under way */
@@ -76,6 +79,9 @@ static void answer(struct commit_lane *lane, struct commit_request **requests, s
             keys[key_n++] =
                 (struct prefilter_key){requests[i]->run_id, requests[i]->epoch, requests[i]->owner};
     prefilter_drop(lane->prefilter, keys, key_n);
+    lane->expected = queue_len(lane->queue);
+    for (size_t i = 0; i < n; i++)
+        lane->expected += requests[i]->outcome == OUTCOME_OK && !ends_lease(requests[i]);
     for (size_t i = 0; i < n; i++) {
         enum metric_id metric = requests[i]->give_back ? METRIC_RELEASE : METRIC_COMMIT;
         metric_add(metric, LABELS(outcome_word(requests[i]->outcome)), 1);
@@ -266,6 +272,20 @@ static void collect(struct commit_lane *lane)
         (void)!fence_again(lane->fence, aside_timeout_us(&lane->aside));
 }
 
+/* Handlers that were waiting for a checkpoint often send the next one at once. Without this pause
+ * they split into two alternating batches, and a statement costs as much as ten items. */
+static void wait_for_group(struct commit_lane *lane, size_t expected)
+{
+    int64_t deadline_us = clock_deadline_us(GROUP_WAIT_US);
+    while (lane->pending_n < expected && lane->pending_n < lane->limits.items) {
+        int64_t left_us = deadline_us - clock_mono_us();
+        struct commit_request *r = left_us > 0 ? queue_pop(lane->queue, left_us) : NULL;
+        if (r == NULL)
+            return;
+        lane->pending[lane->pending_n++] = r;
+    }
+}
+
 static void *run_lane(void *arg)
 {
     struct commit_lane *lane = arg;
@@ -281,10 +301,13 @@ static void *run_lane(void *arg)
         }
         arena_reset(lane->names);
         size_t picked = commit_pick(lane->pending, lane->pending_n, &lane->limits, lane->names);
+        lane->expected = 0;
         offer_picked(lane, picked);
         lane->pending_n -= picked;
         memmove(lane->pending, lane->pending + picked,
                 lane->pending_n * sizeof(struct commit_request *));
+        if (lane->aside.n == 0)
+            wait_for_group(lane, lane->expected);
     }
 }
 

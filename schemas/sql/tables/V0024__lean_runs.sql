@@ -16,7 +16,6 @@ ALTER TABLE @schema@.worker_leases DROP CONSTRAINT worker_leases_run_id_fkey;
 
 -- A batch updates every row of a page at once, so HOT updates need room for a second, larger version of each.
 ALTER TABLE @schema@.agent_runs SET (fillfactor = 45);
-ALTER TABLE @schema@.run_data SET (fillfactor = 45);
 -- Most of these rows are never updated.
 ALTER TABLE @schema@.agent_tasks RESET (fillfactor);
 ALTER TABLE @schema@.requests RESET (fillfactor);

@@ -19,7 +19,8 @@ BEGIN
     PERFORM pg_current_xact_id(); -- before any sequence is drawn: the relay reckons by it what may still come
     INSERT INTO @schema@.outbox_events (seq, event_id, shard, tenant_id, task_id, run_id, type, epoch, revision,
                                         timeline, at, body, traceparent, tracestate)
-    SELECT nextval('@schema@.outbox_seq'), gen_random_uuid(), @schema@.shard_of(e.tenant_id, e.task_id, v_shards),
+    SELECT nextval('@schema@.outbox_seq'), gen_random_uuid(),
+           CASE WHEN v_shards = 1 THEN 0 ELSE @schema@.shard_of(e.tenant_id, e.task_id, v_shards) END,
            e.tenant_id, e.task_id, e.run_id, e.type, coalesce(e.epoch, 0), coalesce(e.revision, 0),
            v_timeline, p_t, coalesce(e.body, '{}'), e.traceparent, e.tracestate
     FROM (SELECT u.*, d.traceparent, d.tracestate
