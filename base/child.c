@@ -29,17 +29,18 @@ static void set_signals(bool deaf)
 {
     sigset_t none;
     sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
     struct sigaction standard = {.sa_handler = SIG_DFL};
     struct sigaction ignored = {.sa_handler = SIG_IGN};
     for (int s = 1; s < NSIG; s++) /* KILL and STOP refuse, which is fine */
         sigaction(s, deaf && (s == SIGTERM || s == SIGINT || s == SIGHUP) ? &ignored : &standard,
                   NULL);
+    sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
 /* After fork in a threaded process: only async-signal-safe calls. Tells the errno of a failed exec
  * through `failed`, which exec closes. */
-__attribute__((noreturn)) static void become(const struct start *start, int failed, pid_t parent)
+__attribute__((noreturn, noinline)) static void become(const struct start *start, int failed,
+                                                       pid_t parent)
 {
     setpgid(0, start->group);
     const struct passwd *user = start->user;
@@ -89,7 +90,8 @@ pid_t start_process(const struct start *start)
     if (pipe2(failed, O_CLOEXEC) != 0)
         return 0;
     pid_t parent = getpid();
-    pid_t pid = fork();
+    /* vfork() avoids copying the pod's page tables, but glibc's setuid() is unsafe after it. */
+    pid_t pid = start->user != NULL ? fork() : vfork();
     if (pid == 0)
         become(start, failed[1], parent);
     int error = errno;

@@ -16,6 +16,8 @@
 
 /* How often an idle pod looks at what is ready; hints and the sweep make it look at once. */
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
+/* The commit lanes do not announce their connections. */
+#define CONNECTING_US (10 * CLOCK_MS)
 #define CLAIM_REFUSED_US CLOCK_SECOND
 /* While crash suspects are kept out, nothing else announces that they may start. */
 #define CLAIM_ISOLATED_US (100 * CLOCK_MS)
@@ -351,6 +353,7 @@ size_t pool_free_leases(const struct pool *p)
 static void look(struct acquire *a, struct hint *hints)
 {
     struct pool *p = a->pool;
+    bool connecting = !pool_can_record(p);
     size_t room = pool_free_leases(p);
     if (followups_poll(&a->followups, p, a->arena) || capacity_wants_claim(p->capacity))
         a->claim_us = 0;
@@ -367,6 +370,8 @@ static void look(struct acquire *a, struct hint *hints)
     }
     bool claim_first = room > 0 && a->claim_us < a->followups.next_us;
     int64_t wait_us = (claim_first ? a->claim_us : a->followups.next_us) - clock_mono_us();
+    if (connecting && wait_us > CONNECTING_US)
+        wait_us = CONNECTING_US;
     bool nudged;
     size_t n = hints_take(p->hints, hints, room < a->batch ? room : a->batch,
                           wait_us > 0 ? wait_us : 0, &nudged);
