@@ -25,7 +25,6 @@ struct beat {
     bool soon;                   /* do not wait for the next beat */
     struct prefilter *prefilter; /* NULL: its keys do not live as long as leases */
     bool unconfirmed;            /* the last renewal failed, so its steps are already stopped */
-    bool could_record;           /* pool_can_record() when last checked */
     bool registered;             /* for early takeover */
     uint64_t generation;         /* of the last connection that register_pod() has handled */
     int64_t register_us;         /* earliest retry after the database rejected the registration */
@@ -228,15 +227,6 @@ static void renew(struct beat *b, int64_t left_us)
         handlers_nudge(p);
 }
 
-/* Leasing pauses while results cannot be recorded; this ends the pause before the next poll. */
-static void resume_leasing(struct beat *b)
-{
-    bool can_record = pool_can_record(b->pool);
-    if (can_record && !b->could_record)
-        hints_nudge(b->pool->hints);
-    b->could_record = can_record;
-}
-
 void *heart_run(void *pool)
 {
     struct pool *p = pool;
@@ -253,7 +243,6 @@ void *heart_run(void *pool)
         uint64_t wakes = pool_wakes(p);
         if (atomic_load(&p->heart_over))
             break;
-        resume_leasing(&b);
         bool reconnected = watch_connection(&b);
         int64_t now_us = clock_mono_us();
         if (now_us < next_us && !reconnected && !b.soon &&
