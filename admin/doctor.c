@@ -296,8 +296,7 @@ static void check_postgres(struct doctor *d)
           db_identity(db)->version / 10000);
     if (!db_identity(db)->in_recovery && db_check_wal_functions(db) != OUTCOME_OK)
         found(d, VERDICT_WARN, "postgres.wal_functions",
-              "allow this login and the owner role to execute them", "%s",
-              db_error(db)->message);
+              "allow this login and the owner role to execute them", "%s", db_error(db)->message);
     check_schema(d);
     struct server_row *row;
     size_t n;

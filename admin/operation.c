@@ -235,8 +235,7 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
     struct span key = told_key(sent, a), operation_id = json_text(json_get(sent, "operation_id"));
     bool hashed = !span_eq(key, json_text(json_get(sent, "external_key")));
     if (span_is_null(key)) {
-        admin_fail(a, OUTCOME_INVALID,
-                   "declare it as the pods do, or pass the body with --request",
+        admin_fail(a, OUTCOME_INVALID, "declare it as the pods do, or pass the body with --request",
                    "the tool's key_secret is missing or has changed");
         return false;
     }
