@@ -20,7 +20,8 @@ declare
 begin
     get diagnostics v_stack = pg_context;
     insert into public.steps_taken values
-        (tg_table_name, case tg_op when 'INSERT' then '' else to_jsonb(old) ->> 'status' end, new.status,
+        (tg_table_name, case when tg_op = 'UPDATE' then to_jsonb(old) ->> 'status'
+                             when new.status = 'running' then 'pending' else '' end, new.status, -- leased as it is created
          array(select f.call[1] from regexp_matches(v_stack, 'function (?:\\w+\\.)?(\\w+)\\(', 'g') as f(call)));
     return null;
 end $$;
