@@ -8,7 +8,8 @@ LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 # (metric, labels that a sample must have, SQL that counts the same since %s)
 COUNTERS = (
     ("lease_acquire_total", {"outcome": ("acquired",)},
-     "select coalesce(sum(cardinality(run_ids)), 0) from holdfast.claims where made_at >= %s"),
+     "select coalesce(sum(cardinality(run_ids)), 0) + (select count(*) from holdfast.agent_runs where started_at = created_at"
+     " and created_at >= %s) from holdfast.claims where made_at >= %s"),
     ("holdfast_steps_total", {"outcome": ("succeed", "fail")},
      "select count(*) from holdfast.run_history where kind in ('succeeded', 'failed') and commit_id is not null and at >= %s"),
     ("holdfast_submit_total", {"outcome": ("created",)},

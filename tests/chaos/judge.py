@@ -228,7 +228,9 @@ class Judge:
         sessions, operations = self.logged(), []
         acquired = await self.world.sql(
             "select c.owner, u.run_id, u.epoch, (extract(epoch from c.made_at) * 1000000)::bigint"
-            " from holdfast.claims c, unnest(c.run_ids, c.epochs) u(run_id, epoch)")
+            " from holdfast.claims c, unnest(c.run_ids, c.epochs) u(run_id, epoch) union all"
+            " select started_by, run_id, 1, (extract(epoch from started_at) * 1000000)::bigint"
+            " from holdfast.agent_runs where started_at = created_at")
         ended = {(str(run)): (kind, epoch, revision, at) for run, kind, epoch, revision, at in await self.world.sql(
             "select run_id, kind, epoch, revision, (extract(epoch from at) * 1000000)::bigint from holdfast.run_history"
             " where kind in ('succeeded', 'failed', 'cancelled')")}
