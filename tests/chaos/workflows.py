@@ -29,7 +29,7 @@ QUERIES = {
         where r.status = 'cancelled' and p.status not in ('failed', 'cancelled')""",
     "a run that started before its predecessor with the same key ended": """
         select * from (
-            select k.key, s.history_id as started, lag(e.history_id) over (partition by k.key order by k.position) as ended
+            select k.key, s.at as started, lag(e.at) over (partition by k.key order by k.position) as ended
             from holdfast.keyed_runs k join holdfast.run_history s on s.run_id = k.run_id and s.kind = 'started'
             join holdfast.run_history e on e.run_id = k.run_id and e.kind in ('succeeded', 'failed', 'cancelled')) x
         where started < ended""",
