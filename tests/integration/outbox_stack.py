@@ -40,6 +40,15 @@ development = true
 [log]
 level = debug
 """
+# For tests that count steps or epochs: with the default timeouts, a stall of a few seconds repeats a step.
+STALL_TOLERANT = """\
+[postgres]
+connect_timeout_ms = 30000
+call_timeout_ms = 30000
+[lease]
+ttl_ms = 45000
+heartbeat_timeout_ms = 15000
+"""
 
 
 class OutboxProbe(Pod):
@@ -56,13 +65,13 @@ class OutboxProbe(Pod):
         first = self.hear()
         assert first == {"started": True}, first
 
-    def hear(self, timeout=30):
+    def hear(self, timeout=60):
         end = time.monotonic() + timeout
         while b"\n" not in self.buffer:
             ready, _, _ = select.select([self.process.stdout], [], [], max(0, end - time.monotonic()))
             assert ready, f"no line of the probe within {timeout} s\n{self.tail()}"
             chunk = os.read(self.process.stdout.fileno(), 1 << 16)
-            assert chunk, f"the probe ended with {self.process.wait(10)}\n{self.tail()}"
+            assert chunk, f"the probe ended with {self.process.wait(60)}\n{self.tail()}"
             self.buffer += chunk
         line, self.buffer = self.buffer.split(b"\n", 1)
         return json.loads(line)
@@ -125,10 +134,15 @@ class Installation:
         topics.append(NewTopic(self.topic("results"), 2, 1, config={"message.timestamp.type": "LogAppendTime"}))
         topics.append(NewTopic(self.topic("relay"), SHARDS, 1, config={"cleanup.policy": "compact"}))
         for made in self.admin.create_topics(topics).values():
-            made.result(30)
+            made.result(60)
 
     def set_topic(self, name, key, value):
         self._set(ResourceType.TOPIC, self.topic(name), ConfigSource.DYNAMIC_TOPIC_CONFIG, key, value)
+
+        def applied():  # the controller responds before the broker has the change
+            [described] = self.admin.describe_configs([ConfigResource(ResourceType.TOPIC, self.topic(name))]).values()
+            return described.result(60)[key].value == value
+        wait_until(applied, 60, f"{key} of {name} is {value}")
 
     def set_broker(self, key, value):
         self._set(ResourceType.BROKER, "1", ConfigSource.DYNAMIC_BROKER_CONFIG, key, value)
@@ -137,7 +151,7 @@ class Installation:
         entry = ConfigEntry(key, value, source=source, incremental_operation=AlterConfigOpType.SET)
         resource = ConfigResource(kind, name, incremental_configs=[entry])
         for done in self.admin.incremental_alter_configs([resource]).values():
-            done.result(30)
+            done.result(60)
 
     def remote(self):
         self.remotes.append(Remote())
@@ -160,21 +174,21 @@ class Installation:
     def disarm(self, point, how):
         os.unlink(os.path.join(self.stops, f"{point}.{how}"))
 
-    def await_reached(self, point, timeout=30):
+    def await_reached(self, point, timeout=60):
         def reached():
             return [f for f in os.listdir(self.stops) if f.startswith(point + ".") and f.endswith(".reached")]
         wait_until(reached, timeout, f"the stop point {point} is reached")
 
     # Kafka
 
-    def read(self, name, count, timeout=40, settle=False):
+    def read(self, name, count, timeout=60, settle=False):
         """The first `count` records of a topic as a read_committed consumer sees them, all partitions; settle: then
         also that no more come before every partition's end as it is now."""
         consumer = Consumer({"bootstrap.servers": self.kafka.bootstrap, "group.id": uuid.uuid4().hex,
                              "isolation.level": "read_committed", "enable.auto.commit": "false"})
         topic = self.topic(name)
         try:
-            partitions = consumer.list_topics(topic, 10).topics[topic].partitions
+            partitions = consumer.list_topics(topic, 60).topics[topic].partitions
             consumer.assign([TopicPartition(topic, p, 0) for p in partitions])
             records = []
 
@@ -198,15 +212,15 @@ class Installation:
                              "isolation.level": "read_uncommitted"})
         try:
             topic = self.topic(name)
-            return [consumer.get_watermark_offsets(TopicPartition(topic, p), timeout=10)[1]
-                    for p in sorted(consumer.list_topics(topic, 10).topics[topic].partitions)]
+            return [consumer.get_watermark_offsets(TopicPartition(topic, p), timeout=60)[1]
+                    for p in sorted(consumer.list_topics(topic, 60).topics[topic].partitions)]
         finally:
             consumer.close()
 
     @staticmethod
     def unread(consumer, topic, partitions):
         for place in consumer.position([TopicPartition(topic, p) for p in partitions]):
-            _, high = consumer.get_watermark_offsets(TopicPartition(topic, place.partition), timeout=10)
+            _, high = consumer.get_watermark_offsets(TopicPartition(topic, place.partition), timeout=60)
             if max(place.offset, 0) < high:
                 return True
         return False
@@ -215,7 +229,7 @@ class Installation:
         producer = Producer({"bootstrap.servers": self.kafka.bootstrap})
         arguments = {} if partition is None else {"partition": partition}
         producer.produce(self.topic(name), key=key, value=json.dumps(value) if isinstance(value, dict) else value, **arguments)
-        assert producer.flush(30) == 0
+        assert producer.flush(60) == 0
 
     # The ledger
 
@@ -245,15 +259,15 @@ class Installation:
             "operation_id": operation_id, "run_id": str(row.run_id), "tool_name": row.tool_name,
             "request_digest": row.request_digest})
 
-    def await_status(self, operation_id, status, timeout=30):
+    def await_status(self, operation_id, status, timeout=60):
         def fact():
-            return self.db.operation(operation_id).status == status
+            row = self.db.operation(operation_id)
+            return row.status == status and row
         try:
-            wait_until(fact, timeout, f"{operation_id} is {status}")
+            return wait_until(fact, timeout, f"{operation_id} is {status}")
         except Exception as error:
             raise AssertionError(f"{error}: {self.db.operation(operation_id)} {self.evidence(operation_id)}\n"
                                  + "\n".join(pod.tail() for pod in self.pods)) from None
-        return self.db.operation(operation_id)
 
     def evidence(self, operation_id):
         return self.db.sql("SELECT kind, attempt, detail FROM @schema@.operation_evidence WHERE operation_id = %s "
@@ -275,7 +289,7 @@ class FullPods(Installation):
         super().__init__(build, postgres, kafka, folder)
         self.processes = []
         for done in self.admin.create_topics([NewTopic(self.topic("tasks"), 2, 1)]).values():
-            done.result(30)
+            done.result(60)
 
     def full_pod(self, config, **environment):
         name = f"p{len(self.processes) + 1}"
@@ -290,7 +304,7 @@ class FullPods(Installation):
         for process in self.processes:
             if process.poll() is None:
                 process.send_signal(signal.SIGTERM)
-                process.wait(30)
+                process.wait(60)
 
     def logs(self):
         return "".join(open(p.log, encoding="utf-8", errors="replace").read() for p in self.processes)
@@ -306,19 +320,18 @@ class FullPods(Installation):
     def await_run(self, task, status, timeout=60):
         def fact():
             row = self.run_status(task)
-            return row and row.status == status
+            return row and row.status == status and str(row.run_id)
         try:
-            wait_until(fact, timeout, f"the run of {task} is {status}")
+            return wait_until(fact, timeout, f"the run of {task} is {status}")
         except Exception as error:
             raise AssertionError(f"{error}: {self.run_status(task)}\n{self.logs()[-6000:]}") from None
-        return str(self.run_status(task).run_id)
 
     def close(self):
         for process in self.processes:
             if process.poll() is None:
                 process.send_signal(signal.SIGCONT)
                 process.kill()
-                process.wait(10)
+                process.wait(60)
         super().close()
 
 

@@ -42,6 +42,11 @@ def drained(house):
     wait_until(lambda: not outbox(house), 60, "every row is deleted")
 
 
+def relays_all_shards(pod):
+    health = pod.health()
+    return health["shards_held"] == SHARDS and health["shards_recovering"] == 0
+
+
 def published(house, expected, more=False):
     """Reads the whole result topic and checks it: each event once, per run in the order of its revisions. More than the
     expected ones, when a relay was at work before they were looked up."""

@@ -48,14 +48,15 @@ class Intake(FullPods):
         return self.db.one("SELECT count(*) FROM @schema@.agent_runs")
 
     def create(self, topic="tasks", partitions=2):
-        self.admin.create_topics([NewTopic(self.topic(topic), partitions, 1)])[self.topic(topic)].result(30)
+        self.admin.create_topics([NewTopic(self.topic(topic), partitions, 1)])[self.topic(topic)].result(60)
 
     def delete(self, topic="tasks"):
-        self.admin.delete_topics([self.topic(topic)])[self.topic(topic)].result(30)
+        self.admin.delete_topics([self.topic(topic)])[self.topic(topic)].result(60)
+        wait_until(lambda: self.topic(topic) not in self.admin.list_topics(timeout=60).topics, 60, "the topic is gone")
 
     def remove_before(self, offset):
         for done in self.admin.delete_records([TopicPartition(self.topic("tasks"), 0, offset)]).values():
-            done.result(30)
+            done.result(60)
 
     def metric(self, name, **labels):
         [(label, value)] = (labels or {"topic": self.topic("tasks")}).items()
@@ -163,8 +164,8 @@ def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
 
 def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
     intake.create("control")
+    intake.send("read", 3)  # before the start: a running pod could pause after the second record
     intake.start(f"[pool]\nenabled = false\n[ingest]\nmax_due = 2\ncontrol_topic = {intake.topic('control')}\n")
-    intake.send("read", 3)
     intake.await_offset(3)
     wait_until(lambda: intake.events("ingest.slowed"), 60, "the tasks topic is paused")
     intake.send("unread", 20)
@@ -173,7 +174,7 @@ def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
     for n in range(3):
         intake.produce("control", f"read-{n}", {"type": "cancel", "task_id": f"read-{n}"})
     wait_until(lambda: intake.metric("kafka_consumer_lag") == 0, 60, "the lag is gone")
-    assert intake.metric("kafka_records_lost_total") == 19
+    assert wait_until(lambda: intake.metric("kafka_records_lost_total"), 60, "the loss is counted") == 19
 
 
 def test_transaction_gaps_are_not_lost_records(intake):
@@ -200,8 +201,8 @@ def test_ready_runs_and_oldest_wait_are_exported_per_handler(intake):
     intake.db.sql("UPDATE @schema@.ready SET since = since - interval '1 hour' WHERE run_id = %s RETURNING 1", runs[1])
     intake.start()
     wait_until(lambda: backlog("plan") == (0, 0), 60, "an idle handler has zeros")
-    ready, wait = backlog("unserved")
+    ready, wait = wait_until(lambda: backlog("unserved"), 60, "the gauges are exported")
     assert ready == 3 and 3600 <= wait < 4200
     intake.produce("tasks", "t1", {"type": "cancel", "task_id": "t1"})
     wait_until(lambda: backlog("unserved")[0] == 2, 60, "the oldest run is gone")
-    assert 0 < backlog("unserved")[1] < 600
+    wait_until(lambda: 0 < backlog("unserved")[1] < 600, 60, "the wait is that of a newer run")

@@ -62,9 +62,11 @@ MORE = """
 [tool.good]
 kind = exec
 command = {python} {folder}/tool.py 0
+timeout_ms = 25000
 [tool.bad]
 kind = exec
 command = {python} {folder}/tool.py 3
+timeout_ms = 25000
 [handler.said]
 command = {python} {folder}/said.py
 processes = 2
@@ -78,7 +80,7 @@ class House(Sealed):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         for done in self.admin.create_topics([NewTopic(self.topic("completions"), 1, 1)]).values():
-            done.result(30)
+            done.result(60)
         for file, text in (("tool.py", TOOL), ("said.py", HANDLER)):
             with open(os.path.join(self.folder, file), "w", encoding="utf-8") as out:
                 out.write(text)
@@ -99,7 +101,7 @@ def house(build, postgres, kafka, tmp_path):
 
 def test_no_line_has_what_somebody_said(house):
     house.full_pod(house.config("pod", [], "", more=MORE.format(python=sys.executable, folder=house.folder)),
-                   HOLDFAST_LEASE_TTL_MS="20000", HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="5000")  # no step ends but by itself
+                   HOLDFAST_LEASE_TTL_MS="45000", HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="20000")  # no step ends but by itself
     for how in HOWS:
         house.submit(how, "said", how=how, mark=os.path.join(house.folder, how), secret="CANARY-INPUT")
     house.submit("plan", "plan", steps=[{"id": "a", "tool": "good", "request": {"secret": "CANARY-REQUEST"}},

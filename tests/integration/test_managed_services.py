@@ -175,6 +175,8 @@ def test_topic_settings_under_a_broker_policy(build, managed):
     code, output = apply("retention.ms=900000000, results:retention.ms=-1, intents:retention.ms=")
     assert code == 0, output
     client = admin.AdminClient({"bootstrap.servers": managed.bootstrap})
+    topics = {f"managed.{topic}" for topic in ("tasks", "results", "intents", "relay")}
+    stack.wait_until(lambda: topics <= client.list_topics(timeout=60).topics.keys(), 60, "the broker has the topics")
     for topic, name, value in (
         ("tasks", "retention.ms", "900000000"),
         ("results", "retention.ms", "-1"),

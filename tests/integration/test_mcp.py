@@ -75,7 +75,7 @@ class Server:
 
     def kill(self):
         self.process.kill()
-        self.process.wait(10)
+        self.process.wait(60)
 
     def close(self):
         if self.process is not None:
@@ -331,7 +331,7 @@ def test_a_server_killed_in_mid_call_is_unknown_and_the_key_settles_it(house, sd
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool("pay_once"))
     assert in_doubt(house, none)["fault"] == "closed"
     if transport == "http":
-        server.process.wait(10)
+        server.process.wait(60)
         server.start(server.port)
     keyed = house.register(house.run_of("t2"), ["ok"], **KEY)[0]
     house.await_status(keyed, "succeeded")
@@ -504,11 +504,12 @@ def test_hostile_answers_are_bounded_and_unknown(house, transport):
     server = house.server("hostile", transport)
     steps = HOSTILE[transport]
     made = {step: house.register(house.run_of(step), [step], tool=step)[0] for step in steps}
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, *[server.tool(section=step, timeout_ms=4000) for step in steps])
+    timeouts = {step: 4000 if "timeout" in FAULTS.get(step, ("timeout",)) else 25000 for step in steps}
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, *[server.tool(section=step, timeout_ms=timeouts[step]) for step in steps])
     for step, operation in made.items():
         seen = in_doubt(house, operation)
         assert seen["fault"] in FAULTS.get(step, ("none", "timeout")), (step, seen)
-        assert len(server.executions(step)) == 1
+        assert len(wait_until(lambda step=step: server.executions(step), PATIENCE, f"{step} is executed")) == 1
     assert resident_mib(pod) < 300
     after = house.register(house.run_of("after"), ["ok"], tool="flood")[0]
     house.await_status(after, "succeeded")

@@ -126,8 +126,8 @@ def test_doctor_names_a_topic_that_may_elect_an_unclean_leader(house, kafka):
     topic = ConfigResource(ResourceType.TOPIC, prefix + "results", incremental_configs=[
         ConfigEntry("unclean.leader.election.enable", "true", incremental_operation=AlterConfigOpType.SET)])
     admin = AdminClient({"bootstrap.servers": kafka.bootstrap})
-    admin.incremental_alter_configs([topic])[topic].result(30)
-    found = wait_until(complaints, 30, "Kafka has the setting")
+    admin.incremental_alter_configs([topic])[topic].result(60)
+    found = wait_until(complaints, 60, "Kafka has the setting")
     assert topic.name in found[0] and "unclean.leader.election.enable=false" in found[1], found
 
 

@@ -21,6 +21,8 @@ prefix = {prefix}
 development = true
 [pool]
 enabled = false
+[dispatch]
+group = {prefix}dispatch
 [ingest]
 group = {prefix}pods
 max_bytes = {max_bytes}
@@ -82,7 +84,7 @@ def test_large_records_wait_in_kafka_and_go_in_short_statements(house):
     assert house.metric("holdfast_records_total") < 30
     house.disarm("submit.before_statement", "hold")
     wait_until(lambda: house.tasks() == wanted, 120, "all are durable")
-    assert house.metric("holdfast_submit_batch_seconds_count") >= 4, "8 MB in a statement at most"
+    wait_until(lambda: house.metric("holdfast_submit_batch_seconds_count") >= 4, 60, "8 MB in a statement at most")
 
 
 def test_a_record_larger_than_the_bound_goes_alone(house):
@@ -104,7 +106,7 @@ def test_a_dead_letter_that_kafka_refuses_holds_its_partition(house):
         wait_until(lambda i=i: f"beside-{i}" in house.tasks(), 60, "the other partition goes on")
     assert "behind" not in house.tasks()
     assert house.committed(0) <= 1, "the offset stays before what nobody has kept"
-    assert "Kafka rejects dead-letter records" in house.ask("/readyz?verbose")
+    wait_until(lambda: "Kafka rejects dead-letter records" in house.ask("/readyz?verbose"), 60, "readiness names the cause")
 
     house.set_topic("dead-letters", "max.message.bytes", "1000000")
     [letter] = house.read("dead-letters", 1)
@@ -134,7 +136,8 @@ def test_a_pod_that_ends_lets_no_record_overtake_what_it_leaves_to_others(house)
         house.submit("t", "any")
         house.produce("tasks", "t", {"type": "retry", "task_id": "t", "request_id": "y", "reason": "again"})
         first = house.pod(max_bytes=20_000_000)
-        wait_until(lambda: house.db.sql("SELECT FROM pg_locks WHERE NOT granted"), 60, "the submission waits")
+        blocked = "SELECT FROM pg_locks JOIN pg_database d ON d.oid = database WHERE NOT granted AND datname = current_database()"
+        wait_until(lambda: house.db.sql(blocked), 60, "the submission waits")
         first.send_signal(signal.SIGTERM)
         assert first.wait(60) == 0
         assert not house.db.sql("SELECT FROM @schema@.requests")

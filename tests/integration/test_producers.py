@@ -24,7 +24,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.integration.outbox_stack import FullPods
+from tests.integration.outbox_stack import STALL_TOLERANT, FullPods
 from tests.lib.stack import ROOT, wait_until
 from tests.lib.topics import read_all
 
@@ -58,11 +58,14 @@ prefix = {prefix}
 development = true
 [results]
 encoding = msgpack
+[dispatch]
+group = {prefix}dispatch
 [ingest]
 group = {prefix}pods
 [tool.cat]
 kind = exec
 command = sh -c cat
+timeout_ms = 25000
 [handler.echo]
 command = {handler}
 signals = until_waited
@@ -98,7 +101,7 @@ class Shop(FullPods):
             dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, handler=f"{sys.executable} {script}"
         )
         self.config = Path(self.folder, "holdfast.conf")
-        self.config.write_text((documented + own).replace("shop.orders", self.topic("orders")))
+        self.config.write_text((documented + own + STALL_TOLERANT).replace("shop.orders", self.topic("orders")))
         for done in self.admin.create_topics(
             [NewTopic(self.topic(name), 1, 1) for name in ("orders", "clicks")]
         ).values():
@@ -292,7 +295,8 @@ def test_the_documented_source(shop):
 
 def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
     keys = ("7", '"7"', '{"schema": {"type": "int64"}, "payload": 7}')
-    for key, encode, event_id in zip(keys, (to_binary, to_structured, to_structured), "aab", strict=True):
+    records = zip(keys, (to_binary, to_structured, to_structured), "aab", strict=True)
+    for count, (key, encode, event_id) in enumerate(records, 1):
         event = encode(
             CloudEvent(
                 {"type": "order.paid", "source": "shop", "id": event_id, "datacontenttype": "application/json"},
@@ -300,8 +304,8 @@ def test_a_source_deduplicates_cloud_events_in_both_modes(shop):
             )
         )
         shop.send(event.value, "orders", key=key, headers=event.headers)
+        assert shop.outcomes("paid-7", count) == ["created", "duplicate", "created"][:count]
         assert shop.output("paid-7") == {"total": 12}
-    assert shop.outcomes("paid-7", 3) == ["created", "duplicate", "created"]
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from tests.integration.outbox_stack import SHARDS, Installation, item
-from tests.integration.relay_events import ONLY_RELAY, QUICK, drained, outbox, published, runs
+from tests.integration.relay_events import ONLY_RELAY, QUICK, drained, outbox, published, relays_all_shards, runs
 from tests.lib.raw_kafka import HangingTransaction, identity_of
 from tests.lib.stack import ROOT, wait_until
 
@@ -29,10 +29,10 @@ def test_events_are_published_once_in_order_and_deleted(house):
     records = published(house, expected)
     headers = dict(records[0].headers())
     assert headers["ce_specversion"] == b"1.0" and "ce_type" in headers and "run_id" in headers
-    assert pod.health()["shards_held"] == SHARDS
+    wait_until(lambda: pod.health()["shards_held"] == SHARDS, 60, "it holds every shard")
     # While it runs: what is committed now goes out, too.
     runs(house, 3)
-    wait_until(lambda: not outbox(house), 30, "the new ones are published")
+    wait_until(lambda: not outbox(house), 60, "the new ones are published")
     pod.stop()
     free = house.db.sql("SELECT owner FROM @schema@.service_leases WHERE name LIKE 'shard:%%' AND owner IS NOT NULL")
     assert free == [], "a graceful stop gives the shards back"
@@ -78,9 +78,9 @@ def test_a_transaction_that_commits_late_is_published(house):
     assert done.outcome == "ok"
     [done] = house.db.commit(item(early, "test/1", events=[("step.early", {})]))
     assert done.outcome == "ok"
-    wait_until(lambda: not outbox(house), 30, "the one with the higher sequence is published and deleted")
+    wait_until(lambda: not outbox(house), 60, "the one with the higher sequence is published and deleted")
     slow.end()
-    wait_until(lambda: not outbox(house), 30, "the late one is published, too")
+    wait_until(lambda: not outbox(house), 60, "the late one is published, too")
     slow.close()
     types = [json.loads(r.value())["type"] for r in house.read("results", 4, settle=True)]
     assert types.count("step.late") == 1 and types.count("step.early") == 1
@@ -93,7 +93,7 @@ def test_two_relays_at_once(house):
     house_expected = {dict(r.headers())["ce_id"].decode() for r in house.read("results", 75)}
     assert len(house_expected) == 75
     drained(house)
-    wait_until(lambda: [pod.health()["shards_held"] for pod in pods] == [1, 1], 30, "each has its share")
+    wait_until(lambda: [pod.health()["shards_held"] for pod in pods] == [1, 1], 60, "each has its share")
     published(house, house_expected)
     for pod in pods:
         pod.stop()
@@ -109,7 +109,7 @@ def test_paused_in_mid_transaction_and_resumed(house):
     other = house.pod(ONLY_RELAY, QUICK)
     drained(house)
     pod.signal(signal.SIGCONT)
-    wait_until(lambda: pod.events("relay.restarts_shard") or pod.events("relay.shard_lost"), 30,
+    wait_until(lambda: pod.events("relay.restarts_shard") or pod.events("relay.shard_lost"), 60,
                "the paused relay finds out")
     published(house, expected)
     pod.stop()
@@ -140,7 +140,7 @@ def test_paused_between_commit_and_delete_and_resumed(house):
     other = house.pod(ONLY_RELAY, QUICK)
     drained(house)
     pod.signal(signal.SIGCONT)
-    wait_until(lambda: pod.events("relay.shard_lost"), 30, "its delete is refused")
+    wait_until(lambda: pod.events("relay.shard_lost"), 60, "its delete is refused")
     published(house, expected)
     pod.stop()
     other.stop()
@@ -210,11 +210,11 @@ def test_recovery_when_the_publisher_clock_was_wrong(house, slow_clock, times):
 def test_recovery_when_the_identity_is_missing(house):
     expected = publish_all(house)
     bring_back(house)
-    house.admin.delete_topics([house.topic("relay")])[house.topic("relay")].result(30)
-    wait_until(lambda: house.topic("relay") not in house.admin.list_topics(timeout=10).topics, 30, "the topic is gone")
+    house.admin.delete_topics([house.topic("relay")])[house.topic("relay")].result(60)
+    wait_until(lambda: house.topic("relay") not in house.admin.list_topics(timeout=10).topics, 60, "the topic is gone")
     from confluent_kafka.admin import NewTopic
     house.admin.create_topics([NewTopic(house.topic("relay"), SHARDS, 1, config={"cleanup.policy": "compact"})])[
-        house.topic("relay")].result(30)
+        house.topic("relay")].result(60)
     pod = house.pod(ONLY_RELAY, QUICK)
     drained(house)
     published(house, expected)
@@ -240,18 +240,20 @@ def test_a_position_ahead_of_the_database_closes_the_gate(house):
     for shard in range(SHARDS):
         identity(house, shard, lsn="FFFF/0")
     pod = house.pod(ONLY_RELAY, QUICK)
-    wait_until(lambda: house.db.one("SELECT gate_closed FROM @schema@.control"), 30, "the gate is closed")
+    wait_until(lambda: house.db.one("SELECT gate_closed FROM @schema@.control"), 60, "the gate is closed")
     assert "WAL" in house.db.one("SELECT gate_reason FROM @schema@.control")
     assert outbox(house), "nothing is touched while it is closed"
     # Every shard has said so before a person opens: else one would close it again.
-    wait_until(lambda: {e["shard"] for e in pod.events("relay.gate_closed")} == set(range(SHARDS)), 30, "each shard has looked")
+    wait_until(lambda: {e["shard"] for e in pod.events("relay.gate_closed")} == set(range(SHARDS)), 60, "each shard has looked")
+    wait_until(lambda: house.db.one("SELECT count(gate_closed_for) FROM @schema@.relay_positions") == SHARDS, 60,
+               "each shard has recorded that it closed the gate")
     house.db.sql("UPDATE @schema@.control SET gate_closed = false")
     wait_until(lambda: not outbox(house), 60, "recovery deletes what Kafka has")
     published(house, expected)
     pod.stop()
     # Another pod finds the same identities, for nothing was published since: a person has seen what they say.
     other = house.pod(ONLY_RELAY, QUICK)
-    wait_until(lambda: other.health()["shards_recovering"] == 0 and other.health()["shards_held"] == SHARDS, 30, "it relays")
+    wait_until(lambda: relays_all_shards(other), 60, "it relays")
     assert not other.events("relay.gate_closed")
     assert not house.db.one("SELECT gate_closed FROM @schema@.control")
     runs(house, 1)
@@ -266,10 +268,10 @@ def test_a_later_timeline_in_kafka_publishes_nothing(house):
     runs(house, 2)
     waiting = outbox(house)
     pod = house.pod(ONLY_RELAY, QUICK)
-    wait_until(lambda: house.db.one("SELECT gate_closed FROM @schema@.control"), 30, "the gate is closed")
+    wait_until(lambda: house.db.one("SELECT gate_closed FROM @schema@.control"), 60, "the gate is closed")
     assert "timeline" in house.db.one("SELECT gate_reason FROM @schema@.control")
     house.db.sql("UPDATE @schema@.control SET gate_closed = false")
-    wait_until(lambda: {e["shard"] for e in pod.events("relay.gate_closed")} == set(range(SHARDS)), 30, "each shard has looked")
+    wait_until(lambda: {e["shard"] for e in pod.events("relay.gate_closed")} == set(range(SHARDS)), 60, "each shard has looked")
     assert outbox(house) == waiting
     pod.stop()
 
@@ -285,7 +287,7 @@ def careless(house):
     when the answer was given before."""
     house.set_broker("transaction.partition.verification.enable", "false")
     # The broker takes it over some time after it has answered.
-    wait_until(lambda: HangingTransaction(house.kafka.bootstrap, house.topic("intents"), 0, "trial").abort() or True, 30,
+    wait_until(lambda: HangingTransaction(house.kafka.bootstrap, house.topic("intents"), 0, "trial").abort() or True, 60,
                "it no longer asks")
     yield house
     house.set_broker("transaction.partition.verification.enable", "true")
@@ -320,7 +322,7 @@ def test_a_transaction_that_nobody_ends_does_not_hold_a_shard(careless):
     third = house.pod(ONLY_RELAY, SHORT)
     runs(house, 2)
     drained(house)
-    wait_until(lambda: house.db.one("SELECT count(*) FROM @schema@.relay_positions WHERE doubted") == 0, 30, "no doubt is left")
+    wait_until(lambda: house.db.one("SELECT count(*) FROM @schema@.relay_positions WHERE doubted") == 0, 60, "no doubt is left")
     third.stop()
     fourth = house.pod(ONLY_RELAY, SHORT)
     runs(house, 2)
@@ -358,7 +360,7 @@ def test_an_end_that_was_hidden_once_is_not_believed(careless):
     other = house.pod(ONLY_RELAY, QUICK)
     drained(house)
     published(house, expected)
-    wait_until(lambda: house.db.one("SELECT count(*) FROM @schema@.relay_positions WHERE doubted") == 0, 30, "no doubt is left")
+    wait_until(lambda: house.db.one("SELECT count(*) FROM @schema@.relay_positions WHERE doubted") == 0, 60, "no doubt is left")
     other.stop()
 
 
@@ -375,7 +377,7 @@ def test_what_kafka_has_forgotten_to_end_is_ended_by_the_next_start(careless):
     published(house, expected)
     assert {e["shard"] for e in pod.events("relay.recovery_start") if e["doubted"]} == set(range(SHARDS))
     assert not pod.events("relay.end_hidden") and not pod.events("relay.results_hidden")
-    wait_until(lambda: house.db.one("SELECT count(*) FROM @schema@.relay_positions WHERE doubted") == 0, 30, "no doubt is left")
+    wait_until(lambda: house.db.one("SELECT count(*) FROM @schema@.relay_positions WHERE doubted") == 0, 60, "no doubt is left")
     pod.stop()
 
 
@@ -388,7 +390,7 @@ def test_what_is_committed_and_cannot_be_read_is_not_deleted(careless):
     hanging = [hang(house, shard, producer="lost") for shard in range(SHARDS)]
     runs(house, 2)
     expected = outbox(house)
-    wait_until(lambda: [e for e in pod.events("relay.restarts_shard") if e["step"] == "readable"], 30, "it looks")
+    wait_until(lambda: [e for e in pod.events("relay.restarts_shard") if e["step"] == "readable"], 60, "it looks")
     drained(house)
     published(house, expected, more=True)
     assert sum(e["found_in_kafka"] for e in pod.await_events("relay.recovered")) > 0, "the rows were there until they were found"
@@ -493,7 +495,7 @@ def test_a_relay_topic_that_is_not_compact_is_refused(house):
     house.set_topic("relay", "cleanup.policy", "delete")
     runs(house, 1)
     pod = house.pod(ONLY_RELAY, QUICK)
-    wait_until(lambda: pod.events("relay.topic_refused"), 30, "it says what is wrong")
+    wait_until(lambda: pod.events("relay.topic_refused"), 60, "it says what is wrong")
     assert outbox(house)
     house.set_topic("relay", "cleanup.policy", "compact")
     drained(house)
@@ -503,16 +505,17 @@ def test_a_relay_topic_that_is_not_compact_is_refused(house):
 def test_shards_are_shared_out_anew_when_pods_come_and_go(house):
     calm = "[relay]\nlanes = 2\nshard_ttl_ms = 2000"
     first = house.pod(ONLY_RELAY, calm)
-    wait_until(lambda: first.health()["shards_held"] == SHARDS, 30, "the first has all")
+    wait_until(lambda: first.health()["shards_held"] == SHARDS, 60, "the first has all")
     second = house.pod(ONLY_RELAY, calm)
-    wait_until(lambda: [pod.health()["shards_held"] for pod in (first, second)] == [1, 1], 30, "each has its share")
+    wait_until(lambda: [pod.health()["shards_held"] for pod in (first, second)] == [1, 1], 60, "each has its share")
     assert len(first.await_events("relay.shard_let_go")) == 1
     runs(house, 4)
     expected = outbox(house)
     drained(house)
     second.stop()
-    wait_until(lambda: first.health()["shards_held"] == SHARDS, 30, "the first has all again")
-    assert house.db.sql("SELECT owner FROM @schema@.relay_pods WHERE expires_at < clock_timestamp()") == []
+    wait_until(lambda: first.health()["shards_held"] == SHARDS, 60, "the first has all again")
+    wait_until(lambda: not house.db.sql("SELECT owner FROM @schema@.relay_pods WHERE expires_at < clock_timestamp()"), 60,
+               "no registration is expired")
     assert len(house.db.sql("SELECT owner FROM @schema@.relay_pods")) == 1
     published(house, expected, more=True)
     first.stop()
@@ -532,9 +535,9 @@ def test_a_delete_that_the_server_cannot_do_is_asked_again_with_pauses(house):
     def tries():
         return house.db.sql("SELECT last_value AS n FROM public.tries")[0].n
     wait_until(lambda: tries() > 5, 60, "the delete was tried several times")
-    first, begun = tries(), time.monotonic()
+    begun, first = time.monotonic(), tries()  # both counts are read inside the measured interval
     wait_until(lambda: tries() > first + 20, 60, "and goes on being tried")
-    assert time.monotonic() - begun > (tries() - first) * 0.02, "each try after a pause of 20 ms at least"
+    assert (tries() - first - 1) * 0.02 < time.monotonic() - begun, "each try after a pause of 20 ms at least"
     assert len(pod.events("relay.delete_again")) == 1
     house.db.sql("DROP TRIGGER full_disk ON @schema@.outbox_events")
     drained(house)
@@ -548,7 +551,7 @@ def test_after_a_start_of_the_server_claims_wait_for_the_relay(house, postgres):
     [got] = house.db.acquire("test/1", made.run_id)
     assert got.outcome == "gate_closed"
     pod = house.pod(ONLY_RELAY, QUICK)
-    wait_until(lambda: house.db.acquire("test/1", made.run_id)[0].outcome == "acquired", 30, "every shard was compared")
+    wait_until(lambda: house.db.acquire("test/1", made.run_id)[0].outcome == "acquired", 60, "every shard was compared")
     drained(house)
     pod.freeze()
     postgres.restart()
@@ -570,8 +573,8 @@ def test_rows_older_than_the_topics_memory_are_held_back(house):
     runs(house, 2)
     expected = outbox(house)
     pod = house.pod(ONLY_RELAY, QUICK)
-    wait_until(lambda: outbox(house) == old, 30, "the young ones are published, the old ones stay")
-    wait_until(lambda: sum(e["events"] for e in pod.events("relay.held_back")) == len(old), 30, "it says how many")
+    wait_until(lambda: outbox(house) == old, 60, "the young ones are published, the old ones stay")
+    wait_until(lambda: sum(e["events"] for e in pod.events("relay.held_back")) == len(old), 60, "it says how many")
     published(house, expected - old)
     house.set_topic("results", "retention.ms", "86400000")  # what the operator does who wants them out
     drained(house)

@@ -16,7 +16,7 @@ def found_in_kafka(house, count, size):  # noqa: F811
     producer = Producer({"bootstrap.servers": house.kafka.bootstrap})
     for event_id in outbox(house):
         producer.produce(house.topic("results"), key="t", value="{}", headers={"ce_id": event_id})
-    assert producer.flush(30) == 0
+    assert producer.flush(60) == 0
     house.db.sql("INSERT INTO @schema@.relay_positions (shard, doubted) VALUES (0, true) "
                  "ON CONFLICT (shard) DO UPDATE SET doubted = true")
 
@@ -31,7 +31,7 @@ def test_an_identity_of_another_history_is_no_memory(house, other):  # noqa: F81
     pod = house.pod(ONLY_RELAY, QUICK)
     drained(house)
     published(house, expected)
-    wait_until(lambda: sum(e["found_in_kafka"] for e in pod.events("relay.recovered")) == len(expected), 30, "all were found")
+    wait_until(lambda: sum(e["found_in_kafka"] for e in pod.events("relay.recovered")) == len(expected), 60, "all were found")
     pod.stop()
 
 
@@ -48,7 +48,7 @@ def test_a_recovery_goes_on_where_a_locked_row_stopped_it(house):  # noqa: F811
     somebody.end()
     somebody.close()
     drained(house)
-    wait_until(lambda: [e["found_in_kafka"] for e in pod.events("relay.recovered") if e["shard"] == 0] == [5100], 30,
+    wait_until(lambda: [e["found_in_kafka"] for e in pod.events("relay.recovered") if e["shard"] == 0] == [5100], 60,
                "it has deleted each once")
     pod.stop()
 
@@ -58,7 +58,7 @@ def test_a_recovery_reads_no_bodies(house):  # noqa: F811
     found_in_kafka(house, 400, 500000)
     pod = house.pod(ONLY_RELAY, QUICK)
     drained(house)
-    wait_until(lambda: [e["found_in_kafka"] for e in pod.events("relay.recovered") if e["shard"] == 0] == [400], 30, "it says so")
+    wait_until(lambda: [e["found_in_kafka"] for e in pod.events("relay.recovered") if e["shard"] == 0] == [400], 60, "it says so")
     with open(f"/proc/{pod.process.pid}/status", encoding="ascii") as status:
         [peak] = [int(line.split()[1]) for line in status if line.startswith("VmHWM:")]
     assert peak < 120 * 1024, "the bodies alone are 200 MB"

@@ -2,6 +2,7 @@
 from confluent_kafka import Producer
 
 from tests.integration.outbox_stack import SHARDS
+from tests.integration.relay_events import relays_all_shards
 from tests.integration.test_relay import ONLY_RELAY, QUICK, SHORT, drained, house, runs  # noqa: F401
 from tests.lib.stack import wait_until
 
@@ -11,16 +12,16 @@ def refused(house):  # noqa: F811
     told = []
     producer = Producer({"bootstrap.servers": house.kafka.bootstrap})
     producer.produce(house.topic("relay"), key="k" * 200, on_delivery=lambda error, _: told.append(error))
-    producer.flush(30)
+    producer.flush(60)
     return told and told[0] is not None
 
 
 def test_no_event_is_in_kafka_before_the_identity_of_its_batch(house):  # noqa: F811
     """What Kafka forgets to abort goes out with the next commit. A start sees it in the shard's own partition, or not at all."""
     pod = house.pod(ONLY_RELAY, SHORT)
-    wait_until(lambda: pod.health()["shards_recovering"] == 0 and pod.health()["shards_held"] == SHARDS, 60, "both have started")
+    wait_until(lambda: relays_all_shards(pod), 60, "both have started")
     house.set_topic("relay", "max.message.bytes", "100")  # less than any identity needs
-    wait_until(lambda: refused(house), 30, "Kafka has the setting")
+    wait_until(lambda: refused(house), 60, "Kafka has the setting")
     before = house.written("results")
     runs(house, 2)
     wait_until(lambda: len(pod.events("relay.batch_aborted")) > 2, 60, "it tries")
@@ -33,13 +34,13 @@ def test_no_event_is_in_kafka_before_the_identity_of_its_batch(house):  # noqa: 
 def test_a_shard_lost_while_the_gate_is_closed_is_known_to_be_lost(house):  # noqa: F811
     """A pod that went on counting it to its share would not take those that the gate waits for."""
     pod = house.pod(ONLY_RELAY, QUICK)
-    wait_until(lambda: pod.health()["shards_held"] == SHARDS, 30, "it has all")
+    wait_until(lambda: pod.health()["shards_held"] == SHARDS, 60, "it has all")
     house.db.sql("SELECT FROM @iface@.gate_close('test', 'test')")
 
     def taken():  # by somebody who renews it
         house.db.sql("UPDATE @schema@.service_leases SET owner = 'other', expires_at = clock_timestamp() + interval '400 ms', "
                      "epoch = epoch + (owner IS DISTINCT FROM 'other')::integer WHERE name = 'shard:0'")
         return pod.health()["shards_held"] == SHARDS - 1
-    wait_until(taken, 30, "it knows that another one has it")
-    wait_until(lambda: pod.health()["shards_held"] == SHARDS, 30, "it takes it again")
+    wait_until(taken, 60, "it knows that another one has it")
+    wait_until(lambda: pod.health()["shards_held"] == SHARDS, 60, "it takes it again")
     pod.stop()

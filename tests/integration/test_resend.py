@@ -34,6 +34,7 @@ CONFIG = """\
 [tool.bank]
 kind = exec
 command = sh -c 'tee -a {folder}/payments'
+timeout_ms = 25000
 [handler.keeping]
 command = {python} {folder}/handler.py
 processes = 1
@@ -53,8 +54,8 @@ class Shop(Sealed):
         self.operator = self.config("operator", self.keys, key, self.boss_dsn, more)
         self.full_pod(
             self.config("pod", self.keys, key, more=more),
-            HOLDFAST_LEASE_TTL_MS="30000",
-            HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="10000",
+            HOLDFAST_LEASE_TTL_MS="45000",
+            HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS="20000",
         )
 
     def cli(self, *arguments, code=0):

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from tests.integration.outbox_stack import FullPods
+from tests.integration.outbox_stack import STALL_TOLERANT, FullPods
 from tests.lib.stack import wait_until
 
 KEYS = {"KEY1": "11" * 32}
@@ -23,6 +23,7 @@ class Site(FullPods):
             f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
             f"[dispatch]\ngroup = {self.prefix}dispatch\n[key.k1]\nenv = KEY1\n[encryption]\nwrite_key = k1\n"
             f"[tool.pay]\nkind = http\ncapability = none\nurl = {self.remote().url}/pay\nallow_private = true\n"
+            f"timeout_ms = 25000\n{STALL_TOLERANT}"
         )
         self.full_pod(str(self.config), **KEYS)
         self.until("count(*) = 1 FROM @schema@.registry WHERE name = 'plan'")
@@ -72,6 +73,7 @@ def test_erase(site):
 def test_purge_deletes_only_what_it_archived(site, tmp_path):
     site.db.sql("""SELECT @iface@.enqueue('plan', '{"steps": []}', 't' || g) FROM generate_series(1, 210) g""")
     site.until("bool_and(status = 'succeeded') FROM @schema@.agent_runs")
+    site.until("count(*) = 0 FROM @schema@.outbox_events")
     runs, archive = site.runs(), tmp_path / "runs.jsonl"
     purge = ("purge", "--older-than", "0s", "--archive", archive)
     assert f"would delete {len(runs)} run" in site.cli(*purge, "--dry-run")

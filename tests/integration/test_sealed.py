@@ -23,9 +23,9 @@ prefix = {prefix}
 [pod]
 development = true
 [lease]
-ttl_ms = 12000
+ttl_ms = 33000
 heartbeat_ms = 1000
-heartbeat_timeout_ms = 4000
+heartbeat_timeout_ms = 15000
 [ingest]
 group = {prefix}pods
 [dispatch]
@@ -39,10 +39,12 @@ level = debug
 [tool.pay]
 kind = exec
 command = {python} {folder}/tool.py pay
+timeout_ms = 25000
 mask = /card/number
 [tool.doubt]
 kind = exec
 command = {python} {folder}/tool.py doubt
+timeout_ms = 25000
 [handler.agent]
 command = {python} {folder}/agent.py
 processes = 2
@@ -137,7 +139,7 @@ class Sealed(FullPods):
         for task in tasks:
             record = {"task_id": task, "handler": "plan", "input": {"steps": []}} | members
             producer.produce(self.topic("tasks"), key=task, value=json.dumps(record))
-        assert producer.flush(30) == 0
+        assert producer.flush(60) == 0
         wait_until(lambda: {row.task_id for row in self.db.sql("SELECT task_id FROM @schema@.agent_runs")} >= set(tasks),
                    60, "they are submitted")
         self.end_pods()
@@ -184,7 +186,7 @@ def play(house, config, boss):
     house.submit("agent", "agent", secret="CANARY-INPUT", hang=hung)
     wait_until(lambda: os.path.exists(hung), 60, "the agent has saved and hangs")
     first.kill()
-    first.wait(10)
+    first.wait(60)
     house.full_pod(config)
     house.submit("plan", "plan", **PLAN)
     house.submit("doubt", "plan", **DOUBT)
@@ -330,7 +332,7 @@ def test_a_pod_without_the_key_gives_the_run_to_one_that_has_it(house):
     house.full_pod(house.config("both", ["k1", "k2"], "k1"))
     run = house.await_run("told", "succeeded")
     keyless.send_signal(signal.SIGTERM)  # what it relays waits for the key
-    keyless.wait(30)
+    keyless.wait(60)
     house.await_published()
     assert house.events_of(run)["run.succeeded"]["output"]["told"] == {"secret": "CANARY-SIGNAL"}
 

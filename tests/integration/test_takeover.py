@@ -38,7 +38,7 @@ class Cluster(FullPods):
     def path(self, name):
         return pathlib.Path(self.folder, name)
 
-    def start(self, lease="", extra="", dsn=None):
+    def start(self, lease="heartbeat_timeout_ms = 30000", extra="", dsn=None):
         port, config = free_port(), self.path(f"{len(self.processes)}.conf")
         config.write_text(
             CONFIG.format(dsn=dsn or self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
@@ -128,7 +128,7 @@ def test_a_frozen_pod_keeps_its_lease(cluster):
 
 
 def test_early_takeover_can_be_disabled(cluster):
-    first = cluster.start("takeover_grace_ms = 0")
+    first = cluster.start("takeover_grace_ms = 0\nheartbeat_timeout_ms = 30000")
     cluster.begin_step()
     first.kill()
     cluster.assert_no_takeover()
@@ -235,4 +235,5 @@ def test_doctor_reports_the_connections_of_a_pod(cluster):
     )
     assert "a pod uses up to 13 connections" in done.stdout
     used = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND right(application_name, 3) = ' p1'"
-    assert 9 <= len(cluster.db.sql(used)) <= 13
+    wait_until(lambda: len(cluster.db.sql(used)) >= 9, 60, "the pod has opened its connections")
+    assert len(cluster.db.sql(used)) <= 13

@@ -108,7 +108,7 @@ def test_postgresql(build, certificates, secure_pg, server, authority, word):
     stack.wait_until(lambda: subprocess.run(
         f"openssl s_client -starttls postgres -connect 127.0.0.1:{secure_pg.port} </dev/null 2>/dev/null "
         "| openssl x509 -noout -fingerprint", shell=True, capture_output=True, text=True, timeout=10, check=False).stdout == fingerprint,
-        20, "the new certificate is in use")
+        60, "the new certificate is in use")
     dsn = f"postgresql://postgres@localhost:{secure_pg.port}/holdfast?sslmode=verify-full&sslrootcert={certificates / authority}.pem"
     code, said = ended(start(build, "migrate", "--check", **{"postgres.dsn": dsn}))
     assert (code, word is None or word in said) == (1 if word is None else 2, True), said

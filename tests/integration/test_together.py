@@ -47,7 +47,7 @@ def test_reconcilers_do_not_step_on_each_other(house, remote):
     house.db.call("gate_close", p_by=("test", "text"), p_reason=("all begin at once", "text"))
     pods = [house.pod(ONLY_DISPATCH, BY_SWEEP, tool) for _ in range(3)]
     for pod in pods:
-        wait_until(lambda pod=pod: pod.health()["gate_closed"], 30, "it waits")
+        wait_until(lambda pod=pod: pod.health()["gate_closed"], 60, "it waits")
     house.db.sql("UPDATE @schema@.control SET gate_closed = false")
     for operation in ids:
         house.await_status(operation, "succeeded", timeout=60)
@@ -70,9 +70,9 @@ def test_a_slow_remote_starves_nobody(house, remote):
                     section("stuck", remote.url + "/stuck?fault=hang", max_in_flight=10, **patient),
                     section("quick", remote.url + "/quick"),
                     section("known", remote.url + "/known", query_url=remote.url + "/effects/{operation_id}", **QUERY))
-    wait_until(lambda: remote.ledger()["most_at_once"].get("/asked", 0) == 32, 30, "the questions hang, as many as one tool may have")
+    wait_until(lambda: remote.ledger()["most_at_once"].get("/asked", 0) == 32, 60, "the questions hang, as many as one tool may have")
     stuck = house.register(house.run_of("t-stuck"), [f"s{n}" for n in range(50)], tool="stuck")
-    wait_until(lambda: remote.ledger()["most_at_once"].get("/stuck", 0) == 10, 30, "the requests hang, as many as declared")
+    wait_until(lambda: remote.ledger()["most_at_once"].get("/stuck", 0) == 10, 60, "the requests hang, as many as declared")
     quick = house.register(house.run_of("t-quick"), [f"s{n}" for n in range(100)], tool="quick")
     known, _ = doubtful(house, remote, 20, "known", "/known", "")
     for operation in quick + known:
@@ -85,7 +85,9 @@ def test_a_slow_remote_starves_nobody(house, remote):
 def test_a_limit_holds_over_all_pods(house, remote):
     declare(house, "pay", max_in_flight_total=4)
     ids = house.register(house.run_of("t1"), [f"s{n}" for n in range(40)])
-    pods = [house.pod(ONLY_DISPATCH, BY_SWEEP, section("pay", remote.url + "/pay?fault=hang", timeout_ms=20000)) for _ in range(3)]
+    tool = section("pay", remote.url + "/pay?fault=hang", timeout_ms=120000, max_in_flight=3)  # four calls need two pods
+    pods = [house.pod(ONLY_DISPATCH, BY_SWEEP, "[dispatch]\nclaim_ttl_ms = 240000", tool) for _ in range(3)]
+    wait_until(lambda: remote.ledger()["requests"] >= 4, 60, "the limit is reached")
 
     def all_done():
         remote.release()

@@ -18,7 +18,7 @@ import pytest
 from confluent_kafka import Producer
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from tests.integration.outbox_stack import CONFIG, FullPods
+from tests.integration.outbox_stack import CONFIG, STALL_TOLERANT, FullPods
 from tests.integration.test_together import section
 from tests.lib.stack import DEPS, HOST, ROOT, free_port, wait_until
 
@@ -78,6 +78,7 @@ class Cluster(FullPods):
         echo.write_text(ECHO)
         config.write_text(
             CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
+            + STALL_TOLERANT
             + f"[admin]\nlisten = {HOST}:{self.port}\n[handler.echo]\nkind = exec\ncommand = {sys.executable} {echo}\n{tools}"
         )
         pod = self.full_pod(str(config), **{f"OTEL_{name}": str(value) for name, value in settings.items()})
@@ -92,7 +93,7 @@ class Cluster(FullPods):
         record = json.dumps({"task_id": task, "handler": handler, "input": value})
         headers = {"traceparent": f"00-{TRACE}-{PARENT}-{flags}", "tracestate": "shop=1"}
         producer.produce(self.topic("tasks"), record, task, headers=headers)
-        assert producer.flush(30) == 0
+        assert producer.flush(60) == 0
 
     def context_seen_by(self, task):
         [row] = self.db.sql("SELECT output FROM @schema@.run_data WHERE run_id = %s", self.await_run(task, "succeeded"))

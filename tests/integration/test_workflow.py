@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.integration.outbox_stack import FullPods
+from tests.integration.outbox_stack import STALL_TOLERANT, FullPods
 from tests.lib.stack import wait_until
 
 HANDLER = f"command = exec {sys.executable} -S {pathlib.Path(__file__).with_name('workflow_handler.py')}"
@@ -26,6 +26,7 @@ class Cluster(FullPods):
             f"[dispatch]\ngroup = {self.prefix}dispatch\n"
             "[key.k1]\nenv = KEY1\n[key.k2]\nenv = KEY2\n[encryption]\nwrite_key = k1\n"
             f"[tool.pay]\nkind = http\ncapability = none\nurl = {self.remote().url}/pay\nallow_private = true\n"
+            f"timeout_ms = 25000\n{STALL_TOLERANT}"
             f"[handler.work]\n{HANDLER}\nprocesses = 2\nmask = /secret\n"
             f"[handler.narrow]\n{HANDLER}\nprocesses = 2\nmax_concurrency = 2\n"
             f"[handler.slow]\n{HANDLER}\nprocesses = 1\nrate_limit = 5\nrate_burst = 1\n"
