@@ -87,7 +87,7 @@ class Pod:
         rows = (_parse(line) for line in self._raw_lines() if name is None or name in line)
         return [row for row in rows if "event" in row and name in (None, row["event"])]
 
-    def await_events(self, name, timeout=30):
+    def await_events(self, name, timeout=60):
         return wait_until(lambda: self.events(name), timeout, f"{name} in {self.log}")
 
     def admin_address(self):

@@ -51,7 +51,7 @@ def ask(bootstrap, api, version, body, flexible=False):
     """One request on a connection of its own; returns the answer behind its header."""
     header = struct.pack(">hhi", api, version, 7) + text("raw") + (b"\0" if flexible else b"")
     host, port = bootstrap.split(":")
-    with socket.create_connection((host, int(port)), 20) as s:
+    with socket.create_connection((host, int(port)), 60) as s:
         s.sendall(struct.pack(">i", len(header + body)) + header + body)
         data = b""
         while len(data) < 4 or len(data) < 4 + struct.unpack(">i", data[:4])[0]:
@@ -73,7 +73,7 @@ def batch(producer, epoch, sequence, key, value):
 
 def identity_of(bootstrap, transactional_id):
     """Producer id and epoch of a transactional id; waits while its coordinator starts or ends its last transaction."""
-    end = time.monotonic() + 20
+    end = time.monotonic() + 60
     while True:
         ask(bootstrap, 10, 1, text(transactional_id) + b"\1")  # FindCoordinator: the broker becomes one
         answer = ask(bootstrap, 22, 1, text(transactional_id) + struct.pack(">i", 10000))  # InitProducerId

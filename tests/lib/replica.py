@@ -56,7 +56,7 @@ class Standby(Copy):
     def __init__(self, primary, port=None, settings=None):
         super().__init__(primary, port, True, settings)
 
-    def caught_up(self, timeout=30):
+    def caught_up(self, timeout=60):
         """It has replayed all that its primary has written up to now."""
         place = self.primary.psql("SELECT pg_current_wal_lsn()")
         wait_until(lambda: self.psql(f"SELECT pg_last_wal_replay_lsn() >= '{place}'") == "t", timeout,

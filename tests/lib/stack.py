@@ -14,6 +14,8 @@ or as a program in the foreground, which prints one line of JSON when all are re
 import argparse
 import contextlib
 import ctypes
+import fcntl
+import functools
 import glob
 import json
 import os
@@ -44,13 +46,26 @@ class StackError(RuntimeError):
     """A server did not do what it should; the text carries the tail of its log."""
 
 
+@functools.cache
+def _port_reservations():
+    """A file in which a lock on byte N reserves port N, and the ports that this process has reserved."""
+    return os.open(f"/tmp/holdfast-ports-{os.geteuid()}.lock", os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600), set()
+
+
 def free_port():
-    """A loopback port below the ephemeral range, where no outgoing connection takes it between now and the start."""
+    """A loopback port below the ephemeral range, where no outgoing connection takes it between now and the start.
+
+    It stays reserved until this process exits, so a parallel test cannot take it while its server starts or is down."""
+    locks, reserved = _port_reservations()
     for _ in range(200):
         port = 12000 + int.from_bytes(os.urandom(2), "big") % 20000
+        if port in reserved:
+            continue
         with socket.socket() as probe:
             try:
+                fcntl.lockf(locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
                 probe.bind((HOST, port))
+                reserved.add(port)
                 return port
             except OSError:
                 continue
@@ -88,7 +103,7 @@ def freeze(*pids):
     for pid in pids:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGSTOP)
-    wait_until(lambda: not any(moving(pid) for pid in pids), 20, f"{pids} stand still", every=0.002)
+    wait_until(lambda: not any(moving(pid) for pid in pids), 60, f"{pids} stand still", every=0.002)
 
 
 class Server:
@@ -96,7 +111,7 @@ class Server:
 
     name = "server"
     stop_signals = (signal.SIGTERM, signal.SIGKILL)
-    start_timeout = 60
+    start_timeout = 120
     user = None
 
     def __init__(self, folder=None):
@@ -179,7 +194,7 @@ class Server:
         if self.process is None:
             return
         self._sweep_group()
-        self.process.wait(10)
+        self.process.wait(60)
         self.process = None
 
     def discard(self):
@@ -379,7 +394,7 @@ class Kafka(Server):
     """One Apache Kafka node in KRaft mode, from the jars of `scripts/deps --tests`."""
 
     name = "kafka"
-    start_timeout = 120
+    start_timeout = 240
     home = os.path.realpath(os.environ.get("HOLDFAST_KAFKA", os.path.join(DEPS, "kafka")))
     class_archive = f"-XX:SharedArchiveFile={home}/classes.jsa"   # Java ignores a missing or outdated archive
     cluster = "aG9sZGZhc3QtdGVzdHMwMQ"

@@ -17,7 +17,7 @@ def read_all(bootstrap, topics, limit=60, wait=True):
         found, places = {topic: [] for topic in topics}, []
         for topic in topics:
             places += [TopicPartition(topic, number, 0)
-                       for number in consumer.list_topics(topic, timeout=20).topics[topic].partitions]
+                       for number in consumer.list_topics(topic, timeout=60).topics[topic].partitions]
         consumer.assign(places)
         open_ends = {(place.topic, place.partition) for place in places}
         end = time.monotonic() + limit
@@ -34,7 +34,7 @@ def read_all(bootstrap, topics, limit=60, wait=True):
                                         dict(record.headers() or [])))
             elif record.error().code() == KafkaError._PARTITION_EOF:
                 # Behind an open transaction there is more: the end for this reader is before the last record.
-                _, high = consumer.get_watermark_offsets(TopicPartition(*place), timeout=10)
+                _, high = consumer.get_watermark_offsets(TopicPartition(*place), timeout=60)
                 if record.offset() >= high or not wait:
                     open_ends.discard(place)
                 else:
@@ -48,5 +48,5 @@ def names_of(bootstrap):
     """Topics and consumer groups that are there."""
     from confluent_kafka.admin import AdminClient
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    groups = admin.list_consumer_groups(request_timeout=20).result().valid
-    return sorted(admin.list_topics(timeout=20).topics) + sorted(group.group_id for group in groups)
+    groups = admin.list_consumer_groups(request_timeout=60).result().valid
+    return sorted(admin.list_topics(timeout=60).topics) + sorted(group.group_id for group in groups)

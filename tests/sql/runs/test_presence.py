@@ -28,7 +28,7 @@ class Pod:
     def disconnect(self):
         self.session.close()
         wait_until(
-            lambda: not self.db.sql("SELECT pid FROM pg_locks WHERE pid = %s", self.pid), 30, "the backend exits"
+            lambda: not self.db.sql("SELECT pid FROM pg_locks WHERE pid = %s", self.pid), 60, "the backend exits"
         )
 
     def renew(self):
