@@ -32,6 +32,15 @@ async function confirm(reason = "Requested in ticket 4711") {
   assert.deepEqual(await page.locator("dialog .notice").allInnerTexts(), []);
 }
 
+/** Returns a handle to the texts of all toasts shown from now on. Polling could miss one, because it disappears. */
+const recordToasts = () =>
+  page.locator("#toast").evaluateHandle((toast) => {
+    const texts = [];
+    const observer = new MutationObserver(() => toast.checkVisibility() && texts.push(toast.innerText));
+    observer.observe(toast, { childList: true, characterData: true, subtree: true });
+    return texts;
+  });
+
 async function signIn(token) {
   await page.getByLabel("Access token").fill(token);
   await page.keyboard.press("Enter");
@@ -160,8 +169,9 @@ describe("web console", () => {
     assert.equal(await page.getByLabel("Label").inputValue(), "region=eu");
     await press("Retry all matching");
     await see("2 runs will be retried", "dialog");
+    const toasts = await recordToasts();
     await confirm();
-    await see("2 runs retried");
+    await until(async () => (await toasts.jsonValue()).some((text) => text.includes("2 runs retried")));
     await stack.run("import-1", "succeeded");
     assert.equal((await stack.api("/tasks/import-2")).runs.length, 1);
   });

@@ -22,13 +22,16 @@ export async function until(condition, timeoutMs = TIMEOUT_MS) {
   assert.fail(`timed out: ${condition}`);
 }
 
-const tool = (name, port) => `[tool.${name}]\nkind = http\nurl = http://127.0.0.1:${port}/${name}\nallow_private = true`;
+const tool = (name, port) => `[tool.${name}]\nkind = http\nurl = http://127.0.0.1:${port}/${name}\nallow_private = true\ntimeout_ms = 60000`;
 
 const config = (port) => `
 [api]
 listen = 127.0.0.1:0
 operator_tokens = oncall:${TOKENS.operator}
 viewer_tokens = support:${TOKENS.viewer}
+[postgres]
+connect_timeout_ms = 60000
+call_timeout_ms = 60000
 [privacy]
 mask = /password
 [lease]
@@ -53,6 +56,7 @@ export class Stack {
     this.tools = createServer((request, response) =>
       request.url === "/mailer" ? request.socket.destroy() : setTimeout(() => response.end('{"id":"r-1"}'), 1200),
     );
+    this.tools.keepAliveTimeout = 0; // closing an idle connection could race with the next call
     await once(this.tools.listen(0, "127.0.0.1"), "listening");
     fs.writeFileSync(this.path("test.conf"), config(this.tools.address().port));
     const options = ["--pods", "2", "--dir", this.path("stack"), "--config", this.path("test.conf")];

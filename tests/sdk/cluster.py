@@ -42,6 +42,11 @@ class Cluster(FullPods):
             "dispatch.interval_ms": 100,
             "sweep.interval_ms": 100,
             "lease.heartbeat_ms": 500,
+            # A stall of the machine must not repeat a step or fail a command.
+            "lease.heartbeat_timeout_ms": 50000,
+            "lease.ttl_ms": 120000,
+            "postgres.connect_timeout_ms": 60000,
+            "postgres.call_timeout_ms": 60000,
             "worker.app.command": f"D={folder} {command}",
         }
 

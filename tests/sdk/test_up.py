@@ -65,6 +65,13 @@ def up(build, app, **environment):
         assert process.wait(PATIENCE) == 0, process.tail()
 
 
+def edit(path, text):
+    """Replaces the file atomically, so that a reload never finds it empty."""
+    draft = path.with_suffix(".part")
+    draft.write_text(text)
+    draft.replace(path)
+
+
 def addresses():
     stack = json.loads(Path(".holdfast/stack.json").read_text())
     return {"kafka": stack["bootstrap"], "postgres": stack["admin_dsn"], "p1": stack["pods"][0]["admin_port"]}
@@ -82,10 +89,10 @@ def test_a_python_app_reloads_and_keeps_its_runs_and_ports(build, project, pytho
         before = addresses()
         client.submit("ask", task_id="t")
         await_output(process, "app | asked Ada")
-        app.write_text("def broken(")
+        edit(app, "def broken(")
         await_output(process, "waiting for the next edit")
-        assert "SyntaxError" in process.log.read_text()
-        app.write_text(PYTHON.replace("old ", "new ") + "app.task('added')(lambda ctx: 1)\n")
+        await_output(process, "SyntaxError")
+        edit(app, PYTHON.replace("old ", "new ") + "app.task('added')(lambda ctx: 1)\n")
         await_output(process, "reloaded")
         assert client.submit("added").result(PATIENCE) == 1
     with up(build, app.name, **environment) as process, holdfast.Client() as client:

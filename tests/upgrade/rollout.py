@@ -45,14 +45,20 @@ class Rollout:
         self.inputs, self.ports = {}, {}
         self.bank = world.remotes["bank"] = world.services.remote(world, "bank")
         (self.folder / "key").write_text(os.urandom(32).hex())
-        del world.sections["dispatch"]["claim_ttl_ms"]
+        # A slow machine must not interrupt a step or make the outcome of a payment unknown.
+        world.set("dispatch", "claim_ttl_ms", 120000)
+        world.sections["postgres"] |= {"connect_timeout_ms": 60000, "call_timeout_ms": 60000}
         world.sections |= {
-            "lease": {},  # the defaults: a slow machine must not cause a takeover
+            "lease": {"ttl_ms": 120000, "heartbeat_timeout_ms": 50000},
             "key.k1": {"file": self.folder / "key"},
-            "handler.agent": {"command": HANDLER, "processes": 4},
+            "handler.agent": {"command": HANDLER, "processes": 4, "timeout_ms": 900000},
             "handler.decimals": {"command": f"sh {Path(__file__).with_name('decimals.sh')} {HANDLER}", "processes": 1},
-            "tool.pay": {"url": f"{self.bank.url}/pay", "allow_private": "true"},
-            "tool.silent": {"url": f"{self.bank.url}/pay?fault=close_after", "allow_private": "true"},
+            "tool.pay": {"url": f"{self.bank.url}/pay", "allow_private": "true", "timeout_ms": 60000},
+            "tool.silent": {
+                "url": f"{self.bank.url}/pay?fault=close_after",
+                "allow_private": "true",
+                "timeout_ms": 60000,
+            },
         }
 
     def sql(self, query, *values):

@@ -29,9 +29,11 @@ async function act(op, { what, value }) {
   return { value, key: op.key };
 }
 
-const undo = app.tool("undo", (op, { request, result }) => note(op, `undo ${request.what} ${result.value}`));
-const effect = app.tool("effect", { timeout: "25s", compensate: undo }, act);
-app.tool("keyed", { capability: "idempotency_key", retention: "1h" }, act);
+const undo = app.tool("undo", { timeout: "60s" }, (op, { request, result }) =>
+  note(op, `undo ${request.what} ${result.value}`),
+);
+const effect = app.tool("effect", { timeout: "60s", compensate: undo }, act);
+app.tool("keyed", { capability: "idempotency_key", retention: "1h", timeout: "60s" }, act);
 app.tool("hasty", { timeout: "1s" }, act);
 
 app.task("call", (ctx, { tool, what }) => ctx.call("it", tool, { what, value: 5 }));

@@ -47,13 +47,13 @@ async def act(op, what, value=None):
     return {"value": value, "key": op.key}
 
 
-@app.tool
+@app.tool(timeout="60s")
 def undo(op, request, result):
     note(op, f"undo {request['what']} {result['value']}")
 
 
-effect = app.tool("effect", timeout="25s", compensate=undo)(act)
-app.tool("keyed", capability="idempotency_key", retention="1h")(act)
+effect = app.tool("effect", timeout="60s", compensate=undo)(act)
+app.tool("keyed", capability="idempotency_key", retention="1h", timeout="60s")(act)
 app.tool("hasty", timeout="1s")(act)
 
 
