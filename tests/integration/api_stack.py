@@ -33,6 +33,9 @@ prefix = {name}.
 partitions = 2
 [ingest]
 group = {name}
+[lease]
+ttl_ms = 2m
+heartbeat_timeout_ms = 30s
 [api]
 listen = 127.0.0.1:0
 hosts = console.example
@@ -145,7 +148,7 @@ def running_stack(build, kafka, folder):
         up = Pod("up", folder / "up.log")
         up.launch([program, "up", "-c", folder / "conf", "--dir", facts.parent, "--broker", kafka.bootstrap])
         try:
-            wait_until(lambda: "Ctrl-C" in up.tail() or not up.alive(), 180, "the stack is up")
+            wait_until(lambda: "Ctrl-C" in up.log.read_text() or not up.alive(), 180, "the stack is up")
             assert up.alive(), up.tail()
             stack = ApiStack(program, json.loads(facts.read_text()), remote)
             assert stack.url in up.log.read_text()

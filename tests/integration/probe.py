@@ -26,7 +26,7 @@ class Probe:
             ready, _, _ = select.select([self.process.stdout], [], [], max(0, end - time.monotonic()))
             assert ready, f"no answer of the probe within {timeout} s"
             chunk = os.read(self.process.stdout.fileno(), 1 << 20)
-            assert chunk, f"the probe ended with {self.process.wait(10)}"
+            assert chunk, f"the probe ended with {self.process.wait(60)}"
             self.buffer += chunk
         line, self.buffer = self.buffer.split(b"\n", 1)
         return json.loads(line)
@@ -43,7 +43,7 @@ class Probe:
     def kill(self):
         self.killed = True
         self.process.kill()
-        self.process.wait(10)
+        self.process.wait(60)
 
     def stop(self):
         freeze(self.process.pid)

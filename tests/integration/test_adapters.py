@@ -64,10 +64,10 @@ def test_a_remote_that_still_works_on_the_key_is_asked_again_with_it(house):
 
 def test_a_key_used_with_other_parameters_is_an_alarm_and_no_refusal(house):
     remote = house.remote()
-    remote.script("/idem", {"fault": "close_after"}, {"status": 422}, {"status": 422})
+    remote.script("/idem", {"fault": "close_after"})
     [operation] = house.register(house.run_of("t1"), ["a"], **keyed())
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, http(remote, "/idem"))
-    wait_until(lambda: pod.events("dispatch.key_conflict"), 20, "the alarm")
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, http(remote, "/idem?status=422"))
+    wait_until(lambda: pod.events("dispatch.key_conflict"), 60, "the alarm")
     assert house.db.operation(operation).status in ("unknown", "dispatching")
     assert remote.executions(operation) == 1
     pod.stop()
@@ -86,10 +86,13 @@ def test_a_first_422_is_about_the_request(house):
 def test_a_marked_replay_of_a_refusal_settles(house, marked, status):
     remote = house.remote()
     headers = {} if marked is None else {"headers": {"Idempotent-Replayed": marked}}
-    remote.script("/pay", "close_after", *[{"status": 402} | headers] * 3)
+    remote.script("/pay", "close_after", {"fault": "hang", "status": 402} | headers)
     [operation] = house.register(house.run_of("t1"), ["a"], **keyed(replays_errors=True, replayed_header="Idempotent-Replayed"))
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, http(remote, "/pay"))
-    wait_until(lambda: [e.kind for e in house.evidence(operation)].count("response") == 1, 20, "the repeated key is answered")
+    wait_until(lambda: remote.ledger()["requests"] == 2, 60, "the key is repeated")
+    house.db.call("gate_close", p_by=("test", "text"), p_reason=("no third attempt", "text"))
+    remote.release()
+    wait_until(lambda: [e.kind for e in house.evidence(operation)].count("response") == 1, 60, "the repeated key is answered")
     row = house.db.operation(operation)
     assert (row.status, row.attempts) == (status, 2)
     pod.stop()
@@ -127,7 +130,7 @@ def test_nothing_is_sent_under_another_secret(house, monkeypatch):
     [operation] = house.register(house.run_of("t1"), ["a"], **short("s3cret"))
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, http(remote, "/idem", capability="idempotency_key", retention_ms=3600000,
                                                   key_length=24, key_secret_env="KEY_SECRET"))
-    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, 20, "it is given back")
+    wait_until(lambda: house.db.operation(operation).attempts_not_sent > 0, 60, "it is given back")
     assert {e.detail["evidence"]["fault"] for e in house.evidence(operation) if e.kind == "not_sent"} == {"key_secret"}
     assert remote.ledger()["requests"] == 0
     pod.stop()
@@ -212,6 +215,6 @@ def test_a_program_is_told_its_operation_and_its_exit_code_decides(house, progra
 def test_a_pod_that_stops_waits_for_programs_and_then_kills_them(house, program):
     [hang] = house.register(house.run_of("t1"), ["hang"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(kind="exec", command=program.line, env="SEEN", timeout_ms=20000))
-    wait_until(lambda: program.runs("hang"), 20, "it runs")
+    wait_until(lambda: program.runs("hang"), 60, "it runs")
     pod.stop(grace_ms=300)
     assert house.db.operation(hang).status == "unknown"

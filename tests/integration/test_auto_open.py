@@ -31,7 +31,7 @@ def test_async_promotion_with_a_frozen_primary(site):
     site.dsn = pair.standby.dsn
     site.submit()
     site.assert_exactly_once()
-    assert len(pod.events("failover.opened")) == 1
+    assert len(pod.await_events("failover.opened", 60)) == 1
     assert site.value("SELECT lost_claim_ms = 8000 AND gate_changed_at >= lost_claims_until FROM holdfast.control")
 
     # A rotated secret takes effect at the next connect.

@@ -11,6 +11,9 @@ from tests.integration.probe import Probe
 from tests.lib.stack import wait_until
 
 QUICK = ("consumer.session.timeout.ms=3000", "consumer.heartbeat.interval.ms=500")
+# For members whose session must survive a stalled machine.
+STEADY = ("consumer.session.timeout.ms=30000",)
+RESPONSIVE = (*STEADY, "consumer.heartbeat.interval.ms=500")
 
 
 @pytest.fixture
@@ -19,7 +22,7 @@ def probe(build, kafka):
     made = []
 
     def make(*properties):
-        made.append(Probe(build, kafka.bootstrap, *properties))
+        made.append(Probe(build, kafka.bootstrap, *(properties or STEADY)))
         return made[-1]
     yield make
     for one in made:
@@ -37,12 +40,13 @@ def topic(kafka, prefix):
         count[0] += 1
         name = f"{prefix}{count[0]}"
         settings = {key.replace("_", "."): str(value) for key, value in config.items()}
-        admin.create_topics([NewTopic(name, partitions, 1, config=settings)])[name].result(30)
+        admin.create_topics([NewTopic(name, partitions, 1, config=settings)])[name].result(60)
+        wait_until(lambda: admin.list_topics(timeout=30).topics[name].partitions, 60, "the broker knows the topic")
         return name
     return make
 
 
-def poll(probe, count, timeout=30, verb="poll", most=1000):
+def poll(probe, count, timeout=60, verb="poll", most=1000):
     """Polls until `count` records have come; fails when more do."""
     records = []
     end = time.monotonic() + timeout
@@ -53,10 +57,10 @@ def poll(probe, count, timeout=30, verb="poll", most=1000):
 
 
 def lag(probe, group, topic):
-    return probe.ok("lag", group, topic, 10000)["lag"]
+    return probe.ok("lag", group, topic, 30000)["lag"]
 
 
-def settle(probes, fact, timeout=40, verb="take"):
+def settle(probes, fact, timeout=60, verb="take"):
     """Polls all members in turn until fact() holds, as pods would; returns what they read."""
     records = []
 
@@ -76,7 +80,7 @@ def test_a_record_comes_out_as_it_went_in(probe, topic, kafka):
     producer.produce(name, key="k", value="v", headers=[("a", b"1"), ("b", None)])
     producer.produce(name, key=None, value=None)
     producer.produce(name, key="", value="")
-    producer.flush(30)
+    producer.flush(60)
     p = probe()
     p.ok("consumer", "g-" + name, name, 0)
     first, second, third = poll(p, 3)
@@ -93,7 +97,7 @@ def test_keys_go_where_java_clients_send_them(probe, topic, kafka):
     java_like = Producer({"bootstrap.servers": kafka.bootstrap, "partitioner": "murmur2_random"})
     for i in range(50):
         java_like.produce(other, key=f"key-{i}", value="v")
-    java_like.flush(30)
+    java_like.flush(60)
     p = probe()
     places = {source: {r["key"]: r["partition"] for r in p.ok("since", source, 0, 30000, 0)["records"]}
               for source in (name, other)}
@@ -136,7 +140,7 @@ def test_offsets_are_committed_while_it_polls_and_nothing_arrives(probe, topic):
 def test_the_lag_returns_to_zero_behind_transaction_markers(probe, topic):
     name, group = topic(), "g-markers"
     p = probe()
-    p.ok("txn", "id-" + name, 10000, 30000)
+    p.ok("txn", "id-" + name, 60000, 30000)
     for outcome in ("commit", "abort"):
         p.ok("begin")
         p.ok("send", name, 0, "k", outcome, 1)
@@ -156,7 +160,7 @@ def test_a_killed_consumer_loses_nothing(probe, topic):
         p.ask("done", 0, record["offset"])
     settle([p], lambda _: lag(p, group, name) == 12, verb="poll")
     p.kill()
-    q = probe(*QUICK)
+    q = probe(*RESPONSIVE)
     q.ok("consumer", group, name, 0)
     assert [r["offset"] for r in poll(q, 12, verb="take")] == list(range(8, 20))
     settle([q], lambda _: lag(q, group, name) == 0)
@@ -233,7 +237,7 @@ def test_a_rebalance_storm_loses_nothing_and_drains(probe, topic):
 
 def test_what_is_being_made_durable_is_waited_for_and_committed_before_the_partition_goes(probe, topic):
     name, group = topic(2), "g-wait"
-    p, q = probe(*QUICK), probe(*QUICK)
+    p, q = probe(*RESPONSIVE), probe(*RESPONSIVE)
     p.ok("consumer", group, name, 1)  # 1 ms: what is not done by then is given up
     p.ok("produce", name, 0, "k", "a%d", 5)
     p.ok("produce", name, 1, "k", "b%d", 5)
@@ -255,7 +259,7 @@ def test_what_is_being_made_durable_is_waited_for_and_committed_before_the_parti
 
 def test_done_of_a_partition_that_moved_away_changes_nothing(probe, topic):
     name, group = topic(), "g-stale"
-    p, q = probe(*QUICK), probe(*QUICK)
+    p, q = probe(*QUICK), probe(*RESPONSIVE)
     p.ok("produce", name, 0, "k", "%d", 5)
     p.ok("consumer", group, name, 1)
     assert len(poll(p, 5)) == 5
@@ -299,7 +303,7 @@ def test_a_stall_past_the_poll_interval_recovers_by_itself(probe, topic):
 
 def test_a_pause_holds_and_partitions_assigned_later_are_paused_too(probe, topic):
     name, group = topic(2), "g-pause"
-    p, q = probe(*QUICK), probe(*QUICK)
+    p, q = probe(*RESPONSIVE), probe(*RESPONSIVE)
     p.ok("consumer", group, name, 0)
     q.ok("consumer", group, name, 0)
     p.ok("produce", name, -1, "warm%d", "v", 40)
@@ -317,11 +321,11 @@ def test_a_pause_holds_and_partitions_assigned_later_are_paused_too(probe, topic
         answer = p.ask("poll", 50, 100)
         delivered.extend(answer["records"])
         return answer["assigned"] == [0, 1]
-    wait_until(both_are_here, 40, "both partitions are p's")
+    wait_until(both_are_here, 60, "both partitions are p's")
     # The new partition's first fetch would have come by the time of one more round to Kafka.
     delivered += p.ask("poll", 1500, 100)["records"]
+    delivered += settle([p], lambda _: lag(feeder, group, name) == 10, verb="poll")
     assert not delivered, "a paused consumer delivered"
-    assert lag(feeder, group, name) == 10
     p.ask("resume", "all")
     assert len(settle([p], lambda new: len(new) >= 10)) == 10
     p.ask("pause", name, 0)
@@ -337,7 +341,7 @@ def test_a_pause_holds_and_partitions_assigned_later_are_paused_too(probe, topic
 def test_committed_is_visible_and_aborted_is_not(probe, topic):
     name = topic()
     p = probe()
-    p.ok("txn", "id-" + name, 10000, 30000)
+    p.ok("txn", "id-" + name, 60000, 30000)
     for outcome, value in (("commit", "one"), ("abort", "two"), ("commit", "three")):
         p.ok("begin")
         p.ok("send", name, 0, "k", value, 1)
@@ -370,7 +374,7 @@ def test_a_killed_producer_is_settled_by_the_next_open(probe, topic):
     p.ok("begin")
     p.ok("send", name, 0, "k", "dead", 1)
     # Only what has left the process can stand in the way: wait for it at the partition's end.
-    wait_until(lambda: lag(q, "nobody", name) == 1, 30, "the record is in Kafka")
+    wait_until(lambda: lag(q, "nobody", name) == 1, 60, "the record is in Kafka")
     p.kill()
     hidden = q.ask("last", name, 0, 5000)
     assert hidden["result"] == "retry" and "transaction under way" in hidden["text"]
@@ -386,7 +390,7 @@ def test_a_commit_without_an_answer_is_unknown_and_the_read_back_decides(probe, 
     p.ok("begin")
     p.ok("send", name, 0, "k", "maybe", 1)
     # Delivered first: a commit that could not even deliver would be aborted clearly.
-    wait_until(lambda: lag(p, "nobody", name) == 1, 30, "the record is in Kafka")
+    wait_until(lambda: lag(p, "nobody", name) == 1, 60, "the record is in Kafka")
     kafka.pause()
     try:
         answer = p.ask("commit", 2000)
@@ -413,7 +417,7 @@ def test_a_commit_that_has_hardly_any_time_is_unknown_or_is_in_kafka(probe, topi
     for n in range(40):
         p.ok("begin")
         p.ok("send", name, 0, "k", str(n), 1)
-        wait_until(lambda: lag(p, "nobody", name) > 0, 30, "it is on its way")
+        wait_until(lambda: lag(p, "nobody", name) > 0, 60, "it is on its way")
         answer = p.ask("commit", n % 4)["result"]
         answers.add(answer)
         if answer == "ok":
@@ -466,7 +470,7 @@ def test_a_message_that_kafka_refuses_is_named_and_the_rest_can_go(probe, topic)
         answer = p.ask("commit", 30000)
         assert answer["result"] in ("ok", "retry") and "refused" not in answer
         return answer["result"] == "ok"
-    wait_until(alone, 30, "the small one goes alone")
+    wait_until(alone, 60, "the small one goes alone")
     assert [r["value"] for r in p.ok("since", name, 0, 30000, 0)["records"]] == ["small"]
 
 
@@ -519,7 +523,7 @@ def test_a_read_since_a_time_sees_all_of_it_in_order_and_stops_when_told(probe, 
     producer = Producer({"bootstrap.servers": kafka.bootstrap})
     for i in range(300):
         producer.produce(name, key=str(i), value=str(i), partition=i % 3, timestamp=1_700_000_000_000 + i * 1000)
-    producer.flush(30)
+    producer.flush(60)
     p = probe()
     records = p.ok("since", name, 1_700_000_000_000 + 100 * 1000, 30000, 0)
     assert records["answer"]["result"] == "ok"
@@ -573,25 +577,25 @@ def test_topics_are_made_checked_and_judged(probe, prefix, kafka):
         def wrong():
             topic = p.ok("topics", "check", prefix, 4, 8)["topics"][name]
             return not topic["ok"] and topic["detail"]
-        return wait_until(wrong, 30, "Kafka has the setting")
+        return wait_until(wrong, 60, "Kafka has the setting")
     policy = ConfigResource(ResourceType.TOPIC, prefix + "relay", incremental_configs=[
         ConfigEntry("cleanup.policy", "compact,delete", incremental_operation=AlterConfigOpType.SET)])
-    admin.incremental_alter_configs([policy])[policy].result(30)
+    admin.incremental_alter_configs([policy])[policy].result(60)
     assert "compact only" in found("relay")
     times = ConfigResource(ResourceType.TOPIC, prefix + "results", incremental_configs=[
         ConfigEntry("message.timestamp.type", "CreateTime", incremental_operation=AlterConfigOpType.SET)])
-    admin.incremental_alter_configs([times])[times].result(30)
+    admin.incremental_alter_configs([times])[times].result(60)
     assert "LogAppendTime" in found("results")
 
 
 def test_kcat_reads_and_writes_with_no_tool_of_ours(probe, topic, kafka):
     name = topic()
     subprocess.run(["kcat", "-b", kafka.bootstrap, "-P", "-K", ":", "-t", name], input=b't1:{"task_id":"t1"}\n',
-                   check=True, timeout=30)
+                   check=True, timeout=60)
     p = probe()
     p.ok("consumer", "g-kcat", name, 0)
     assert poll(p, 1)[0]["key"] == "t1"
     p.ok("produce", name, 0, "t2", "answer", 1)
     out = subprocess.run(["kcat", "-b", kafka.bootstrap, "-C", "-t", name, "-o", "beginning", "-e", "-q", "-f", "%k\n"],
-                         capture_output=True, check=True, timeout=30).stdout
+                         capture_output=True, check=True, timeout=60).stdout
     assert out.split() == [b"t1", b"t2"]

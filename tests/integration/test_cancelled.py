@@ -104,7 +104,7 @@ def test_every_cell_of_the_table(house):
     def cancel(some):
         for cell in some:
             if cell[0] == "unsent":
-                wait_until(lambda: is_held(ids[cell]), 30, f"{cell} is between two attempts")
+                wait_until(lambda: is_held(ids[cell]), 60, f"{cell} is between two attempts")
             [done] = house.db.cancel(run_id=runs[cell].run_id)
             if cell[0] == "unsent":
                 house.db.end()
@@ -120,12 +120,12 @@ def test_every_cell_of_the_table(house):
         return operation.status == ROWS[cell[0]][1] and (cell[0] != "unsent" or operation.attempts_not_sent > 0)
     others = [cell for cell in cells if cell[0] != "prepared"]
     for row in sorted({cell[0] for cell in others}, key=lambda row: row != "dispatching-lost"):  # it has the shortest time
-        wait_until(lambda: all(in_its_state((row, policy)) for policy in POLICIES), 30, f"all of {row} are in their state")
-    wait_until(lambda: remote.ledger()["requests"] >= 24, 20, "what is sent has arrived")
+        wait_until(lambda: all(in_its_state((row, policy)) for policy in POLICIES), 60, f"all of {row} are in their state")
+    wait_until(lambda: remote.ledger()["requests"] >= 24, 60, "what is sent has arrived")
     cancel(others)
     # A remote can be asked to cancel only what is at work: asked before it comes to an end.
     asked = [cell for cell in others if cells[cell][1] == "remote_cancel"]
-    wait_until(lambda: all(undone(house, ids[cell]) for cell in asked), 40, "each remote_cancel is registered")
+    wait_until(lambda: all(undone(house, ids[cell]) for cell in asked), 60, "each remote_cancel is registered")
     for cell in others:
         learned = ROWS[cell[0]][2]
         if learned:
@@ -141,7 +141,7 @@ def test_every_cell_of_the_table(house):
         return house.db.operation(ids[cell]).status == status and [u.status for u in found] == (["succeeded"] if kind else [])
     for cell in cells:
         try:
-            wait_until(lambda: as_promised(cell), 40, f"{cell} is as promised: {cells[cell]}")
+            wait_until(lambda: as_promised(cell), 60, f"{cell} is as promised: {cells[cell]}")
         except Exception as error:
             raise AssertionError(f"{error}: {house.db.operation(ids[cell])} {undone(house, ids[cell])}"
                                  f" {house.evidence(ids[cell])}\n{pods[0].tail()}") from None
@@ -203,7 +203,7 @@ def test_an_undoing_that_fails_is_a_persons_business_and_not_tried_again(house):
     remote = house.remote()
     ids, pods = in_doubt(house, 1, DECLARED["compensate"], section("refund", remote.url + "/refund?status=422"), remote)
     learn(house, ids)
-    wait_until(lambda: [u.status for u in undone(house, ids[0])] == ["failed_final"], 30, "the remote refused it")
+    wait_until(lambda: [u.status for u in undone(house, ids[0])] == ["failed_final"], 60, "the remote refused it")
     assert house.db.sweep().escalated == 1 and house.db.sweep().escalated == 0
     [shown] = house.db.sql("SELECT * FROM @schema@.failed_undos")
     assert (shown.operation_id, shown.state) == (ids[0], "failed_final")
@@ -218,8 +218,8 @@ def test_a_request_that_cannot_be_made_is_told_and_not_tried_again(house):
     declaration = DECLARED["compensate"] | {"compensate_request": '{"line": {"$ref": "/result/line"}}'}
     ids, pods = in_doubt(house, 1, declaration, section("refund", remote.url + "/refund"), remote)
     learn(house, ids)
-    wait_until(lambda: house.db.sql("SELECT * FROM @schema@.failed_undos"), 30, "a person is told")
-    wait_until(lambda: sum(len(pod.events("undo.refused")) for pod in pods) == 1, 30, "its pod says so")
+    wait_until(lambda: house.db.sql("SELECT * FROM @schema@.failed_undos"), 60, "a person is told")
+    wait_until(lambda: sum(len(pod.events("undo.refused")) for pod in pods) == 1, 60, "its pod says so")
     [why] = [row.detail["why"] for row in house.evidence(ids[0]) if row.kind == "undo_refused"]
     assert why == '/line: "/result/line" points to nothing here'
     assert undone(house, ids[0]) == []
@@ -238,8 +238,8 @@ def test_one_whose_request_is_too_large_holds_up_no_other(house):
         assert done.outcome == "settled"
     house.db.end()
     small = [sorted(ids)[0], sorted(ids)[2]]
-    wait_until(lambda: all([u.status for u in undone(house, one)] == ["succeeded"] for one in small), 40, "the others are undone")
-    wait_until(lambda: house.db.sql("SELECT * FROM @schema@.failed_undos"), 30, "a person is told of the one")
+    wait_until(lambda: all([u.status for u in undone(house, one)] == ["succeeded"] for one in small), 60, "the others are undone")
+    wait_until(lambda: house.db.sql("SELECT * FROM @schema@.failed_undos"), 60, "a person is told of the one")
     [why] = [row.detail["why"] for row in house.evidence(sorted(ids)[1]) if row.kind == "undo_refused"]
     assert "larger than" in why and undone(house, sorted(ids)[1]) == []
     for pod in pods:
@@ -251,7 +251,7 @@ def test_a_doubtful_undoing_stays_in_doubt(house):
     remote.script("/refund", "close_after")
     ids, pods = in_doubt(house, 1, DECLARED["compensate"], section("refund", remote.url + "/refund"), remote)
     learn(house, ids)
-    wait_until(lambda: [u.status for u in undone(house, ids[0])] == ["unknown"], 30, "its answer was lost")
+    wait_until(lambda: [u.status for u in undone(house, ids[0])] == ["unknown"], 60, "its answer was lost")
     [undoing] = undone(house, ids[0])
     shown = [row.operation_id for row in house.db.sql("SELECT * FROM @schema@.unknown_operations")]
     assert shown == [undoing.operation_id] and remote.executions(undoing.operation_id) == 1

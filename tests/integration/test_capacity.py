@@ -21,6 +21,7 @@ class Cluster(FullPods):
         path.write_text(
             f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
             f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
+            "[lease]\nttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"
             f"[handler.other]\nenv = D\ncommand = {command}\n[handler.work]\nenv = D\ncommand = {command}\n{options}\n"
         )
         return self.full_pod(str(path), D=self.folder)
@@ -82,8 +83,10 @@ def test_the_highest_priority_gets_the_next_free_slot(cluster):
 def test_only_the_run_that_kills_its_pod_fails(cluster):
     cluster.enqueue("poison", 1, input={"kill_pod": True})
     cluster.enqueue("t", 100, input={"wait": "go"})
+    sessions = "SELECT pid FROM pg_stat_activity WHERE usename = 'pod' AND datname = current_database()"
     for _ in range(3):
         assert cluster.start().wait(60) == -9
+        wait_until(lambda: not cluster.db.sql(sessions), 60, "the last statements of the killed pod have ended")
         cluster.db.sql("UPDATE @schema@.worker_leases SET expires_at = clock_timestamp() WHERE owner IS NOT NULL")
         cluster.db.sql("UPDATE @schema@.service_leases SET expires_at = clock_timestamp()")
         cluster.db.sweep()

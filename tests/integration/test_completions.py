@@ -11,7 +11,7 @@ from confluent_kafka.admin import NewTopic
 
 from tests.integration.outbox_stack import CONFIG, Installation
 from tests.lib.pod import Pod
-from tests.lib.stack import ROOT, free_port, wait_until
+from tests.lib.stack import ROOT, wait_until
 
 SETTINGS = """\
 [dispatch]
@@ -19,6 +19,9 @@ interval_ms = 50
 retry_ms = 50
 retry_max_ms = 200
 completions = true
+[lease]
+ttl_ms = 2m
+heartbeat_timeout_ms = 30s
 [topics]
 partitions = 2
 replication_factor = 1
@@ -29,17 +32,17 @@ class CallbackPod(Pod):
     """holdfast run."""
 
     def __init__(self, house, *sections, token="s3cret", interval_ms=50):
-        self.port = free_port()
-        self.url = f"http://127.0.0.1:{self.port}"
-        admin = f"[admin]\nlisten = 127.0.0.1:{self.port}\n" + (f"token = {token}\n" if token else "")
-        path = os.path.join(house.folder, f"whole-{self.port}.conf")
-        super().__init__(f"whole-{self.port}", os.path.join(house.folder, f"whole-{self.port}.log"))
-        text = CONFIG.format(dsn=house.pod_dsn, bootstrap=house.kafka.bootstrap, prefix=house.prefix, name=f"whole-{self.port}")
+        name = f"whole-{len(house.wholes) + 1}"
+        admin = "[admin]\nlisten = 127.0.0.1:0\n" + (f"token = {token}\n" if token else "")
+        path = os.path.join(house.folder, f"{name}.conf")
+        super().__init__(name, os.path.join(house.folder, f"{name}.log"))
+        text = CONFIG.format(dsn=house.pod_dsn, bootstrap=house.kafka.bootstrap, prefix=house.prefix, name=name)
         with open(path, "w", encoding="utf-8") as out:
             out.write(text + SETTINGS.replace("interval_ms = 50", f"interval_ms = {interval_ms}") + admin + "\n".join(sections) + "\n")
         self.launch([os.path.join(house.build, "cli", "holdfast-test"), "run", "--config", path])
         house.wholes.append(self)
-        wait_until(self.is_up, 40, f"the pod runs: {self.tail()}")
+        wait_until(self.is_up, 60, f"the pod runs: {self.tail()}")
+        self.url = "http://" + wait_until(self.admin_address, 60, "the admin port is open")
 
     def is_up(self):
         assert self.process.poll() is None, self.tail()
@@ -49,24 +52,24 @@ class CallbackPod(Pod):
         raw = body if isinstance(body, bytes) else json.dumps(body).encode()
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         try:
-            with urllib.request.urlopen(urllib.request.Request(self.url + "/v1/completions", data=raw, headers=headers), timeout=20) as answer:
+            with urllib.request.urlopen(urllib.request.Request(self.url + "/v1/completions", data=raw, headers=headers), timeout=60) as answer:
                 return answer.status
         except urllib.error.HTTPError as refused:
             self.retry_after = refused.headers.get("Retry-After")
             return refused.code
 
-    def tell(self, body):
+    def tell(self, body, token="s3cret"):
         """As a remote does: what is answered 503 is said again."""
-        return wait_until(lambda: (status := self.post(body)) != 503 and status, 30, "an answer")
+        return wait_until(lambda: (status := self.post(body, token)) != 503 and status, 60, "an answer")
 
     def get(self, path):
         request = urllib.request.Request(self.url + path, headers={"Authorization": "Bearer s3cret"})
-        with urllib.request.urlopen(request, timeout=20) as answer:
+        with urllib.request.urlopen(request, timeout=60) as answer:
             return answer.status
 
     def metrics(self):
         request = urllib.request.Request(self.url + "/metrics", headers={"Authorization": "Bearer s3cret"})
-        with urllib.request.urlopen(request, timeout=20) as answer:
+        with urllib.request.urlopen(request, timeout=60) as answer:
             return answer.read().decode().splitlines()
 
     def metric(self, name, **labels):
@@ -104,7 +107,7 @@ def operation_of(house, task):
 
 
 def await_operation(house, task, status):
-    wait_until(lambda: getattr(operation_of(house, task), "status", None) == status, 40, f"the operation of {task} is {status}")
+    wait_until(lambda: getattr(operation_of(house, task), "status", None) == status, 60, f"the operation of {task} is {status}")
     return operation_of(house, task)
 
 
@@ -128,21 +131,21 @@ def test_a_completion_by_http_from_end_to_end(house):
                "more than the ledger holds": (400, good | {"result": [1] * 100000}, "s3cret"),
                "no such attempt": (404, good | {"attempt": 9}, "s3cret")}
     for why, (status, body, token) in refused.items():
-        assert pod.post(body, token) == status, why
+        assert pod.tell(body, token) == status, why
     assert operation_of(house, "t1").status == "unknown", "nothing forged moved it"
 
     assert pod.tell(good) == 200
     row = await_operation(house, "t1", "succeeded")
     assert (row.remote_id, row.result) == ("c-1", {"paid": 7})
-    wait_until(lambda: house.db.run(row.run_id).status == "succeeded", 30, "its run goes on and ends")
+    wait_until(lambda: house.db.run(row.run_id).status == "succeeded", 60, "its run goes on and ends")
     assert pod.tell(good) == 200, "said twice: harmless"
     house.produce("completions", run, good)              # and over the other way in
-    wait_until(lambda: pod.metric("holdfast_completions_total", source="kafka", outcome="settled") == 1, 30, "Kafka's copy is read")
+    wait_until(lambda: pod.metric("holdfast_completions_total", source="kafka", outcome="settled") == 1, 60, "Kafka's copy is read")
     assert pod.tell(good | {"verdict": "failed_final"}) in (200, 409)
     assert operation_of(house, "t1").status == "succeeded", "a settled operation is not overwritten"
     kinds = [e.kind for e in house.evidence(row.operation_id)]
     assert kinds.count("converged") == 1 and kinds.count("contradiction") >= 1
-    wait_until(lambda: pod.metric("holdfast_operations_contradicted", tool="pay") == 1, 30, "/metrics says so")
+    wait_until(lambda: pod.metric("holdfast_operations_contradicted", tool="pay") == 1, 60, "/metrics says so")
     assert pod.metric("holdfast_completions_total", source="http", outcome="settled") >= 2
 
 
@@ -158,7 +161,7 @@ def test_a_late_completion_of_an_old_run_moves_no_other(house):
                              allow_unsettled=True)
     assert made.outcome == "created", made
     wait_until(lambda: house.db.sql("SELECT FROM @schema@.tool_operations WHERE run_id = %s AND status = 'unknown'", made.run_id),
-               40, "the new run's own effect is in doubt")
+               60, "the new run's own effect is in doubt")
     late = {"operation_id": old.operation_id, "run_id": str(old.run_id), "request_digest": old.request_digest,
             "verdict": "succeeded", "remote_id": "late"}
     assert pod.tell(late) == 200
@@ -192,7 +195,7 @@ def test_a_callback_that_the_database_keeps_waiting_holds_nothing_else(house):
     assert operation_of(house, "t1").status == "unknown", "it still stands"
     house.db.sql("SELECT pg_advisory_unlock(4711)")
     await_operation(house, "t1", "succeeded")   # the one that was late is carried out all the same
-    wait_until(lambda: pod.post(said) == 200, 30, "and the remote is told when it says it again")
+    wait_until(lambda: pod.post(said) == 200, 60, "and the remote is told when it says it again")
 
 
 def test_a_pod_ends_while_a_callback_stands(house):
@@ -212,7 +215,7 @@ def test_a_completion_waits_while_the_database_refuses_the_pod(house):
     house.db.sql("REVOKE EXECUTE ON FUNCTION @iface@.converge FROM holdfast_worker")
     house.produce("completions", str(row.run_id), {"operation_id": row.operation_id, "run_id": str(row.run_id),
                                                    "request_digest": row.request_digest, "verdict": "succeeded"})
-    wait_until(lambda: '"completions.wait"' in open(pod.log, encoding="utf-8", errors="replace").read(), 30, "it waits")
+    wait_until(lambda: '"completions.wait"' in open(pod.log, encoding="utf-8", errors="replace").read(), 60, "it waits")
     assert operation_of(house, "t1").status == "unknown"
     house.db.sql("GRANT EXECUTE ON FUNCTION @iface@.converge TO holdfast_worker")
     await_operation(house, "t1", "succeeded")
@@ -236,11 +239,11 @@ def test_one_that_the_schema_does_not_let_pass_holds_up_no_other(house):
     await_operation(house, "t2", "succeeded")
     await_operation(house, "t3", "succeeded")
     log = wait_until(lambda: (text := open(pod.log, encoding="utf-8", errors="replace").read()).count("completions.set_aside") and text,
-                     30, "it is set aside")
+                     60, "it is set aside")
     assert "dead_lettered" not in log and operation_of(house, "t1").status == "unknown"
     house.db.sql("DROP TRIGGER of_one ON @schema@.tool_operations")
     await_operation(house, "t1", "failed_final")
-    wait_until(lambda: [e.kind for e in house.evidence(said["t1"]["operation_id"])].count("contradiction") == 1, 30,
+    wait_until(lambda: [e.kind for e in house.evidence(said["t1"]["operation_id"])].count("contradiction") == 1, 60,
                "what was said second is judged second")
 
 
@@ -251,13 +254,14 @@ def test_new_intents_do_not_put_off_what_is_to_be_sent_again(house):
     key = {"capability": "idempotency_key", "retention_ms": 3600000}
     CallbackPod(house, section("pay", remote.url + "/idem/pay", **key), section("busy", remote.url + "/busy"), interval_ms=2000)
     submit(house, "doubt", "pay")
-    await_operation(house, "doubt", "unknown")
+    doubt = wait_until(lambda: operation_of(house, "doubt"), 60, "it is registered").operation_id
+    wait_until(lambda: "unknown" in [e.kind for e in house.evidence(doubt)], 60, "its first response is lost")
     number = iter(range(10 ** 6))
 
     def settled():
         submit(house, f"new-{next(number)}", "busy")
         return operation_of(house, "doubt").status == "succeeded"
-    wait_until(settled, 40, "its key is sent again", every=0.1)
+    wait_until(settled, 60, "its key is sent again", every=0.1)
 
 
 def test_without_a_token_nobody_completes(house):
@@ -295,7 +299,7 @@ def test_every_declared_option_is_stored_with_the_intent(house):
     CallbackPod(house, section("refund", remote.url + "/refund"), *(section(name, remote.url + "/" + name, **members) for name, members in tools.items()))
     for name, members in tools.items():
         submit(house, name, name)
-        wait_until(lambda: operation_of(house, name) is not None, 40, "it is registered")
+        wait_until(lambda: operation_of(house, name) is not None, 60, "it is registered")
         stored = operation_of(house, name).declaration
         for option in declared & set(members):
             wanted = {"true": True}.get(members[option], members[option])

@@ -34,7 +34,7 @@ def test_runs_whose_history_does_not_fit_are_released_without_using_an_attempt(c
            SELECT run_id, 2, jsonb_build_array(repeat('x', priority << 20)) FROM @schema@.agent_runs;
            RESET session_replication_role"""
     )
-    cluster.start("[pool]\nmax_context_bytes = 1MB\n[postgres]\ncall_timeout_ms = 60s\n[lease]\nttl_ms = 2m")
+    cluster.start("[pool]\nmax_context_bytes = 1MB\n[postgres]\ncall_timeout_ms = 60s")
     cluster.await_received(2)
     cluster.await_count("task_id = 'small0' AND status = 'running' AND owner IS NULL AND attempts = 0", 1)
     cluster.touch("go")

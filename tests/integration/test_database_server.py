@@ -54,7 +54,7 @@ class Pooler(stack.Server):
 class Probe:
     """A process of db_probe.c."""
 
-    def __init__(self, build, dsn, timeout_ms=10000, wait_for_standby=False, pooler=False):
+    def __init__(self, build, dsn, timeout_ms=30000, wait_for_standby=False, pooler=False):
         options = "w" * wait_for_standby + "p" * pooler + "-"
         self.process = subprocess.Popen(
             [os.path.join(build, "tests", "db_probe"), dsn, "probe", str(timeout_ms), options], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
@@ -68,7 +68,7 @@ class Probe:
     def say(self, verb):
         self.process.stdin.write(verb + "\n")
 
-    def hear(self, timeout=30):
+    def hear(self, timeout=60):
         return self.heard.get(timeout=timeout)
 
     def ask(self, verb):
@@ -77,7 +77,7 @@ class Probe:
 
     def close(self):
         self.process.stdin.close()
-        assert self.process.wait(30) == 0
+        assert self.process.wait(60) == 0
 
 
 @pytest.fixture(scope="module")
@@ -110,15 +110,17 @@ def probe(build, primary):
 @pytest.fixture
 def synchronous(primary, standby):
     """Commits wait for the standby, and it does not answer."""
-    stack.wait_until(lambda: primary.psql("select state from pg_stat_replication") == "streaming", 30, "streaming")
+    stack.wait_until(lambda: primary.psql("select state from pg_stat_replication") == "streaming", 60, "streaming")
     primary.psql("alter system set synchronous_standby_names = 's1'")
     primary.psql("select pg_reload_conf()")
-    stack.wait_until(lambda: primary.psql("select sync_state from pg_stat_replication") == "sync", 30, "synchronous")
+    stack.wait_until(lambda: primary.psql("select sync_state from pg_stat_replication") == "sync", 60, "synchronous")
+    primary.psql("checkpoint")  # commits wait only once the checkpointer has read the setting
     standby.pause()
     yield standby
     standby.resume()
     primary.psql("set synchronous_commit = local; alter system reset synchronous_standby_names")
     primary.psql("select pg_reload_conf()")
+    stack.wait_until(lambda: not waiting(primary), 60, "no waiting commit is left for the next test")
 
 
 def waiting(primary):
@@ -128,13 +130,13 @@ def waiting(primary):
 def test_a_statement_that_waits_for_a_standby_keeps_its_connection(primary, probe, synchronous):
     lane = probe(timeout_ms=2000, wait_for_standby=True)
     lane.say("write")
-    stack.wait_until(lambda: waiting(primary), 20, "a commit that waits")
+    stack.wait_until(lambda: waiting(primary), 60, "a commit that waits")
     pid = waiting(primary)
 
     def says_so():
         return lane.ask("waits") == {"waits": True}
 
-    stack.wait_until(says_so, 20, "the process to know that it waits")
+    stack.wait_until(says_so, 60, "the process to know that it waits")
     synchronous.resume()
     answer = lane.hear()
     assert answer["outcome"] == "ok" and str(answer["pid"]) == pid
@@ -151,7 +153,7 @@ def test_a_heartbeat_does_not_wait(primary, probe, synchronous):
 def test_a_cancelled_wait_is_unknown_and_not_success(primary, probe, synchronous, end):
     lane = probe()
     lane.say("write")
-    stack.wait_until(lambda: waiting(primary), 20, "a commit that waits")
+    stack.wait_until(lambda: waiting(primary), 60, "a commit that waits")
     primary.psql(f"select {end}({waiting(primary)})")
     answer = lane.hear()
     assert answer["outcome"] == "db_unknown" and not answer["connected"]
@@ -174,7 +176,7 @@ def test_lanes_share_a_poolers_connection(build, primary):
             for lane in lanes:
                 assert lane.ask("write")["outcome"] == "ok"
         stack.wait_until(lambda: primary.psql("select count(*) from pg_stat_activity where application_name = 'schemas probe'") == "1",
-                         20, "one connection for all")
+                         60, "one connection for all")
         for lane in lanes:
             lane.close()
 

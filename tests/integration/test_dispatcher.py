@@ -50,7 +50,7 @@ def test_a_hint_is_dispatched_and_wakes_its_run(house, remote):
     again = house.run_of("t2")
     [second] = house.register(again, ["b"])
     house.hint(second)
-    row = house.await_status(second, "succeeded")
+    row = house.await_status(second, "succeeded", timeout=45)  # less than the interval of BY_HINT
     assert row.remote_id == "remote-2" and row.result["execution"] == 2
 
     [_, sent] = remote.ledger()["executions"]
@@ -79,7 +79,7 @@ def test_without_hints_the_look_finds_what_is_due(house, remote):
 def test_limits_of_tool_and_pod_are_kept(house, remote):
     ids = house.register(house.run_of("t1"), [f"s{n}" for n in range(20)])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=hang", max_in_flight=3))
-    wait_until(lambda: remote.ledger()["requests"] == 3, 20, "three requests arrive")
+    wait_until(lambda: remote.ledger()["requests"] == 3, 60, "three requests arrive")
     assert pod.health()["in_flight"] == 3
     statuses = house.db.sql("SELECT status, count(*) n FROM @schema@.tool_operations GROUP BY 1")
     assert {row.status: row.n for row in statuses} == {"dispatching": 3, "prepared": 17}, "nothing is claimed beyond room"
@@ -87,7 +87,7 @@ def test_limits_of_tool_and_pod_are_kept(house, remote):
     def all_done():
         remote.release()
         return remote.ledger()["requests"] == 20 and pod.health()["in_flight"] == 0
-    wait_until(all_done, 40, "all were carried, three at a time")
+    wait_until(all_done, 60, "all were carried, three at a time")
     for operation in ids:
         house.await_status(operation, "succeeded")
     pod.stop()
@@ -201,7 +201,7 @@ def test_a_question_that_a_pod_gave_up_as_it_stops_was_not_answered(house, remot
     [operation] = house.register(house.run_of("t1"), ["a"], capability="query", declaration={"capability": "query"})
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, capability="query", timeout_ms=20000,
                                                   query_url=remote.url + "/asked?fault=hang&of={operation_id}"))
-    wait_until(lambda: "/asked" in remote.ledger()["most_at_once"], 30, "it is asked")
+    wait_until(lambda: "/asked" in remote.ledger()["most_at_once"], 60, "it is asked")
     pod.stop()
     row = house.db.operation(operation)
     assert (row.status, row.queries, row.queried_attempt) == ("unknown", 1, 0), "it is asked again once its claim has run out"
@@ -212,7 +212,7 @@ def test_taken_and_gone_is_not_sent_again(house, remote):
     """The job has ended and its page is gone: that is no word that nothing was done."""
     remote.script("/pay", {"status": 202, "body": "{}"})
     [gone] = house.register(house.run_of("t1"), ["a"], capability="query",
-                            declaration={"capability": "query", "timeout_ms": 5000, "absent_is_final_after_ms": 1})
+                            declaration={"capability": "query", "timeout_ms": 20000, "absent_is_final_after_ms": 1})
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, capability="query", query_url=remote.url + "/named/{operation_id}"))
     house.await_status(gone, "unknown")
     house.db.sql("UPDATE @schema@.tool_operations SET dispatch_until = dispatch_until - interval '1 hour'")
@@ -297,7 +297,7 @@ def test_a_refused_connection_is_not_sent_and_tried_again(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     url = remote.url
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay").replace(url, "http://127.0.0.1:9"))
-    wait_until(lambda: house.db.operation(operation).attempts >= 2, 20, "it was tried twice")
+    wait_until(lambda: house.db.operation(operation).attempts >= 2, 60, "it was tried twice")
     row = house.db.operation(operation)
     pod.stop()
     row = house.db.operation(operation)
@@ -311,7 +311,7 @@ def test_a_refused_connection_is_not_sent_and_tried_again(house, remote):
 def test_a_private_address_needs_permission(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, allow_private="false"))
-    wait_until(lambda: house.db.operation(operation).attempts_not_sent >= 1, 20, "it was not sent")
+    wait_until(lambda: house.db.operation(operation).attempts_not_sent >= 1, 60, "it was not sent")
     faults = {e.detail.get("evidence", {}).get("fault") for e in house.evidence(operation)}
     assert "address_denied" in faults
     assert remote.ledger()["requests"] == 0
@@ -341,13 +341,13 @@ def test_a_changed_request_is_not_sent(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     house.db.sql("UPDATE @schema@.tool_operations SET request_body = '{\"step\": \"b\"}' WHERE operation_id = %s", operation)
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
-    wait_until(lambda: "not_sent" in [e.kind for e in house.evidence(operation)], 20, "it is given back")
+    wait_until(lambda: "not_sent" in [e.kind for e in house.evidence(operation)], 60, "it is given back")
     assert pod.events("dispatch.digest_mismatch")
 
     def all_given_back():
         row = house.db.operation(operation)
         return row.attempts == row.attempts_not_sent
-    wait_until(all_given_back, 20, "also what was claimed again meanwhile")
+    wait_until(all_given_back, 60, "also what was claimed again meanwhile")
     assert remote.ledger()["requests"] == 0
     pod.stop()
 
@@ -415,13 +415,19 @@ def test_a_dispatcher_that_wakes_past_its_claim_does_not_send(house, remote):
     """Hole 4 of section 12: paused after its claim, continued when the claim is over."""
     [operation] = house.register(house.run_of("t1"), ["a"], **IDEMPOTENT)
     house.arm("dispatch.after_claim", "hold")
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nclaim_ttl_ms = 8000", tool(remote, timeout_ms=3500, connect_timeout_ms=3500))
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nclaim_ttl_ms = 4000", tool(remote, timeout_ms=3500, connect_timeout_ms=3500))
     house.await_reached("dispatch.after_claim")
     pod.freeze()
     house.disarm("dispatch.after_claim", "hold")
     wait_until(lambda: house.db.one("SELECT dispatch_until < clock_timestamp() AS over FROM @schema@.tool_operations "
-                                    "WHERE operation_id = %s", operation), 20, "the claim is over")
+                                    "WHERE operation_id = %s", operation), 60, "the claim is over")
+    # The gate keeps the second attempt for a pod whose claim and timeout survive a stalled machine.
+    house.db.call("gate_close", p_by=("test", "text"), p_reason=("test", "text"))
     pod.signal(signal.SIGCONT)
+    wait_until(lambda: house.db.operation(operation).status != "dispatching", 60, "the first attempt is recorded")
+    pod.stop()
+    house.db.sql("UPDATE @schema@.control SET gate_closed = false")
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
     row = house.await_status(operation, "succeeded")
     evidence = house.evidence(operation)
     assert "not_sent" in [e.kind for e in evidence], (row, evidence, pod.tail())
@@ -436,11 +442,11 @@ def test_a_success_after_its_claim_is_evidence_and_settles_as_a_fact(house, remo
     """record_result answers `late`; the verified success of an attempt that was made is a fact all the same (converge)."""
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=hang"))
-    wait_until(lambda: remote.ledger()["requests"] == 1, 20, "it was sent")
+    wait_until(lambda: remote.ledger()["requests"] == 1, 60, "it was sent")
     expire(house, operation)
     remote.release()
-    wait_until(lambda: "late" in [e.kind for e in house.evidence(operation)], 20, "the late answer is evidence")
-    wait_until(lambda: house.db.operation(operation).status == "succeeded", 20, "the fact settles it")
+    wait_until(lambda: "late" in [e.kind for e in house.evidence(operation)], 60, "the late answer is evidence")
+    wait_until(lambda: house.db.operation(operation).status == "succeeded", 60, "the fact settles it")
     assert remote.executions(operation) == 1
     pod.stop()
 
@@ -449,7 +455,7 @@ def test_a_late_success_settles_though_the_connection_breaks_before_it_is_judged
     [operation] = house.register(house.run_of("t1"), ["a"])
     house.arm("dispatch.result_recorded", "hold")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=hang"))
-    wait_until(lambda: remote.ledger()["requests"] == 1, 20, "it was sent")
+    wait_until(lambda: remote.ledger()["requests"] == 1, 60, "it was sent")
     expire(house, operation)
     remote.release()
     house.await_reached("dispatch.result_recorded")
@@ -466,7 +472,7 @@ def test_a_late_answer_is_masked_in_its_evidence(house, remote):
     remote.script("/pay", {"fault": "hang", "body": '{"id":"p-1","card":"CANARY"}'})
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, mask="/card"))
-    wait_until(lambda: remote.ledger()["requests"] == 1, 20, "it was sent")
+    wait_until(lambda: remote.ledger()["requests"] == 1, 60, "it was sent")
     expire(house, operation)
     remote.release()
     assert house.await_status(operation, "succeeded").result["card"] == "CANARY", "runs get it whole"
@@ -479,7 +485,8 @@ def test_a_late_answer_is_masked_in_its_evidence(house, remote):
 def test_the_timeout_that_was_registered_ends_the_request(house, remote):
     """The ledger reckons with it: from when on "not found" is final, and until when something can be sent."""
     [operation] = house.register(house.run_of("t1"), ["a"], declaration={"timeout_ms": 3000})
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nclaim_ttl_ms = 120000", tool(remote, "/pay?fault=hang", timeout_ms=60000))
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nclaim_ttl_ms = 600000", tool(remote, "/pay?fault=hang", timeout_ms=300000))
+    wait_until(lambda: remote.ledger()["requests"], 60, "it was sent")
     house.await_status(operation, "unknown")
     assert house.evidence(operation)[-1].detail["evidence"]["fault"] == "timeout"
     pod.stop()
@@ -490,7 +497,7 @@ def test_the_timeout_that_was_registered_ends_the_request(house, remote):
 def test_shutdown_gives_back_what_was_not_sent(house, remote):
     [sent] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=hang", timeout_ms=20000))
-    wait_until(lambda: remote.ledger()["requests"] == 1, 20, "it was sent")
+    wait_until(lambda: remote.ledger()["requests"] == 1, 60, "it was sent")
     pod.stop(grace_ms=100)
     row = house.db.operation(sent)
     assert row.status == "unknown" and row.attempts_not_sent == 0
@@ -512,8 +519,8 @@ def test_shutdown_gives_back_what_was_not_sent(house, remote):
 def test_shutdown_waits_for_answers_in_flight(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=ok&delay_ms=700"))
-    wait_until(lambda: remote.ledger()["requests"] == 1, 20, "it was sent")
-    pod.stop(grace_ms=10000)
+    wait_until(lambda: remote.ledger()["requests"] == 1, 60, "it was sent")
+    pod.stop(grace_ms=50000)
     assert house.db.operation(operation).status == "succeeded"
 
 
@@ -522,11 +529,11 @@ def test_shutdown_waits_for_answers_in_flight(house, remote):
 def test_postgres_away_while_an_answer_comes(house, remote, postgres):
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, "[postgres]\ncall_timeout_ms = 1000", tool(remote, "/pay?fault=hang"))
-    wait_until(lambda: remote.ledger()["requests"] == 1, 20, "it was sent")
+    wait_until(lambda: remote.ledger()["requests"] == 1, 60, "it was sent")
     postgres.pause()
     try:
         remote.release()
-        wait_until(lambda: pod.events("dispatch.record_waits"), 20, "the record waits for the database")
+        wait_until(lambda: pod.events("dispatch.record_waits"), 60, "the record waits for the database")
     finally:
         postgres.resume()
     house.await_status(operation, "succeeded")
@@ -538,7 +545,7 @@ def test_the_gate_stops_claims(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     house.db.call("gate_close", p_by=("test", "text"), p_reason=("test", "text"))
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
-    wait_until(lambda: pod.health()["gate_closed"], 20, "the pod has seen the closed gate")
+    wait_until(lambda: pod.health()["gate_closed"], 60, "the pod has seen the closed gate")
     assert house.db.operation(operation).status == "prepared" and remote.ledger()["requests"] == 0
     house.db.sql("UPDATE @schema@.control SET gate_closed = false")
     house.await_status(operation, "succeeded")

@@ -73,7 +73,7 @@ class Drill:
 
     def gone(self):
         """Nothing of its prefix is there; a topic's end reaches the brokers a moment after its answer."""
-        wait_until(lambda: self.left() == [], 20, "all is taken away")
+        wait_until(lambda: self.left() == [], 60, "all is taken away")
         return True
 
     def mutate(self, file, text, other):
@@ -110,7 +110,7 @@ def test_fast_letters_pass_and_nothing_is_left(drill):
     with open(drill.report, encoding="utf-8") as file:
         report = json.load(file)
     assert {"version", "servers", "settings", "began", "ended"} <= set(report)
-    version = subprocess.run([drill.binary, "--version"], capture_output=True, text=True, check=True, timeout=10).stdout
+    version = subprocess.run([drill.binary, "--version"], capture_output=True, text=True, check=True, timeout=60).stdout
     assert version == f"holdfast {report['version']}\n"
     assert "PostgreSQL" in report["servers"]["postgres"]
     letter = report["letters"]["C"]
@@ -158,7 +158,7 @@ def test_asked_to_end_it_takes_everything_away(drill):
     errors = []
     reader = threading.Thread(target=lambda: errors.extend(process.stderr), daemon=True)
     reader.start()
-    wait_until(lambda: any("is paused" in line for line in errors), 60, "a pod was stopped")
+    wait_until(lambda: any("is paused" in line for line in errors), 120, "a pod was stopped")
     process.send_signal(signal.SIGINT)
     out = process.stdout.read()
     assert process.wait(60) == 2

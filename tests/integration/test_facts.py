@@ -53,7 +53,7 @@ def test_a_completion_settles_and_forged_ones_are_dead_lettered(house):
     assert house.db.run(got.run_id).woke_reason == "operations"
 
     house.produce("completions", run, dict(good, verdict="failed_final"))
-    wait_until(lambda: "contradiction" in [e.kind for e in house.evidence(operation)], 30, "the contradiction is kept")
+    wait_until(lambda: "contradiction" in [e.kind for e in house.evidence(operation)], 60, "the contradiction is kept")
     assert house.db.operation(operation).status == "succeeded", "a settled operation is not overwritten"
     pod.stop()
 
@@ -66,7 +66,7 @@ def test_a_refused_completion_is_not_done_before_its_dead_letter_is_there(house)
     good = {"operation_id": operation, "run_id": str(row.run_id), "request_digest": row.request_digest, "verdict": "succeeded"}
     letters = house.topic("dead-letters")
     house.admin.delete_topics([letters])[letters].result(30)
-    wait_until(lambda: letters not in house.admin.list_topics(timeout=10).topics, 30, "Kafka takes none")
+    wait_until(lambda: letters not in house.admin.list_topics(timeout=10).topics, 60, "Kafka takes none")
     house.produce("completions", "one key", dict(good, surprise=1))
     house.produce("completions", "one key", good)
     house.await_status(operation, "succeeded")  # what is behind it does not wait

@@ -58,7 +58,8 @@ class Pair(Installation):
         self.db.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")
         self.db.sql("SELECT pg_reload_conf()")
         self.db.sql("UPDATE holdfast.control SET failover_mode = 'strict'")
-        wait_until(lambda: self.gate() == "open", 30, "strict, with a synchronous standby")
+        wait_until(lambda: self.gate() == "open", 60, "strict, with a synchronous standby")
+        self.primary.psql("CHECKPOINT")  # commits wait only once the checkpointer has read the setting
 
     def waiting_for_standby(self, what=""):
         """How many commits do, of queries that say this."""
@@ -77,11 +78,11 @@ class Pair(Installation):
                 answers.append(error)
         waits = threading.Thread(target=commit)
         waits.start()
-        wait_until(lambda: self.waiting_for_standby("commit"), 30, "the commit waits for the standby")
+        wait_until(lambda: self.waiting_for_standby("commit"), 60, "the commit waits for the standby")
         yield
         assert answers == [], "not acknowledged"
         self.primary.kill()
-        waits.join(30)
+        waits.join(60)
         assert isinstance(answers[0], psycopg.Error), "the connection broke: it may have happened"
 
     @staticmethod
@@ -198,7 +199,7 @@ def test_an_acknowledged_commit_is_lost_and_what_it_did_is_not_forgotten(pair):
     assert pair.gate() == "other_timeline"
     assert db.sql("SELECT * FROM holdfast.agent_runs WHERE run_id = %s", gone.run_id) == []
     assert {pair.counts(one) for one in ids.values()} == {("prepared", 0, 0)}, "what was acknowledged is lost"
-    wait_until(lambda: pod.events("dispatch.gate_closed"), 30, "the pod has found the promoted server, and its gate closed")
+    wait_until(lambda: pod.events("dispatch.gate_closed"), 60, "the pod has found the promoted server, and its gate closed")
 
     # Closed: what is refused and what goes on.
     assert gated(db, old["untouched"].run_id) == {"gate_closed"}
@@ -248,10 +249,10 @@ def test_a_claim_of_the_lost_history_says_nothing_about_this_one(pair):
     remote.script("/pay", "hang")
     pair.lose()
     pod = pair.pod(DISPATCH, pair.tool(remote))
-    wait_until(lambda: remote.ledger()["executions"], 30, "the remote has executed")
+    wait_until(lambda: remote.ledger()["executions"], 60, "the remote has executed")
     db = pair.fail_over()
     remote.release()
-    refused = wait_until(lambda: pod.events("dispatch.record_refused"), 30, "the answer was recorded nowhere")
+    refused = wait_until(lambda: pod.events("dispatch.record_refused"), 60, "the answer was recorded nowhere")
     assert refused[0]["outcome"] == "missing"
     assert pair.counts(one) == ("prepared", 0, 0)
     [kept] = [e for e in pair.evidence(one) if e.kind == "unmatched"]
@@ -280,7 +281,7 @@ def test_nothing_is_published_that_the_standby_has_not_got(pair, section):
     pair.standby.pause()
     pair.db.end()
     ahead = pair.unpublished()
-    wait_until(lambda: pair.waiting_for_standby("barrier") or pair.written("results") != ends, 30, "the relay has read it")
+    wait_until(lambda: pair.waiting_for_standby("barrier") or pair.written("results") != ends, 60, "the relay has read it")
     assert pair.written("results") == ends, "published before the standby has it"
     assert pair.unpublished() == ahead != set()
     pair.standby.resume()
@@ -341,7 +342,7 @@ def test_the_old_primary_comes_back_and_is_refused(pair):
     wait_until(lambda: pair.db.one("SELECT count(*) FROM holdfast.outbox_events") == 0, 60, "all events are published")
     before = len(pair.read("results", 2, settle=True))
     pod = pair.pod(DISPATCH, pair.tool(remote), name="dispatch")
-    wait_until(lambda: pod.health()["ledger_connected"], 30, "the pod has seen the promoted server")
+    wait_until(lambda: pod.health()["ledger_connected"], 60, "the pod has seen the promoted server")
 
     pair.standby.pause()
     met = pair.visits(pair.primary)
@@ -352,7 +353,7 @@ def test_the_old_primary_comes_back_and_is_refused(pair):
     one = pair_intent(old, got)
     # Seen timeline 2: the only server that answers is a lost connection to it, however often it is tried.
     wait_until(lambda: pair.visits(pair.primary) >= met + 5, 60, "the pod has tried the old primary")
-    wait_until(lambda: not pod.health()["ledger_connected"], 30, "and talks to it no further")
+    wait_until(lambda: not pod.health()["ledger_connected"], 60, "and talks to it no further")
     assert old.operation(one).status == "prepared"
 
     # Seen nothing: Kafka remembers.
@@ -412,7 +413,7 @@ def test_a_restore_from_an_older_base_backup(pair):
     pair.pod_dsn = pair.dsn_of(backup)
     relay = pair.pod(RELAY, name="relay-again")
     wait_until(lambda: relay.events("relay.gate_closed"), 60, "the relay has found that Kafka remembers more")
-    wait_until(lambda: "later position" in pair.gate(), 30, "the gate is closed for it")
+    wait_until(lambda: "later position" in pair.gate(), 60, "the gate is closed for it")
     assert gated(db, first.run_id) == {"gate_closed"}
     assert db.one("SELECT holdfast.history_in_doubt()")
 

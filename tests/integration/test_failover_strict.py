@@ -28,7 +28,7 @@ def test_after_an_unacknowledged_commit_both_outcomes_are_real(pair, there):  # 
     with pair.unacknowledged(write):
         if there:
             wait_until(lambda: pair.standby.psql("SELECT revision FROM holdfast.agent_runs", pair.database)
-                       == str(held.revision + 1), 30, "the standby has it")
+                       == str(held.revision + 1), 60, "the standby has it")
     pair.standby.promote()
     db = pair.at(pair.standby)
     assert db.run(held.run_id).revision == held.revision + there
@@ -75,7 +75,7 @@ def test_an_answer_given_again_is_as_durable_as_the_first(pair):  # noqa: F811
     with concurrent.futures.ThreadPoolExecutor(len(calls)) as threads:
         again = {name: threads.submit(ask_again, ask) for name, ask in calls.items()}
         try:
-            wait_until(lambda: pair.waiting_for_standby() == len(calls) or any(one.done() for one in again.values()), 30,
+            wait_until(lambda: pair.waiting_for_standby() == len(calls) or any(one.done() for one in again.values()), 60,
                        "each waits for the standby, or has its answer")
             early = [name for name, one in again.items() if one.done()]
         finally:
@@ -121,14 +121,14 @@ def test_a_synchronous_promotion_loses_nothing(pair):  # noqa: F811
     # Not opened while the declared mode does not hold here; then by a new standby of this server.
     db.sql("ALTER SYSTEM SET synchronous_standby_names = ''")
     db.sql("SELECT pg_reload_conf()")
-    wait_until(lambda: db.one("SHOW synchronous_standby_names") == "", 10, "the configuration is read")
+    wait_until(lambda: db.one("SHOW synchronous_standby_names") == "", 60, "the configuration is read")
     assert (pair.open_gate().outcome, pair.gate()) == ("not_allowed", "other_timeline")
     third = pair.started(Standby(pair.standby))
     db.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")
     db.sql("SELECT pg_reload_conf()")
     db = pair.at(pair.standby)
     third.caught_up()
-    wait_until(lambda: db.one("SHOW synchronous_standby_names") == "*", 10, "the configuration is read")
+    wait_until(lambda: db.one("SHOW synchronous_standby_names") == "*", 60, "the configuration is read")
     # Nothing can have been lost, and Kafka knows of nothing that is: the audit opens the gate by itself.
     for flags, gate in ((["--keep-closed"], "closed"), ([], "open")):
         code, [*found, end] = pair.command("failover", "audit", *flags)

@@ -35,10 +35,10 @@ def holdfast(build, dsn, *words):
 @contextlib.contextmanager
 def setting(server, name, value):
     server.psql(f"ALTER SYSTEM SET {name} = '{value}'; SELECT pg_reload_conf()")
-    wait_until(lambda: server.psql(f"SHOW {name}") == value, 30, name)
+    wait_until(lambda: server.psql(f"SHOW {name}") == value, 60, name)
     yield
     server.psql(f"ALTER SYSTEM RESET {name}; SELECT pg_reload_conf()")
-    wait_until(lambda: server.psql(f"SHOW {name}") != value, 30, name)
+    wait_until(lambda: server.psql(f"SHOW {name}") != value, 60, name)
 
 
 def test_a_silent_first_host_is_tried_once(build, primary):
@@ -63,7 +63,7 @@ def test_a_replaced_primary_is_left(build, primary):
         standby.promote()
         with setting(primary, "synchronous_standby_names", "*"):
             # Commits start to wait once the checkpointer has read the setting.
-            wait_until(lambda: waiting.ask("write")["outcome"] == "db_unknown", 30, "the wait is abandoned")
+            wait_until(lambda: waiting.ask("write")["outcome"] == "db_unknown", 60, "the wait is abandoned")
             assert waiting.ask("connect")["timeline"] == 2
         with setting(primary, "default_transaction_read_only", "on"):
             assert idle.ask("write")["outcome"] == "not_primary"

@@ -85,10 +85,13 @@ class Terminals:
             self.serve(body)
         elif body.startswith(QUERIES):
             wait_until(lambda: self.run(body, expected), 90, body, every=0.5)
+        elif body.startswith("sed -i"):
+            log = self.servers["holdfast"].log
+            before = log.read_text().count("reloaded")
+            self.run(body, expected)
+            wait_until(lambda: log.read_text().count("reloaded") > before, 90, "the application restarts")
         else:
             self.run(body, expected)
-            if body.startswith("sed -i"):
-                wait_until(lambda: "reloaded" in self.servers["holdfast"].tail(), 90, "the application restarts")
 
 
 @pytest.mark.parametrize(("page", "heading"), [("README.md", "## Your first task"), ("docs/TUTORIAL.md", "## 1.")])

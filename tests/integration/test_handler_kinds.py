@@ -73,6 +73,7 @@ class Site(Sealed):
             f"enabled = {str(name == 'pod').lower()}\n[key.k]\nfile = {self.folder}/k\n[encryption]\nwrite_key = k\n"
         )
         text += f"[pool]\nmax_running = {2 * CROWD}\ngrace_ms = 0\n[lease]\nheartbeat_ms = 500\n"
+        text += "ttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"
         for handler, options in handlers.items():
             text += f"[handler.{handler}]\nretry_ms = 10\nmask = /card\n{options}\n"
         self.file(f"{name}.conf").write_text(text)

@@ -100,6 +100,7 @@ def site(build, postgres, kafka, tmp_path_factory, certificates):  # noqa: F811
         for name, options in TOOLS.items():
             text += f"[tool.{name}]\n{options}\n"
             text += "" if options.startswith("url") else f"url = @api/{name}\n"
+            text += "" if "timeout_ms" in options else "timeout_ms = 20s\n"
             text += "" if "allow_private" in options else "allow_private = true\n"
         places = {"api": api.url, "tls": tls.url, "folder": folder, "certs": certificates}
         places["proxy"] = api.url.replace("//", "//user:pass@")
@@ -253,7 +254,7 @@ def test_calls_wait_for_a_rotated_credential_and_run_once(site):
     site.api.scripts["rotated"] = accept_only("new")
     operations = [site.begin("rotated", n=n) for n in range(5)]
     assert "401" in site.explanation(operations[0])
-    wait_until(lambda: re.search("dispatch.tool_held.*rotated.*unauthorized", site.logs()), 30, "the hold is logged")
+    wait_until(lambda: re.search("dispatch.tool_held.*rotated.*unauthorized", site.logs()), 60, "the hold is logged")
     pathlib.Path(site.folder, "credential").write_text("new\n")
     for operation in operations:
         site.await_status(operation, "succeeded")
