@@ -23,6 +23,8 @@ ROOT = os.path.dirname(os.path.dirname(HERE))
 ENDS = {"run.succeeded": "succeeded", "run.failed": "failed", "run.cancelled": "cancelled"}
 PLAIN = sys.stdout.isatty() is False
 STARTED = time.monotonic()
+PATIENCE_S = 90
+PROCESSES = 8  # of the report handler, in each pod
 
 
 class CannotRun(Exception):
@@ -164,19 +166,25 @@ class Results:
         return [event for event in self.all() if event["type"] in types]
 
 
+def report(n: int) -> dict:
+    return {"task_id": f"report-{n}", "handler": "report", "input": {"pages": 8 + n % 8, "seconds_a_page": 0.5}}
+
+
+def order(n: int) -> dict:
+    return {"task_id": f"order-{n}", "handler": "plan", "input": {"steps": [
+        {"id": "reserve", "tool": "payments", "request": {"amount": 10 * n, "currency": "EUR", "kind": "reserve"}},
+        {"id": "pay", "tool": "payments_slow",
+         "request": {"amount": 10 * n, "currency": "EUR", "reserved": {"$ref": "/steps/reserve/result/id"}}}]}}
+
+
 def tasks():
     """What is produced: slow reports that hold leases, payments whose service answers slowly, and a few that fail."""
-    for n in range(1, 61):
-        yield {"task_id": f"report-{n}", "handler": "report", "input": {"pages": 8 + n % 8, "seconds_a_page": 0.5}}
-    for n in range(1, 31):
-        yield {"task_id": f"order-{n}", "handler": "plan", "input": {"steps": [
-            {"id": "reserve", "tool": "payments", "request": {"amount": 10 * n, "currency": "EUR", "kind": "reserve"}},
-            {"id": "pay", "tool": "payments_slow",
-             "request": {"amount": 10 * n, "currency": "EUR", "reserved": {"$ref": "/steps/reserve/result/id"}}}]}}
+    yield from map(report, range(1, 61))
+    yield from map(order, range(1, 31))
     for n in range(1, 4):
         yield {"task_id": f"declined-{n}", "handler": "plan", "input": {"steps": [
             {"id": "pay", "tool": "payments_declined", "request": {"amount": n, "currency": "EUR"}}]}}
-    yield {"task_id": "withdrawn-1", "handler": "report", "priority": 1, "input": {"pages": 200, "seconds_a_page": 0.5}}
+    yield {"task_id": "withdrawn-1", "handler": "report", "priority": 1, "input": {"pages": 2000, "seconds_a_page": 0.5}}
 
 
 CONFIG = """\
@@ -192,7 +200,7 @@ claim_ttl_ms = 4000
 kind = exec
 command = python3 {here}/report.py
 signals = until_waited
-processes = 8
+processes = {processes}
 """
 TOOL = """\
 [tool.{name}]
@@ -209,7 +217,7 @@ connect_timeout_ms = 1000
 def write_config(directory, payments):
     path = os.path.join(directory, "demo.conf")
     with open(path, "w", encoding="utf-8") as out:
-        out.write(CONFIG.format(here=HERE))
+        out.write(CONFIG.format(here=HERE, processes=PROCESSES))
         for name, query in (("payments", ""), ("payments_slow", "?delay_ms=1500"), ("payments_declined", "?decline=1")):
             out.write(TOOL.format(name=name, url=payments.url + "/payments" + query))
     return path
@@ -251,19 +259,32 @@ class Demo:
         return self.stack.rows(f"select run_id, owner, epoch from worker_leases where owner like '{pod}/%'"
                                " and expires_at > clock_timestamp()")
 
-    def claimed_by(self, pod):
-        return self.stack.rows("select operation_id, dispatch_owner from tool_operations where status = 'dispatching'"
-                               f" and dispatch_owner like '{pod}%' and dispatch_until > clock_timestamp() + interval '1 s'")
-
-    def submit(self):
-        records = "".join(json.dumps(task) + "\n" for task in tasks())
+    def submit(self, batch) -> None:
+        records = "".join(json.dumps(task) + "\n" for task in batch)
         done = self.stack.command("submit", "--dedup", "task_id", "-", text=records)
         if done.returncode:
             raise CannotRun(done.stderr.strip())
         say(done.stdout.strip())
-        wanted = records.count("\n")
-        wait_until(lambda: self.accepted() == wanted, 60, f"{wanted} submissions are accepted")
-        self.submitted = wanted
+        self.submitted += records.count("\n")
+        wait_until(lambda: self.accepted() == self.submitted, PATIENCE_S, f"{self.submitted} submissions are accepted")
+
+    def top_up(self, make_task, least: int) -> None:
+        """Keeps `least` such tasks unfinished. On a slow machine the work can run out before a fault is injected."""
+        handler = make_task(0)["handler"]
+        unfinished = len(self.stack.rows(f"select 1 from agent_runs where handler = '{handler}'"
+                                         " and status not in ('succeeded', 'failed', 'cancelled')"))
+        if unfinished < least:
+            self.submit([make_task(self.submitted + n) for n in range(least - unfinished)])
+
+    def busy_pods(self) -> list:
+        """The first three pods, if they are writing reports, with their leases and claims in one snapshot."""
+        return self.stack.rows(f"""
+            select name, leases, (select jsonb_agg(jsonb_build_object('dispatch_owner', dispatch_owner)) from tool_operations
+                                   where status = 'dispatching' and dispatch_owner like name || '/%') claims
+              from (select split_part(l.owner, '/', 1) as name, jsonb_agg(to_jsonb(l)) leases
+                      from worker_leases l join agent_runs r using (run_id)
+                     where r.handler = 'report' and l.expires_at > clock_timestamp() group by 1 having count(*) >= 4) held
+             where name in ({quoted(self.stack.pods)}) order by name""")
 
     def accepted(self):
         return self.stack.rows("select count(*) n from requests where verb = 'submit' and outcome = 'created'")[0]["n"]
@@ -271,19 +292,19 @@ class Demo:
     def stop_one(self):
         """SIGSTOP to a pod that holds leases and has claimed payments; SIGCONT once its work was taken over."""
         def victim():
-            for name in self.stack.pods:
-                if self.held_by(name) and self.claimed_by(name):
-                    return name
-            return None
-        name = self.watch(victim, 30, "a pod holds leases and a claim")
+            self.top_up(report, 3 * PROCESSES)
+            self.top_up(order, 10)
+            return next((pod for pod in self.busy_pods() if pod["claims"]), None)
+        pod = self.watch(victim, PATIENCE_S, "a pod holds leases and a claim")
+        name, claims = pod["name"], pod["claims"]
         pid = self.stack.pods[name]["pid"]
         os.kill(pid, signal.SIGSTOP)
-        leases, claims = self.held_by(name), self.claimed_by(name)
+        leases = self.held_by(name) or pod["leases"]
         self.tell(f"SIGSTOP to {name}: frozen while holding {len(leases)} leases and {len(claims)} tool calls", "1;33")
         self.wait_taken_over(name, leases)
         os.kill(pid, signal.SIGCONT)
         self.tell(f"SIGCONT to {name}: it resumes as a stale worker and tries to write", "1;33")
-        self.watch(lambda: self.stale_refusals(leases, claims), 30, f"a stale write of {name} is rejected")
+        self.watch(lambda: self.stale_refusals(leases, claims), PATIENCE_S, f"a stale write of {name} is rejected")
         self.tell(f"PostgreSQL rejected the stale writes of {name}", "1;32")
         return name
 
@@ -299,7 +320,7 @@ class Demo:
                                    f" where status = 'running' and run_id in ({quoted(epochs)})")
             told = {e["run_id"] for e in events()}
             return told and all(row["epoch"] > epochs[row["run_id"]] and row["run_id"] in told for row in rows)
-        self.watch(moved, 30, f"the work of {name} is taken over")
+        self.watch(moved, PATIENCE_S, f"the work of {name} is taken over")
         self.tell(f"taken over: {len({e['run_id'] for e in events()})} runs of {name} continue on other pods under the"
                   " next epoch", "1;32")
 
@@ -309,13 +330,12 @@ class Demo:
 
     def kill_one(self, but):
         def victim():
-            for name in self.stack.pods:
-                if name != but and len(self.held_by(name)) >= 2:
-                    return name
-            return None
-        name = self.watch(victim, 30, "another pod holds leases")
-        held = self.held_by(name)
+            self.top_up(report, 3 * PROCESSES)
+            return next((pod for pod in self.busy_pods() if pod["name"] != but), None)
+        pod = self.watch(victim, PATIENCE_S, "another pod holds leases")
+        name = pod["name"]
         os.kill(self.stack.pods[name]["pid"], signal.SIGKILL)
+        held = self.held_by(name) or pod["leases"]
         self.tell(f"SIGKILL to {name}: killed while holding {len(held)} leases", "1;31")
         self.wait_taken_over(name, held)
 
@@ -323,7 +343,11 @@ class Demo:
         waiting = self.stack.rows("select count(*) n from ready")[0]["n"]
         self.stack.add_pod("p4")
         self.tell(f"started a fourth pod, p4, while {waiting} runs were waiting")
-        held = self.watch(lambda: self.held_by("p4"), 30, "the added pod takes work")
+
+        def taken():
+            self.top_up(report, 4 * PROCESSES)
+            return self.held_by("p4")
+        held = self.watch(taken, PATIENCE_S, "the added pod takes work")
         self.tell(f"p4 took {len(held)} runs from the queue", "1;32")
 
     def cancel_one(self):
@@ -334,7 +358,7 @@ class Demo:
 
     def drain(self):
         self.watch(lambda: len({e["run_id"] for e in self.results.of(*ENDS)}) == self.submitted, 120, "every run has ended")
-        wait_until(lambda: self.stack.rows("select count(*) n from outbox_events")[0]["n"] == 0, 30,
+        wait_until(lambda: self.stack.rows("select count(*) n from outbox_events")[0]["n"] == 0, PATIENCE_S,
                    "every event is published")
         seen = -1
         while seen != len(self.results.all()):   # read to the end: a poll of the topic brings nothing new
@@ -436,7 +460,7 @@ def run(arguments, directory):
         stack = Stack(arguments.binary, directory, broker, write_config(directory, payments))
         results = Results(stack, directory)
         demo = Demo(stack, results)
-        demo.submit()
+        demo.submit(tasks())
         stopped = demo.stop_one()
         demo.add_one()
         demo.cancel_one()

@@ -234,7 +234,7 @@ def stages(full):
     # A version manager's python3 shim costs several times as much CPU as the handler that it starts.
     plain_python = {"PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
-    pytest = f"{PYTHON} -m pytest -q {selection}"
+    pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
     drill = "tests/integration/test_drill.py"
     # Fewer cuts are required than requested, because some messages do not occur in every run.
     cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 36 --side-by-side 12 --seed 1', 24)
@@ -262,7 +262,7 @@ def stages(full):
               limit=2400, fills=True),
         Stage("lint", "scripts/lint", limit=2400, fills=True),
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
-        Stage("demo", "scripts/demo", ["build release"], limit=600),
+        Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",
               ["build release"], functools.partial(count_cases, least=least), 1200, slots=4 if full else 3),
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
@@ -274,7 +274,7 @@ def stages(full):
 
 def has_room(running, todo, stage):
     if stage.alone:
-        return not running and todo == [stage]
+        return not running and all(other.alone for other in todo)
     return stage.slots + sum(other.slots for other in running if other.fills == stage.fills) <= (1 if stage.fills else SLOTS)
 
 
