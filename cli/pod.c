@@ -16,6 +16,7 @@
 #include "base/lock.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/startup.h"
 #include "base/stop_point.h"
 #include "cli/command.h"
 #include "cli/session.h"
@@ -376,8 +377,11 @@ static int start(struct pod *pod, const sigset_t *signals)
     struct server_row server = {0};
     if (!wait_for_postgres(pod, signals, arena, &server) || !wait_for_kafka(pod, signals))
         return pod->asked_to_end ? EXIT_HOLDS : EXIT_CANNOT_RUN;
+    if (pod->cfg->pool.enabled)
+        startup_hold(CLOCK_SECOND);
     if (!start_rooms(pod))
         return EXIT_CANNOT_RUN;
+    startup_wait();
     // This only logs, so the first step need not wait for Kafka to describe the topics.
     if (!pod->cfg->pod.development && !pod->embedded_broker)
         look_at_durability(pod, &server, arena);

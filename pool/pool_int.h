@@ -92,6 +92,9 @@ static inline bool pool_can_record(const struct pool *p)
            commit_connected(p->commits[1]);
 }
 
+/* Updates clock_offset_us, or keeps it if the query fails. Thread: the one that uses `fence`. */
+void pool_read_clock(struct pool *p, struct fence *fence, struct arena *arena);
+
 /* The number of further runs that the pod may lease. Thread: any. */
 size_t pool_free_leases(const struct pool *p);
 

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/startup.h"
 #include "base/stop_point.h"
 #include "fence/calls/presence.h"
 #include "pool/ingest/record_int.h"
@@ -170,10 +171,22 @@ static bool sweep_once(struct sweep *s)
 
 /* ---- what every pod looks at ---- */
 
+void pool_read_clock(struct pool *p, struct fence *fence, struct arena *arena)
+{
+    int64_t offset_us;
+    if (fence_clock_offset(fence, arena, &offset_us) == OUTCOME_OK) {
+        int64_t moved_us = offset_us - atomic_exchange(&p->clock_offset_us, offset_us);
+        metric_set(METRIC_DB_CLOCK_OFFSET, NO_LABELS, (double)offset_us / (double)CLOCK_SECOND);
+        if (moved_us > CLOCK_SECOND || moved_us < -CLOCK_SECOND)
+            log_event(LOG_WARN, "clock.jumped", LOG_INT("offset_ms", offset_us / CLOCK_MS),
+                      LOG_INT("moved_ms", moved_us / CLOCK_MS));
+    }
+}
+
 static void look(struct sweep *s)
 {
     struct pool *p = s->pool;
-    int64_t now_us = clock_mono_us(), ready, offset_us;
+    int64_t now_us = clock_mono_us(), ready;
     if (now_us < s->look_us)
         return;
     s->look_us = now_us + LOOK_US;
@@ -185,13 +198,7 @@ static void look(struct sweep *s)
                       LOG_INT("runs_due", ready));
         metric_set(METRIC_RUNS_DUE, NO_LABELS, (double)ready);
     }
-    if (fence_clock_offset(s->fence, s->arena, &offset_us) == OUTCOME_OK) {
-        int64_t moved_us = offset_us - atomic_exchange(&p->clock_offset_us, offset_us);
-        metric_set(METRIC_DB_CLOCK_OFFSET, NO_LABELS, (double)offset_us / (double)CLOCK_SECOND);
-        if (moved_us > CLOCK_SECOND || moved_us < -CLOCK_SECOND)
-            log_event(LOG_WARN, "clock.jumped", LOG_INT("offset_ms", offset_us / CLOCK_MS),
-                      LOG_INT("moved_ms", moved_us / CLOCK_MS));
-    }
+    pool_read_clock(p, s->fence, s->arena);
     if (now_us >= s->register_us && names_register(p->names, s->fence) == OUTCOME_OK)
         s->register_us = now_us + REGISTER_US;
 }
@@ -227,6 +234,7 @@ static int64_t expire_dead_pods(struct sweep *s)
 
 void *sweep_run(void *pool)
 {
+    startup_wait();
     struct pool *p = pool;
     struct arena *own = arena_new();
     char text[UUID_TEXT_SIZE];

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/startup.h"
 #include "outbox/letter_int.h"
 #include "schemas/messages/completion.h"
 #include "schemas/protect/mask.h"
@@ -306,6 +307,7 @@ static void read_some(struct completer *c)
 
 void *completions_thread(void *argument)
 {
+    startup_wait();
     struct completer c = {.outbox = argument, .arena = arena_new(), .call = arena_new()};
     CHECK(fence_open(c.outbox->config, "completions", 0, &c.lane) == OUTCOME_OK);
     while (!atomic_load(&c.outbox->stop_claiming)) {

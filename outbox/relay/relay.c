@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/startup.h"
 #include "base/uuid.h"
 
 enum {
@@ -365,6 +366,7 @@ static void wait_before_retry(struct relay_lane *lane)
 
 static void *lane_thread(void *argument)
 {
+    startup_wait();
     struct relay_lane *lane = argument;
     CHECK(fence_open(lane->relay->outbox->config, "relay", 0, &lane->lane) == OUTCOME_OK);
     while (!atomic_load(&lane->relay->stop) && !open_shards(lane)) {

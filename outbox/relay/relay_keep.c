@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/startup.h"
 
 enum {
     ALIVE_US = 60 * 1000 * 1000, // longer than any single wait of a lane for Kafka
@@ -89,6 +90,7 @@ static void leave(struct relay *relay, struct fence *lane, struct arena *arena)
 
 void *relay_keeper(void *argument)
 {
+    startup_wait();
     struct relay *relay = argument;
     struct arena *arena = arena_new();
     struct fence *lane = NULL;

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/startup.h"
 #include "base/stop_point.h"
 #include "pool/ingest/ingest.h"
 #include "pool/ingest/record_int.h"
@@ -304,6 +305,7 @@ static void finish(struct ingest *in)
 
 void *ingest_run(void *pool)
 {
+    startup_wait();
     struct ingest in = {.pool = pool};
     struct pool *p = in.pool;
     while (!atomic_load(&p->stopping) && open_consumer(&in)) {
@@ -347,6 +349,7 @@ static void hear(struct pool *p, struct arena *arena, struct broker_record *reco
 
 void *wakeups_run(void *pool)
 {
+    startup_wait();
     struct pool *p = pool;
     const char *topic = p->wakeups_topic;
     struct broker_consumer_options options = {

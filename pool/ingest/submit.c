@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/startup.h"
 #include "base/stop_point.h"
 #include "pool/ingest/lease_int.h"
 #include "pool/ingest/record_int.h"
@@ -473,6 +474,7 @@ static void first_contact(struct submit *s)
 
 void *submit_run(void *pool)
 {
+    startup_wait();
     struct pool *p = pool;
     struct submit s = {
         .pool = p, .fence = p->submit_fence, .round = arena_new(), .call = arena_new()};

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/startup.h"
 #include "base/stop_point.h"
 #include "fence/calls/idle.h"
 #include "fence/calls/presence.h"
@@ -18,6 +19,8 @@
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
 /* The commit lanes do not announce their connections. */
 #define CONNECTING_US (10 * CLOCK_MS)
+/* Lets the first handler processes start before the background threads do. */
+#define HANDLER_START_US (300 * CLOCK_MS)
 #define CLAIM_REFUSED_US CLOCK_SECOND
 /* While crash suspects are kept out, nothing else announces that they may start. */
 #define CLAIM_ISOLATED_US (100 * CLOCK_MS)
@@ -323,6 +326,7 @@ static void claim(struct acquire *a, size_t room)
         leave_sealed(a, &term, rows, n);
     for (size_t i = 0; o == OUTCOME_OK && i < n; i++)
         (void)take_answer(a, &term, &rows[i], histories[i], false);
+    startup_release(n > 0 ? HANDLER_START_US : 0);
     if (n > 0)
         pool_tell_events(a->pool);
     if (a->gate_told && !a->gate_closed && o == OUTCOME_OK) {
@@ -402,6 +406,8 @@ void *acquire_run(void *pool)
     /* The first claim must see this pod's handler limits. After a failure, the sweep registers. */
     if (!atomic_load(&p->stopping) && names_register(p->names, a.fence) != OUTCOME_OK)
         log_event(LOG_WARN, "acquire.failed", LOG_TEXT("detail", fence_error(a.fence)));
+    if (!atomic_load(&p->stopping))
+        pool_read_clock(p, a.fence, a.arena);
     while (!atomic_load(&p->stopping))
         look(&a, hints);
     free(hints);

@@ -1,0 +1,49 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/clock.h"
+#include "base/lock.h"
+#include "base/startup.h"
+
+static void *wait_and_record(void *returned_us)
+{
+    startup_wait();
+    *(int64_t *)returned_us = clock_mono_us();
+    return NULL;
+}
+
+static void a_release_wakes_the_waiter_after_its_delay(void **state)
+{
+    (void)state;
+    int64_t returned_us = 0;
+    pthread_t waiter = 0;
+    startup_hold(CLOCK_FOREVER);
+    assert_true(thread_start(&waiter, "waiter", wait_and_record, &returned_us));
+    int64_t earliest_us = clock_deadline_us(20 * CLOCK_MS);
+    startup_release(20 * CLOCK_MS);
+    thread_join(waiter);
+    assert_true(returned_us >= earliest_us);
+}
+
+static void a_hold_ends_at_its_limit_and_cannot_be_extended(void **state)
+{
+    (void)state;
+    int64_t earliest_us = clock_deadline_us(20 * CLOCK_MS);
+    startup_hold(20 * CLOCK_MS);
+    startup_release(CLOCK_FOREVER);
+    startup_wait();
+    assert_true(clock_mono_us() >= earliest_us);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_release_wakes_the_waiter_after_its_delay),
+        cmocka_unit_test(a_hold_ends_at_its_limit_and_cannot_be_extended),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
