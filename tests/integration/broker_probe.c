@@ -94,7 +94,7 @@ static void open_consumer(char **w)
         .group = w[1],
         .topics = topics,
         .topic_count = 1,
-        .commit_interval_ms = 100,
+        .commit_interval_ms = w[4] ? atoi(w[4]) : 100,
         .revoke_wait_ms = atoi(w[3]),
         .callbacks = {.assigned = on_assigned, .revoked = on_revoked}};
     struct broker_error error;

@@ -171,7 +171,8 @@ def test_a_killed_consumer_loses_nothing(probe, topic):
 class Group:
     """Members that poll in turn; what they read, and whether a partition was ever taken from one before it gave it."""
 
-    def __init__(self, probe, group, topic, *properties):
+    def __init__(self, probe, group, topic, *properties, commit_interval_ms=100):
+        self.commit_interval_ms = commit_interval_ms
         self.make = lambda: probe(*properties)
         self.group, self.topic = group, topic
         self.members, self.read, self.lost = [], [], False
@@ -192,7 +193,7 @@ class Group:
     def join(self):
         self.members.append(self.make())
         self.members[-1].assigned = []
-        self.members[-1].ok("consumer", self.group, self.topic, 0)
+        self.members[-1].ok("consumer", self.group, self.topic, 0, self.commit_interval_ms)
 
     def leave(self):
         answer = self.members.pop(0).ask("close")
@@ -205,7 +206,8 @@ class Group:
 
 def test_partitions_move_without_losing_or_doubling_a_record(probe, topic):
     name, total = topic(6), 6000
-    feeder, group = probe(), Group(probe, "g-move", name)
+    # Only revocations commit. A periodic commit during a rebalance can lose the assignment (librdkafka issue 4059).
+    feeder, group = probe(), Group(probe, "g-move", name, commit_interval_ms=3_600_000)
     group.join()
     for sent in range(500, total + 1, 500):
         if sent in (1500, 2500, 3500):
@@ -214,7 +216,10 @@ def test_partitions_move_without_losing_or_doubling_a_record(probe, topic):
             group.leave()
         feeder.ok("produce", name, -1, f"{sent}-%d", "v", 500)  # records flow while partitions move
         group.until(lambda sent=sent: len(set(group.read)) >= sent and group.balanced(6))
-    group.until(lambda: lag(feeder, "g-move", name) == 0)
+    while group.members:
+        group.until(lambda: group.balanced(6))
+        group.leave()
+    assert lag(feeder, "g-move", name) == 0
     assert len(set(group.read)) == total, "records were lost"
     assert not group.lost, "members that poll and beat are asked before a partition goes"
     assert len(group.read) == total, "records came twice although all were done before each revocation"

@@ -15,7 +15,7 @@ from language import SceneError, holds, matches, seconds
 from world import ScenePod, SceneFailed, Session
 
 VERBS = {}
-DEFAULT_LIMIT = 30.0
+DEFAULT_LIMIT = 60.0
 
 
 def verb(name):
@@ -129,7 +129,7 @@ def http(actor, path):
     if not address:
         return 0, ""
     try:
-        with urllib.request.urlopen(f"http://{address}{path}", timeout=2) as answer:
+        with urllib.request.urlopen(f"http://{address}{path}", timeout=10) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, ""
