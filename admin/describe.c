@@ -8,9 +8,12 @@ static struct admin_reply explain_missing(struct admin *a, struct span tenant, c
                                           struct admin_reply missing)
 {
     const struct json_value *query = value_with_text(a->arena, NULL, "task", span_of(task));
+    query = value_with_text(a->arena, query, "run", span_of(task));
     struct admin_reply found =
         admin_query(a, &query_lookup, value_with_text(a->arena, query, "tenant", tenant));
     struct span why = value_text(json_get(found.value, "request"), "detail");
+    if (span_is_null(why) && json_bool(json_get(found.value, "purged")))
+        return admin_fail(a, OUTCOME_MISSING, NULL, "%s has ended and was purged", task);
     if (span_is_null(why))
         return missing;
     return admin_fail(a, OUTCOME_MISSING,

@@ -62,7 +62,8 @@ struct admin_reply admin_show(struct admin *a, struct span tenant, const char *t
     if (!has_story(rows, n))
         return admin_fail(a, OUTCOME_MISSING,
                           "check the spelling and --tenant. A new submission may still be in Kafka "
-                          "(holdfast wait); a rejected one is in holdfast dlq list",
+                          "(holdfast wait); a rejected one is in holdfast dlq list; an old one may "
+                          "have been purged (holdfast retention show)",
                           "there is no %s %s", in.run.is_null ? "task" : "run or task",
                           task_or_run);
     struct admin_reply reply = {.json = story_for_people(a->cfg, rows[0].story.text, a->arena)};

@@ -101,8 +101,10 @@ static void print_listed(void *opaque, const struct json_value *v, struct span u
                strcmp(state, "accepted") == 0 ? "PERHAPS " : "", field_text(v, "undo_failed"),
                state, field_text(v, "undone_by"));
     else
-        printf("%s  %s by %s, %lld attempts, %lld status queries, since %.19s%s%s%.*s\n",
-               field_text(v, "operation_id"), field_text(v, "capability"), field_text(v, "tool"),
+        printf("%s  task %s, tool %s, capability %s, attempts %lld, status queries %lld, "
+               "first sent %.19s%s%s%.*s\n",
+               field_text(v, "operation_id"), field_text(v, "task_id"), field_text(v, "tool"),
+               field_text(v, "capability"),
                field_integer(v, "attempts"), field_integer(v, "queries"),
                *since == '\0' ? "?" : since,
                json_bool(json_get(v, "escalated")) ? ", ESCALATED" : "",

@@ -91,7 +91,7 @@ def table():
     """The promise of each cell: the final state, and how many effects the remote has counted."""
     lines = ["| fault | " + " | ".join("the key, with `query`" if c == "key_and_query" else f"`{c}`" for c in CAPABILITIES) + " |",
              "|---" * (len(CAPABILITIES) + 1) + "|",
-             "| *promised* | " + " | ".join(PROMISES[c] for c in CAPABILITIES) + " |"]
+             "| *Guarantee* | " + " | ".join(PROMISES[c] for c in CAPABILITIES) + " |"]
     for fault, (_, words) in FAULTS.items():
         cells = [expected(c, fault) for c in CAPABILITIES]
         lines.append(f"| {words} | " + " | ".join(f"`{cell[0]}`, {cell[1]}" if cell else "" for cell in cells) + " |")

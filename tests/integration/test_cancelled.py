@@ -34,7 +34,7 @@ ROWS = {
 WORDS = {
     "`prepared`": "prepared", "`unknown`, known not to have been sent": "unsent",
     "`dispatching`, and then it succeeds": "dispatching-succeeds", "`dispatching`, and then it is refused": "dispatching-refused",
-    "`dispatching`, and no answer comes": "dispatching-lost", "`unknown`, and its success is learned": "unknown-succeeds",
+    "`dispatching`, and no response arrives": "dispatching-lost", "`unknown`, and its success is learned": "unknown-succeeds",
     "`unknown`, and its refusal is learned": "unknown-refused", "`unknown`, and nothing is learned": "unknown-stays",
     "`succeeded`": "succeeded", "`failed_final`": "failed_final",
 }

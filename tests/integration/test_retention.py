@@ -67,7 +67,9 @@ def test_erase(site):
     assert "1 run(s)" in site.cli("erase", "private", "--reason", "asked")
     [run] = json.loads(site.cli("show", "private", "--json"))["runs"]
     assert run["output"] == run["operations"][0]["result"] == {"$erased": True}
-    assert "not_allowed" in site.cli("retry", "private", code=1)
+    refusal = site.cli("retry", "private", code=1)
+    assert "not_allowed" in refusal
+    assert "input was erased" in refusal
 
 
 def test_purge_deletes_only_what_it_archived(site, tmp_path):
@@ -108,6 +110,7 @@ def test_a_pod_applies_the_policy(site):
     site.cli("retention", "set", "30d")
 
     assert "was purged" in site.pay("invoice", code=1)
+    assert "was purged" in site.cli("show", "invoice", code=1)
     assert site.runs() == []
     audit = json.loads(site.cli("failover", "audit", "--dry-run", "--json").splitlines()[-1])
     assert audit["operations"] > 0
