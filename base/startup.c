@@ -15,12 +15,12 @@ void startup_hold(int64_t limit_us)
     until_us = clock_deadline_us(limit_us);
 }
 
-void startup_release(int64_t delay_us)
+void startup_release(void)
 {
-    int64_t deadline_us = clock_deadline_us(delay_us);
+    int64_t now_us = clock_mono_us();
     LOCK_SCOPE(&lock);
-    if (deadline_us < until_us) {
-        until_us = deadline_us;
+    if (now_us < until_us) {
+        until_us = now_us;
         condition_broadcast(&changed);
     }
 }

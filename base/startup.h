@@ -10,8 +10,8 @@
 /* Makes startup_wait() block for at most `limit_us` microseconds from now. */
 void startup_hold(int64_t limit_us);
 
-/* Ends the hold `delay_us` microseconds from now, unless it ends earlier. */
-void startup_release(int64_t delay_us);
+/* Ends the hold, if there is one. */
+void startup_release(void);
 
 /* Returns when there is no hold. */
 void startup_wait(void);

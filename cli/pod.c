@@ -34,6 +34,7 @@ enum {
     TRY_US = 500 * 1000,           // one look at a service that is not up yet
     PROGRESS_US = 5 * 1000 * 1000, // between two lines about the same wait
     SERVICE_TIMEOUT_MS = 2000,
+    STARTUP_HOLD_US = 2 * 1000 * 1000, // enough to start handler processes on a busy host
 };
 
 struct pod {
@@ -334,6 +335,7 @@ static void stop_rooms(struct pod *pod)
     pod->outbox = NULL;
     pod->waiting = "the pod is shutting down";
     lock_drop(&pod->lock);
+    startup_release();
     ending_begin(pod->cfg->pool.grace_ms * CLOCK_MS);
     int64_t deadline = clock_deadline_us(pod->cfg->pool.grace_ms * CLOCK_MS);
     if (outbox != NULL)
@@ -378,13 +380,14 @@ static int start(struct pod *pod, const sigset_t *signals)
     if (!wait_for_postgres(pod, signals, arena, &server) || !wait_for_kafka(pod, signals))
         return pod->asked_to_end ? EXIT_HOLDS : EXIT_CANNOT_RUN;
     if (pod->cfg->pool.enabled)
-        startup_hold(CLOCK_SECOND);
+        startup_hold(STARTUP_HOLD_US);
     if (!start_rooms(pod))
         return EXIT_CANNOT_RUN;
-    startup_wait();
     // This only logs, so the first step need not wait for Kafka to describe the topics.
-    if (!pod->cfg->pod.development && !pod->embedded_broker)
+    if (!pod->cfg->pod.development && !pod->embedded_broker) {
+        startup_wait();
         look_at_durability(pod, &server, arena);
+    }
     return EXIT_HOLDS;
 }
 

@@ -19,8 +19,6 @@
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
 /* The commit lanes do not announce their connections. */
 #define CONNECTING_US (10 * CLOCK_MS)
-/* Lets the first handler processes start before the background threads do. */
-#define HANDLER_START_US (300 * CLOCK_MS)
 #define CLAIM_REFUSED_US CLOCK_SECOND
 /* While crash suspects are kept out, nothing else announces that they may start. */
 #define CLAIM_ISOLATED_US (100 * CLOCK_MS)
@@ -326,7 +324,8 @@ static void claim(struct acquire *a, size_t room)
         leave_sealed(a, &term, rows, n);
     for (size_t i = 0; o == OUTCOME_OK && i < n; i++)
         (void)take_answer(a, &term, &rows[i], histories[i], false);
-    startup_release(n > 0 ? HANDLER_START_US : 0);
+    if (sessions_count(a->pool->sessions) == 0)
+        startup_release();
     if (n > 0)
         pool_tell_events(a->pool);
     if (a->gate_told && !a->gate_closed && o == OUTCOME_OK) {
