@@ -96,3 +96,17 @@ def test_an_older_backlog_does_not_use_up_the_limit(db):
 def test_invalid_capacity_is_refused(db, capacity):
     with pytest.raises(psycopg.errors.InvalidParameterValue):
         take(db, {"h": capacity})
+
+
+@pytest.mark.parametrize("tenants", ["a", "ab"])
+def test_runs_lost_to_a_concurrent_claim_do_not_leave_slots_empty(db, tenants):
+    lost = [submit(db, ["lost", "free-1", "free-2"], tenant=tenant)[0] for tenant in tenants]
+    # If another claim commits between the snapshot and the lock, its leases are visible and its deletions are not.
+    db.sql(
+        "UPDATE @schema@.worker_leases SET owner = 'other/1', epoch = 1, expires_at = now() + interval '1 hour' "
+        "WHERE run_id = ANY (%s)",
+        lost,
+    )
+    taken = take(db, {"h": (2 * len(tenants), 0)})
+    db.sql("UPDATE @schema@.worker_leases SET owner = NULL WHERE run_id = ANY (%s)", lost)
+    assert sorted(row.task_id for row in taken) == sorted(["free-1", "free-2"] * len(tenants))

@@ -88,6 +88,8 @@ BEGIN
           CROSS JOIN LATERAL (SELECT y.run_id, y.tenant_id, y.priority, y.since
                               FROM @schema@.ready y JOIN @schema@.worker_leases l ON l.run_id = y.run_id
                               WHERE y.handler = h.handler AND y.run_id <> ALL (v_except)
+                                -- Rechecked under the lock: a run that another claim just took must not count towards the limit.
+                                AND (l.owner IS NULL OR l.expires_at <= clock_timestamp())
                                 AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
                                      OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                          FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))

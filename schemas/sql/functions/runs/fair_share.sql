@@ -36,6 +36,7 @@ BEGIN
                                 FROM @schema@.ready y JOIN @schema@.worker_leases l ON l.run_id = y.run_id
                                 WHERE y.handler = p_handler AND y.priority = p_priority AND y.tenant_id = u.tenant_id
                                   AND y.run_id <> ALL (p_except)
+                                  AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) -- see claim
                                   AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
                                        OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                            FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))
