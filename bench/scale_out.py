@@ -26,6 +26,13 @@ for line in sys.stdin:
     time.sleep(json.loads(line)["context"]["input"]["seconds"])
     print('{"decision": "succeed"}', flush=True)
 """
+# Starts in about a millisecond, which separates the cost of starting a pod from that of starting Python.
+SHELL_HANDLER = """\
+while read -r line; do
+    sleep "$1"
+    echo '{"decision": "succeed"}'
+done
+"""
 
 
 @dataclass(frozen=True)
@@ -35,20 +42,31 @@ class Case:
     hot_partition: bool = False
     tasks: int = 400
     seconds: float = 0.5
+    shell: bool = False
 
     def ideal_s(self) -> float:
         """Every process is busy from the moment its pod is launched, and nothing else takes time."""
         return JOIN_AFTER_S + (self.tasks * self.seconds / PROCESSES - JOIN_AFTER_S) / self.pods
 
 
-CASES = (Case(1), Case(2), Case(4), Case(8), Case(8, partitions=2), Case(4, hot_partition=True))
+CASES = (
+    Case(1),
+    Case(2),
+    Case(4),
+    Case(8),
+    Case(8, partitions=2),
+    Case(4, hot_partition=True),
+    Case(8, shell=True),
+    Case(8, partitions=2, shell=True),
+)
 
 
 def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case) -> tuple[float, list[int]]:
     """Returns the seconds from the first record to the last commit, and the number of runs that each pod finished."""
     name = f"scale{uuid.uuid4().hex[:8]}"
     dsn = stack.pg.create_database(name)
-    (folder / "handler.py").write_text(HANDLER)
+    script = folder / "handler"
+    script.write_text(SHELL_HANDLER if case.shell else HANDLER)
     settings = {
         "postgres.dsn": dsn,
         "redis.url": stack.redis.url,
@@ -58,7 +76,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case)
         "topics.replication_factor": "1",
         "ingest.group": name,
         # -S skips the test environment's site-packages, which the handler does not use.
-        "handler.job.command": f"{sys.executable} -S {folder / 'handler.py'}",
+        "handler.job.command": f"sh {script} {case.seconds}" if case.shell else f"{sys.executable} -S {script}",
     }
     flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
     for command in (["migrate"], ["topics", "apply"]):
