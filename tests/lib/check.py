@@ -21,6 +21,8 @@ PYTHON = os.path.join(ROOT, ".venv", "bin", "python")
 CORES = os.cpu_count() or 2
 SLOTS = 6  # test processes that run at once; each waits more than it computes
 WORKERS = 3  # of the integration stage, each with its own servers
+# Linux can share CPU time per session, and each PostgreSQL backend is one. Several whole SQL suites at once starve the other stages.
+FULL_SQL_SLOTS = 3
 QUICK = ("unit asan", "sql")
 TAIL = 60
 # Whole pods under the thread sanitizer: every thread of a pod has work in these.
@@ -222,7 +224,7 @@ def unit(build_folder):
 def postgres_stage(version, full, selection):
     tests = selection + ("" if full else " -k 'plans or shared_database or test_files or test_life or test_commit'")
     stage = Stage(f"sql {version}", f"{PYTHON} tests/sql/run.py --postgres {version} -- {tests}", count=count_summary, limit=1800,
-                  full=version != 16)
+                  full=version != 16, slots=FULL_SQL_SLOTS if full else 1)
     stage.available = pathlib.Path(os.environ.get("HOLDFAST_DEPS", f"{ROOT}/.deps"), f"postgresql-{version}", "installed").exists()
     return stage
 
@@ -241,7 +243,8 @@ def stages(full):
     return [
         # What takes longest begins first.
         Stage("build asan", build("asan"), limit=900),
-        Stage("sql", f"{PYTHON} tests/sql/run.py -- {selection}", count=count_summary, limit=1800),
+        Stage("sql", f"{PYTHON} tests/sql/run.py -- {selection}", count=count_summary, limit=1800,
+              slots=FULL_SQL_SLOTS if full else 1),
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
         Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
