@@ -249,8 +249,9 @@ BEGIN
         WHERE v_outcome[m.n] <> 'created' AND k.tenant_id = p_tenant[m.n] AND k.task_id = p_task[m.n];
     END IF;
     IF v_new IS NOT NULL THEN
-        -- An existing task may have signals, which only acquire and claim return.
-        v_attempt := ARRAY(SELECT CASE WHEN v_outcome[g.n] = 'created' AND g.n = ANY (v_made) THEN v_attempt[g.n] END
+        -- An existing task may have signals, which only acquire and claim return. A deadline may have passed since leasable().
+        v_attempt := ARRAY(SELECT CASE WHEN v_outcome[g.n] = 'created' AND g.n = ANY (v_made)
+                                            AND (p_deadline[g.n] <= t) IS NOT TRUE THEN v_attempt[g.n] END
                            FROM generate_series(1, v_n) AS g(n));
         PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
             NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, false, v_attempt, p_owner,
