@@ -149,3 +149,12 @@ def test_the_last_failure_is_shown_until_the_run_recovers(db):
     db.acquire("a", made.run_id)
     db.commit(write(made.run_id, epoch=2, revision=2, finish="succeeded"))
     assert failures() == (None, None)
+
+
+def test_no_run_of_a_mixed_batch_is_leased_after_its_deadline(db):
+    # The deadlines are close together, so some pass during the call. The invalid item forces the full decision.
+    rows = db.sql("SELECT now() + g * interval '1 ms' AS deadline FROM generate_series(1, 500) g")
+    items = [{"task": f"t{n}", "deadline": row.deadline} for n, row in enumerate(rows)]
+    db.submit_leased("pod/1", {"task": "invalid", "max_attempts": 0}, {"task": "unlimited"}, *items)
+    assert db.one("SELECT count(*) FROM @schema@.agent_runs WHERE started_at >= deadline") == 0
+    assert db.one("SELECT status FROM @schema@.agent_runs WHERE task_id = 'unlimited'") == "running"
