@@ -250,7 +250,8 @@ class Load:
     def overdue(self, _):
         """Signals go on coming while its deadline passes: who takes it for one of them ends it, and the call that nobody has sent."""
         task, seconds = f"overdue-{self.sent}", self.rng.uniform(2, 3)
-        self.steps(task, {"drop": self.rng.choice(("closed", "narrow")), "listen": True}, deadline=self.stamp(seconds)[1])
+        self.steps(task, {"drop": self.rng.choice(("closed", "narrow")), "listen": True}, handler="brief",
+                   deadline=self.stamp(seconds)[1])
         for number in range(10):
             self.at(seconds + number / 10 - 0.7, self.signal, task, number)
 
@@ -258,7 +259,7 @@ class Load:
         """A handler with a mistake in it, which is refused; its next attempt is right."""
         task = f"wrong-{self.sent}"
         self.expected[task] = {"mistake": True}
-        self.steps(task, {"wrong": self.rng.choice(MISTAKES)})
+        self.steps(task, {"wrong": self.rng.choice(MISTAKES)}, handler="brief")
 
     # ---- controls ----
 

@@ -183,6 +183,9 @@ class World:
             "log": {"level": "debug"},
             "handler.steps": {"kind": "exec", "processes": "8",
                               "command": f"{sys.executable} {os.path.join(HERE, 'handler.py')}"},
+            # Short steps that must not queue behind those of "steps", which a slow machine saturates.
+            "handler.brief": {"kind": "exec", "processes": "2",
+                              "command": f"{sys.executable} {os.path.join(HERE, 'handler.py')}"},
             "worker.app": {"command": f"REMOTE=http://127.0.0.1:{port['http']}/idem/function PYTHONPATH={HERE}/../../sdk/python/src "
                                       f"exec {sys.executable} -m holdfast {HERE}/sdk_app.py"},
             "tool.safe": {**tool, "url": f"http://127.0.0.1:{port['http']}/idem/safe",
