@@ -62,13 +62,14 @@ BEGIN
        SET digest = excluded.digest, declaration = excluded.declaration, pod = excluded.pod,
            seen_at = greatest(r.seen_at, excluded.seen_at);
 
+    -- HAVING: other starting pods wait for these rows, so do not compile functions that have nothing to do.
     PERFORM @schema@.keep_limits(t, array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_digests, p_declarations) WITH ORDINALITY i (kind, name, digest, declaration, ord)
-      WHERE i.kind = 'tool' AND v_before[i.ord] IS DISTINCT FROM i.digest;
+      WHERE i.kind = 'tool' AND v_before[i.ord] IS DISTINCT FROM i.digest HAVING count(*) > 0;
 
     PERFORM @schema@.keep_handler_limits(array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_digests, p_declarations) WITH ORDINALITY i (kind, name, digest, declaration, ord)
-      WHERE i.kind = 'handler' AND v_before[i.ord] IS DISTINCT FROM i.digest;
+      WHERE i.kind = 'handler' AND v_before[i.ord] IS DISTINCT FROM i.digest HAVING count(*) > 0;
 
     RETURN QUERY SELECT i.ord::integer, CASE WHEN v_before[i.ord] = i.digest THEN 'exists' ELSE 'registered' END
                    FROM unnest(p_digests) WITH ORDINALITY i (digest, ord);
