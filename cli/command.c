@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/nearest.h"
 #include "base/text.h"
+#include "config/config.h"
 
 enum { MAX_GIVEN = 256, MAX_OPTIONS = 64, LETTER_FREE = 1000 };
 
@@ -131,6 +133,27 @@ bool invocation_integer(const struct invocation *inv, const char *option, long m
     }
     *ret_value = value;
     return true;
+}
+
+bool invocation_timeout(const struct invocation *inv, int64_t *ret_us)
+{
+    const char *text = invocation_value(inv, "timeout");
+    *ret_us = 0;
+    if (text == NULL)
+        return true;
+    char *end;
+    long seconds = strtol(text, &end, 10);
+    int64_t ms;
+    if (*end == '\0' && seconds > 0 && seconds <= INT_MAX)
+        *ret_us = seconds * CLOCK_SECOND;
+    else if (config_parse_duration(text, &ms) && ms / 1000 <= INT_MAX)
+        *ret_us = ms * CLOCK_MS;
+    if (*ret_us == 0)
+        say_usage(inv,
+                  "--timeout must be a positive whole number of seconds or a duration such as "
+                  "500ms or 5m, not \"%s\"",
+                  text);
+    return *ret_us > 0;
 }
 
 // The option rows of a command and the common ones, as getopt wants them; index i belongs to

@@ -13,6 +13,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 
 enum exit_code { EXIT_HOLDS = 0, EXIT_HOLDS_NOT = 1, EXIT_CANNOT_RUN = 2 };
@@ -67,6 +68,10 @@ void invocation_each(const struct invocation *inv, const char *option,
 // A whole number with a range; prints a usage error that names option and range.
 bool invocation_integer(const struct invocation *inv, const char *option, long min, long max,
                         long *ret_value);
+
+// Reads --timeout, in seconds or with units, as microseconds; 0 if it is absent. Prints a usage
+// error and returns false if it is invalid.
+bool invocation_timeout(const struct invocation *inv, int64_t *ret_us);
 
 // Help and its printed forms (help.c).
 void help_overview(FILE *out);

@@ -15,7 +15,7 @@
 #define OPTION_TENANT {"tenant", 't', "NAME", "the task's tenant (default: default)"}
 #define OPTION_BY {"by", 0, "WHO", "operator name to record (default: your user name)"}
 #define OPTION_RECORD_REASON {"reason", 'r', "TEXT", "reason to record"}
-#define OPTION_TIMEOUT {"timeout", 0, "SECONDS", "stop waiting after this time and exit with 2 (default: no limit)"}
+#define OPTION_TIMEOUT {"timeout", 0, "TIME", "exit with 2 after this time: 90 (seconds), 5m (default: no limit)"}
 #define OPTIONS_FILTER \
     {"status", 0, "STATUS", "pending, running, succeeded, failed or cancelled"}, \
     {"handler", 0, "NAME", "only this handler"}, \
@@ -124,7 +124,7 @@ const struct command command_table[] = {
      OPTIONS({"from-beginning", 0, NULL, "start with the oldest event"},
              {"task", 0, "TASK", "only this task"},
              {"until-terminal", 0, "N", "exit after N runs have ended"},
-             {"timeout", 0, "SECONDS", "exit with 1 after this time"}),
+             {"timeout", 0, "TIME", "exit with 1 after this time: 90 (seconds), 5m"}),
      EXAMPLES_AND_JSON({"holdfast tail", "follow new events"},
                        {"holdfast tail --from-beginning --task t1 --until-terminal 1 --timeout 30",
                         "print a task's events until it ends"},

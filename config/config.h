@@ -142,4 +142,8 @@ void config_print_example(struct text *t);
 /* Whether ingest.dedup_topics names this topic. Thread: any. */
 bool config_dedups_topic(const struct config *cfg, struct span topic);
 
+/* Converts a duration with units, such as "30s" or "1h30m", to milliseconds. Returns false if it is
+ * not a whole number of them. Thread: any. */
+bool config_parse_duration(const char *text, int64_t *ret_ms);
+
 #endif

@@ -235,3 +235,8 @@ void config_value_text(const struct option *o, const void *base, struct text *t)
         break;
     }
 }
+
+bool config_parse_duration(const char *text, int64_t *ret_ms)
+{
+    return parse_quantity(text, "ms", ret_ms);
+}

@@ -1,5 +1,6 @@
 // holdfast cancel, holdfast retry: the same requests as records of the tasks topic, made through
 // the same decoder, and applied at once so that the answer is the outcome.
+#include "admin/value.h"
 #include "cli/commands.h"
 #include "cli/session.h"
 
@@ -53,6 +54,22 @@ static void print_answer(const struct admin_reply *r)
                "  --allow-unsettled repeats the call although it may have been executed\n");
 }
 
+// A signal of any name is stored, so a misspelled one would otherwise look like a success.
+static void note_other_signal(struct admin *a, const char *run_id, const char *signal_id,
+                              const char *name)
+{
+    struct admin_reply task = admin_show(a, SPAN_NULL, run_id);
+    for (struct json_iter it = json_iter(json_get(task.value, "signals")); json_next(&it);)
+        if (span_eq_text(value_text(it.value, "signal_id"), signal_id) &&
+            !span_is_null(value_text(it.value, "consumed_by")))
+            return;
+    const struct json_value *run = json_at(json_get(task.value, "runs"), 0);
+    struct span awaited = value_text(json_get(run, "waits_for"), "signal");
+    if (awaited.n > 0 && strstr(arena_printf(a->arena, " %s ", awaited.p),
+                                arena_printf(a->arena, " %s ", name)) == NULL)
+        say_error(NULL, "note: the run is waiting for a different signal: %s", awaited.p);
+}
+
 static int control(struct invocation *inv, const char *type)
 {
     static const char *const ids[] = {"tenant", "request-id", "signal-id", "reason"};
@@ -70,7 +87,7 @@ static int control(struct invocation *inv, const char *type)
     const struct json_value *payload = NULL;
     struct json_error problem;
     if (text != NULL && !json_parse(span_of(text), NULL, a.arena, &payload, &problem))
-        return say_usage(inv, "--payload is no JSON: %.*s", SPAN_ARG(problem.detail));
+        return say_usage(inv, "--payload is not valid JSON: %.*s", SPAN_ARG(problem.detail));
     bool is_run;
     if (!admin_is_run(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0),
                       &is_run))
@@ -80,7 +97,11 @@ static int control(struct invocation *inv, const char *type)
     struct admin_reply reply = admin_control(&a, record, "cli", session_by(inv));
     if (reply.error != NULL && reply.outcome == OUTCOME_INVALID)
         return say_usage(inv, "%s", reply.error);
-    return session_finish(inv, reply, print_answer);
+    int code = session_finish(inv, reply, print_answer);
+    if (reply.outcome == OUTCOME_DELIVERED && !invocation_flag(inv, "json"))
+        note_other_signal(&a, field_text(reply.value, "run_id"),
+                          request_id != NULL ? request_id : made, invocation_argument(inv, 1));
+    return code;
 }
 
 int command_cancel(struct invocation *inv)

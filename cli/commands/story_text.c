@@ -228,8 +228,10 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
               SPAN_ARG(text_of(run, "status")), number_of(run, "epoch"),
               number_of(run, "revision"));
     text_addf(t, "  %-10s %.*s", "handler", SPAN_ARG(text_of(run, "handler")));
-    text_addf(t, ", attempts %lld, failures %lld of %lld\n", number_of(run, "attempts"),
-              number_of(run, "failures"), number_of(run, "max_attempts"));
+    text_addf(t, ", failures %lld of %lld", number_of(run, "failures"), number_of(run, "max_attempts"));
+    if (number_of(run, "attempts") > 0)
+        text_addf(t, ", attempts since the last commit %lld", number_of(run, "attempts"));
+    text_add_char(t, '\n');
     if (has(run, "prev_run_id"))
         text_addf(t, "  %-10s %.*s%s\n", "retry of", SPAN_ARG(text_of(run, "prev_run_id")),
                   json_bool(json_get(run, "fresh")) ? ", repeating all tool calls" : "");

@@ -87,9 +87,9 @@ static void show_record(struct tail *tail, const struct broker_record *record)
         tail->done = --tail->left == 0;
 }
 
-static int follow(struct tail *tail, struct broker_consumer *consumer, long timeout_s)
+static int follow(struct tail *tail, struct broker_consumer *consumer, int64_t timeout_us)
 {
-    int64_t deadline = timeout_s > 0 ? clock_deadline_us(timeout_s * CLOCK_SECOND) : CLOCK_FOREVER;
+    int64_t deadline = timeout_us > 0 ? clock_deadline_us(timeout_us) : CLOCK_FOREVER;
     while (!interrupted && !tail->done) {
         struct broker_record *record = broker_poll(consumer, POLL_MS);
         if (record != NULL) {
@@ -103,7 +103,7 @@ static int follow(struct tail *tail, struct broker_consumer *consumer, long time
             return EXIT_CANNOT_RUN;
         }
         if (clock_mono_us() >= deadline && !tail->done) {
-            fprintf(stderr, "holdfast: %ld s have passed\n", timeout_s);
+            fprintf(stderr, "holdfast: %.10g s have passed\n", (double)timeout_us / CLOCK_SECOND);
             return EXIT_HOLDS_NOT;
         }
     }
@@ -112,11 +112,11 @@ static int follow(struct tail *tail, struct broker_consumer *consumer, long time
 
 int command_tail(struct invocation *inv)
 {
-    long timeout_s = 0;
+    int64_t timeout_us = 0;
     struct tail tail = {.json = invocation_flag(inv, "json"),
                         .task = invocation_value(inv, "task")};
     if (!invocation_integer(inv, "until-terminal", 1, 1000000000, &tail.left) ||
-        !invocation_integer(inv, "timeout", 1, 86400, &timeout_s))
+        !invocation_timeout(inv, &timeout_us))
         return EXIT_CANNOT_RUN;
     if (!invocation_flag(inv, "from-beginning"))
         tail.since_ms = clock_wall_us() / CLOCK_MS;
@@ -139,7 +139,7 @@ int command_tail(struct invocation *inv)
     }
     signal(SIGINT, interrupt);
     signal(SIGTERM, interrupt);
-    int code = follow(&tail, consumer, timeout_s);
+    int code = follow(&tail, consumer, timeout_us);
     broker_consumer_close(consumer);
     return code;
 }

@@ -1,8 +1,6 @@
 // Standard output gets only the run's output, so that it can be piped.
 #include "cli/commands/wait.h"
 
-#include <limits.h>
-
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "base/clock.h"
@@ -12,9 +10,9 @@ enum { NOTICE_SECONDS = 5 };
 
 static bool read_deadline(const struct invocation *inv, int64_t *ret_us)
 {
-    long seconds = 0;
-    bool valid = invocation_integer(inv, "timeout", 1, INT_MAX, &seconds);
-    *ret_us = seconds > 0 ? clock_deadline_us(seconds * CLOCK_SECOND) : CLOCK_FOREVER;
+    int64_t timeout_us;
+    bool valid = invocation_timeout(inv, &timeout_us);
+    *ret_us = timeout_us > 0 ? clock_deadline_us(timeout_us) : CLOCK_FOREVER;
     return valid;
 }
 

@@ -157,7 +157,10 @@ static bool take_answer(struct acquire *a, const struct term *term,
     }
     if (row->outcome == OUTCOME_GATE_CLOSED) {
         if (!a->gate_told)
-            log_event(LOG_WARN, "acquire.gate_closed");
+            log_event(LOG_WARN, "acquire.gate_closed",
+                      LOG_TEXT("detail", "no run starts until the failover gate opens; this is "
+                                         "normal for a few seconds after PostgreSQL starts"),
+                      LOG_TEXT("fix", "if acquire.gate_open does not follow: holdfast gate status"));
         a->gate_closed = a->gate_told = true;
         return false;
     }

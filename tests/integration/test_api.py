@@ -49,6 +49,24 @@ def test_wait_prints_the_output_of_its_own_submission(stack):
     assert "does not exist" in stack.cli("wait", "nothing", "--timeout", "1", code=2).stderr
 
 
+def test_timeouts_accept_units(stack):
+    assert "timed out" in stack.cli("wait", "nothing", "--timeout", "200ms", code=2).stderr
+    for timeout, seconds in (("1", "1"), ("0.01m", "0.6")):
+        assert f" {seconds} s have passed" in stack.cli("tail", "--timeout", timeout, code=1).stderr
+    for invalid in ("", "0", "0s", "-1", "5x", "9" * 30, "999999999d"):
+        assert "--timeout must be" in stack.cli("wait", "nothing", "--timeout", invalid, code=2).stderr
+
+
+def test_a_misspelled_signal_gets_a_note(stack):
+    stack.submit("misspelled", WAIT, tenant_id="acme")
+    stack.await_run("misspelled", "signal", "acme")
+    signal = ("signal", "-t", "acme", "misspelled")
+    assert "different signal: approved" in stack.cli(*signal, "approve").stderr
+    assert stack.cli(*signal, "approve", "--json").stderr == ""
+    assert stack.cli(*signal, "approved").stderr == ""
+    stack.await_run("misspelled", "succeeded", "acme")
+
+
 def test_a_rejected_submission_is_explained(stack):
     hint = 'did you mean "job"'
     for _ in range(2):  # the second is a duplicate of the rejection
