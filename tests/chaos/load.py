@@ -11,7 +11,7 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("sdk", 2), ("family", 0.7), ("abandon", 0.7),
        ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
-       ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 1), ("wrong", 1.5))
+       ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied"}
