@@ -92,7 +92,7 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
         return reply_of(&answer, a->arena);
     const char *fix =
         outcome_class(outcome) == CLASS_UNKNOWN
-            ? "look with holdfast show; asking again with the same --request-id is safe"
+            ? "check with holdfast show; repeating the command with the same --request-id is safe"
             : "holdfast doctor";
     return admin_fail(a, outcome, fix, "PostgreSQL: %s: %s", outcome_sentence(outcome),
                       fence_error(a->lane));

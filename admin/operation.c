@@ -29,7 +29,7 @@ static const struct json_value *load_story(struct admin *a, struct span operatio
     if (to_show) {
         text = story_for_people(a->cfg, text, a->arena);
     } else if (!story_for_use(a->cfg, text, a->arena, &text, &why)) {
-        admin_fail(a, OUTCOME_INVALID, "declare the key as the pods do", "%.*s", SPAN_ARG(why));
+        admin_fail(a, OUTCOME_INVALID, "add the pods' [key.NAME] section to this configuration", "%.*s", SPAN_ARG(why));
         return NULL;
     }
     if (!json_parse(text, &limits, a->arena, &story, &problem)) {
@@ -255,7 +255,7 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
     if (!uuid_parse(json_text(json_get(story, "run_id")), &source.run_id) ||
         !undo_request(template, &source, a->arena, ret, &why)) {
         admin_fail(a, OUTCOME_INVALID, "pass the body with --request",
-                   "the declared request cannot be made: %.*s", (int)why.n, why.n > 0 ? why.p : "");
+                   "cannot build the declared request: %.*s", (int)why.n, why.n > 0 ? why.p : "");
         return false;
     }
     return true;

@@ -106,7 +106,7 @@ struct submission *admin_submit_begin(struct admin *a, const char *dedup)
 struct admin_reply admin_submit_end(struct submission *s)
 {
     if (broker_flush(s->producer, FLUSH_MS) != BROKER_OK)
-        snprintf(s->refused, sizeof s->refused, "no answer within %d s", FLUSH_MS / 1000);
+        snprintf(s->refused, sizeof s->refused, "no response within %d s", FLUSH_MS / 1000);
     broker_producer_close(s->producer);
     struct json_builder *b = json_builder_new(s->admin->arena);
     struct json_node *o = json_new_object(b);

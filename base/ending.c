@@ -25,7 +25,7 @@ static void *watch(void *last_us)
     while (condition_wait_until(&never, &lock, *(int64_t *)last_us))
         ;
     log_event(LOG_ERROR, "pod.left_behind",
-              LOG_TEXT("detail", "a thread did not end; leases and claims run out by themselves"));
+              LOG_TEXT("detail", "a thread did not stop in time; its leases and claims will expire"));
     _exit(EXIT_FAILURE);
 }
 

@@ -428,7 +428,7 @@ static void tell_left_behind(const struct broker_consumer *c)
     const struct broker_hooks *hooks = &c->client.broker->hooks;
     if (hooks->log)
         hooks->log(hooks->opaque, 4, "CLOSE",
-                   "the client did not leave its group in time; the group waits for its session");
+                   "the consumer did not leave its group in time; the group waits for its session timeout");
 }
 
 void broker_consumer_close(struct broker_consumer *consumer)

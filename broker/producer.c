@@ -161,7 +161,7 @@ static struct live *reopened(struct broker_producer *p)
         return NULL;
     if (p->broker->hooks.log)
         p->broker->hooks.log(p->broker->hooks.opaque, 4, "REOPEN",
-                             "a producer that had failed was opened again");
+                             "a failed producer was reopened");
     return failed;
 }
 

@@ -24,22 +24,22 @@ static const struct guard guards[] = {
     {"isolation.level", "records of transactions that were not committed must not be read"},
     {"group.id", "the groups are named by holdfast: pods of one installation must share them"},
     {"group.instance.id", "the consumers of one pod would fence each other under one instance id"},
-    {"group.protocol", "the revocation of partitions is written for the classic protocol"},
+    {"group.protocol", "holdfast supports only the classic group protocol"},
     {"partition.assignment.strategy",
-     "partitions are given up one by one, which needs cooperative-sticky"},
-    {"enable.partition.eof", "holdfast sets it: the end of a partition is part of its offset"},
+     "holdfast revokes partitions incrementally, which requires cooperative-sticky"},
+    {"enable.partition.eof", "holdfast needs end-of-partition events to track offsets"},
     {"enable.idempotence",
-     "records must not be doubled or reordered by the producer's own retries"},
+     "the producer's retries must not duplicate or reorder records"},
     {"enable.gapless.guarantee",
-     "it stops the producer for good at the first message that cannot be delivered"},
+     "it stops the producer permanently after one failed delivery"},
     {"acks", "a record counts as written only when all in-sync replicas have it"},
     {"request.required.acks", "a record counts as written only when all in-sync replicas have it"},
     {"partitioner",
      "records of one task must stay in one partition, the one that Java clients choose"},
-    {"transactional.id", "each relay shard has its own, by which a stale relay is fenced"},
+    {"transactional.id", "each relay shard sets its own, to fence stale relays"},
     {"transaction.timeout.ms",
-     "set relay.transaction_timeout_ms: it belongs to the shard lease's time-out"},
-    {"delivery.report.only.error", "every delivery report is waited for"},
+     "set relay.transaction_timeout_ms instead"},
+    {"delivery.report.only.error", "holdfast needs every delivery report"},
     {"statistics.interval.ms", "the client's own statistics are not read; see /metrics"},
     {"plugin.library.paths", "it loads code into this process"},
     {"ssl.engine.location", "it loads code into this process"},
@@ -225,7 +225,7 @@ enum broker_result broker_properties_apply(rd_kafka_conf_t *conf,
     struct broker_error ignored, problem;
     if (result == BROKER_OK && !try_client(rd_kafka_conf_dup(conf), scope, &ignored, &problem))
         result = broker_fail(ret_error, BROKER_REFUSED,
-                             "the Kafka properties do not fit together: %.400s", problem.text);
+                             "the Kafka properties conflict: %.400s", problem.text);
     return result;
 }
 

@@ -122,7 +122,7 @@ static enum broker_result hidden(const struct reader *r, int32_t partition, int6
                                  struct broker_error *ret_error)
 {
     (void)broker_fail(ret_error, BROKER_RETRY,
-                      "%s partition %d: a transaction under way hides what follows offset %lld",
+                      "%s partition %d: an open transaction hides the records after offset %lld",
                       r->name, (int)partition, (long long)stable);
     if (ret_error) {
         ret_error->hidden = true;

@@ -87,7 +87,7 @@ static enum broker_result await(struct admin *a, const char *what, rd_kafka_even
     rd_kafka_event_t *event = rd_kafka_queue_poll(a->queue, clock_poll_ms(a->deadline) + 1000);
 
     if (!event)
-        return broker_fail(ret_error, BROKER_RETRY, "%s: no answer in time", what);
+        return broker_fail(ret_error, BROKER_RETRY, "%s: the request timed out", what);
     if (rd_kafka_event_error(event)) {
         enum broker_result result = broker_fail(ret_error, BROKER_RETRY, "%s: %s", what,
                                                 rd_kafka_event_error_string(event));
@@ -265,7 +265,7 @@ static enum broker_result create(struct admin *a, const struct broker_topic *top
             ret_error, BROKER_REFUSED, "%s cannot be created: %s%s", topic->name,
             count ? rd_kafka_topic_result_error_string(made[0]) : "no answer",
             err == RD_KAFKA_RESP_ERR_INVALID_REPLICATION_FACTOR
-                ? " (topics.replication_factor says how many; one is enough for a trial)"
+                ? " (set topics.replication_factor; 1 is enough for development)"
                 : "");
     state->created = !err;
     rd_kafka_event_destroy(event);
@@ -339,20 +339,20 @@ static void judge(const struct broker_topic *topic, struct broker_topic_state *s
         (void)snprintf(detail, size, "has %d partitions instead of %d%s", (int)state->partitions,
                        (int)topic->partitions,
                        topic->partitions_are_order
-                           ? "; adding some would break the order per key: make the topic anew, "
-                             "or configure the number it has"
+                           ? "; adding partitions would break per-key ordering: recreate the "
+                             "topic, or configure its current partition count"
                            : ": run `holdfast topics apply`");
     else if (topic->compact_only && (!policy->compact || policy->remove))
         (void)snprintf(
             detail, size,
-            "must have cleanup.policy=compact only: the relay's memory would be deleted");
+            "must have cleanup.policy=compact only, or Kafka deletes the relay's recovery state");
     else if (!topic->compact_only && policy->compact)
         (void)snprintf(detail, size, "must not be compacted: records with one key would be lost");
     else if (topic->log_append_time && !state->log_append_time)
         (void)snprintf(
             detail, size,
-            "should have message.timestamp.type=LogAppendTime: pods' clocks may be wrong, so a "
-            "recovery of the relay reads all of it");
+            "should have message.timestamp.type=LogAppendTime; otherwise relay recovery cannot "
+            "trust timestamps and reads the whole topic");
     state->ok = detail[0] == '\0';
 }
 

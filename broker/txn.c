@@ -403,7 +403,7 @@ static enum broker_result touch_all(struct broker_txn *t, const char *topic, int
     int32_t partitions = metadata->topic_cnt ? metadata->topics[0].partition_cnt : 0;
     rd_kafka_metadata_destroy(metadata);
     if (partitions == 0)
-        return broker_fail(ret_error, BROKER_RETRY, "%s: nobody knows its partitions", topic);
+        return broker_fail(ret_error, BROKER_RETRY, "%s: partition metadata is not available", topic);
     enum broker_result result = BROKER_OK;
     for (int32_t p = 0; p < partitions && result == BROKER_OK; p++)
         result = touch(t, topic, p, ret_error);

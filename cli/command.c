@@ -350,7 +350,7 @@ int command_main(int argc, char **argv)
         return say_usage(&inv, "unexpected argument \"%s\"", inv.arguments[command->max_arguments]);
     int code = command->run(&inv);
     if (fflush(stdout) != 0 && code == EXIT_HOLDS) {
-        say_error("free the disk, or check what reads the output", "standard output: %s",
+        say_error("free disk space, or check the program that reads the output", "standard output: %s",
                   strerror(errno));
         code = EXIT_CANNOT_RUN;
     }

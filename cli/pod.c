@@ -308,7 +308,7 @@ static bool start_rooms(struct pod *pod)
                                  : NULL,
                              &pool);
     if (outcome != OUTCOME_OK) {
-        say_error("holdfast doctor", "the pool cannot start: the last lines of the log say why");
+        say_error("holdfast doctor", "the pool cannot start; see the last lines of the log");
         outbox_stop(outbox, 0);
         return false;
     }
@@ -397,7 +397,7 @@ int pod_run(const struct config *cfg)
     log_set_pod(cfg->pod.name);
     stop_point_pod(cfg->pod.name);
     if (*cfg->log.file != '\0' && !log_open(cfg->log.file)) {
-        say_error("make its folder, or leave log.file empty for standard error",
+        say_error("create its folder, or leave log.file empty for standard error",
                   "log.file = %s cannot be written", cfg->log.file);
         return EXIT_CANNOT_RUN;
     }

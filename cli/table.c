@@ -399,7 +399,7 @@ const struct command command_table[] = {
               {"holdfast drill A B C D", "run the lease experiments"},
               {"holdfast drill all --commands commands.toml --report drill.json",
                "with promotions, restarts and clocks"},
-              {"holdfast drill none --prefix holdfast_drill_1a2b3c", "remove what --keep left"}),
+              {"holdfast drill none --prefix holdfast_drill_1a2b3c", "remove the objects that --keep retained"}),
      .cannot = drill_cannot},
 
     {"gate status", "", 0, 0, command_gate_status, "show whether the failover gate is open",

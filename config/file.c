@@ -137,7 +137,7 @@ static void finish_setting(struct reader *r)
     if (r->name == NULL)
         return;
     if (r->section[0] == '\0') {
-        config_error(r->l, r->origin, "\"%s\" stands before any [section]", r->name);
+        config_error(r->l, r->origin, "\"%s\" must follow a [section] header", r->name);
         r->errors++;
     } else if (config_setting(r->l->cfg, r->section, r->name) != NULL) {
         config_error(r->l, r->origin, "%s.%s is set a second time in this file", r->section,
@@ -212,7 +212,7 @@ static void read_line(struct reader *r, char *raw)
     bool is_section = line[0] == '[';
     size_t end = strcspn(line, is_section ? "]" : "=:");
     if (end >= comment_at(line, ';')) {
-        syntax_error(r, "neither [section] nor name = value");
+        syntax_error(r, "expected [section] or name = value");
         return;
     }
     line[end] = '\0';

@@ -29,11 +29,11 @@ static void check(struct loading *l, const char *kind, const char *name, const c
         size_t n = strcspn(at, between);
         if (!is_variable(at, n))
             config_error(l, config_place(l->cfg, section, "env"),
-                         "%s.env: \"%.*s\" is no name of an environment variable", section, (int)n,
+                         "%s.env: \"%.*s\" is not a valid environment variable name", section, (int)n,
                          at);
         else if (is_of_a_key(l->cfg, at, n))
             config_error(l, config_place(l->cfg, section, "env"),
-                         "%s.env: %.*s holds an encryption key: it is not for programs", section,
+                         "%s.env: %.*s holds an encryption key and cannot be passed to programs", section,
                          (int)n, at);
         at += n;
     }

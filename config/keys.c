@@ -39,23 +39,23 @@ static void load_key(struct loading *l, struct config_key *key)
     bool from_env = key->env[0] != '\0', from_file = key->file[0] != '\0';
     const char *place = config_place(l->cfg, section, from_env ? "env" : "file");
     if (from_env == from_file) {
-        config_error(l, place, "%s: set env or file, one of them: where the key lies", section);
+        config_error(l, place, "%s: set exactly one of env and file", section);
         return;
     }
     const char *value = from_env ? config_variable(l, key->env) : config_slurp(l->arena, key->file);
     if (value == NULL) {
         if (from_env)
-            config_error(l, place, "%s: the environment variable that env names is not set",
+            config_error(l, place, "%s: the environment variable named by env is not set",
                          section);
         else
-            config_error(l, place, "%s: cannot read the file that file names: %s", section,
+            config_error(l, place, "%s: cannot read the key file: %s", section,
                          strerror(errno));
         return;
     }
     if (!from_hex(value, key->bytes) && !from_base64(value, key->bytes))
         config_error(l, place,
-                     "%s: what it refers to is no key of 32 bytes in base64 (44 characters) or "
-                     "hexadecimal (64); make one with: openssl rand -base64 32",
+                     "%s: the key must be 32 bytes in base64 (44 characters) or hexadecimal (64);"
+                     " generate one with: openssl rand -base64 32",
                      section);
     if (from_file)
         explicit_bzero((char *)(uintptr_t)value, strlen(value)); /* the arena's own copy */
@@ -93,6 +93,6 @@ void config_check_keys(struct loading *l)
                 config_error(
                     l,
                     config_place(cfg, arena_printf(l->arena, "key.%s", cfg->keys[i].name), "file"),
-                    "key.%s is the same key as key.%s: one key has one name", cfg->keys[i].name,
+                    "key.%s is the same key as key.%s; declare each key once", cfg->keys[i].name,
                     cfg->keys[k].name);
 }

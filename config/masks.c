@@ -17,10 +17,10 @@ const char *config_place(const struct config *cfg, const char *section, const ch
 static const char *wrong_with(const char *pointer)
 {
     if (pointer[0] != '/')
-        return "a JSON pointer begins with /";
+        return "a JSON pointer must begin with /";
     for (const char *p = pointer; *p; p++)
         if (*p == '~' && p[1] != '0' && p[1] != '1')
-            return "~ stands for itself as ~0, and / as ~1";
+            return "write ~ as ~0 and / as ~1";
     return NULL;
 }
 

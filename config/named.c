@@ -34,7 +34,7 @@ static size_t collect_names(struct loading *l, const char *kind, const char **re
             ret_names[n++] = name;
         else
             config_error(l, o->settings[i].origin,
-                         "[%s]: a name is 1 to 40 letters, digits, - and _",
+                         "[%s]: the name must be 1 to 40 letters, digits, - and _",
                          o->settings[i].section);
     }
     return n;
@@ -88,7 +88,7 @@ static void collect_headers(struct loading *l, struct config_tool *tool)
             continue;
         const char *name = s->name + strlen(prefix);
         if (!is_header_name(name) || !is_header_value(s->value))
-            config_error(l, s->origin, "%s.%s is no HTTP header", section, s->name);
+            config_error(l, s->origin, "%s.%s is not a valid HTTP header", section, s->name);
         headers[tool->n_headers++] = (struct config_header){name, s->value};
     }
     tool->headers = headers;

@@ -59,13 +59,13 @@ NAMED(tool, query_url, TEXT, "", 0, 0, "", 0,
       "URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID")
 NAMED(tool, query, BOOL, "false", 0, 0, "", DECLARED, "capability = idempotency_key: query the status before repeating a key")
 NAMED(tool, query_found_statuses, STATUSES, "200-299", 100, 599, "", DECLARED, "Statuses of a query response that may contain the operation")
-NAMED(tool, query_absent_statuses, STATUSES, "404,410", 100, 599, "", DECLARED, "Statuses that say that there is no such operation")
+NAMED(tool, query_absent_statuses, STATUSES, "404,410", 100, 599, "", DECLARED, "Query statuses that mean the operation does not exist")
 NAMED(tool, query_found, TEXT, "", 0, 0, "", DECLARED,
       "JSON pointer to the resource in a query response, which becomes the result. null, false or [] means not found")
 NAMED(tool, query_absent, TEXT, "", 0, 0, "", DECLARED,
       "JSON pointer into a query response. Any value there except null, false or [] means not found")
 NAMED(tool, state, TEXT, "", 0, 0, "", DECLARED, "JSON pointer to the resource's state. Empty: being found means success")
-NAMED(tool, state_succeeded, TEXT, "succeeded,completed", 0, 0, "", DECLARED, "States that are a success")
+NAMED(tool, state_succeeded, TEXT, "succeeded,completed", 0, 0, "", DECLARED, "States that mean success")
 NAMED(tool, state_failed, TEXT, "failed,rejected", 0, 0, "", DECLARED, "States that are a definite failure. Other states are queried again")
 NAMED(tool, absent_is_final_after_ms, INT, "0", 0, 31536000000, "ms", DECLARED,
       "Time after an attempt could last arrive from which not found is trusted and the operation may be sent again. 0: never")
@@ -80,8 +80,8 @@ NAMED(tool, spec_is, TEXT, "", 0, 0, "", DECLARED,
       "JSON pointer to the part of the request that the specification must contain. Empty: the whole request")
 
 NAMED(tool, timeout_ms, INT, "10000", 10, 600000, "ms", DECLARED | SHOWN,
-      "How long a request may take; then its outcome is unknown")
-NAMED(tool, connect_timeout_ms, INT, "3000", 10, 600000, "ms", 0, "How long connecting may take; then nothing was sent")
+      "Request timeout, after which the outcome is unknown")
+NAMED(tool, connect_timeout_ms, INT, "3000", 10, 600000, "ms", 0, "Connection timeout, after which the request counts as not sent")
 NAMED(tool, max_response_bytes, INT, "262144", 1, 900000, "bytes", 0, "Maximum response size after decompression")
 NAMED(tool, final_statuses, STATUSES, "400,402-407,410-417,422", 100, 599, "", DECLARED,
       "Statuses that are a definite refusal: the operation failed")
@@ -115,7 +115,7 @@ NAMED(tool, mask, TEXT, "", 0, 0, "", 0,
 
 NAMED(tool, mcp_tool, TEXT, "", 0, 0, "", 0, "kind = mcp: the tool's name on the server. Empty: the section's name")
 NAMED(tool, operation_argument, TEXT, "", 0, 0, "", DECLARED,
-      "kind = mcp: argument in which the key is sent; _meta has it always. It must not be in the request yet")
+      "kind = mcp: argument that carries the key, in addition to _meta. The request must not contain it already")
 NAMED(tool, honest_errors, BOOL, "false", 0, 0, "", DECLARED,
       "kind = mcp: trust protocol errors. Invalid parameters fail the operation; errors such as method not found mean not executed. Otherwise all errors are unknown")
 NAMED(tool, tool_errors, CHOICE, "unknown", 0, 0, "unknown|final|not_acted", DECLARED,

@@ -31,9 +31,9 @@ static void check_services(struct loading *l)
                      "interval_ms (%" PRId64 ") must be at most half of shard_ttl_ms (%" PRId64 ")",
                      c->relay.interval_ms, c->relay.shard_ttl_ms);
     if (c->dispatch.retry_ms > c->dispatch.retry_max_ms)
-        config_error(l, "dispatch", "retry_ms is more than retry_max_ms");
+        config_error(l, "dispatch", "retry_ms must not exceed retry_max_ms");
     if (c->pool.batch > c->pool.queue)
-        config_error(l, "pool", "queue is less than batch");
+        config_error(l, "pool", "queue must be at least batch");
 }
 
 static void check_topics(struct loading *l)
@@ -43,13 +43,13 @@ static void check_topics(struct loading *l)
     const struct config *c = l->cfg;
     if (c->topics.prefix[strspn(c->topics.prefix, allowed)] != '\0' ||
         strlen(c->topics.prefix) > 200)
-        config_error(l, "topics", "prefix \"%s\" is no part of a Kafka topic's name",
+        config_error(l, "topics", "prefix \"%s\" is not valid in a Kafka topic name",
                      c->topics.prefix);
     if (c->ingest.control_topic[strspn(c->ingest.control_topic, allowed)] != '\0')
-        config_error(l, "ingest", "control_topic \"%s\" is no Kafka topic's name",
+        config_error(l, "ingest", "control_topic \"%s\" is not a valid Kafka topic name",
                      c->ingest.control_topic);
     if (c->ingest.group[0] == '\0' || c->dispatch.group[0] == '\0')
-        config_error(l, "ingest", "a consumer group has no name (ingest.group, dispatch.group)");
+        config_error(l, "ingest", "ingest.group and dispatch.group must not be empty");
 }
 
 static void check_redis(struct loading *l)
@@ -87,7 +87,7 @@ static void check_admin(struct loading *l)
     bool loopback = span_starts_with(host, SPAN_LIT("127.")) || span_eq_text(host, "localhost") ||
                     span_eq_text(host, "[::1]");
     if (!loopback && l->cfg->admin.token[0] == '\0')
-        config_error(l, "admin", "listening on %s, beyond this machine, needs admin.token", listen);
+        config_error(l, "admin", "listening on the non-loopback address %s needs admin.token", listen);
 }
 
 static void check_handler(struct loading *l, const struct config_handler *h)
@@ -96,13 +96,13 @@ static void check_handler(struct loading *l, const struct config_handler *h)
     bool is_plan = strcmp(h->name, "plan") == 0;
     if (is_plan != (h->kind == HANDLER_PLAN))
         config_error(l, section,
-                     "the handler plan is built in: this name and kind = plan belong together");
+                     "the handler plan is built in: it must have kind = plan, and no other handler can");
     if (h->kind == HANDLER_EXEC && h->command[0] == '\0')
         config_error(l, section, "kind = exec needs a command");
     if (h->kind == HANDLER_PLAN && h->command[0] != '\0')
-        config_error(l, section, "kind = plan runs no command");
+        config_error(l, section, "kind = plan does not accept a command");
     if (h->retry_ms > h->retry_max_ms)
-        config_error(l, section, "retry_ms is more than retry_max_ms");
+        config_error(l, section, "retry_ms must not exceed retry_max_ms");
 }
 
 void config_check_rules(struct loading *l)

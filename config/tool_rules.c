@@ -79,13 +79,13 @@ static void check_reach(const struct tool_check *c)
         if (!is_web(t->url))
             wrong(c, "url", "url \"%s\" is neither http://… nor https://…", t->url);
         if (t->command[0] != '\0')
-            wrong(c, "command", "kind = http runs no command");
+            wrong(c, "command", "kind = http does not accept a command");
         break;
     case TOOL_EXEC:
         if (t->command[0] == '\0')
             wrong(c, "kind", "kind = exec needs a command");
         if (t->url[0] != '\0')
-            wrong(c, "url", "kind = exec has no url");
+            wrong(c, "url", "kind = exec does not accept a url");
         break;
     case TOOL_WORKER:
         break;
@@ -99,9 +99,9 @@ static void check_reach(const struct tool_check *c)
     if (t->kind != TOOL_MCP)
         check_no_mcp(c);
     else if (t->operation_argument[strcspn(t->operation_argument, "/~")] != '\0')
-        wrong(c, "operation_argument", "operation_argument is a name, without / and ~");
+        wrong(c, "operation_argument", "operation_argument must be a name without / or ~");
     else if (t->operation_argument[0] != '\0' && t->key_field[0] != '\0')
-        wrong(c, "key_field", "operation_argument and key_field are two places for one key");
+        wrong(c, "key_field", "set either operation_argument or key_field, not both");
 }
 
 static void check_request(const struct tool_check *c)
@@ -166,35 +166,35 @@ static void check_key(const struct tool_check *c)
     bool key = t->capability == CAPABILITY_IDEMPOTENCY_KEY;
     if (key && t->retention_ms == 0)
         wrong(c, "capability",
-              "capability = idempotency_key needs retention_ms: how long the remote knows a key");
+              "capability = idempotency_key needs retention_ms: how long the remote stores a key");
     if (!key && t->retention_ms != 0)
-        wrong(c, "retention_ms", "retention_ms without capability = idempotency_key says nothing");
+        wrong(c, "retention_ms", "retention_ms requires capability = idempotency_key");
     if (!key && t->replays_errors)
         wrong(c, "replays_errors",
-              "replays_errors without capability = idempotency_key says nothing");
+              "replays_errors requires capability = idempotency_key");
     if (!t->replays_errors && t->replayed_header[0])
-        wrong(c, "replayed_header", "replayed_header without replays_errors says nothing");
+        wrong(c, "replayed_header", "replayed_header requires replays_errors");
     if (key && t->kind == TOOL_HTTP && t->idempotency_header[0] == '\0' && t->key_field[0] == '\0')
         wrong(c, "idempotency_header",
               "capability = idempotency_key needs an idempotency_header or a key_field: the remote "
               "would never see the key");
     if (key && t->kind == TOOL_MCP && t->operation_argument[0] == '\0' && t->key_field[0] == '\0')
         wrong(c, "capability",
-              "capability = idempotency_key needs an operation_argument: code of a tool does not "
-              "see _meta");
+              "capability = idempotency_key needs an operation_argument, because tool code cannot"
+              " read _meta");
     if (t->key_field[0] != '\0' && (t->key_field[0] != '/' || t->key_field[1] == '\0'))
-        wrong(c, "key_field", "key_field \"%s\" is no JSON pointer to a member", t->key_field);
+        wrong(c, "key_field", "key_field \"%s\" must be a JSON pointer to a field", t->key_field);
     if (t->key_length != 0 && t->key_length < 16)
-        wrong(c, "key_length", "key_length is 0, or 16 to 51: fewer characters could meet again");
+        wrong(c, "key_length", "key_length must be 0 or between 16 and 51; shorter keys may collide");
     if (t->key_length != 0 && t->key_secret_env[0] == '\0' && t->key_secret_file[0] == '\0')
         wrong(c, "key_length", "key_length needs a key_secret_env or a key_secret_file");
     if (t->key_length == 0 && (t->key_secret_env[0] || t->key_secret_file[0]))
         wrong(c, t->key_secret_env[0] ? "key_secret_env" : "key_secret_file",
-              "a key_secret without key_length says nothing");
+              "key_secret requires key_length");
     if (key && overlap(&t->conflict_statuses, &t->in_progress_statuses))
-        wrong(c, "conflict_statuses", "a status is in conflict_statuses and in_progress_statuses");
+        wrong(c, "conflict_statuses", "conflict_statuses and in_progress_statuses must not overlap");
     if (overlap(&t->in_progress_statuses, &t->final_statuses) && is_set(c, "in_progress_statuses"))
-        wrong(c, "in_progress_statuses", "a status is in in_progress_statuses and final_statuses");
+        wrong(c, "in_progress_statuses", "in_progress_statuses and final_statuses must not overlap");
 }
 
 static void check_query_pointers(const struct tool_check *c)
@@ -211,11 +211,11 @@ static void check_query_pointers(const struct tool_check *c)
                     {"spec_is", t->spec_is}};
     for (size_t i = 0; i < COUNT_OF(pointers); i++)
         if (!is_pointer(pointers[i].pointer))
-            wrong(c, pointers[i].option, "%s \"%s\" is no JSON pointer: it begins with /",
+            wrong(c, pointers[i].option, "%s \"%s\" must be a JSON pointer, which begins with /",
                   pointers[i].option, pointers[i].pointer);
     if (overlap(&t->query_found_statuses, &t->query_absent_statuses))
         wrong(c, "query_absent_statuses",
-              "a status is in query_found_statuses and query_absent_statuses");
+              "query_found_statuses and query_absent_statuses must not overlap");
 }
 
 static void check_query(const struct tool_check *c)
@@ -227,25 +227,24 @@ static void check_query(const struct tool_check *c)
     /* An MCP server may make tasks, and be asked about them by their identity. */
     if (asks && !has_url && !(t->kind == TOOL_MCP && t->capability == CAPABILITY_QUERY))
         wrong(c, "capability",
-              "capability = %s needs a query_url: where the remote is asked what became of an "
-              "operation",
+              "capability = %s needs a query_url, which returns the status of an operation",
               word);
     if (has_url && !is_web(t->query_url))
         wrong(c, "query_url", "query_url \"%s\" is neither http://… nor https://…", t->query_url);
     if (has_url && strstr(t->query_url, "{operation_id}") == NULL &&
         strstr(t->query_url, "{remote_id}") == NULL)
         wrong(c, "query_url",
-              "query_url names no operation: it needs {operation_id} or {remote_id}");
+              "query_url must contain {operation_id} or {remote_id}");
     if (t->query &&
         (t->capability != CAPABILITY_IDEMPOTENCY_KEY || (!has_url && t->kind != TOOL_MCP)))
-        wrong(c, "query", "query = true is for capability = idempotency_key with a query_url");
+        wrong(c, "query", "query = true requires capability = idempotency_key and a query_url");
     if (has_url && !asks && !t->query)
         wrong(c, "query_url",
-              "query_url is never asked: set capability = query, or query = true beside "
+              "query_url is unused: set capability = query, or add query = true to capability = "
               "idempotency_key");
     if (!asks && !t->query && t->absent_is_final_after_ms != 0)
         wrong(c, "absent_is_final_after_ms",
-              "absent_is_final_after_ms without a query says nothing");
+              "absent_is_final_after_ms requires a status query");
     check_query_pointers(c);
 }
 
@@ -255,8 +254,8 @@ static void check_comparison(const struct tool_check *c)
     bool named = t->capability == CAPABILITY_DETERMINISTIC_ID;
     if (named && t->tag[0] == '\0')
         wrong(c, "capability",
-              "capability = deterministic_id needs tag: without it a resource of another operation "
-              "would pass for ours");
+              "capability = deterministic_id needs tag, to distinguish resources that other "
+              "operations created");
     bool header = t->kind == TOOL_HTTP && t->idempotency_header[0] != '\0';
     bool takes_key = t->kind == TOOL_HTTP || t->kind == TOOL_MCP;
     if (named && takes_key && t->key_field[0] == '\0' && t->operation_argument[0] == '\0' &&
@@ -270,11 +269,11 @@ static void check_comparison(const struct tool_check *c)
               t->tag[0]     ? "tag"
               : t->owner[0] ? "owner"
                             : "spec",
-              "tag, owner and spec are for capability = deterministic_id");
+              "tag, owner and spec require capability = deterministic_id");
     if ((t->owner[0] == '\0') != (t->owner_is[0] == '\0'))
-        wrong(c, t->owner[0] ? "owner" : "owner_is", "owner and owner_is belong together");
+        wrong(c, t->owner[0] ? "owner" : "owner_is", "owner and owner_is must be set together");
     if (t->spec_is[0] != '\0' && t->spec[0] == '\0')
-        wrong(c, "spec_is", "spec_is without spec says nothing");
+        wrong(c, "spec_is", "spec_is requires spec");
 }
 
 static void check_undo(const struct tool_check *c)
@@ -288,20 +287,20 @@ static void check_undo(const struct tool_check *c)
         wrong(c, "on_cancel", "on_cancel = compensate needs compensate_tool");
     if (t->on_cancel == ON_CANCEL_COMPENSATE && t->key_scope == KEY_SCOPE_SUBMISSION)
         wrong(c, "key_scope",
-              "key_scope = submission and on_cancel = compensate: a retried run would be answered "
-              "with the effect that was compensated");
+              "key_scope = submission and on_cancel = compensate cannot be combined: a retried "
+              "run would receive the result of the compensated call");
     if (t->compensate_tool[0] && config_tool(c->l->cfg, t->compensate_tool) == NULL)
         wrong(c, "compensate_tool", "there is no [tool.%s] (compensate_tool)", t->compensate_tool);
     if (t->remote_cancel_tool[0] && config_tool(c->l->cfg, t->remote_cancel_tool) == NULL)
         wrong(c, "remote_cancel_tool", "there is no [tool.%s] (remote_cancel_tool)",
               t->remote_cancel_tool);
     if (t->compensate_request[0] && t->compensate_tool[0] == '\0')
-        wrong(c, "compensate_request", "compensate_request without compensate_tool says nothing");
+        wrong(c, "compensate_request", "compensate_request requires compensate_tool");
     if (t->remote_cancel_request[0] && t->remote_cancel_tool[0] == '\0')
         wrong(c, "remote_cancel_request",
-              "remote_cancel_request without remote_cancel_tool says nothing");
+              "remote_cancel_request requires remote_cancel_tool");
     if (strcmp(t->compensate_tool, t->name) == 0 || strcmp(t->remote_cancel_tool, t->name) == 0)
-        wrong(c, "compensate_tool", "a tool does not undo itself");
+        wrong(c, "compensate_tool", "a tool cannot be its own compensate_tool or remote_cancel_tool");
 }
 
 static void check_times(const struct tool_check *c)
@@ -309,34 +308,34 @@ static void check_times(const struct tool_check *c)
     const struct config_tool *t = c->t;
     int64_t claim_ttl_ms = config_tool_claim_ms(c->l->cfg, t);
     if (t->connect_timeout_ms > t->timeout_ms)
-        wrong(c, "connect_timeout_ms", "connect_timeout_ms is more than timeout_ms");
+        wrong(c, "connect_timeout_ms", "connect_timeout_ms must not exceed timeout_ms");
     if (t->capability == CAPABILITY_IDEMPOTENCY_KEY && t->retention_ms != 0 &&
         t->retention_ms <= claim_ttl_ms)
         wrong(c, "retention_ms",
               "retention_ms (%" PRId64 ") must be more than the claim duration (%" PRId64
-              "): a key is repeated only when the whole claim lies inside it",
+              "): a call is repeated only if its key outlasts the claim",
               t->retention_ms, claim_ttl_ms);
     if (t->rate_burst != 0 && t->rate_per_s == 0)
-        wrong(c, "rate_burst", "rate_burst without rate_per_s says nothing");
+        wrong(c, "rate_burst", "rate_burst requires rate_per_s");
 }
 
 static void check_statuses(const struct tool_check *c)
 {
     const struct config_tool *t = c->t;
     if (overlap(&t->final_statuses, &t->not_acted_statuses))
-        wrong(c, "final_statuses", "a status is in final_statuses and in not_acted_statuses");
+        wrong(c, "final_statuses", "final_statuses and not_acted_statuses must not overlap");
     bool final_success = has_any(&t->final_statuses, 200, 299);
     if (final_success || has_any(&t->not_acted_statuses, 200, 299))
         wrong(c, final_success ? "final_statuses" : "not_acted_statuses",
-              "a status of 200 to 299 is a success and neither final nor not acted");
+              "statuses 200 to 299 mean success and cannot be in final_statuses or not_acted_statuses");
     bool marked = t->not_acted_header[0] != '\0';
     if (has_any(&t->not_acted_statuses, 500, 599) != marked)
         wrong(c, marked ? "not_acted_header" : "not_acted_statuses",
-              "not_acted_header and not_acted_statuses from 500 on belong together");
+              "not_acted_header and not_acted_statuses of 500 or above must be set together");
     if (marked && t->kind != TOOL_HTTP)
         wrong(c, "not_acted_header", "not_acted_header is for kind = http");
     if (overlap(&t->final_exits, &t->not_acted_exits))
-        wrong(c, "final_exits", "an exit code is in final_exits and in not_acted_exits");
+        wrong(c, "final_exits", "final_exits and not_acted_exits must not overlap");
 }
 
 void config_check_tools(struct loading *l)

@@ -77,7 +77,7 @@ static bool set_int(const struct option *o, char *to, const char *value, struct 
     }
     if (!parsed || v < o->min || v > o->max) {
         *ret_reason =
-            arena_printf(arena, "\"%s\" is no whole number from %" PRId64 " to %" PRId64 "%s%s",
+            arena_printf(arena, "\"%s\" is not a whole number from %" PRId64 " to %" PRId64 "%s%s",
                          value, o->min, o->max, o->unit[0] ? " " : "", o->unit);
         return false;
     }
@@ -142,8 +142,8 @@ static bool set_statuses(const struct option *o, char *to, const char *value, st
             (*end != '\0' && *end != ',')) {
             *ret_reason =
                 o->min < 100
-                    ? arena_printf(arena, "\"%s\" is no list of exit codes like 64,70-75", value)
-                    : arena_printf(arena, "\"%s\" is no list of statuses like 400-404,410", value);
+                    ? arena_printf(arena, "\"%s\" is not a list of exit codes such as 64,70-75", value)
+                    : arena_printf(arena, "\"%s\" is not a list of statuses such as 400-404,410", value);
             return false;
         }
         for (long status = from; status <= until; status++)

@@ -53,7 +53,7 @@ static bool may_see(const struct console *console, const struct http_server_requ
     /* A browser that was led here by a page of somebody else names that page. */
     if (http_server_header(request, "Origin") != NULL) {
         answer->status = 403;
-        text_add_str(answer->body, "not for pages of other origins\n");
+        text_add_str(answer->body, "cross-origin requests are not allowed\n");
         return false;
     }
     /* One that made its own name mean 127.0.0.1 asks as from the same origin, by that name. */
@@ -63,7 +63,7 @@ static bool may_see(const struct console *console, const struct http_server_requ
             return true;
         answer->status = 403;
         text_add_str(answer->body,
-                     "only for who asks localhost, 127.0.0.1 or [::1] by that name\n");
+                     "the Host header must be localhost, 127.0.0.1 or [::1]\n");
         return false;
     }
     const char *given = http_server_header(request, "Authorization");
@@ -144,7 +144,7 @@ static void answer_completion(struct console *console, const struct http_server_
     console_complete_fn *complete = begin_call(console, &opaque);
     if (complete == NULL) {
         answer->status = 503;
-        text_add_str(answer->body, "the dispatcher is not there yet: say it again\n");
+        text_add_str(answer->body, "the dispatcher is not running; retry the request\n");
     } else {
         answer->status =
             complete(opaque, http_server_body(request), SPAN_LIT("http"), answer->body);
@@ -196,7 +196,7 @@ static void serve(void *opaque, const struct http_server_request *request,
         return;
     }
     answer->status = 404;
-    text_add_str(answer->body, "there is /livez, /readyz and /metrics\n");
+    text_add_str(answer->body, "not found; use /livez, /readyz or /metrics\n");
 }
 
 enum outcome console_start(const struct config *cfg, console_ready_fn *ready, void *opaque,

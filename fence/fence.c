@@ -160,8 +160,8 @@ static enum outcome check_interface(struct fence *f)
     if (rows[0].oldest_interface <= MIGRATE_INTERFACE)
         return OUTCOME_OK;
     (void)snprintf(f->error, sizeof(f->error),
-                   "this program speaks interface %d, the installation wants %d or later: a newer "
-                   "program is needed",
+                   "this program uses interface %d, but the database requires %d or later; "
+                   "upgrade holdfast",
                    MIGRATE_INTERFACE, (int)rows[0].oldest_interface);
     return OUTCOME_DB_DRIFT;
 }
@@ -346,7 +346,7 @@ static enum outcome call_items(struct fence *f, const struct db_call *call, cons
     enum outcome o = fence_call(f, call, scalars, groups, arena, &rows, &row_n);
     if (o == OUTCOME_OK && !in_order(rows, row_n, n, call->columns[0].stride, arena, ret)) {
         (void)snprintf(f->error, sizeof(f->error),
-                       "%s answered %zu rows for %zu items, or one twice", call->name, row_n, n);
+                       "%s returned %zu rows for %zu items, or a duplicate row", call->name, row_n, n);
         return OUTCOME_DB_BUG;
     }
     return o;
@@ -362,7 +362,7 @@ static enum outcome call_one(struct fence *f, const struct db_call *call, const 
     if (o != OUTCOME_OK)
         return o;
     if (row_n != 1) {
-        (void)snprintf(f->error, sizeof(f->error), "%s answered %zu rows instead of one",
+        (void)snprintf(f->error, sizeof(f->error), "%s returned %zu rows instead of one",
                        call->name, row_n);
         return OUTCOME_DB_BUG;
     }

@@ -370,7 +370,7 @@ static enum outcome open_server(const char *listen, bool threaded, http_server_f
     int fd = listen_on(&address, n);
     if (fd < 0) {
         return refuse(ret_reason,
-                      "the address cannot be listened on: in use, or not this machine's");
+                      "cannot listen on the address: it is in use or not local");
     }
     struct http_server *server = memory_new(1, sizeof *server);
     server->handler = handler;

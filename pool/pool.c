@@ -122,8 +122,8 @@ static enum outcome open_lanes(struct pool *p)
         prefilter_open(cfg, &probe); /* the address of Redis is refused here or never */
     if (o != OUTCOME_OK) {
         log_event(LOG_ERROR, "pool.bad_redis_url",
-                  LOG_TEXT("detail", "redis.url names no host or path, or its port or database is "
-                                     "no number"));
+                  LOG_TEXT("detail", "redis.url needs a host or path, and its port and database "
+                                     "must be numbers"));
         return o;
     }
     prefilter_close(probe);
@@ -317,12 +317,12 @@ bool pool_ready(struct pool *p, struct text *why)
     } reasons[] = {
         {atomic_load(&p->stopping), "the pod is stopping"},
         {p->ingest_runs && !atomic_load(&p->ingest_ready), "the task topic is not being read"},
-        {p->submit_runs && atomic_load(&p->submit_away), "PostgreSQL does not take submissions"},
+        {p->submit_runs && atomic_load(&p->submit_away), "PostgreSQL is not accepting submissions"},
         {dead_in_vain(p->dead) > 0,
          "Kafka rejects dead-letter records; their source partitions are blocked"},
         {atomic_load(&p->heart_away), "renewals are not confirmed"},
         {!commit_connected(p->commits[0]) || !commit_connected(p->commits[1]),
-         "PostgreSQL does not take commits"},
+         "PostgreSQL is not accepting commits"},
         {db_waits_for_standby(), "PostgreSQL waits for a synchronous standby"},
     };
     bool ready = true;

@@ -27,7 +27,7 @@ int command_drill(struct invocation *inv)
     const char *letters[MAX_LETTERS];
     size_t n = invocation_count(inv);
     if (n == 0)
-        return say_usage(inv, "name letters, A to O, or all");
+        return say_usage(inv, "specify experiments A to O, or all");
     for (size_t i = 0; i < n; i++)
         letters[i] = invocation_argument(inv, i);
     struct config *cfg CLEANUP(config_drop) =

@@ -140,7 +140,7 @@ static bool json_option(const struct invocation *inv, const char *option, struct
     if (text == NULL)
         return true;
     if (!json_parse(span_of(text), NULL, arena, &value, &problem)) {
-        say_usage(inv, "--%s is no JSON: %.*s", option, SPAN_ARG(problem.detail));
+        say_usage(inv, "--%s is not valid JSON: %.*s", option, SPAN_ARG(problem.detail));
         return false;
     }
     ret->text = canon_write(value, arena);
@@ -157,8 +157,8 @@ static bool who_and_why(const struct invocation *inv, struct op_act *ret)
     }
     if (invocation_value(inv, "revision") == NULL) {
         say_usage(inv,
-                  "--revision is missing: it is the one that holdfast op show printed, so that "
-                  "what you decide is about what you saw");
+                  "--revision is missing: pass the revision that holdfast op show printed, so "
+                  "that a later change is detected");
         return false;
     }
     if (!invocation_integer(inv, "revision", 0, 2147483647, &revision))
@@ -191,8 +191,8 @@ int command_op_resolve(struct invocation *inv)
     if (evidence == NULL)
         return say_usage(inv, EVIDENCE_IS_MISSING);
     if (succeeded && invocation_value(inv, "result") == NULL)
-        return say_usage(inv, "--result is missing: the remote's answer in JSON, which later steps "
-                              "may refer to; null where there is none");
+        return say_usage(inv, "--result is missing: pass the remote's response as JSON, which "
+                              "later steps may use, or null");
     if (!who_and_why(inv, &item) || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     item.verdict = succeeded ? SPAN_LIT("succeeded") : SPAN_LIT("failed_final");

@@ -38,7 +38,7 @@ static bool put_input(const struct invocation *inv, struct arena *arena, struct 
     const struct json_value *value;
     struct json_error problem;
     if (!json_parse(text, NULL, arena, &value, &problem)) {
-        say_usage(inv, "--input is no valid JSON: %.*s", SPAN_ARG(problem.detail));
+        say_usage(inv, "--input is not valid JSON: %.*s", SPAN_ARG(problem.detail));
         return false;
     }
     json_put_copy(b, o, "input", value);
@@ -99,7 +99,7 @@ int command_submit(struct invocation *inv)
     if (invocation_argument(inv, 0) == NULL && invocation_value(inv, "task") == NULL)
         return say_usage(inv, "--task is missing (or name a FILE of records)");
     if (invocation_argument(inv, 0) != NULL && invocation_value(inv, "task") != NULL)
-        return say_usage(inv, "--task and FILE exclude each other");
+        return say_usage(inv, "--task and FILE cannot be used together");
     const char *dedup = invocation_value(inv, "dedup");
     bool by_task = dedup != NULL && strcmp(dedup, "task_id") == 0;
     if (dedup != NULL && !by_task && strcmp(dedup, "none") != 0)
@@ -131,7 +131,7 @@ int command_submit(struct invocation *inv)
     if (field_integer(reply.value, "sent") == 0)
         return EXIT_CANNOT_RUN;
     if (reply.note.n > 0)
-        say_error("holdfast topics check", "Kafka did not take all of them: %s", reply.note.p);
+        say_error("holdfast topics check", "Kafka did not accept all records: %s", reply.note.p);
     if (!invocation_flag(inv, "json"))
         printf("%lld of %lld records are on %stasks\n", field_integer(reply.value, "accepted"),
                field_integer(reply.value, "sent"), a.cfg->topics.prefix);

@@ -24,7 +24,7 @@ static bool advance(struct progress *p, size_t bytes)
 
 static bool io_error(const char *name)
 {
-    say_error("name a file that can be read", "%s: %s", name, strerror(errno));
+    say_error("specify a readable file", "%s: %s", name, strerror(errno));
     return false;
 }
 

@@ -72,7 +72,7 @@ static void show_record(struct tail *tail, const struct broker_record *record)
     struct result_event event;
     struct json_error problem;
     if (!result_decode(record->value, arena, &event, &problem)) {
-        fprintf(stderr, "holdfast: partition %d offset %lld is no result: %.*s\n",
+        fprintf(stderr, "holdfast: partition %d offset %lld is not a result event: %.*s\n",
                 record->partition, (long long)record->offset, SPAN_ARG(problem.detail));
         return;
     }

@@ -38,7 +38,7 @@ static bool make_dir(struct stack *stack, const char *dir)
     } else {
         char full[PATH_MAX];
         if (mkdir(dir, 0755) != 0 && errno != EEXIST) {
-            say_error("choose a folder that can be made: --dir DIR", "%s: %s", dir,
+            say_error("choose a writable folder with --dir DIR", "%s: %s", dir,
                       strerror(errno));
             return false;
         }
@@ -131,7 +131,7 @@ static bool wait_for(struct process *p, const char *log, bool (*up)(const struct
     int64_t deadline = clock_deadline_us(START_US);
     while (!up(stack)) {
         if (process_ended(p) || clock_mono_us() > deadline) {
-            say_error("read its log", "%s did not come up: %s", p->name, log);
+            say_error("read its log", "%s did not start: %s", p->name, log);
             return false;
         }
         usleep(LOOK_US);
@@ -245,7 +245,7 @@ bool stack_make_logins(struct stack *stack, const char *role_prefix)
     stack_path(stack, "psql.log", log, sizeof log);
     if (psql(stack, "holdfast", sql))
         return true;
-    say_error("read the log", "the login roles could not be made: %s", log);
+    say_error("read the log", "cannot create the login roles: %s", log);
     return false;
 }
 

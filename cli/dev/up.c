@@ -129,7 +129,7 @@ static bool write_config(struct up *up, char *path, size_t size)
         return false;
     }
     (void)fchmod(fileno(out), S_IRUSR | S_IWUSR);
-    fprintf(out, "# Written by holdfast up: how the commands of a person reach this stack.\n%s",
+    fprintf(out, "# Written by holdfast up: connects CLI commands to this stack.\n%s",
             given.p);
     bool written = fclose(out) == 0;
     if (!written)
@@ -197,7 +197,7 @@ static bool make_topics(struct up *up)
         broker_topics_apply(broker, topics, COUNT_OF(topics), -1, ADMIN_MS, states, &error) ==
             BROKER_OK)
         return true;
-    say_error("check --broker: a Kafka must answer there", "%s: %s", up->bootstrap, error.text);
+    say_error("check that Kafka is listening at the --broker address", "%s: %s", up->bootstrap, error.text);
     return false;
 }
 
@@ -229,7 +229,7 @@ static bool start_pod(struct up *up, struct pod_process *pod, int number)
     argv[n] = NULL;
     if (process_start(&pod->process, argv, NULL, pod->log))
         return true;
-    say_error("check the limits of processes", "%s: %s", pod->name, strerror(errno));
+    say_error("check the process limit (ulimit -u)", "%s: %s", pod->name, strerror(errno));
     return false;
 }
 
@@ -340,7 +340,7 @@ static void print_welcome(const struct up *up, const char *conf)
     printf("\nholdfast %s is up: %ld pod%s%s\n", HOLDFAST_VERSION, up->pod_n,
            up->pod_n == 1 ? "" : "s",
            up->mock != NULL
-               ? ", embedded mock broker (development only: at least once, forgets at exit)"
+               ? ", embedded mock broker (development only: at least once, not persistent)"
                : "");
     if (up->mock != NULL)
         printf("  Kafka clients   must be based on librdkafka; for others, use --broker HOST:PORT\n");

@@ -26,7 +26,7 @@ bool adapter_make_body(struct dispatch *d, const struct config_tool *tool)
     struct ledger_claimed *c = &d->claim;
     c->external_key = tool_key(tool, c->external_key, d->arena);
     if (span_is_null(c->external_key)) {
-        dispatch_not_sent(d, "key_secret", "the tool's key_secret is not the one of its keys");
+        dispatch_not_sent(d, "key_secret", "the tool's key_secret differs from the one used for the operation's key");
         return false;
     }
     d->shown_id = tool->key_length > 0 ? c->external_key : c->operation_id;

@@ -75,11 +75,11 @@ static bool spawn(struct program *p)
 static void start(struct programs *all, struct dispatch *d)
 {
     if (atomic_load(&all->stop)) {
-        dispatch_not_sent(d, "stopped", "the pod stopped before it was started");
+        dispatch_not_sent(d, "stopped", "the pod stopped before the program started");
         return;
     }
     if (clock_mono_us() >= dispatch_send_before_us(d)) {
-        dispatch_not_sent(d, "deadline", "its claim had no time left for it");
+        dispatch_not_sent(d, "deadline", "too little of the claim remained to start the program");
         return;
     }
     struct program *p = memory_new(1, sizeof *p);
@@ -149,7 +149,7 @@ static bool over(struct program *p, bool give_up)
         .exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : -1,
         .took_us = clock_mono_us() - p->started_us,
         .output = {.p = output.p, .n = too_large ? (size_t)p->tool->max_response_bytes : output.n},
-        .detail = late ? "it was still running at its deadline" : "",
+        .detail = late ? "the program was still running at its deadline" : "",
     };
     finish(p, &end);
     return true;

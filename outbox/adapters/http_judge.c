@@ -130,7 +130,7 @@ static bool judge_key(struct dispatch *d, const struct http_answer *answer,
     }
     if (config_status_in(&tool->conflict_statuses, status)) {
         d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("key_conflict"), d->arena);
-        judge_alarm(d, "the remote knows this key with other parameters");
+        judge_alarm(d, "the remote has already seen this key with different parameters");
         judge_unknown(d, d->outbox->config->dispatch.retry_max_ms);
         return true;
     }

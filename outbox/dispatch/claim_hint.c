@@ -88,16 +88,16 @@ static void compare(struct claimer *c, const struct hint *hint, const struct led
 {
     if (row->outcome == OUTCOME_MISSING) {
         dead_letter(c, hint->record, DEAD_MISSING,
-                    SPAN_LIT("the intent names no registered operation"));
+                    SPAN_LIT("the intent's operation is not in the ledger"));
     } else if (span_is_null(row->request_digest)) {
         return; // nothing is known to compare with
     } else if (!span_eq(row->request_digest, hint->intent.request_digest)) {
         dead_letter(c, hint->record, DEAD_DIGEST_MISMATCH,
-                    SPAN_LIT("the intent names another request than the ledger holds"));
+                    SPAN_LIT("the intent's request differs from the one in the ledger"));
     } else if (!span_eq(row->tool_name, hint->intent.tool_name) ||
                !uuid_eq(row->run_id, hint->intent.run_id)) {
         dead_letter(c, hint->record, DEAD_INTENT_CONFLICT,
-                    SPAN_LIT("the intent names another run or tool than the ledger holds"));
+                    SPAN_LIT("the intent's run or tool differs from the one in the ledger"));
     }
 }
 

@@ -59,7 +59,7 @@ bool declared_body(struct dispatch *d, const struct config_tool *tool, const cha
     struct json_node *root =
         with_text(b, request, span_of(tool->key_field + 1), d->claim.external_key);
     if (root == NULL) {
-        *ret_refused = "the request has no place for the key at the tool's key_field";
+        *ret_refused = "cannot insert the key into the request at the tool's key_field";
         return false;
     }
     d->body = canon_write(json_seal(b, root), d->arena);

@@ -27,7 +27,7 @@ static void start_claimed(struct outbox *outbox)
 static void refuse_claimed(struct outbox *outbox)
 {
     for (struct dispatch *d; (d = queue_pop(outbox->to_dispatch, 0)) != NULL;) {
-        dispatch_not_sent(d, "stopped", "the pod stopped before it was sent");
+        dispatch_not_sent(d, "stopped", "the pod stopped before the request was sent");
     }
 }
 

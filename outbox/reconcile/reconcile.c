@@ -96,7 +96,7 @@ static void ask(struct reconciler *r, struct question *q)
 {
     const struct config_tool *tool = q->declared;
     if (span_is_null(q->row.external_key)) {
-        not_asked(q, "the tool's key_secret is not the one of its keys");
+        not_asked(q, "the tool's key_secret differs from the one used for the operation's key");
         return;
     }
     if (is_task(q)) {
@@ -110,7 +110,7 @@ static void ask(struct reconciler *r, struct question *q)
     const char *url = query_url(tool, &q->row, q->arena);
     if (tool->query_url[0] == '\0' || url == NULL) {
         not_asked(q, url == NULL                         ? "its remote_id is not known"
-                     : q->tool->config->kind == TOOL_MCP ? "the server named no task"
+                     : q->tool->config->kind == TOOL_MCP ? "the server returned no task ID"
                                                          : "this pod has no query_url");
         return;
     }

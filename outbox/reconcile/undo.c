@@ -75,7 +75,7 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
     struct span key = tool_key(effect, due->external_key, arena);
     if (span_is_null(key)) { // still due, too
         log_event(LOG_ERROR, "undo.key_secret", LOG_SPAN("operation_id", due->operation_id),
-                  LOG_TEXT("detail", "the tool's key_secret here is not the one of its keys"));
+                  LOG_TEXT("detail", "this pod's key_secret for the tool differs from the one used for the operation's key"));
         return false;
     }
     if (!span_is_null(due->sealed_why)) { // still due: a pod with the key makes it

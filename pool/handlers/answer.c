@@ -101,7 +101,7 @@ static bool read_events(struct reading *r)
         struct span type = json_text(json_get(it.value, "type"));
         const struct json_value *body = json_get(it.value, "body");
         if (!json_is(it.value, JSON_OBJECT) || span_is_null(type) || !json_is(body, JSON_OBJECT))
-            return refuse(r, "event %zu needs \"type\", a text, and \"body\", an object", it.index);
+            return refuse(r, "event %zu needs a string \"type\" and an object \"body\"", it.index);
         if (!known_fields(r, it.value, "event", fields, COUNT_OF(fields)))
             return false;
         if (!identifier_valid(type, MESSAGE_MAX_EVENT))
@@ -376,7 +376,7 @@ static bool decide_plan(struct reading *r)
     if (none && d->intent_n == 0 && span_is_null(d->checkpoint.text) && d->event_n == 0 &&
         d->detach_n == 0 && span_is_null(d->journal.text))
         return refuse(r,
-                      "\"plan\" without anything in it would be asked for again at once, for ever");
+                      "an empty \"plan\" would repeat the step forever");
     d->release = true;
     if (none)
         return true;
@@ -498,9 +498,9 @@ static bool read_decision(struct reading *r)
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));
     if (span_is_null(near))
         return refuse(
-            r, "\"%.*s\" is no decision: continue, plan, sleep, wait_signal, succeed or fail",
+            r, "\"%.*s\" is not a decision; use continue, plan, sleep, wait_signal, succeed or fail",
             SPAN_ARG(word));
-    return refuse(r, "\"%.*s\" is no decision; did you mean \"%.*s\"?", SPAN_ARG(word),
+    return refuse(r, "\"%.*s\" is not a decision; did you mean \"%.*s\"?", SPAN_ARG(word),
                   SPAN_ARG(near));
 }
 

@@ -242,7 +242,7 @@ static void look_for_end(struct exec_child *c)
         log_event(LOG_ERROR, "handler.does_not_die", LOG_TEXT("handler", c->handler->name),
                   LOG_INT("pid", pid));
         if (has_step(c))
-            fail(c, "process_ended", SPAN_LIT("the process was killed and does not end"));
+            fail(c, "process_ended", SPAN_LIT("the process did not exit after it was killed"));
     }
     c->deadline_us = clock_deadline_us(c->dying_us);
 }
@@ -471,7 +471,7 @@ static void take_line(struct exec_child *c, struct span line)
     c->unread_bytes = 0;
     if (s == NULL) {
         kill_and_fail(c, "output_without_step",
-                      SPAN_LIT("a line on standard output while no step was under way"));
+                      SPAN_LIT("the process wrote to standard output between steps"));
     } else if (!valid) {
         kill_and_fail(c, "output_refused", error.detail);
     } else if (json_get(v, "decision") != NULL) {
@@ -504,7 +504,7 @@ static void take_lines(struct exec_child *c)
            line_stream_next(&c->in, &line))
         take_line(c, line);
     if (child_is_running(c) && line_stream_pending(&c->in).n > LINE_MAX_BYTES)
-        kill_and_fail(c, "output_refused", SPAN_LIT("a line of more than 2 MiB"));
+        kill_and_fail(c, "output_refused", SPAN_LIT("an output line exceeds 2 MiB"));
 }
 
 static void read_out(struct exec_child *c, bool exited)
@@ -588,6 +588,6 @@ void child_look(struct exec_child *c, int64_t now_us)
         say_stop(c);
     if (now_us >= c->deadline_us)
         kill_and_fail(c, c->told ? "stopped" : "timeout",
-                      c->told ? SPAN_LIT("told to stop, it did not end its step")
+                      c->told ? SPAN_LIT("the process did not finish its step after a stop request")
                               : span_of(timeout_detail));
 }

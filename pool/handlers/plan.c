@@ -98,7 +98,7 @@ static struct span failure_of_step(struct evaluation *e, size_t index)
     json_put_text(
         b, failure, "detail",
         span_of(arena_printf(e->arena,
-                             "step \"%.*s\" ended %.*s; see answer for the words of tool \"%.*s\"",
+                             "step \"%.*s\" ended %.*s; the answer field has the response of tool \"%.*s\"",
                              SPAN_ARG(step->id), SPAN_ARG(now->status), SPAN_ARG(step->tool))));
     return json_build(b, failure);
 }
@@ -135,7 +135,7 @@ static struct json_node *resolve_reference(void *opaque, const struct json_value
     }
     ret_fault->place = place;
     ret_fault->detail =
-        span_of(arena_printf(arena, "\"%.*s\" points to nothing in what step \"%.*s\" answered",
+        span_of(arena_printf(arena, "\"%.*s\" does not exist in the result of step \"%.*s\"",
                              SPAN_ARG(json_text(json_get(v, "$ref"))), SPAN_ARG(ref.step)));
     return NULL;
 }

@@ -45,10 +45,10 @@ static bool known_fields(const struct json_value *object, struct span place,
     struct span near = nearest_name(other, names, n);
     struct span at = json_pointer_append(place, other, arena);
     if (span_is_null(near))
-        plan_fault_set(fault, arena, at, "\"%.*s\" is no field of a plan here", SPAN_ARG(other));
+        plan_fault_set(fault, arena, at, "unknown plan field \"%.*s\"", SPAN_ARG(other));
     else
         plan_fault_set(fault, arena, at,
-                       "\"%.*s\" is no field of a plan here; did you mean \"%.*s\"?",
+                       "unknown plan field \"%.*s\"; did you mean \"%.*s\"?",
                        SPAN_ARG(other), SPAN_ARG(near));
     return false;
 }
@@ -63,7 +63,7 @@ static bool read_identifier(const struct json_value *step, const char *member, s
         plan_fault_set(fault, arena, place, "a step needs \"%s\"", member);
     else if (span_is_null(*ret) || !identifier_valid(*ret, max))
         plan_fault_set(fault, arena, place_of(arena, place, member),
-                       "\"%s\" must be a text of 1 to %zu characters out of A-Z a-z 0-9 _ . : -",
+                       "\"%s\" must be a string of 1 to %zu characters out of A-Z a-z 0-9 _ . : -",
                        member, max);
     else
         return true;
@@ -217,7 +217,7 @@ static bool read_steps(struct plan_graph *graph, const struct json_value *steps,
         size_t other = plan_find(graph, step->id);
         if (other != SIZE_MAX) {
             plan_fault_set(fault, arena, place_of(arena, step->place, "id"),
-                           "step \"%.*s\" is there already, at %.*s", SPAN_ARG(step->id),
+                           "step \"%.*s\" is already defined at %.*s", SPAN_ARG(step->id),
                            SPAN_ARG(graph->steps[other].place));
             return false;
         }

@@ -30,7 +30,7 @@ bool plan_ref_read(const struct json_value *v, struct span place, struct arena *
     if (span_is_null(pointer)) {
         plan_fault_set(
             ret_fault, arena, place,
-            "a reference stands for a whole value: an object with the one member \"$ref\", a text");
+            "a reference must be an object whose only field is the string \"$ref\"");
         return false;
     }
     struct span steps = SPAN_LIT("/steps/");
@@ -48,7 +48,7 @@ bool plan_ref_read(const struct json_value *v, struct span place, struct arena *
     }
     plan_fault_set(
         ret_fault, arena, place,
-        "\"%.*s\" is no reference: use \"/steps/<id>/result/…\" or \"/steps/<id>/remote_id\"",
+        "\"%.*s\" is not a valid reference: use \"/steps/<id>/result/…\" or \"/steps/<id>/remote_id\"",
         SPAN_ARG(pointer));
     return false;
 }

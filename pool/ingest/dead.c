@@ -233,7 +233,7 @@ void dead_send_control(struct dead_letters *d, const struct json_value *control,
     r->origin.key = arena_dup(r->arena, json_text(json_get(control, "task_id")));
     r->origin.value = json_write(json_get(control, "record"), r->arena);
     r->dead_reason = DEAD_MISSING;
-    r->dead_detail = SPAN_LIT("no submission made its task in time");
+    r->dead_detail = SPAN_LIT("the task was not submitted before this request expired");
     record_count(r, bytes);
     send(d, r);
 }

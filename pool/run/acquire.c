@@ -108,10 +108,10 @@ void acquire_adopt(struct pool *p, const struct fence_session *session, int64_t 
 
 /* ---- runs that this pod has no key for ---- */
 
-/* The key, of "… is sealed with KEY, which …" (seal_open). */
+/* The key, of "… is encrypted with KEY, which …" (seal_open). */
 static struct span missing_key(struct span why)
 {
-    static const struct span before = {" is sealed with ", 16};
+    static const struct span before = {" is encrypted with ", 19};
     const char *at = span_is_null(why) ? NULL : memmem(why.p, why.n, before.p, before.n);
     return at == NULL ? why : (struct span){at, why.n - (size_t)(at - why.p)};
 }

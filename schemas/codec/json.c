@@ -132,7 +132,7 @@ static bool check_text(const struct checker *c, struct span text, const struct j
     if (memchr(text.p, 0, text.n) == NULL)
         return true;
     return refuse(c, REJECT_BAD_TEXT, at,
-                  "the text or key holds U+0000, which PostgreSQL cannot store");
+                  "the string or key contains U+0000, which PostgreSQL cannot store");
 }
 
 static struct span span_of_val(yyjson_val *v)
@@ -277,7 +277,7 @@ bool json_parse(struct span text, const struct json_limits *limits, struct arena
     size_t skipped = text.n - body.n;
     if (body.n == 0)
         return json_refuse(ret_error, arena, REJECT_NOT_JSON, SPAN_LIT("byte 0"),
-                           "there is no JSON in an empty text");
+                           "expected JSON, but the input is empty");
 
     yyjson_alc alc = alc_of(arena);
     yyjson_read_err err;
@@ -315,7 +315,7 @@ enum json_kind json_kind(const struct json_value *v)
 const char *json_kind_name(enum json_kind kind)
 {
     static const char *const names[] = {"null",   "true or false", "a number",
-                                        "a text", "an array",      "an object"};
+                                        "a string", "an array",      "an object"};
     return names[kind];
 }
 

@@ -113,12 +113,12 @@ static bool scan_text(struct scan *s, size_t length, const struct json_place *pl
                       struct span *ret)
 {
     if (s->n - s->at < length)
-        return refuse(s, REJECT_NOT_MSGPACK, place, "the MessagePack ends in the middle of a text");
+        return refuse(s, REJECT_NOT_MSGPACK, place, "the MessagePack ends in the middle of a string");
     const unsigned char *p = s->bytes + s->at;
     for (size_t i = 0; i < length;) {
         size_t step = utf8_length(p + i, length - i);
         if (step == 0)
-            return refuse(s, REJECT_BAD_TEXT, place, "the text is not UTF-8");
+            return refuse(s, REJECT_BAD_TEXT, place, "the string is not UTF-8");
         i += step;
     }
     *ret = (struct span){(const char *)p, length};
@@ -136,7 +136,7 @@ static bool scan_scalar(struct scan *s, const struct item *item, const struct js
         bool single = item->length == 4;
         if ((p[0] & 0x7f) == 0x7f && (single ? (p[1] & 0x80) == 0x80 : (p[1] & 0xf0) == 0xf0))
             return refuse(s, REJECT_BAD_NUMBER, place,
-                          "NaN and infinities are not JSON; send null or a text");
+                          "NaN and infinities are not JSON; send null or a string");
     }
     s->at += item->length;
     return true;
@@ -198,7 +198,7 @@ static bool scan_key(struct scan *s, const struct json_place *object, struct spa
         return refuse(s, REJECT_NOT_MSGPACK, object, "the MessagePack ends in the middle of a map");
     if (item.kind != ITEM_TEXT)
         return refuse(s, REJECT_NOT_MSGPACK, object,
-                      "a key of this map is not a text; convert the keys to strings");
+                      "a key of this map is not a string; convert the keys to strings");
     return scan_text(s, item.length, object, ret);
 }
 

@@ -40,7 +40,7 @@ bool completion_decode(struct span value, struct arena *arena, struct completion
         return false;
     }
     if (!json_is(root, JSON_OBJECT))
-        return refuse(arena, ret_why, "a completion is an object");
+        return refuse(arena, ret_why, "a completion must be an object");
     if (!known_fields(root, arena, ret_why))
         return false;
     struct span run = json_text(json_get(root, "run_id"));
@@ -51,7 +51,7 @@ bool completion_decode(struct span value, struct arena *arena, struct completion
         .remote_id = json_text(json_get(root, "remote_id")),
     };
     if (span_is_null(found.operation_id) || span_is_null(found.request_digest))
-        return refuse(arena, ret_why, "operation_id and request_digest must be texts");
+        return refuse(arena, ret_why, "operation_id and request_digest must be strings");
     char formal[UUID_TEXT_SIZE];
     if (span_is_null(run) || !uuid_parse(run, &found.run_id) ||
         !is_of_run(found.operation_id, span_of(uuid_format(found.run_id, formal))))
@@ -64,7 +64,7 @@ bool completion_decode(struct span value, struct arena *arena, struct completion
         return refuse(arena, ret_why, "attempt must be a whole number from 1");
     const struct json_value *id = json_get(root, "remote_id");
     if (id != NULL && !json_is(id, JSON_NULL) && !json_is(id, JSON_STRING))
-        return refuse(arena, ret_why, "remote_id must be a text");
+        return refuse(arena, ret_why, "remote_id must be a string");
     found.result = json_get(root, "result") == NULL ? SPAN_LIT("null")
                                                     : json_write(json_get(root, "result"), arena);
     found.said = json_write(root, arena);

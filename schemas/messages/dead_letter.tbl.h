@@ -7,11 +7,11 @@ DEAD_LETTER(MISSING, "missing", "tasks, intents, completions",
             "control_grace for its task")
 DEAD_LETTER(RUN_MISMATCH, "run_mismatch", "tasks", "the named run is not the task's run")
 DEAD_LETTER(REQUEST_CONFLICT, "request_conflict", "tasks",
-            "its request_id (or signal_id) was used before, with another content")
-DEAD_LETTER(TOO_OLD, "too_old", "tasks", "the record is older than request keys are kept")
+            "its request_id (or signal_id) was already used with different content")
+DEAD_LETTER(TOO_OLD, "too_old", "tasks", "the record is older than the retention period of request keys")
 DEAD_LETTER(DIGEST_MISMATCH, "digest_mismatch", "intents, completions",
-            "it names another request than the ledger holds")
+            "its request differs from the one in the ledger")
 DEAD_LETTER(INTENT_CONFLICT, "intent_conflict", "intents",
-            "it names another run or tool than the ledger holds")
+            "its run or tool differs from the one in the ledger")
 DEAD_LETTER(NOT_STORABLE, "not_storable", "tasks, completions",
-            "the database does not take its data; the detail says which constraint or type")
+            "the database rejected its data; the detail names the constraint or type")

@@ -181,7 +181,7 @@ static bool read_type(const struct json_value *root, struct arena *arena, enum m
     struct span word = json_text(v);
     if (word.p == NULL)
         return message_refuse(ret_reject, arena, REJECT_WRONG_TYPE, SPAN_LIT("/type"),
-                              "\"type\" must be a text, not %s", json_kind_name(json_kind(v)));
+                              "\"type\" must be a string, not %s", json_kind_name(json_kind(v)));
     for (size_t i = 0; type_words[i] != NULL; i++) {
         if (span_eq_text(word, type_words[i])) {
             *ret = (enum message_type)i;
@@ -256,7 +256,7 @@ static bool check_together(const struct message_limits *limits, struct arena *ar
 {
     if (m->task_id.p == NULL && !m->has_run)
         return message_refuse(ret_reject, arena, REJECT_MISSING_FIELD, SPAN_LIT("/task_id"),
-                              "a %s names a task (\"task_id\") or a run (\"run_id\")",
+                              "a %s record needs \"task_id\" or \"run_id\"",
                               message_type_word(m->type));
     if (m->concurrency_limit != 0 && m->concurrency_key.p == NULL)
         return message_refuse(ret_reject, arena, REJECT_MISSING_FIELD, SPAN_LIT("/concurrency_key"),

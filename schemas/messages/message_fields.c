@@ -156,7 +156,7 @@ static bool read_text(const struct reading *r, const struct json_value *v, struc
 {
     struct span text = json_text(v);
     if (text.p == NULL)
-        return wrong_kind(r, v, "a text");
+        return wrong_kind(r, v, "a string");
     if (text.n < (size_t)r->field->min || text.n > (size_t)r->field->max)
         return message_refuse(r->reject, r->arena, REJECT_OUT_OF_RANGE, place_of(r),
                               "\"%s\" must be 1 to %d bytes long, not %zu", r->field->name,
@@ -164,7 +164,7 @@ static bool read_text(const struct reading *r, const struct json_value *v, struc
     for (size_t i = 0; i < text.n; i++)
         if ((unsigned char)text.p[i] < 0x20 || text.p[i] == 0x7f)
             return message_refuse(r->reject, r->arena, REJECT_BAD_TEXT, place_of(r),
-                                  "\"%s\" must not hold control characters such as line breaks",
+                                  "\"%s\" must not contain control characters such as line breaks",
                                   r->field->name);
     *ret = text;
     return true;
@@ -174,7 +174,7 @@ static bool read_uuid(const struct reading *r, const struct json_value *v, struc
 {
     struct span text = json_text(v);
     if (text.p == NULL)
-        return wrong_kind(r, v, "a text");
+        return wrong_kind(r, v, "a string");
     if (!uuid_parse(text, &m->run_id))
         return message_refuse(r->reject, r->arena, REJECT_BAD_IDENTIFIER, place_of(r),
                               "\"%s\" must be a UUID such as 0192f0c1-7a3b-7cde-8f01-23456789abcd",
@@ -215,7 +215,7 @@ static bool read_on_active(const struct reading *r, const struct json_value *v, 
     static const char *const words[] = {"cancel_previous", "reject", NULL};
     struct span text = json_text(v);
     if (text.p == NULL)
-        return wrong_kind(r, v, "a text");
+        return wrong_kind(r, v, "a string");
     *ret_cancel = span_eq_text(text, words[0]);
     if (*ret_cancel || span_eq_text(text, words[1]))
         return true;
@@ -231,7 +231,7 @@ static bool read_labels(const struct reading *r, const struct json_value *v, str
         return wrong_kind(r, v, "an object");
     if (json_count(v) > MESSAGE_MAX_LABELS)
         return message_refuse(r->reject, r->arena, REJECT_OUT_OF_RANGE, place_of(r),
-                              "\"labels\" may have %d members, not %zu", MESSAGE_MAX_LABELS,
+                              "\"labels\" may have at most %d entries, not %zu", MESSAGE_MAX_LABELS,
                               json_count(v));
     struct json_builder *b = json_builder_new(r->arena);
     struct json_node *labels = json_new_object(b);

@@ -10,7 +10,7 @@ REJECT(DUPLICATE_KEY, "duplicate_key", "a key appears twice in one object")
 REJECT(BAD_NUMBER, "bad_number", "a number is not finite or has too many digits")
 REJECT(BAD_TEXT, "bad_text", "a string contains U+0000, a lone surrogate or bad UTF-8")
 REJECT(UNKNOWN_FIELD, "unknown_field", "this type of record has no such field")
-REJECT(NOT_SUPPORTED, "not_supported", "a field or value that this version does not honour")
+REJECT(NOT_SUPPORTED, "not_supported", "this version does not support a field or value")
 REJECT(MISSING_FIELD, "missing_field", "a required field is absent")
 REJECT(WRONG_TYPE, "wrong_type", "a field has the wrong type")
 REJECT(OUT_OF_RANGE, "out_of_range",

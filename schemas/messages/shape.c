@@ -19,7 +19,7 @@ static bool read_one(const struct shape_field *field, const struct json_value *v
     int64_t n;
     switch (field->kind) {
     case SHAPE_TEXT:
-        *ret_wanted = "a text";
+        *ret_wanted = "a string";
         *(struct span *)at = text;
         return text.n > 0;
     case SHAPE_DIGEST:
@@ -70,7 +70,7 @@ bool shape_read(const struct json_value *object, const struct shape_field *field
         const char *wanted = NULL;
         if (field == NULL)
             return json_refuse(ret_error, arena, REJECT_UNKNOWN_FIELD, place,
-                               "%s: no such field is known", place.p);
+                               "%s: unknown field", place.p);
         if (!read_one(field, it.value, (char *)ret + field->at, &wanted))
             return json_refuse(ret_error, arena, REJECT_WRONG_TYPE, place, "%s must be %s", place.p,
                                wanted);

@@ -38,15 +38,15 @@ static struct json_node *fill(void *opaque, const struct json_value *ref, struct
     ret_fault->place = place;
     if (!is_member(pointer)) {
         ret_fault->detail = SPAN_LIT(
-            "a reference is an object with the one member $ref: /operation_id, /key, /run_id, "
-            "/tenant_id, /task_id, /step_id, /remote_id, /request/… or /result/…");
+            "a reference must be an object whose only field is $ref: /operation_id, /key, "
+            "/run_id, /tenant_id, /task_id, /step_id, /remote_id, /request/… or /result/…");
         return NULL;
     }
     const struct json_value *value =
         f->source == NULL ? NULL : json_pointer(f->source, pointer, NULL);
     if (value == NULL && f->source != NULL && !f->absent_is_null) {
         ret_fault->detail =
-            span_of(arena_printf(f->arena, "\"%.*s\" points to nothing here", SPAN_ARG(pointer)));
+            span_of(arena_printf(f->arena, "\"%.*s\" does not exist in this operation", SPAN_ARG(pointer)));
         return NULL;
     }
     return json_new_copy(f->b, value);

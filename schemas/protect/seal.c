@@ -240,7 +240,7 @@ struct span seal_value(const struct seal *seal, struct span json, struct span pl
 static enum seal_result refuse(struct arena *arena, struct span place, const char *what,
                                struct span *ret_why)
 {
-    *ret_why = span_of(arena_printf(arena, "the sealed value of %.*s %s", SPAN_ARG(place), what));
+    *ret_why = span_of(arena_printf(arena, "the encrypted value of %.*s %s", SPAN_ARG(place), what));
     return SEAL_REFUSED;
 }
 
@@ -252,23 +252,23 @@ static enum seal_result open_form(const struct seal *seal, const struct sealed *
     if (span_is_null(s->data))
         return refuse(arena, place, "is not of the form v1.KEY.MARK.DATA", ret_why);
     if (!span_eq_text(s->version, version))
-        return refuse(arena, place, "is of a version that this program does not know", ret_why);
+        return refuse(arena, place, "has an unsupported format version", ret_why);
     if (!span_eq(s->place, place))
-        return refuse(arena, place, "was sealed for another place: it was moved", ret_why);
+        return refuse(arena, place, "was encrypted for another location and has been moved", ret_why);
     const struct config_key *key = config_key(seal->cfg, arena_dup_text(arena, s->key));
     if (key == NULL) {
         *ret_why = span_of(arena_printf(
-            arena, "%.*s is sealed with %.*s, which is not declared here: add [key.%.*s]",
+            arena, "%.*s is encrypted with %.*s, which is not declared here: add [key.%.*s]",
             SPAN_ARG(place), SPAN_ARG(s->key), SPAN_ARG(s->key)));
         return SEAL_NO_KEY;
     }
     struct span bound = associated(key, place, arena);
     if (!from_base64(s->data, arena, &data) || !decrypt(seal, key, bound, data, arena, &plain))
-        return refuse(arena, place, "is not what was sealed there with this key", ret_why);
+        return refuse(arena, place, "cannot be decrypted with this key", ret_why);
     char mark[MARK_BYTES * 2 + 1];
     mark_of(seal, key, bound, plain, mark);
     if (!span_eq_text(s->mark, mark))
-        return refuse(arena, place, "does not have its mark", ret_why);
+        return refuse(arena, place, "does not match its digest", ret_why);
     *ret = plain;
     return SEAL_OPENED;
 }

@@ -45,7 +45,7 @@ def test_the_key_goes_into_the_body_where_declared(house):
     assert json.loads(sent["body"]) == {"metadata": {"name": operation}, "step": "a"}
     assert "idempotency-key" not in sent["headers"]
     row = house.await_status(blocked, "failed_final")
-    assert "no place" in row.result["refused"], "a key that would replace what was asked for is never sent"
+    assert "cannot insert the key" in row.result["refused"], "a key that would replace what was asked for is never sent"
     assert remote.ledger()["requests"] == 1
     pod.stop()
 

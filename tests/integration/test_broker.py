@@ -382,7 +382,7 @@ def test_a_killed_producer_is_settled_by_the_next_open(probe, topic):
     wait_until(lambda: lag(q, "nobody", name) == 1, 60, "the record is in Kafka")
     p.kill()
     hidden = q.ask("last", name, 0, 5000)
-    assert hidden["result"] == "retry" and "transaction under way" in hidden["text"]
+    assert hidden["result"] == "retry" and "open transaction" in hidden["text"]
     q.ok("txn", "id-" + name, 60000, 30000)
     assert q.ok("last", name, 0, 30000)["record"] is None
     assert q.ok("since", name, 0, 30000, 0)["records"] == []

@@ -221,7 +221,7 @@ def test_a_request_that_cannot_be_made_is_told_and_not_tried_again(house):
     wait_until(lambda: house.db.sql("SELECT * FROM @schema@.failed_undos"), 60, "a person is told")
     wait_until(lambda: sum(len(pod.events("undo.refused")) for pod in pods) == 1, 60, "its pod says so")
     [why] = [row.detail["why"] for row in house.evidence(ids[0]) if row.kind == "undo_refused"]
-    assert why == '/line: "/result/line" points to nothing here'
+    assert why == '/line: "/result/line" does not exist in this operation'
     assert undone(house, ids[0]) == []
     for pod in pods:
         pod.stop()
@@ -264,4 +264,4 @@ def test_a_request_that_could_never_be_made_is_refused_at_start(house):
     with pytest.raises(AssertionError) as refused:
         house.pod(ONLY_DISPATCH, section("refund", remote.url + "/refund"),
                   section("pay", remote.url + "/pay", compensate_tool="refund", compensate_request='{"a": {"$ref": "/steps/x"}}'))
-    assert "tool.pay: compensate_request: /a: a reference is an object" in str(refused.value)
+    assert "tool.pay: compensate_request: /a: a reference must be an object" in str(refused.value)

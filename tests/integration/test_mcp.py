@@ -213,7 +213,7 @@ def test_an_answer_as_json_alone(house, sdk):
     ("http", ["--revision", "2024-11-05"], {}, "offers protocol revision \"2024-11-05\"", None),
     ("stdio", ["--revision", "2024-10-07"], {}, "offers protocol revision \"2024-10-07\"", None),
     ("http", [], {"mcp_revision": "2026-07-28"}, "server/discover: the server answered with error -32601", "no such method"),
-    ("stdio", [], {"mcp_revision": "2025-11-25"}, "this tool speaks 2025-11-25", None),
+    ("stdio", [], {"mcp_revision": "2025-11-25"}, "this tool uses 2025-11-25", None),
     ("http", [], {"mcp_tool": "refund"}, "no tool \"refund\"", None),
     ("stdio", [], {"operation_argument": "kay"}, "no argument \"kay\"", None),
     ("http", ["--no-list"], {}, "tools/list", None)])
@@ -429,7 +429,7 @@ def test_a_task_of_another_child_settles_nothing(house):
     server.release()
     assert house.await_status(other, "succeeded").result["step"] == "task-other"
     assert house.db.operation(lost).remote_id == house.db.operation(other).remote_id
-    wait_until(lambda: "made the task" in last(house, lost).get("detail", ""), PATIENCE, "it is not asked about")
+    wait_until(lambda: "created the task" in last(house, lost).get("detail", ""), PATIENCE, "it is not asked about")
     assert house.db.operation(lost).status == "unknown"
     pod.stop()
 

@@ -298,7 +298,7 @@ def test_nothing_plain_beside_the_tables_with_a_key_of_the_environment(house):
     house.end_pods()
     keyless = house.full_pod(house.config("keyless", [], "", more=more))
     assert keyless.wait(60) != 0
-    assert "the environment variable that env names is not set" in house.logs()
+    assert "the environment variable named by env is not set" in house.logs()
 
 
 def test_rekey_seals_what_was_stored_before(house):

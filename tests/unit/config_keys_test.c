@@ -82,7 +82,7 @@ static void no_program_inherits_a_key(void **state)
     assert_null(load(arena, arena_printf(arena, conf, "A,K_OTHER"), &errors));
     assert_non_null(strstr(errors.p, "handler.h.env: K_OTHER holds an encryption key"));
     assert_null(load(arena, arena_printf(arena, conf, "A=B"), &errors));
-    assert_non_null(strstr(errors.p, "\"A=B\" is no name"));
+    assert_non_null(strstr(errors.p, "\"A=B\" is not a valid"));
 }
 
 static void hexadecimal_and_base64_are_the_same_key(void **state)
@@ -126,17 +126,17 @@ static void what_is_no_key_is_refused_by_its_line(void **state)
     static const struct {
         const char *text, *want;
     } cases[] = {
-        {"[key.a]\nenv = K_SHORT\n", ":2: key.a: what it refers to is no key of 32 bytes"},
+        {"[key.a]\nenv = K_SHORT\n", ":2: key.a: the key must be 32 bytes"},
         {"[key.a]\nenv = NOT_THERE\n",
-         ":2: key.a: the environment variable that env names is not set"},
+         ":2: key.a: the environment variable named by env is not set"},
         {"[key.a]\nfile = /nowhere/k\n",
-         ":2: key.a: cannot read the file that file names: No such file"},
-        {"[key.a]\nenv = K_BASE64\nfile = /nowhere/k\n", "key.a: set env or file, one of them"},
-        {"[key.a]\nenv =\n", "key.a: set env or file, one of them"},
+         ":2: key.a: cannot read the key file: No such file"},
+        {"[key.a]\nenv = K_BASE64\nfile = /nowhere/k\n", "key.a: set exactly one of env and file"},
+        {"[key.a]\nenv =\n", "key.a: set exactly one of env and file"},
         {"[encryption]\nwrite_key = a\n", ":2: encryption.write_key: there is no [key.a]"},
         {"[key.a]\nvalue = " BASE64 "\n", ":2: there is no option key.a.value"},
         {"[key.a]\nenv = " BASE64 "\n", "is not set"},
-        {"[key.a.b]\nenv = K_BASE64\n", "a name is 1 to 40 letters"},
+        {"[key.a.b]\nenv = K_BASE64\n", "the name must be 1 to 40 letters"},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
@@ -176,9 +176,9 @@ static void a_bad_pointer_is_refused_by_its_line(void **state)
         const char *text, *want;
     } cases[] = {
         {"[privacy]\nmask = /ok, card\n",
-         ":2: privacy.mask: \"card\": a JSON pointer begins with /"},
+         ":2: privacy.mask: \"card\": a JSON pointer must begin with /"},
         {"[tool.t]\nurl = http://h/\nmask = /a~2\n",
-         ":3: tool.t.mask: \"/a~2\": ~ stands for itself as ~0"},
+         ":3: tool.t.mask: \"/a~2\": write ~ as ~0"},
         {"[handler.h]\ncommand = c\nmask = /a~\n", ":3: handler.h.mask: \"/a~\""},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {

@@ -153,22 +153,22 @@ static void bad_values_say_what_is_good(void **state)
 {
     (void)state;
     refused("[pool]\nworkers = many\n",
-            "FILE:2: pool.workers: \"many\" is no whole number from 1 to 256\n");
+            "FILE:2: pool.workers: \"many\" is not a whole number from 1 to 256\n");
     refused("[lease]\nttl_ms = 5h\n",
-            "FILE:2: lease.ttl_ms: \"5h\" is no whole number from 500 to 600000 ms\n");
+            "FILE:2: lease.ttl_ms: \"5h\" is not a whole number from 500 to 600000 ms\n");
     refused("[sweep]\nttl_ms = 2001\n",
-            "FILE:2: sweep.ttl_ms: \"2001\" is no whole number from 100 to 2000 ms\n");
+            "FILE:2: sweep.ttl_ms: \"2001\" is not a whole number from 100 to 2000 ms\n");
     refused("[relay]\nmode = maybe\n",
             "FILE:2: relay.mode: \"maybe\" is none of: exactly_once, at_least_once\n");
     refused("[pool]\nenabled = perhaps\n",
             "FILE:2: pool.enabled: \"perhaps\" is neither true nor false\n");
     refused("[pool]\nworkers = 1\nworkers = 2\n",
             "FILE:3: pool.workers is set a second time in this file\n");
-    refused("workers = 1\n", "FILE:1: \"workers\" stands before any [section]\n");
-    refused("pool = 1\n  going on\n", "FILE:1: \"pool\" stands before any [section]\n");
+    refused("workers = 1\n", "FILE:1: \"workers\" must follow a [section] header\n");
+    refused("pool = 1\n  going on\n", "FILE:1: \"pool\" must follow a [section] header\n");
     refused("[pool]\nqueue = 500\nqueue = 600\n  7\n",
             "FILE:3: pool.queue is set a second time in this file\n");
-    refused("[pool]\nnonsense\n", "FILE:2: neither [section] nor name = value\n");
+    refused("[pool]\nnonsense\n", "FILE:2: expected [section] or name = value\n");
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     struct config *cfg = NULL;
     assert_false(
@@ -188,10 +188,10 @@ static void options_must_fit_together(void **state)
     refused("[sweep]\ninterval_ms = 1500\n",
             "sweep: interval_ms (1500) must be at most half of ttl_ms (2000)\n");
     refused("[admin]\nlisten = 0.0.0.0:80\n",
-            "admin: listening on 0.0.0.0:80, beyond this machine, needs admin.token\n");
+            "admin: listening on the non-loopback address 0.0.0.0:80 needs admin.token\n");
     refused("[admin]\nlisten = somewhere\n", "admin: listen \"somewhere\" is not host:port\n");
     refused("[topics]\nprefix = a/b\n",
-            "topics: prefix \"a/b\" is no part of a Kafka topic's name\n");
+            "topics: prefix \"a/b\" is not valid in a Kafka topic name\n");
     refused("[redis]\nurl = tcp://x\n",
             "redis: url must start with redis://, rediss:// or unix://\n");
 }
@@ -246,7 +246,7 @@ static void incomplete_tools_are_refused(void **state)
             "FILE:2: tool.t: url \"\" is neither http://… nor https://…\n");
     refused("[tool.t]\nurl = http://x\ncapability = idempotency_key\n",
             "FILE:3: tool.t: capability = idempotency_key needs retention_ms: how long the remote "
-            "knows a "
+            "stores a "
             "key\n");
     refused("[tool.t]\nurl = http://x\ncredential_env = NOT_SET\n",
             "tool.t: the environment variable NOT_SET (credential_env) is not set\n");
@@ -254,16 +254,16 @@ static void incomplete_tools_are_refused(void **state)
             "tool.t: cannot read /nonexistent (credential_file): No such file or directory\n");
     refused(
         "[tool.t]\nurl = http://x\nfinal_statuses = 200,400\n",
-        "FILE:3: tool.t: a status of 200 to 299 is a success and neither final nor not acted\n");
+        "FILE:3: tool.t: statuses 200 to 299 mean success and cannot be in final_statuses or not_acted_statuses\n");
     refused("[tool.t]\nurl = http://x\nfinal_statuses = 429\n",
-            "FILE:3: tool.t: a status is in final_statuses and in not_acted_statuses\n");
+            "FILE:3: tool.t: final_statuses and not_acted_statuses must not overlap\n");
     refused("[tool.t]\nurl = http://x\nfinal_statuses = 4xx\n",
-            "FILE:3: tool.t.final_statuses: \"4xx\" is no list of statuses like 400-404,410\n");
+            "FILE:3: tool.t.final_statuses: \"4xx\" is not a list of statuses such as 400-404,410\n");
     refused("[tool.a b]\nurl = http://x\n",
-            "FILE:2: [tool.a b]: a name is 1 to 40 letters, digits, - and _\n");
+            "FILE:2: [tool.a b]: the name must be 1 to 40 letters, digits, - and _\n");
     refused("[handler.h]\nprocesses = 2\n", "handler.h: kind = exec needs a command\n");
     refused("[handler.h]\nkind = plan\n",
-            "handler.h: the handler plan is built in: this name and kind = plan belong together\n");
+            "handler.h: the handler plan is built in: it must have kind = plan, and no other handler can\n");
 }
 
 static void kafka_properties_pass_through(void **state)
@@ -358,45 +358,45 @@ static void misdeclared_tools_are_refused(void **state)
         const char *lines, *want;
     } cases[] = {
         {"kind = exec", "2: tool.t: kind = exec needs a command"},
-        {"kind = exec\nurl = http://x\ncommand = pay", "3: tool.t: kind = exec has no url"},
-        {"url = http://x\ncommand = pay", "3: tool.t: kind = http runs no command"},
+        {"kind = exec\nurl = http://x\ncommand = pay", "3: tool.t: kind = exec does not accept a url"},
+        {"url = http://x\ncommand = pay", "3: tool.t: kind = http does not accept a command"},
         {"url = http://x\nretention_ms = 90000",
-         "3: tool.t: retention_ms without capability = idempotency_key says nothing"},
+         "3: tool.t: retention_ms requires capability = idempotency_key"},
         {"url = http://x\nretention_ms = 9000\ncapability = idempotency_key",
-         "3: tool.t: retention_ms (9000) must be more than the claim duration (30000): a key is "
-         "repeated only when the whole claim lies inside it"},
+         "3: tool.t: retention_ms (9000) must be more than the claim duration (30000): a call is "
+         "repeated only if its key outlasts the claim"},
         {"url = http://x\nretention_ms = 90000\ncapability = "
          "idempotency_key\nidempotency_header =",
          "5: tool.t: capability = idempotency_key needs an idempotency_header or a key_field: the "
          "remote would never see the key"},
         {"url = http://x\nkey_field = name",
-         "3: tool.t: key_field \"name\" is no JSON pointer to a member"},
+         "3: tool.t: key_field \"name\" must be a JSON pointer to a field"},
         {"url = http://x\nreplays_errors = yes",
-         "3: tool.t: replays_errors without capability = idempotency_key says nothing"},
+         "3: tool.t: replays_errors requires capability = idempotency_key"},
         {"url = http://x\nquery_url = http://x/{operation_id}",
-         "3: tool.t: query_url is never asked: set capability = query, or query = true beside "
+         "3: tool.t: query_url is unused: set capability = query, or add query = true to capability = "
          "idempotency_key"},
         {"url = http://x\nescalate_after_ms = 5\nabsent_is_final_after_ms = 5",
-         "4: tool.t: absent_is_final_after_ms without a query says nothing"},
+         "4: tool.t: absent_is_final_after_ms requires a status query"},
         {"url = http://x\ncapability = query",
-         "3: tool.t: capability = query needs a query_url: where the remote is asked what became "
+         "3: tool.t: capability = query needs a query_url, which returns the status "
          "of an operation"},
         {"url = http://x\ncapability = query\nquery_url = http://x/all",
-         "4: tool.t: query_url names no operation: it needs {operation_id} or {remote_id}"},
+         "4: tool.t: query_url must contain {operation_id} or {remote_id}"},
         {"url = http://x\ncapability = deterministic_id\nquery_url = http://x/{operation_id}",
-         "3: tool.t: capability = deterministic_id needs tag: without it a resource of another "
-         "operation would pass for ours"},
+         "3: tool.t: capability = deterministic_id needs tag, to distinguish resources that "
+         "other operations created"},
         {"url = http://x\ncapability = query\nquery_url = http://x/{operation_id}\nquery_found = a",
-         "5: tool.t: query_found \"a\" is no JSON pointer: it begins with /"},
-        {"url = http://x\nspec = /o", "3: tool.t: tag, owner and spec are for capability = "
+         "5: tool.t: query_found \"a\" must be a JSON pointer, which begins with /"},
+        {"url = http://x\nspec = /o", "3: tool.t: tag, owner and spec require capability = "
                                       "deterministic_id"},
-        {"url = http://x\nrate_burst = 5", "3: tool.t: rate_burst without rate_per_s says nothing"},
+        {"url = http://x\nrate_burst = 5", "3: tool.t: rate_burst requires rate_per_s"},
         {"url = http://x\nfinal_exits = 0",
-         "3: tool.t.final_exits: \"0\" is no list of exit codes like 64,70-75"},
+         "3: tool.t.final_exits: \"0\" is not a list of exit codes such as 64,70-75"},
         {"url = http://x\nnot_acted_statuses = 429,503",
-         "3: tool.t: not_acted_header and not_acted_statuses from 500 on belong together"},
+         "3: tool.t: not_acted_header and not_acted_statuses of 500 or above must be set together"},
         {"url = http://x\nnot_acted_header = X",
-         "3: tool.t: not_acted_header and not_acted_statuses from 500 on belong together"},
+         "3: tool.t: not_acted_header and not_acted_statuses of 500 or above must be set together"},
         {"url = http://x\nmcp_tool = pay", "3: tool.t: mcp_tool is for kind = mcp"},
         {"url = http://x\ntool_errors = final", "3: tool.t: tool_errors is for kind = mcp"},
         {"url = http://x\nmcp_revision = 2025-11-25", "3: tool.t: mcp_revision is for kind = mcp"},
@@ -406,12 +406,12 @@ static void misdeclared_tools_are_refused(void **state)
         {"kind = mcp\nurl = file:///x",
          "3: tool.t: url \"file:///x\" is neither http://… nor https://…"},
         {"kind = mcp\nurl = http://x\ncapability = idempotency_key\nretention_ms = 90000",
-         "4: tool.t: capability = idempotency_key needs an operation_argument: code of a tool does "
-         "not see _meta"},
+         "4: tool.t: capability = idempotency_key needs an operation_argument, because tool code "
+         "cannot read _meta"},
         {"kind = mcp\nurl = http://x\noperation_argument = a/b",
-         "4: tool.t: operation_argument is a name, without / and ~"},
+         "4: tool.t: operation_argument must be a name without / or ~"},
         {"kind = mcp\nurl = http://x\noperation_argument = a\nkey_field = /b",
-         "5: tool.t: operation_argument and key_field are two places for one key"},
+         "5: tool.t: set either operation_argument or key_field, not both"},
         {"kind = mcp\nurl = http://x\nmcp_revision = 2024-11-05",
          "4: tool.t: revision 2024-11-05 is supported over stdio only"},
         {"url = http://x{a}/b",
@@ -423,16 +423,16 @@ static void misdeclared_tools_are_refused(void **state)
         {"url = http://x\ncapability = idempotency_key\nretention_ms = 1d\nheader.idempotency-key = k",
          "3: tool.t: header.Idempotency-Key would give every operation the same key; remove it"},
         {"url = http://x\nkey_length = 12",
-         "3: tool.t: key_length is 0, or 16 to 51: fewer characters could meet again\n"
+         "3: tool.t: key_length must be 0 or between 16 and 51; shorter keys may collide\n"
          "FILE:3: tool.t: key_length needs a key_secret_env or a key_secret_file"},
         {"url = http://x\nreplayed_header = X",
-         "3: tool.t: replayed_header without replays_errors says nothing"},
+         "3: tool.t: replayed_header requires replays_errors"},
         {"url = http://x\non_cancel = compensate\ncompensate_tool = u\nkey_scope = submission\n"
          "[tool.u]\nurl = http://x",
-         "5: tool.t: key_scope = submission and on_cancel = compensate: a retried run would be "
-         "answered with the effect that was compensated"},
+         "5: tool.t: key_scope = submission and on_cancel = compensate cannot be combined: "
+         "a retried run would receive the result of the compensated call"},
         {"url = http://x\ncompensate_request = {}",
-         "3: tool.t: compensate_request without compensate_tool says nothing"},
+         "3: tool.t: compensate_request requires compensate_tool"},
         {"url = http://x\nidempotency_heder = K",
          "3: there is no option tool.t.idempotency_heder; did you mean "
          "tool.t.idempotency_header?"},

@@ -119,7 +119,7 @@ static void limits(void **state)
     text_reset(&file);
     for (int i = 0; i < 100000; i++)
         text_add_str(&file, "x\n");
-    assert_refused(text_span(&file), "neither [section]");
+    assert_refused(text_span(&file), "expected [section]");
     assert_refused(SPAN_LIT("[\0p\0"), "UTF-8");
     assert_refused(SPAN_LIT("[pool]\n workers = 2\n queue = 500\n"), "indentation");
 }

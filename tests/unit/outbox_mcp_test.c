@@ -277,7 +277,7 @@ static void what_a_server_asks_is_answered_and_not_without_end(void **state)
     assert_true(span_eq_text(text_span(&stream.answers),
                              "{\"jsonrpc\":\"2.0\",\"id\":\"p\",\"result\":{}}\n"
                              "{\"jsonrpc\":\"2.0\",\"id\":4,\"error\":{\"code\":-32601,\"message\":"
-                             "\"this client answers nothing but ping\"}}\n"));
+                             "\"this client supports only ping\"}}\n"));
     for (int i = 0; i < 100; i++) {
         text_add_str(&body, "data: {\"jsonrpc\":\"2.0\",\"id\":9,\"method\":\"ping\"}\n\n");
     }

@@ -191,7 +191,7 @@ static void events_and_detached_operations(void **state)
             "event 0: \"type\"");
     refused("{\"decision\":\"succeed\",\"events\":[{\"type\":\"\",\"body\":{}}]}",
             "1 to 64 characters");
-    refused("{\"decision\":\"plan\",\"wait\":\"none\"}", "without anything in it");
+    refused("{\"decision\":\"plan\",\"wait\":\"none\"}", "repeat the step forever");
 }
 
 static void signals_that_were_shown_are_consumed(void **state)
@@ -231,7 +231,7 @@ static void what_is_not_known_is_refused_by_name(void **state)
 {
     (void)state;
     refused("{\"decision\":\"suceed\"}", "did you mean \"succeed\"");
-    refused("{\"decision\":7}", "is no decision");
+    refused("{\"decision\":7}", "is not a decision");
     refused("{\"decision\":\"succeed\",\"outptu\":{}}", "did you mean \"output\"");
     refused("{\"decision\":\"continue\",\"checkpoint\":[]}", "must be an object");
     refused("{\"decision\":\"wait_signal\"}", "needs \"name\"");

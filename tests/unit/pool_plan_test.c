@@ -86,7 +86,7 @@ static void the_shape_is_checked_with_its_place(void **state)
     refused("{\"steps\":[{\"id\":\"a\",\"tool\":\"mail\",\"after\":[1]}]}", "/steps/0/after/0",
             "array");
     refused("{\"steps\":[{\"id\":\"a\",\"tool\":\"mail\"},{\"id\":\"a\",\"tool\":\"mail\"}]}",
-            "/steps/1/id", "there already, at /steps/0");
+            "/steps/1/id", "already defined at /steps/0");
     refused("{\"steps\":[{\"id\":\"a\",\"tool\":\"mail\",\"request\":{\"n\":1e999}}]}",
             "/steps/0/request/n", "");
 }
@@ -112,11 +112,11 @@ static void references_are_checked(void **state)
 #define WITH(ref)                                                                                  \
     "{\"steps\":[{\"id\":\"b\",\"tool\":\"mail\"},{\"id\":\"a\",\"tool\":\"mail\",\"request\":{"   \
     "\"x\":" ref "}}]}"
-    refused(WITH("{\"$ref\":\"/steps/b/output\"}"), "/steps/1/request/x", "is no reference");
-    refused(WITH("{\"$ref\":\"steps/b/result\"}"), "/steps/1/request/x", "is no reference");
-    refused(WITH("{\"$ref\":\"/steps/b\"}"), "/steps/1/request/x", "is no reference");
-    refused(WITH("{\"$ref\":\"/input/b\"}"), "/steps/1/request/x", "is no reference");
-    refused(WITH("{\"$ref\":\"/steps/b/result\",\"more\":1}"), "/steps/1/request/x", "whole value");
+    refused(WITH("{\"$ref\":\"/steps/b/output\"}"), "/steps/1/request/x", "is not a valid reference");
+    refused(WITH("{\"$ref\":\"steps/b/result\"}"), "/steps/1/request/x", "is not a valid reference");
+    refused(WITH("{\"$ref\":\"/steps/b\"}"), "/steps/1/request/x", "is not a valid reference");
+    refused(WITH("{\"$ref\":\"/input/b\"}"), "/steps/1/request/x", "is not a valid reference");
+    refused(WITH("{\"$ref\":\"/steps/b/result\",\"more\":1}"), "/steps/1/request/x", "only field");
 #undef WITH
     refused(
         "{\"steps\":[{\"id\":\"a\",\"tool\":\"mail\",\"request\":{\"$ref\":\"/steps/a/result\"}}]}",

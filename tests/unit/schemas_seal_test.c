@@ -133,7 +133,7 @@ static void a_moved_value_is_refused(void **state)
     text_add(&t, VECTOR, n);
     text_add_str(&t, "output\"}");
     refuses(seal, SEAL_REFUSED, text_span(&t), SPAN_LIT("run/" RUN "/output"),
-            "not what was sealed");
+            "cannot be decrypted");
 }
 
 static void a_wrong_key_and_no_key_are_told_apart(void **state)
@@ -155,7 +155,7 @@ static void an_unknown_form_is_refused(void **state)
     refuses(seal, SEAL_REFUSED, SPAN_LIT("{\"$sealed\":\"v1.k1\",\"place\":\"x\"}"), SPAN_LIT("x"),
             "form");
     refuses(seal, SEAL_REFUSED, SPAN_LIT("{\"$sealed\":\"v1.k1.aa.\",\"place\":\"x\"}"),
-            SPAN_LIT("x"), "not what was sealed");
+            SPAN_LIT("x"), "cannot be decrypted");
 }
 
 static void no_nonce_is_used_twice_and_equal_values_have_equal_marks(void **state)

@@ -44,9 +44,9 @@ static void templates_are_filled_in(void **state)
         {"{\"all\":{\"$ref\":\"/request\"}}", "{\"all\":{\"amount\":12,\"to\":{\"a\":[1,2]}}}",
          NULL},
         {"{\"a\":[0,{\"$ref\":\"/result/other\"}]}", NULL,
-         "/a/1: \"/result/other\" points to nothing here"},
-        {"{\"a\":{\"$ref\":\"/results\"}}", NULL, "/a: a reference is"},
-        {"{\"a\":{\"$ref\":\"/key\",\"b\":1}}", NULL, "/a: a reference is"},
+         "/a/1: \"/result/other\" does not exist in this operation"},
+        {"{\"a\":{\"$ref\":\"/results\"}}", NULL, "/a: a reference must"},
+        {"{\"a\":{\"$ref\":\"/key\",\"b\":1}}", NULL, "/a: a reference must"},
         {"[1]", NULL, "a request is a JSON object"},
         {"{\"a\":", NULL, "byte"},
     };

@@ -257,7 +257,7 @@ static void on_question_ready(struct mcp_job *job, struct mcp_server *server)
         ask_for(q, server, "tasks/get", on_task);
     } else {
         on_question_refused(job, "no_session",
-                            "the child that made the task has ended, or is another pod's", "");
+                            "the server process that created the task has exited or belongs to another pod", "");
     }
 }
 

@@ -77,7 +77,7 @@ void mcp_engine_turn(struct mcp_engine *engine, int64_t timeout_us)
 void mcp_engine_stop_sending(struct mcp_engine *engine)
 {
     for (struct mcp_server *s = engine->servers; s != NULL; s = s->next) {
-        mcp_server_refuse_waiting(s, "stopped", "the pod stopped before it was sent");
+        mcp_server_refuse_waiting(s, "stopped", "the pod stopped before the request was sent");
         mcp_stdio_stop_sending(s);
     }
     http_client_stop_sending(engine->http);

@@ -72,7 +72,7 @@ bool mcp_late_hear(struct mcp_stdio *s, int64_t id, struct span line)
                                          .may_have_been_sent = true,
                                          .took_us = clock_mono_us() - late->started_us,
                                          .exit_code = -1,
-                                         .detail = "it came after timeout_ms",
+                                         .detail = "the response arrived after timeout_ms",
                                          .output = line};
     const struct mcp_reply reply = {.may_have_been_sent = true,
                                     .whole = true,

@@ -102,7 +102,7 @@ struct span mcp_client_answer(const struct json_value *request, struct arena *ar
         json_put_node(b, o, "result", content);
     } else {
         json_put_integer(b, content, "code", -32601);
-        json_put_text(b, content, "message", SPAN_LIT("this client answers nothing but ping"));
+        json_put_text(b, content, "message", SPAN_LIT("this client supports only ping"));
         json_put_node(b, o, "error", content);
     }
     return json_build(b, o);

@@ -78,7 +78,7 @@ void mcp_server_expire_waiting(struct mcp_server *server)
     for (struct mcp_job *job = all, *next; job != NULL; job = next) {
         next = job->next;
         if (now >= job->until_us) {
-            job->refused(job, "no_session", "its time was over before the server was open", "");
+            job->refused(job, "no_session", "the call timed out before the server was ready", "");
         } else {
             wait_for(server, job);
         }
@@ -175,7 +175,7 @@ static const struct json_value *result_or_fail(struct mcp_exchange *x, const cha
         hear(server, json_text(json_get(error, "message")));
         fail(server, "%s: the server answered with error %lld", what, coded ? (long long)code : 0);
     } else if (result == NULL) {
-        fail(server, "%s: no answer of an MCP server (HTTP status %d)", what, reply->status);
+        fail(server, "%s: the response is not from an MCP server (HTTP status %d)", what, reply->status);
     }
     return server->state == MCP_OPENING ? result : NULL;
 }
@@ -200,7 +200,7 @@ static void read_page(struct mcp_server *server, const struct json_value *result
 {
     struct span cursor = SPAN_NULL;
     if (!mcp_facts_read(result, server->tool, server->arena, &server->facts, &cursor)) {
-        fail(server, "tools/list: the answer is no list of tools");
+        fail(server, "tools/list: the response is not a list of tools");
     } else if (!server->facts.found && !span_is_null(cursor)) {
         list(server, cursor);
     } else if (!server->facts.found) {
@@ -319,7 +319,7 @@ static void on_initialize(struct mcp_exchange *x, const struct mcp_reply *reply)
     if (!mcp_revision_of(word, &offered) || offered == MCP_2026_07_28 ||
         (offered == MCP_2024_11_05 && mcp_is_http(server)) || (pinned && offered != wanted)) {
         word = is_date(word) ? word : SPAN_LIT("no date");
-        fail(server, "the server offers protocol revision \"%.*s\", and this tool speaks %s",
+        fail(server, "the server offers protocol revision \"%.*s\", but this tool uses %s",
              SPAN_ARG(word),
              pinned ? mcp_revision_word(wanted)
                     : "2025-03-26, 2025-06-18, 2025-11-25 and 2026-07-28");
@@ -327,7 +327,7 @@ static void on_initialize(struct mcp_exchange *x, const struct mcp_reply *reply)
     }
     server->revision = offered;
     if (!take_session(server, reply->session_id)) {
-        fail(server, "initialize: the server's session id cannot be a header");
+        fail(server, "initialize: the server's session ID is not a valid header value");
         return;
     }
     struct mcp_exchange *next = step(server, on_initialized);
@@ -384,11 +384,11 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
         }
     } else if (pinned || !reply->whole) {
         if (result_or_fail(x, "server/discover", reply) != NULL) {
-            fail(server, "the server does not speak protocol revision 2026-07-28");
+            fail(server, "the server does not support protocol revision 2026-07-28");
         }
     } else if (json_integer(json_get(error, "code"), &code) && code == UNSUPPORTED &&
                json_is(supported, JSON_ARRAY) && !lists_revision(supported, false)) {
-        fail(server, "the server speaks none of the protocol revisions 2025-03-26, 2025-06-18, "
+        fail(server, "the server supports none of the protocol revisions 2025-03-26, 2025-06-18, "
                      "2025-11-25 and 2026-07-28");
     } else {
         initialize(server);
@@ -444,7 +444,7 @@ void mcp_server_restart(struct mcp_server *server)
 void mcp_server_take(struct mcp_server *server, struct mcp_job *job)
 {
     if (server->state == MCP_OPEN && server->stdio.suspect_us != 0) {
-        job->refused(job, "no_session", "the server gives no sign of life", "");
+        job->refused(job, "no_session", "the server does not respond", "");
         return;
     }
     if (server->state == MCP_OPEN) {

@@ -72,7 +72,7 @@ void mcp_stdio_stop_sending(struct mcp_server *server)
     struct mcp_stdio *s = &server->stdio;
     struct mcp_exchange *begun = s->first != NULL && s->first->written > 0 ? take_first(s) : NULL;
     for (struct mcp_exchange *x; (x = take_first(s)) != NULL;) {
-        finish(x, "stopped", "it was not written yet", SPAN_NULL);
+        finish(x, "stopped", "the request had not been written yet", SPAN_NULL);
     }
     if (begun != NULL) {
         begun->next = NULL;
@@ -156,7 +156,7 @@ static bool feed(struct mcp_stdio *s)
             }
             if (clock_mono_us() >= x->send_before_us) {
                 (void)take_first(s);
-                finish(x, "deadline", "its claim had no time left for it", SPAN_NULL);
+                finish(x, "deadline", "too little of the claim remained to start the program", SPAN_NULL);
                 continue;
             }
         }
@@ -274,7 +274,7 @@ static bool expire(struct mcp_server *server)
         return false;
     }
     while (s->first != NULL && s->first->written == 0 && now >= s->first->deadline_us) {
-        finish(take_first(s), "deadline", "the server takes no input", SPAN_NULL);
+        finish(take_first(s), "deadline", "the server is not reading its input", SPAN_NULL);
     }
     for (struct mcp_exchange **at = &s->flying; *at != NULL;) {
         struct mcp_exchange *x = *at;
@@ -284,7 +284,7 @@ static bool expire(struct mcp_server *server)
         }
         *at = x->next;
         suspect(s, x, now);
-        finish(x, "timeout", "no answer within timeout_ms", SPAN_NULL);
+        finish(x, "timeout", "no response within timeout_ms", SPAN_NULL);
         at = &s->flying; // who was told may have changed the list
     }
     return true;
@@ -321,6 +321,6 @@ void mcp_stdio_turn(struct mcp_server *server)
         fault = "timeout";
     }
     if (fault != NULL && s->child.pid > 0) {
-        mcp_stdio_end(server, fault, "the server's process ended, or was ended", 0);
+        mcp_stdio_end(server, fault, "the server process exited or was killed", 0);
     }
 }

@@ -26,7 +26,7 @@ static void take_asked(struct mcp *mcp, bool stop)
 {
     for (struct mcp_job *job; (job = queue_pop(mcp->asked, 0)) != NULL;) {
         if (stop) {
-            job->refused(job, "stopped", "the pod stopped before it was sent", "");
+            job->refused(job, "stopped", "the pod stopped before the request was sent", "");
         } else {
             mcp_server_take(mcp_engine_server(&mcp->engine, job->tool), job);
         }

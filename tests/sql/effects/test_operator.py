@@ -222,7 +222,7 @@ def test_raised_how_not(db):
 def test_nothing_without_who_and_why(db, verb, lack):
     _, one = doubt(db)
     act = {"operation_id": one, "revision": revision(db, one)} | ({"capability": "query"} if verb is raise_capability else {}) | lack
-    with pytest.raises(psycopg.errors.InvalidParameterValue, match="who and why"):
+    with pytest.raises(psycopg.errors.InvalidParameterValue, match="the reason are required"):
         verb(db, act)
     with pytest.raises(psycopg.errors.InvalidParameterValue):
         verb(db, *[act | {"who": "a", "why": "b"}] * 2)

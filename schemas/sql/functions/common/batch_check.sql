@@ -16,7 +16,7 @@ BEGIN
             USING ERRCODE = '22023';
     END IF;
     IF v_n > (SELECT max_batch FROM @schema@.control) THEN
-        RAISE EXCEPTION '%: a batch of % is above the ceiling of %', p_verb, v_n,
+        RAISE EXCEPTION '%: a batch of % exceeds the limit of %', p_verb, v_n,
             (SELECT max_batch FROM @schema@.control) USING ERRCODE = '22023';
     END IF;
     RETURN v_n;

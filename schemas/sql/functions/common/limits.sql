@@ -32,7 +32,7 @@ LANGUAGE plpgsql IMMUTABLE AS $$
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_who, p_why) AS u(who, why)
                 WHERE btrim(coalesce(u.who, '')) = '' OR btrim(coalesce(u.why, '')) = '') THEN
-        RAISE EXCEPTION '%: who and why must be given', p_verb USING ERRCODE = '22023';
+        RAISE EXCEPTION '%: the operator name and the reason are required', p_verb USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_texts(p_verb, 'who', p_who), @schema@.check_texts(p_verb, 'why', p_why);
 END $$;

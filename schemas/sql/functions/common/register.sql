@@ -43,7 +43,7 @@ BEGIN
                            unnest('{max_in_flight_total,rate_per_s,rate_burst}'::text[]) n (name)
                 WHERE i.kind = 'tool' AND i.declaration ? n.name
                   AND NOT coalesce(@schema@.declared(i.declaration, n.name) > 0, false)) THEN
-        RAISE EXCEPTION 'register: a limit of a tool is no positive number' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'register: tool limits must be positive numbers' USING ERRCODE = '22023';
     END IF;
 
     PERFORM FROM @schema@.registry r

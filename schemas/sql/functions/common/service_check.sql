@@ -14,7 +14,7 @@ BEGIN
     SELECT * INTO STRICT c FROM @schema@.control;
     IF NOT coalesce(p_name = 'sweep' OR (p_name ~ '^shard:(0|[1-9][0-9]{0,2})$'
                                          AND substr(p_name, 7)::integer < c.shards), false) THEN
-        RAISE EXCEPTION '%: % is no service of this installation', p_verb, quote_nullable(p_name)
+        RAISE EXCEPTION '%: % is not a service of this installation', p_verb, quote_nullable(p_name)
             USING ERRCODE = '22023';
     END IF;
     IF coalesce(p_owner, '') = '' OR length(p_owner) > 200 THEN
@@ -68,7 +68,7 @@ DECLARE
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_shards) s (n), @schema@.control c WHERE coalesce(s.n NOT BETWEEN 0 AND c.shards - 1, true))
        OR v_n <> (SELECT count(DISTINCT s.n) FROM unnest(p_shards) s (n)) THEN
-        RAISE EXCEPTION '%: % are not shards of this installation, each once', p_verb, p_shards USING ERRCODE = '22023';
+        RAISE EXCEPTION '%: % must be distinct shards of this installation', p_verb, p_shards USING ERRCODE = '22023';
     END IF;
     IF coalesce(p_owner, '') = '' OR length(p_owner) > 200 THEN
         RAISE EXCEPTION '%: an owner of 1 to 200 characters must be given', p_verb USING ERRCODE = '22023';

@@ -98,7 +98,7 @@ DECLARE
     t          timestamptz;
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_effect) AS u(effect) WHERE coalesce(u.effect, '') NOT IN ('gone', 'stands')) THEN
-        RAISE EXCEPTION 'close_undo: an effect is neither gone nor stands' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'close_undo: the effect must be "gone" or "stands"' USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_people('close_undo', p_who, p_why), @schema@.check_evidence('close_undo', p_evidence);
     PERFORM @schema@.lock_submissions(p_operation_ids);

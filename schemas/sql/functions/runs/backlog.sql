@@ -14,7 +14,7 @@ AS $$
 BEGIN
     PERFORM @schema@.read_committed('backlog');
     IF p_limit IS NULL OR p_limit < 0 THEN
-        RAISE EXCEPTION 'backlog: the limit is %', coalesce(p_limit::text, 'NULL') USING ERRCODE = '22023';
+        RAISE EXCEPTION 'backlog: invalid limit %', coalesce(p_limit::text, 'NULL') USING ERRCODE = '22023';
     END IF;
     RETURN QUERY SELECT count(*) FROM (SELECT FROM @schema@.ready LIMIT p_limit) r;
 END $$;

@@ -49,7 +49,7 @@ BEGIN
     PERFORM @schema@.lease_check('claim', p_owner, p_token, p_ttl_ms);
     PERFORM @schema@.check_capacity('claim', p_handlers, p_slots, p_prefetch);
     IF coalesce(p_limit, 0) <= 0 OR p_limit > (SELECT c.max_batch FROM @schema@.control c) THEN
-        RAISE EXCEPTION 'claim: a limit of %', p_limit USING ERRCODE = '22023';
+        RAISE EXCEPTION 'claim: the limit must be between 1 and control.max_batch, not %', p_limit USING ERRCODE = '22023';
     END IF;
 
     IF EXISTS (SELECT 1 FROM @schema@.claims c WHERE c.token = p_token) THEN
