@@ -29,7 +29,8 @@ static const struct json_value *load_story(struct admin *a, struct span operatio
     if (to_show) {
         text = story_for_people(a->cfg, text, a->arena);
     } else if (!story_for_use(a->cfg, text, a->arena, &text, &why)) {
-        admin_fail(a, OUTCOME_INVALID, "add the pods' [key.NAME] section to this configuration", "%.*s", SPAN_ARG(why));
+        admin_fail(a, OUTCOME_INVALID, "add the pods' [key.NAME] section to this configuration",
+                   "%.*s", SPAN_ARG(why));
         return NULL;
     }
     if (!json_parse(text, &limits, a->arena, &story, &problem)) {
