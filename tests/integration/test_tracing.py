@@ -54,6 +54,8 @@ class SinkHandler(http.server.BaseHTTPRequestHandler):
 class Sink(http.server.ThreadingHTTPServer):
     """Stores the spans that it receives, and acts as a tool on /tool."""
 
+    request_queue_size = 128
+
     def __init__(self):
         super().__init__((HOST, 0), SinkHandler)
         self.url = f"http://{HOST}:{self.server_port}"

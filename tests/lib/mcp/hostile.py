@@ -173,6 +173,7 @@ def stdio():
 
 class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
+    request_queue_size = 128  # the default of 5 delays a burst of connections by a second
 
     def handle_error(self, request, client_address):
         pass  # callers that reset are what is tested
