@@ -38,7 +38,11 @@ def test_who_has_written_events_holds_it_back_until_they_can_be_read(db, writer,
 
 
 def test_a_long_transaction_that_writes_no_events_holds_back_nothing_for_long(db, writer):
-    assert oldest(db) <= writer.xid, "nobody looks closer yet"
+    xmin = db.one("SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint")
+    seen = oldest(db)
+    xmax = db.one("SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint")
+    if xmax - xmin < 1000: # transaction IDs are cluster-wide, and a parallel test may hold an old one
+        assert seen <= writer.xid, "nobody looks closer yet"
     burn(db)
     assert oldest(db) > writer.xid + 1000
     write_an_event(writer) # its sequences are drawn now: behind all that are there
