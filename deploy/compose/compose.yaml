@@ -51,7 +51,7 @@ services:
   postgres:
     image: docker.io/library/postgres:17
     command: [postgres, -c, max_connections=300]
-    environment: {POSTGRES_DB: holdfast, POSTGRES_PASSWORD: local-admin}
+    environment: {POSTGRES_DB: holdfast, POSTGRES_INITDB_ARGS: --lc-collate=C, POSTGRES_PASSWORD: local-admin}
     volumes:
       - postgres:/var/lib/postgresql/data
       - ../logins.sql:/docker-entrypoint-initdb.d/1-logins.sql:ro,z

@@ -74,6 +74,11 @@ def test_an_upgrade_leaves_retention_off(rollout):
     assert rollout.sql(f"SELECT run_keep_ms FROM {rollout.world.schema}.control") == [(None,)]
 
 
+def test_an_upgrade_does_not_rebuild_the_index_of_request_keys(rollout):
+    query = f"SELECT DISTINCT collation for (request_key) FROM {rollout.world.schema}.requests"
+    assert rollout.sql(query) == [('"default"',)]
+
+
 def test_history_is_intact_at_the_end(rollout):
     for table in ("run_history", "operation_evidence"):
         assert rollout.before["rows"][table]

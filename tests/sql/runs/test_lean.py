@@ -49,6 +49,11 @@ def test_short_and_general_paths_agree(db, seed):
     assert state(db, short.run_id) == state(db, general.run_id)
 
 
+def test_request_keys_are_compared_bytewise(db):
+    db.submit(task="t")
+    assert db.one("SELECT collation for (request_key) FROM @schema@.requests") == '"C"'
+
+
 def test_a_plain_run_makes_ten_row_writes(db):
     count = "SELECT sum(n_tup_ins + n_tup_upd + n_tup_del) FROM pg_stat_xact_user_tables"
     db.begin()
