@@ -25,6 +25,8 @@ def full_scans(node, partial_indexes):
         columns = set(re.findall(r"\((\w+) [=<>]", node.get("Index Cond") or node.get("Recheck Cond", "")))
         if columns <= {"tenant_id"} and node.get("Index Name") not in partial_indexes:
             yield node.get("Index Name", node["Relation Name"])
+        elif node.get("Index Name") == "requests_pkey" and "tenant_id" not in columns:
+            yield "requests_pkey"  # happens when request_key's collation spreads to a function's other arguments
     for child in node.get("Plans", ()):
         yield from full_scans(child, partial_indexes)
 
@@ -50,6 +52,10 @@ def test_plans_made_on_small_tables_use_keys(server, analyzed):
         for verb in VERBS:
             with db.connection.transaction(force_rollback=True):
                 getattr(world, verb)(side)
+        db.sql("UPDATE @schema@.control SET control_grace_ms = 1")
+        db.cancel(task="never submitted", record={})
+        db.sql("SELECT pg_sleep(0.002)")
+        assert db.sweep().missing
     server.admin(f"DROP DATABASE {name} WITH (FORCE)")
     plans = [json.loads(message) for message in messages if message]
     assert len(plans) > 100

@@ -114,7 +114,8 @@ BEGIN
         FROM unnest(v_keys.tenants, v_keys.keys) AS u(tenant_id, request_key)
         WHERE q.tenant_id = u.tenant_id AND q.request_key = u.request_key AND q.outcome = 'waiting' AND q.waiting_until <= t;
         GET DIAGNOSTICS v_missing = ROW_COUNT;
-        v_records := @schema@.tell_letters(t, v_keys.tenants || v_letters.tenants, v_keys.keys || v_letters.keys);
+        -- The keys' collation would apply to the tenants too, which then could not use the index.
+        v_records := @schema@.tell_letters(t, v_keys.tenants || v_letters.tenants, (v_keys.keys || v_letters.keys) COLLATE "default");
     END IF;
 
     SELECT x.expired, x.doubtful INTO v_claims, v_doubtful FROM @iface@.expire_claims(p_limit, p_careful) x;
