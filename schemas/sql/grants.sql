@@ -84,7 +84,7 @@ BEGIN
             RAISE EXCEPTION 'grants: there is no function @iface@.%', v_function.name;
         END IF;
         IF v_function.letters IS NULL THEN
-            RAISE EXCEPTION 'grants: nobody is named for @iface@.%', v_function.name;
+            RAISE EXCEPTION 'grants: no role is listed for @iface@.%', v_function.name;
         END IF;
         FOREACH v_letter IN ARRAY string_to_array(v_function.letters, NULL) LOOP
             v_role := CASE v_letter WHEN 'w' THEN '@role@worker' WHEN 'o' THEN '@role@operator'

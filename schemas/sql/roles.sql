@@ -32,7 +32,7 @@ BEGIN
     IF EXISTS (SELECT FROM pg_catalog.pg_roles
                 WHERE rolname IN ('@role@owner', '@role@worker', '@role@operator', '@role@viewer')
                   AND (rolsuper OR rolcreaterole OR rolcreatedb OR rolbypassrls OR rolreplication OR rolcanlogin)) THEN
-        RAISE EXCEPTION 'a role @role@owner, …worker, …operator or …viewer can log in or is more than a plain role'
+        RAISE EXCEPTION '@role@owner, @role@worker, @role@operator and @role@viewer must not have LOGIN or other attributes'
             USING ERRCODE = '42501', HINT = 'ALTER ROLE … NOLOGIN NOSUPERUSER NOCREATEROLE NOCREATEDB NOREPLICATION';
     END IF;
     -- An administrator who is not a superuser hands the objects over as a member of the owner. From PostgreSQL 16 on who

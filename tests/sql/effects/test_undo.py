@@ -55,8 +55,8 @@ def test_cancel_is_a_truth_table(db, status, policy):
         [row] = done.policies
         shown = {"undeclared": "finish", "nothing": "compensate"}.get(policy, policy)
         assert (row["operation_id"], row["status"], row["policy"]) == (one, status, shown)
-        word = {"finish": "authorised to finish", "undeclared": "authorised to finish", "remote_cancel": "remote is asked",
-                "compensate": "it is compensated", "nothing": "a person decides"}[policy]
+        word = {"finish": "allowed to finish", "undeclared": "allowed to finish", "remote_cancel": "asks the service",
+                "compensate": "compensates it", "nothing": "an operator must decide"}[policy]
         assert word in row["what"] and "may have been executed" in row["what"] # never that it was not
     else:
         assert (after.status, done.detached, done.policies) == (status, None, None)
@@ -116,7 +116,7 @@ def test_who_cancels_again_hears_that_the_effect_is_to_be_undone(db):
     answered(db, c)
     [again] = db.cancel(run_id=got.run_id)
     [row] = again.policies
-    assert (row["operation_id"], row["status"]) == (one, "succeeded") and "executed, and is to be undone" in row["what"]
+    assert (row["operation_id"], row["status"]) == (one, "succeeded") and "executed and must be compensated" in row["what"]
 
 
 def test_a_failed_effect_needs_no_compensation(db):
@@ -167,13 +167,13 @@ def test_its_cancel_does_not_overtake_what_may_still_be_sent(db, timeout_ms, res
         assert [u.operation_id for u in undo_due(db)] == ([one] if may else []), left_ms
         [done] = compensate(db, undo(one, "remote_cancel", "stop"))
         assert done.outcome == ("registered" if may else "not_allowed"), done
-        assert may or "may still be sent" in done.detail
+        assert may or "could arrive after its cancellation" in done.detail
 
 
 @pytest.mark.parametrize("why,change", [
     ("its declaration names refund", {"tool": "other"}), ("its declaration names refund", {"tool": None}),
-    ("its declaration names no tool", {"kind": "remote_cancel", "tool": "stop"}), ("a member is missing", {"body": None}),
-    ("a member is missing", {"digest": ""}), ("unknown capability", {"capability": "magic"}),
+    ("its declaration names no tool", {"kind": "remote_cancel", "tool": "stop"}), ("a required field is missing", {"body": None}),
+    ("a required field is missing", {"digest": ""}), ("unknown capability", {"capability": "magic"}),
     ("external_key must be", {"external_key": "somebody else's"})])
 def test_what_may_not_be_registered(db, why, change):
     _, one, c = claimed(db, POLICIES["compensate"])
@@ -289,7 +289,7 @@ def adopted(db):
 def test_what_a_later_run_counts_on_is_not_undone(db):
     one, new = adopted(db)
     [no] = compensate(db, undo(one))
-    assert (no.outcome, no.detail) == ("not_allowed", f"run {new.run_id} of the same submission counts on it")
+    assert (no.outcome, no.detail) == ("not_allowed", f"run {new.run_id} of the same submission depends on its effect")
     db.cancel(run_id=new.run_id)
     assert compensate(db, undo(one))[0].outcome == "registered", "nobody counts on it any more"
 
@@ -573,7 +573,7 @@ def test_the_story_of_an_operation(db):
     assert (s["status"], s["may_have_been_sent"], s["run_id"], s["task_id"], s["queries"]) == ("unknown", True, str(got.run_id), got.task_id, 1)
     assert [e["kind"] for e in s["evidence"]] == ["claimed", "unknown", "fact"]
     assert s["evidence"][2]["detail"]["evidence"] == {"http_status": 404} and s["evidence"][0]["dispatch_owner"] == "d1"
-    assert s["absent_final_at"] > s["dispatch_until"] and "it is compensated" in s["when_cancelled"]
+    assert s["absent_final_at"] > s["dispatch_until"] and "compensates it" in s["when_cancelled"]
     assert "request_body" not in s and s["undone_by"] == []
     db.cancel(run_id=got.run_id)
     converge(db, {"operation_id": one, "attempt": c.attempt})

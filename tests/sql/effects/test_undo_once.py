@@ -37,7 +37,7 @@ def test_what_a_later_run_has_under_the_same_key_is_not_undone(db):
     assert undo_refused(db, undo(one, "remote_cancel", "stop"))[0].outcome == "exists", "who was told so tells nobody"
     converge(db, {"operation_id": one})
     [no] = compensate(db, undo(one))
-    assert (no.outcome, no.detail) == ("not_allowed", f"run {new.run_id} of the same submission counts on it")
+    assert (no.outcome, no.detail) == ("not_allowed", f"run {new.run_id} of the same submission depends on its effect")
     db.cancel(run_id=new.run_id)
     assert compensate(db, undo(one))[0].outcome == "registered", "nobody counts on it any more"
 

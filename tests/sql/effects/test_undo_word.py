@@ -79,14 +79,14 @@ def test_who_finds_out_better_says_so_but_nothing_is_gone_that_a_run_counts_on(d
     new, mine, adopted_from = retried(db, got.run_id)
     assert adopted_from == one
     no = close_undo(db, one, "gone")
-    assert (no.outcome, no.detail) == ("not_allowed", f"run {new.run_id} of the same submission counts on it")
+    assert (no.outcome, no.detail) == ("not_allowed", f"run {new.run_id} of the same submission depends on its effect")
     db.cancel(run_id=new.run_id)
     assert close_undo(db, one, "gone").outcome == "ok"
     last, _, adopted_from = retried(db, new.run_id)
     assert adopted_from is None and said_of_effects(last) == {one: "gone", mine: "gone"}, "under each of its names"
     for name in (one, mine):
         [no] = compensate(db, undo(name))
-        assert (no.outcome, no.detail) == ("not_allowed", "its effect is gone: a person has said so")
+        assert (no.outcome, no.detail) == ("not_allowed", "an operator recorded that its effect is gone")
 
 
 def test_what_is_gone_under_its_adopters_name_is_gone(db):
@@ -140,7 +140,7 @@ def test_the_word_is_about_an_effect_that_is_known(db):
     said(db, "record_unknown", c)
     undo_refused(db, undo(one, "remote_cancel", "stop"))
     no = close_undo(db, one, "gone")
-    assert (no.outcome, no.detail) == ("not_allowed", "whether it had an effect is not known: resolve it first")
+    assert (no.outcome, no.detail) == ("not_allowed", "its outcome is unknown; run holdfast op resolve first")
     assert [f[0] for f in failed_undos(db)] == [one]
     converge(db, {"operation_id": one, "attempt": 1, "owner": "d1", "verdict": "failed_final"})
     assert failed_undos(db) == [], "there is nothing to be undone"

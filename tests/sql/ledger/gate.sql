@@ -65,7 +65,7 @@ BEGIN
     -- Not while claims that were lost with that history may still send, unless somebody knows that nobody is left to.
     SELECT * INTO o FROM holdfast_v1.gate_open('ann', 'promoted the standby');
     PERFORM probe.same((o.outcome, o.epochs_raised, o.operations_doubted)::text, ('not_allowed', 0, 0)::text);
-    PERFORM probe.same(o.reason LIKE 'claims of the lost history may send until ____-__-__ __:__:__ UTC', true);
+    PERFORM probe.same(o.reason LIKE 'claims that were lost in the failover may still send calls until ____-__-__ __:__:__ UTC', true);
     PERFORM probe.same(probe.gate(), 'false other_system');
     PERFORM probe.same(probe.state('default/' || r || '/prepared/1'), 'prepared a0 n0 r0');
     UPDATE holdfast.control SET lost_claims_until = clock_timestamp();

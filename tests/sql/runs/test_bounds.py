@@ -56,7 +56,7 @@ def test_endless_times(db, when):
     assert "infinite" in rows[0].detail["detail"]
     [got] = db.claim("a")
     [done] = db.commit(item(got, "a", wait_until=when))
-    assert (done.outcome, done.detail) == ("invalid", f"a wait until {when}")
+    assert (done.outcome, done.detail) == ("invalid", f"the end of a wait must be finite, not {when}")
     [done] = db.commit(item(got, "a", wait_until=datetime.datetime(2100, 1, 1, tzinfo=datetime.timezone.utc)))
     assert done.outcome == "ok"
 
@@ -64,7 +64,7 @@ def test_endless_times(db, when):
 def test_a_wait_for_a_time_is_reckoned_by_the_database(db):
     """From the write on, by its one clock reading: a pod's clock has no part in it."""
     got = held(db)
-    for wrong, why in (({"wait_ms": -1}, "into the past"), ({"wait_ms": 1 << 62}, "for ever"),
+    for wrong, why in (({"wait_ms": -1}, "between 0 and 100 years"), ({"wait_ms": 1 << 62}, "for ever"),
                        ({"wait_ms": 1, "wait_until": datetime.datetime(2100, 1, 1, tzinfo=datetime.timezone.utc)}, "and for a time"),
                        ({"wait_ms": 1, "finish": "succeeded"}, "more than one"), ({"wait_ms": 1, "retry_ms": 1}, "more than one")):
         [done] = db.commit(item(got, "a", **wrong))

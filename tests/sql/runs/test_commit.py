@@ -40,7 +40,7 @@ def test_the_same_commit_again_is_answered_and_not_applied_again(db):
     assert [(d.outcome, d.revision) for d in db.commit(write)] == [("ok", 2)]
     assert db.events(got.run_id) == ["run.started", "step.done"]
     [other] = db.commit(write | {"digest": "other"})
-    assert other.outcome == "invalid" and "another content" in other.detail
+    assert other.outcome == "invalid" and "different content" in other.detail
 
 
 def test_a_lost_answer_is_found_after_release_end_and_takeover(db):
@@ -130,12 +130,12 @@ def test_a_batch_gives_each_item_its_own_outcome(db):
 
 
 @pytest.mark.parametrize("members, word", [
-    ({"finish": "cancelled"}, "finish"), ({"finish": "succeeded", "wait_signal": "x"}, "more than one"),
-    ({"finish": "failed", "retry_ms": 5}, "more than one"), ({"retry_ms": -1}, "past"), ({"wait_mode": "some"}, "wait_mode"),
-    ({"wait_mode": "all"}, "no operation"), ({"wait_mode": "none"}, "for nothing"), ({"waits": ["x"]}, "without a wait_mode"),
-    ({"wait_mode": "any", "waits": ["x"]}, "no operation of this run"), ({"detached": ["x"]}, "no operation of this run"),
-    ({"events": [("run.succeeded", {})]}, "run.succeeded"), ({"events": [("", {})]}, "event of type"),
-    ({"events": [("x", None)]}, "event of type"), ({"checkpoint": {"x": "y" * 1000000}}, "checkpoint is larger")])
+    ({"finish": "cancelled"}, "finish"), ({"finish": "succeeded", "wait_signal": "x"}, "cannot be combined"),
+    ({"finish": "failed", "retry_ms": 5}, "cannot be combined"), ({"retry_ms": -1}, "retry delay"), ({"wait_mode": "some"}, "wait_mode"),
+    ({"wait_mode": "all"}, "at least one"), ({"wait_mode": "none"}, "a wait needs"), ({"waits": ["x"]}, "needs wait_mode"),
+    ({"wait_mode": "any", "waits": ["x"]}, "not an operation of this run"), ({"detached": ["x"]}, "not an operation of this run"),
+    ({"events": [("run.succeeded", {})]}, "run.succeeded"), ({"events": [("", {})]}, "event type"),
+    ({"events": [("x", None)]}, "event type"), ({"checkpoint": {"x": "y" * 1000000}}, "checkpoint is larger")])
 def test_invalid_says_what(db, members, word):
     got = held(db)
     done = commit(db, got, **members)

@@ -87,15 +87,15 @@ CREATE OR REPLACE FUNCTION @schema@.cancel_outlook(o @schema@.tool_operations) R
 LANGUAGE sql IMMUTABLE AS $$
 SELECT CASE
     WHEN o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent)
-        THEN 'it was not sent and is cancelled'
+        THEN 'the call was not sent and is cancelled'
     WHEN o.status = 'succeeded' AND o.undo_state IN ('due', 'registered', 'refused')
-        THEN 'it was executed, and is to be undone: holdfast op show says how far that has come'
-    WHEN o.status NOT IN ('dispatching', 'unknown') THEN 'it is settled and stays so'
+        THEN 'the call was executed and must be compensated; holdfast op show reports the progress'
+    WHEN o.status NOT IN ('dispatching', 'unknown') THEN 'the operation is already settled and does not change'
     WHEN @schema@.undo_of(o.declaration) = 'remote_cancel'
-        THEN 'it may have been executed; the remote is asked to cancel it, as an operation of its own'
+        THEN 'the call may have been executed; a separate operation asks the service to cancel it'
     WHEN @schema@.undo_of(o.declaration) = 'compensate'
-        THEN 'it may have been executed; once it has succeeded it is compensated, by an operation of its own'
+        THEN 'the call may have been executed; if it succeeded, a separate operation compensates it'
     WHEN @schema@.policy_of(o.declaration) <> 'finish'
-        THEN 'it may have been executed; no tool is declared to undo it, so a person decides'
-    ELSE 'it may have been executed and stays authorised to finish; its outcome will be recorded' END
+        THEN 'the call may have been executed; no tool is declared to undo it, so an operator must decide'
+    ELSE 'the call may have been executed and is allowed to finish; its outcome will be recorded' END
 $$;

@@ -32,7 +32,7 @@ DECLARE
     t          timestamptz;
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_capability) AS u(capability) WHERE NOT coalesce(u.capability = ANY (v_ranks), false)) THEN
-        RAISE EXCEPTION 'raise_capability: an unknown capability' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'raise_capability: unknown capability' USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_people('raise_capability', p_who, p_why);
     PERFORM @schema@.record_check('raise_capability', p_operation_ids, ARRAY[cardinality(p_operation_ids),
@@ -53,10 +53,10 @@ BEGIN
                WHEN o.revision IS DISTINCT FROM i.revision THEN 'stale'
                ELSE 'apply' END AS outcome, CASE
                WHEN array_position(v_ranks, i.capability) < array_position(v_ranks, o.capability)
-                   THEN i.capability || ' is less than ' || o.capability
+                   THEN i.capability || ' is a weaker capability than ' || o.capability
                WHEN i.capability = 'idempotency_key' AND @schema@.declared(i.declaration, 'retention_ms') IS NULL
-                   THEN 'a key needs retention_ms'
-               WHEN jsonb_typeof(i.declaration) <> 'object' THEN 'a declaration is an object' END AS why
+                   THEN 'capability idempotency_key needs retention_ms'
+               WHEN jsonb_typeof(i.declaration) <> 'object' THEN 'the declaration must be a JSON object' END AS why
               FROM unnest(p_operation_ids, p_revisions, p_capability, p_declaration, p_who) WITH ORDINALITY
                    AS i(operation_id, revision, capability, declaration, who, ord)
               LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id) d;

@@ -31,7 +31,7 @@ DECLARE
     t          timestamptz;
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_verdict) u (verdict) WHERE coalesce(u.verdict, '') NOT IN ('succeeded', 'failed_final')) THEN
-        RAISE EXCEPTION 'resolve: a verdict is neither succeeded nor failed_final' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'resolve: the verdict must be succeeded or failed_final' USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_people('resolve', p_who, p_why), @schema@.check_evidence('resolve', p_evidence),
             @schema@.check_texts('resolve', 'remote_id', p_remote_ids);

@@ -23,7 +23,7 @@ DECLARE
     v_done text[];
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_values) AS u(value) WHERE @schema@.keys_of(u.value) IS NULL) THEN
-        RAISE EXCEPTION 'sealed_replace: a value is not sealed' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'sealed_replace: a value is not encrypted' USING ERRCODE = '22023';
     END IF;
     IF (SELECT count(DISTINCT u.id) <> v_n FROM unnest(p_ids) AS u(id)) THEN
         RAISE EXCEPTION 'sealed_replace: a row is named twice, or not named' USING ERRCODE = '22023';

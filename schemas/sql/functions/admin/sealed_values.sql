@@ -23,7 +23,7 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('sealed_values');
     IF p_limit IS NULL OR p_limit NOT BETWEEN 1 AND 1000 THEN
-        RAISE EXCEPTION 'sealed_values: a page of % rows, allowed are 1 to 1000', coalesce(p_limit::text, 'NULL')
+        RAISE EXCEPTION 'sealed_values: the page size must be between 1 and 1000, not %', coalesce(p_limit::text, 'NULL')
             USING ERRCODE = '22023';
     END IF;
     RETURN QUERY

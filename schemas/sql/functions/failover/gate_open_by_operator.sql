@@ -57,7 +57,7 @@ BEGIN
     SELECT s.system_identifier INTO v_system FROM pg_control_system() s;
     v_lossy := NOT coalesce(p_nothing_lost, false) AND @schema@.history_in_doubt();
     IF v_lossy AND NOT coalesce(p_pods_ended, false) AND c.lost_claims_until > clock_timestamp() THEN
-        RETURN QUERY SELECT 'not_allowed', 'claims of the lost history may send until '
+        RETURN QUERY SELECT 'not_allowed', 'claims that were lost in the failover may still send calls until '
                             || to_char(c.lost_claims_until AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'), 0, 0;
         RETURN;
     END IF;

@@ -41,7 +41,7 @@ DECLARE
     t          timestamptz;
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_kind) AS u(kind) WHERE coalesce(u.kind, '') NOT IN ('compensate', 'remote_cancel')) THEN
-        RAISE EXCEPTION 'compensate: a kind is neither compensate nor remote_cancel' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'compensate: the kind must be compensate or remote_cancel' USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_texts('compensate', 'by', p_by);
     PERFORM @schema@.lock_submissions(p_operation_ids);
@@ -63,30 +63,32 @@ BEGIN
                        THEN n.name || ' is registered with another operation, tool or request' END
                WHEN r.status IN ('pending', 'running') THEN 'its run has not ended'
                WHEN @schema@.is_erased(o.run_id) THEN 'its payloads were erased'
-               WHEN o.compensates IS NOT NULL THEN 'it undoes another operation itself'
+               WHEN o.compensates IS NOT NULL THEN 'a compensation or remote cancellation cannot itself be undone'
                WHEN coalesce(i.tool, '') = '' OR i.tool IS DISTINCT FROM o.declaration ->> (i.kind || '_tool')
-                   THEN 'its declaration names ' || coalesce(o.declaration ->> (i.kind || '_tool'), 'no tool') || ' for that'
-               WHEN i.kind = 'compensate' AND o.status <> 'succeeded' THEN 'it has not succeeded: ' || o.status
+                   THEN 'its declaration names ' || coalesce(o.declaration ->> (i.kind || '_tool'), 'no tool')
+                        || ' as ' || i.kind || '_tool'
+               WHEN i.kind = 'compensate' AND o.status <> 'succeeded' THEN
+                   'only a succeeded operation can be compensated; its status is ' || o.status
                WHEN EXISTS (SELECT FROM @schema@.same_effect(o) x WHERE x.undo_state = 'gone')
-                   THEN 'its effect is gone: a person has said so'
-               WHEN o.undo_state = 'stands' AND p_by[i.ord] = 'on_cancel' THEN 'it stands: a person has said so'
+                   THEN 'an operator recorded that its effect is gone'
+               WHEN o.undo_state = 'stands' AND p_by[i.ord] = 'on_cancel' THEN 'an operator recorded that its effect remains'
                WHEN i.kind = 'compensate' AND @schema@.compensated_by(o) IS NOT NULL THEN @schema@.compensated_by(o) || ' undoes it'
                WHEN i.kind = 'compensate' AND EXISTS (SELECT FROM @schema@.same_effect(o) x
                                                        WHERE x.operation_id = ANY (p_operation_ids[:i.ord::integer - 1]))
                    THEN 'another item of this call names the same effect'
                WHEN i.kind = 'compensate' AND u.run_id IS NOT NULL
-                   THEN 'run ' || u.run_id || ' of the same submission counts on it'
+                   THEN 'run ' || u.run_id || ' of the same submission depends on its effect'
                WHEN i.kind = 'remote_cancel' AND NOT (o.status = 'dispatching'
                         OR (o.status = 'unknown' AND o.attempts <> o.attempts_not_sent))
-                   THEN 'it is not at work: ' || o.status
+                   THEN 'the call is not in progress; its status is ' || o.status
                WHEN i.kind = 'remote_cancel' AND EXISTS (SELECT FROM @schema@.later_names(o))
                    THEN 'a later run has the same effect, under the same key'
                WHEN i.kind = 'remote_cancel' AND t <= @schema@.sent_until(o)
-                   THEN 'it may still be sent, after its cancel: until ' || @schema@.sent_until(o)
-               WHEN i.body IS NULL OR coalesce(i.digest, '') = '' THEN 'a member is missing'
+                   THEN 'the call could arrive after its cancellation; wait until ' || @schema@.sent_until(o)
+               WHEN i.body IS NULL OR coalesce(i.digest, '') = '' THEN 'a required field is missing'
                WHEN coalesce(i.capability, 'none') NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none', 'safe_to_repeat')
                    THEN 'unknown capability'
-               WHEN length(n.name) > 200 THEN 'its identity is longer than 200'
+               WHEN length(n.name) > 200 THEN 'the new operation_id would exceed 200 characters'
                WHEN i.external_key NOT IN (n.name, @schema@.operation_key(r.tenant_id, r.first_run_id, n.step, o.effect_version))
                    THEN 'external_key must be its operation_id, or that of the submission''s first run' END AS why
               FROM unnest(p_operation_ids, p_kind, p_tool, p_body, p_digest, p_capability, p_external_key) WITH ORDINALITY

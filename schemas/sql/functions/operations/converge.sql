@@ -62,7 +62,7 @@ DECLARE
 BEGIN
     IF EXISTS (SELECT FROM unnest(p_verdicts) u (verdict)
                 WHERE coalesce(u.verdict, '') NOT IN ('succeeded', 'failed_final', 'absent')) THEN
-        RAISE EXCEPTION 'converge: a verdict is neither succeeded, failed_final nor absent' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'converge: the verdict must be succeeded, failed_final or absent' USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_texts('converge', 'remote_id', p_remote_ids), @schema@.check_texts('converge', 'by', p_by);
     IF 'absent' = ANY (p_verdicts) THEN

@@ -55,7 +55,7 @@ BEGIN
     p_verdicts := array_replace(p_verdicts, 'failed_for_key', 'failed_final');
     IF EXISTS (SELECT FROM unnest(p_verdicts) u (verdict)
                 WHERE coalesce(u.verdict, '') NOT IN ('succeeded', 'failed_final')) THEN
-        RAISE EXCEPTION 'record_result: a verdict is neither succeeded nor failed_final' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'record_result: the verdict must be succeeded or failed_final' USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_texts('record_result', 'remote_id', p_remote_ids);
     PERFORM @schema@.record_lock('record_result', p_operation_ids,

@@ -114,11 +114,11 @@ BEGIN
       INTO v_outcomes, v_details
       FROM (SELECT i.ord, i.effect, o.operation_id AS target, o.undo_state, o.revision IS DISTINCT FROM i.revision AS is_stale, CASE
                WHEN NOT (@schema@.undo_is_open(o) OR coalesce(o.undo_state IN ('due', 'gone', 'stands'), false))
-                   THEN 'no undoing of it has failed, and no cancel of it was accepted'
-               WHEN o.status IN ('dispatching', 'unknown') THEN 'whether it had an effect is not known: resolve it first'
+                   THEN 'the operation has no failed compensation and no accepted remote cancellation'
+               WHEN o.status IN ('dispatching', 'unknown') THEN 'its outcome is unknown; run holdfast op resolve first'
                WHEN o.status <> 'succeeded' THEN 'it had no effect'
                WHEN i.effect = 'gone' AND @schema@.counted_on_by(o) IS NOT NULL
-                   THEN 'run ' || @schema@.counted_on_by(o) || ' of the same submission counts on it' END AS why
+                   THEN 'run ' || @schema@.counted_on_by(o) || ' of the same submission depends on its effect' END AS why
               FROM unnest(p_operation_ids, p_revisions, p_effect) WITH ORDINALITY AS i(operation_id, revision, effect, ord)
               LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id) d;
 

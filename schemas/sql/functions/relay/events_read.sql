@@ -50,7 +50,7 @@ BEGIN
     PERFORM @schema@.shards_check('events_read', p_shards, p_owner,
         ARRAY[cardinality(p_shards), cardinality(p_epochs), cardinality(p_afters), cardinality(p_limits)]);
     IF NOT coalesce((SELECT bool_and(l >= 1) AND sum(l) <= 10000 FROM unnest(p_limits) l), false) THEN
-        RAISE EXCEPTION 'events_read: limits of % are not 1 … 10000 together', p_limits USING ERRCODE = '22023';
+        RAISE EXCEPTION 'events_read: the limits % must be positive and total at most 10000', p_limits USING ERRCODE = '22023';
     END IF;
     v_open := @schema@.gate_open();
     -- Without the rows' locks: they protect no write of this call, and a relay that lost its shard right after this has

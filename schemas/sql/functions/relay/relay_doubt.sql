@@ -18,7 +18,7 @@ AS $$
 BEGIN
     PERFORM @schema@.service_check('relay_doubt', 'shard:' || p_shard, p_owner, 1);
     IF p_doubted IS NULL THEN
-        RAISE EXCEPTION 'relay_doubt: doubted or not must be given' USING ERRCODE = '22023';
+        RAISE EXCEPTION 'relay_doubt: p_doubted must be true or false' USING ERRCODE = '22023';
     END IF;
     IF NOT @schema@.service_holds('shard:' || p_shard, p_owner, p_epoch) THEN
         RETURN QUERY SELECT 'not_holder';

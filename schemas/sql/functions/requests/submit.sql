@@ -195,7 +195,8 @@ BEGIN
                                     WHEN 'invalid' THEN NULL ELSE d.known_run_id END),
            array_agg(CASE d.outcome
                WHEN 'duplicate' THEN d.known_detail
-               WHEN 'request_conflict' THEN jsonb_build_object('detail', 'this request_id was used with another content')
+               WHEN 'request_conflict'
+                   THEN jsonb_build_object('detail', 'this request_id was already used with different content; use a new ID')
                WHEN 'invalid' THEN coalesce(p_reject[d.n], jsonb_build_object('reason', 'invalid', 'detail', v_bad[d.n]))
                WHEN 'task_active' THEN jsonb_build_object('run_id', d.active_run_id)
                WHEN 'unsettled_operations' THEN jsonb_build_object('run_id', d.active_run_id, 'operations', to_jsonb(d.doubt))

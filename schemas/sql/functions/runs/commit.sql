@@ -172,7 +172,7 @@ BEGIN
                coalesce(jsonb_object_agg(d.item, d.bad) FILTER (WHERE d.bad IS NOT NULL), v_none)
         INTO v_w, v_w_bad
         FROM (SELECT u.item, jsonb_agg(u.operation_id ORDER BY u.ord) AS ids,
-                     min('waits for ' || coalesce(u.operation_id, 'NULL') || ', which is no operation of this run')
+                     min('waits for ' || coalesce(u.operation_id, 'NULL') || ', which is not an operation of this run')
                          FILTER (WHERE NOT coalesce((v_i_known -> u.operation_id)::integer = u.item, false)
                                    AND o.operation_id IS NULL) AS bad
               FROM unnest(p_w_item, p_w_operation_id) WITH ORDINALITY AS u(item, operation_id, ord)
@@ -185,17 +185,17 @@ BEGIN
         FROM (SELECT DISTINCT ON (e.item) e.item, e.bad
               FROM (SELECT u.item, u.ord, CASE
                         WHEN coalesce(u.type, '') = '' OR u.type ~* '^(run|operation|submission)\.' OR u.body IS NULL
-                            THEN jsonb_build_array('invalid', 'an event of type ' || coalesce(u.type, 'NULL'))
+                            THEN jsonb_build_array('invalid', 'missing body, or empty or reserved event type: ' || coalesce(u.type, 'NULL'))
                         WHEN octet_length(u.body::text) > c.max_event_bytes
-                            THEN jsonb_build_array('event_too_large', 'an event of ' || octet_length(u.body::text)
-                                                   || ' bytes, at most ' || c.max_event_bytes) END AS bad
+                            THEN jsonb_build_array('event_too_large', 'the event has ' || octet_length(u.body::text)
+                                                   || ' bytes; the limit is ' || c.max_event_bytes) END AS bad
                     FROM unnest(p_e_item, p_e_type, p_e_body) WITH ORDINALITY AS u(item, type, body, ord)) e
               WHERE e.bad IS NOT NULL ORDER BY e.item, e.ord) d;
     END IF;
     IF cardinality(p_d_item) > 0 THEN
         SELECT coalesce(jsonb_object_agg(u.operation_id, u.item) FILTER (WHERE o.operation_id IS NOT NULL), v_none),
                coalesce(jsonb_object_agg(u.item, 'detaches ' || coalesce(u.operation_id, 'NULL')
-                                         || ', which is no operation of this run')
+                                         || ', which is not an operation of this run')
                         FILTER (WHERE o.operation_id IS NULL), v_none)
         INTO v_d, v_d_bad
         FROM unnest(p_d_item, p_d_operation_id) AS u(item, operation_id)
@@ -233,7 +233,7 @@ BEGIN
                array_agg(d.n) FILTER (WHERE d.outcome = 'ok' AND d.applied IS NULL AND d.leaves)
         INTO v_outcome, v_detail, v_revision, v_epoch, v_owner, v_end, v_write, v_park, v_ok, v_ended, v_ended_ids, v_parked, v_left
         FROM (SELECT b.*, CASE
-                  WHEN b.why = 'a member is missing' THEN 'invalid'
+                  WHEN b.why = 'a required field is missing' THEN 'invalid'
                   WHEN b.applied IS NOT NULL AND b.applied <> 'same' THEN 'invalid'
                   WHEN b.applied IS NOT NULL THEN 'ok'
                   WHEN b.run_id IS NULL THEN 'lease_lost'
@@ -263,27 +263,29 @@ BEGIN
                            (p_wait_mode[g.n] IS NOT NULL OR p_wait_signal[g.n] IS NOT NULL OR p_wait_until[g.n] IS NOT NULL
                             OR p_wait_ms[g.n] IS NOT NULL OR p_retry_ms[g.n] IS NOT NULL) AS parks,
                            CASE WHEN p_run_ids[g.n] IS NULL OR p_owners[g.n] IS NULL OR p_epochs[g.n] IS NULL
-                                     OR p_revisions[g.n] IS NULL OR p_commit_ids[g.n] IS NULL THEN 'a member is missing'
+                                     OR p_revisions[g.n] IS NULL OR p_commit_ids[g.n] IS NULL THEN 'a required field is missing'
                                 WHEN (r.commit_id = p_commit_ids[g.n] AND r.commit_epoch = p_epochs[g.n]
                                       AND r.commit_digest IS DISTINCT FROM p_digests[g.n])
                                      OR (r.prev_commit_id = p_commit_ids[g.n] AND r.prev_commit_epoch = p_epochs[g.n]
                                          AND r.prev_commit_digest IS DISTINCT FROM p_digests[g.n])
-                                    THEN 'this commit_id was applied with another content'
-                                WHEN p_finish[g.n] NOT IN ('succeeded', 'failed') THEN 'finish is succeeded or failed'
+                                    THEN 'this commit_id was already applied with different content'
+                                WHEN p_finish[g.n] NOT IN ('succeeded', 'failed') THEN 'finish must be succeeded or failed'
                                 WHEN (p_finish[g.n] IS NOT NULL)::integer + (p_retry_ms[g.n] IS NOT NULL)::integer
                                      + (p_wait_mode[g.n] IS NOT NULL OR p_wait_signal[g.n] IS NOT NULL
                                         OR p_wait_until[g.n] IS NOT NULL OR p_wait_ms[g.n] IS NOT NULL)::integer > 1
-                                    THEN 'more than one of finish, wait and retry'
-                                WHEN p_wait_until[g.n] IS NOT NULL AND p_wait_ms[g.n] IS NOT NULL THEN 'a wait until a time and for a time'
-                                WHEN p_wait_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'a wait into the past, or for ever'
-                                WHEN NOT isfinite(p_wait_until[g.n]) THEN 'a wait until ' || p_wait_until[g.n]
-                                WHEN p_retry_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'a retry in the past, or never'
-                                WHEN p_wait_mode[g.n] NOT IN ('all', 'any', 'none') THEN 'wait_mode is all, any or none'
-                                WHEN p_wait_mode[g.n] IN ('all', 'any') AND NOT v_w ? g.n::text THEN 'a wait for no operation'
+                                    THEN 'finish, wait and retry cannot be combined'
+                                WHEN p_wait_until[g.n] IS NOT NULL AND p_wait_ms[g.n] IS NOT NULL
+                                    THEN 'a wait cannot have both an end time and a duration'
+                                WHEN p_wait_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'the wait must be between 0 and 100 years'
+                                WHEN NOT isfinite(p_wait_until[g.n]) THEN 'the end of a wait must be finite, not ' || p_wait_until[g.n]
+                                WHEN p_retry_ms[g.n] NOT BETWEEN 0 AND v_ever THEN 'the retry delay must be between 0 and 100 years'
+                                WHEN p_wait_mode[g.n] NOT IN ('all', 'any', 'none') THEN 'wait_mode must be all, any or none'
+                                WHEN p_wait_mode[g.n] IN ('all', 'any') AND NOT v_w ? g.n::text
+                                    THEN 'a wait for operations must name at least one'
                                 WHEN coalesce(p_wait_mode[g.n], 'none') = 'none' AND v_w ? g.n::text
-                                    THEN 'operations to wait for without a wait_mode'
+                                    THEN 'waiting for operations needs wait_mode all or any'
                                 WHEN p_wait_mode[g.n] = 'none' AND p_wait_signal[g.n] IS NULL AND p_wait_until[g.n] IS NULL
-                                     AND p_wait_ms[g.n] IS NULL THEN 'a wait for nothing'
+                                     AND p_wait_ms[g.n] IS NULL THEN 'a wait needs an operation, a signal or a time'
                                 WHEN pg_column_size(p_checkpoints[g.n]) > c.max_body_bytes
                                     THEN 'the checkpoint is larger than ' || c.max_body_bytes || ' bytes'
                                 WHEN pg_column_size(p_journals[g.n]) > c.max_body_bytes

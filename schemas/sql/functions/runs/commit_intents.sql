@@ -76,10 +76,10 @@ BEGIN
                              WHERE r.prev_run_id IS NOT NULL AND a.adopted IS NULL AND NOT r.fresh) m ON true
           CROSS JOIN LATERAL (SELECT CASE
               WHEN k.operation_id IS NULL OR k.step IS NULL OR k.version IS NULL OR k.tool IS NULL OR k.digest IS NULL
-                   OR k.body IS NULL OR k.external_key IS NULL THEN 'a member is missing'
-              WHEN '' IN (k.step, k.tool, k.digest) THEN 'a member is empty'
+                   OR k.body IS NULL OR k.external_key IS NULL THEN 'a required field is missing'
+              WHEN '' IN (k.step, k.tool, k.digest) THEN 'a required field is empty'
               WHEN k.version < 1 THEN 'effect_version must be positive'
-              WHEN length(k.operation_id) > 200 THEN 'operation_id is longer than 200'
+              WHEN length(k.operation_id) > 200 THEN 'operation_id exceeds 200 characters'
               WHEN k.operation_id <> r.tenant_id || '/' || r.run_id || '/' || k.step || '/' || k.version
                   THEN 'operation_id must be tenant/run/step/effect_version'
               -- Another key could meet the effect of another intent, and the remote's answer to that would count for this one.
@@ -91,12 +91,12 @@ BEGIN
               WHEN pg_column_size(k.declaration) > p_max_bytes THEN 'the declaration is larger than ' || p_max_bytes || ' bytes'
               WHEN @schema@.too_long('name', k.tool) IS NOT NULL THEN 'the tool''s ' || @schema@.too_long('name', k.tool)
               WHEN v_times ? (k.item || '/' || k.step) THEN 'the step is planned twice in one commit'
-              WHEN e.operation_id IS NULL AND p.newest > k.version THEN 'version ' || p.newest || ' is registered'
+              WHEN e.operation_id IS NULL AND p.newest > k.version THEN 'the higher effect_version ' || p.newest || ' is already registered'
               WHEN k.compensates IS NOT NULL AND NOT EXISTS (
                   SELECT 1 FROM @schema@.tool_operations o
                   CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) c
                   WHERE o.operation_id = k.compensates AND c.first_run_id = r.first_run_id OFFSET 0)
-                  THEN 'compensates no operation of this submission'
+                  THEN 'compensates must name an operation of this submission'
               END AS why OFFSET 0) w OFFSET 0) d;
 
     SELECT array_agg(DISTINCT o.operation_id) INTO o_replaces

@@ -60,7 +60,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.system_failure(p_reason text) RETURNS jsonb
 LANGUAGE sql IMMUTABLE
 RETURN jsonb_build_object('reason', p_reason, 'detail', CASE p_reason
-    WHEN 'attempts_exhausted' THEN 'too many acquisitions without a commit'
+    WHEN 'attempts_exhausted' THEN 'the run was started max_attempts times without committing a step; check whether it crashes its pod'
     WHEN 'deadline_exceeded' THEN 'the deadline had passed before the run ended'
     WHEN 'context_too_large' THEN 'step context exceeds 48 MB; store large results elsewhere'
     ELSE p_reason END);
