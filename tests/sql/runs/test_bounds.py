@@ -64,9 +64,9 @@ def test_endless_times(db, when):
 def test_a_wait_for_a_time_is_reckoned_by_the_database(db):
     """From the write on, by its one clock reading: a pod's clock has no part in it."""
     got = held(db)
-    for wrong, why in (({"wait_ms": -1}, "between 0 and 100 years"), ({"wait_ms": 1 << 62}, "for ever"),
-                       ({"wait_ms": 1, "wait_until": datetime.datetime(2100, 1, 1, tzinfo=datetime.timezone.utc)}, "and for a time"),
-                       ({"wait_ms": 1, "finish": "succeeded"}, "more than one"), ({"wait_ms": 1, "retry_ms": 1}, "more than one")):
+    for wrong, why in (({"wait_ms": -1}, "between 0 and 100 years"), ({"wait_ms": 1 << 62}, "100 years"),
+                       ({"wait_ms": 1, "wait_until": datetime.datetime(2100, 1, 1, tzinfo=datetime.timezone.utc)}, "and a duration"),
+                       ({"wait_ms": 1, "finish": "succeeded"}, "be combined"), ({"wait_ms": 1, "retry_ms": 1}, "be combined")):
         [done] = db.commit(item(got, "a", **wrong))
         assert done.outcome == "invalid" and why in done.detail
     [done] = db.commit(item(got, "a", wait_mode="none", wait_ms=90000))
