@@ -118,7 +118,7 @@ class Pair(Installation):
         flags = "".join(f", p_{name} => true" for name in how)
         ask = f"SELECT * FROM holdfast_v1.gate_open('test', 'looked at it'{flags})"
         answer = self.db.one(ask)
-        if answer.reason and answer.reason.startswith("claims of the lost history"):
+        if answer.reason and answer.reason.startswith("claims that were lost"):
             assert answer.outcome == "not_allowed" and self.gate() != "open"
             self.db.sql("UPDATE holdfast.control SET lost_claims_until = clock_timestamp()")
             answer = self.db.one(ask)
