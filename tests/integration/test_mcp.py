@@ -489,9 +489,9 @@ def test_many_calls_at_once(house, transport):
         got = house.run_of(f"load-{group}")
         steps = [f"ok-{group}-{n}" for n in range(150)]
         made.update(zip(house.register(got, steps), steps))
-    pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nmax_in_flight = 600", server.tool(timeout_ms=25000, max_in_flight=600))
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nmax_in_flight = 600", server.tool(timeout_ms=PATIENCE * 1000, max_in_flight=600))
     done = "SELECT count(*) AS n FROM @schema@.tool_operations WHERE status = 'succeeded'"
-    wait_until(lambda: house.db.sql(done)[0].n == len(made), 120, "all are done")
+    wait_until(lambda: house.db.sql(done)[0].n == len(made), PATIENCE, "all are done")
     rows = house.db.sql("SELECT operation_id, result FROM @schema@.tool_operations")
     assert {row.operation_id: row.result["step"] for row in rows} == made, "no answer was taken for another's"
     assert sorted(e["step"] for e in server.executions()) == sorted(made.values())
