@@ -225,7 +225,7 @@ class Load:
         """Is cancelled while its children wait for ever: with unsent calls, or for a concurrency key."""
         task = f"abandon-{self.sent}"
         self.steps(task, {"children": [{"input": {"drop": tool, "listen": True}, "concurrency_key": task + tool}
-                                       for tool in ("closed", "narrow", "narrow")]})
+                                       for tool in ("closed", "paused", "paused")]})
         self.at(self.rng.uniform(0.1, 4), self.control, "cancel", f"c-{self.sent}", task)
 
     # ---- calls that do not come to their end ----
@@ -245,12 +245,13 @@ class Load:
 
     def drop(self, _):
         """It fails without waiting for its call; or its pod does, which it has no second attempt for."""
-        self.steps(f"drop-{self.sent}", {"drop": self.rng.choice(("shut", "closed", "narrow")), "work_ms": 2500}, max_attempts=1)
+        tool = self.rng.choice(("shut", "closed", "paused", "paused"))
+        self.steps(f"drop-{self.sent}", {"drop": tool, "work_ms": 2500}, max_attempts=1)
 
     def overdue(self, _):
         """Signals go on coming while its deadline passes: who takes it for one of them ends it, and the call that nobody has sent."""
         task, seconds = f"overdue-{self.sent}", self.rng.uniform(2, 3)
-        self.steps(task, {"drop": self.rng.choice(("closed", "narrow")), "listen": True}, handler="brief",
+        self.steps(task, {"drop": self.rng.choice(("closed", "paused")), "listen": True}, handler="brief",
                    deadline=self.stamp(seconds)[1])
         for number in range(10):
             self.at(seconds + number / 10 - 0.7, self.signal, task, number)

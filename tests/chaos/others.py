@@ -101,7 +101,7 @@ class Others:
     def person_takes_back(self):
         for status in ("prepared", "unknown"):
             self.decide("cancel_operation", self.some(f"o.status = '{status}' and o.attempts = o.attempts_not_sent"
-                                                      " and tool_name in ('shut', 'closed', 'narrow')", 1))
+                                                      " and tool_name in ('shut', 'closed', 'narrow', 'paused')", 1))
 
     # ---- what is wrong ----
 
