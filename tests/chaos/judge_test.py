@@ -95,4 +95,5 @@ def test_a_loop_without_a_pause_shows():
     assert len(list(too_much(Cost("p1", 2.0, 5000.0, 0.9, 1 << 27), 0.1))) == 3
     lines = [b'{"level":"warn","event":"lease.lost","run_id":"%d"}' % (n % 50) for n in range(70)]
     assert said_again(lines) == 20
+    assert said_again([b'{"level":"info","event":"worker.output","text":"a"}'] * 9) == 0
     assert said_again([b'{"level":"debug","event":"a"}'] * 9 + [b'{"level":"error","event":"a"}'] * 9) == 8

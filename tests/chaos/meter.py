@@ -38,6 +38,8 @@ def said_again(lines):
     for line in lines:
         if b'"level":"debug"' in line:
             continue
+        if b'"event":"worker.output"' in line:   # the application's tracebacks, during a fault of its tool
+            continue
         what = b" ".join(IDENTITY.findall(line))
         again += what in seen
         seen.add(what)
