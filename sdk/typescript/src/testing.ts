@@ -5,8 +5,9 @@ import type { App, Task, Tool } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import type { Decision, Intent, JournalRow, Signal, StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
+import { runTool } from "./tools.js";
 import { type Duration, milliseconds, plain, plainObject } from "./values.js";
-import { runTask, runTool } from "./worker.js";
+import { runTask } from "./worker.js";
 
 const MAX_SENDS = 10;
 /** The default of tool.NAME.max_attempts. */

@@ -2,10 +2,10 @@
 import { Socket } from "node:net";
 import type { App, Task, Tool } from "./app.js";
 import { Context } from "./context.js";
-import { ActionFailed, describe, Fail, NotSent, Rejected } from "./errors.js";
-import type { Invocation, StepContext } from "./protocol.js";
+import { ActionFailed, Fail } from "./errors.js";
+import type { StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
-import { plain } from "./values.js";
+import { answer, TOOL_VERBS } from "./tools.js";
 
 const PROTOCOL = 1;
 const INPUT_FD = 3;
@@ -21,29 +21,6 @@ export function runTask(task: Task, run: Run): unknown {
     throw new Fail(String(error), { reason: "invalid_input" });
   }
   return task.run(new Context(run), input as never);
-}
-
-/** Returns the verb and body that report the outcome. */
-export async function runTool(tool: Tool, call: Invocation): Promise<[string, unknown]> {
-  const op = {
-    id: call.operation_id,
-    key: call.key,
-    attempt: call.attempt,
-    tenantId: call.tenant_id,
-    taskId: call.task_id,
-    runId: call.run_id,
-    traceparent: call.traceparent ?? undefined,
-  };
-  try {
-    if (Date.now() >= call.start_before_ms) throw new NotSent("the call reached the function after its deadline");
-    return ["succeeded", plain(`the result of ${tool.name}`, await tool.run(op, call.request as never))];
-  } catch (error) {
-    const failure = describe(error);
-    if (error instanceof Rejected) return [error.replayed ? "rejected_again" : "rejected", failure];
-    if (error instanceof NotSent) return ["not_sent", { detail: failure.detail, retry_after_ms: error.retryAfterMs }];
-    console.warn("tool %s threw an error, so the outcome of %s is unknown:", tool.name, op.id, error);
-    return ["unknown", { detail: failure.detail }];
-  }
 }
 
 class Worker {
@@ -71,8 +48,8 @@ class Worker {
     } else if (verb === "stop") {
       this.active.get(id)?.close();
       this.active.delete(id);
-    } else if (verb === "invoke") {
-      void runTool(this.app.tools.get(body.tool)!, body).then((report) => this.send(id, ...report));
+    } else if (TOOL_VERBS.includes(verb)) {
+      void answer(this.app.tools.get(body.tool)!, verb, body).then((report) => this.send(id, ...report));
     } else if (verb === "ping") {
       this.send("0", "pong", {});
       this.evict();

@@ -106,3 +106,7 @@ def convert_result(function: Callable[..., Any] | None, value: Any) -> Any:
     with contextlib.suppress(Exception):
         return convert(function, "return", value)
     return value
+
+
+def problems(error: pydantic.ValidationError) -> str:
+    return "; ".join(f"{'.'.join(map(str, e['loc'])) or 'value'}: {e['msg']}" for e in error.errors())

@@ -12,10 +12,10 @@ from typing import Any
 
 import pydantic
 
-from . import _loop, errors
-from ._replay import Run, log
-from ._values import Object, convert, dumps, plain
-from .app import App, Operation, Task, Tool
+from . import _loop, _tools, errors
+from ._replay import Run
+from ._values import Object, convert, dumps, problems
+from .app import App, Task
 from .context import Context, SyncContext
 
 PROTOCOL = 1
@@ -25,57 +25,13 @@ _KEPT_SECONDS = 600
 _MAX_LINE_BYTES = 1 << 30
 
 
-def _problems(error: pydantic.ValidationError) -> str:
-    return "; ".join(f"{'.'.join(map(str, e['loc'])) or 'value'}: {e['msg']}" for e in error.errors())
-
-
 async def run_task(task: Task[Any, Any], run: Run) -> Any:
     try:
         args = [convert(task.function, name, run.context["input"]) for name in task.signature.parameters]
     except pydantic.ValidationError as error:
-        raise errors.Fail(_problems(error), reason="invalid_input") from None
+        raise errors.Fail(problems(error), reason="invalid_input") from None
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
     return await _loop.invoke(task.function, Context(run) if is_async else SyncContext(run), *args)
-
-
-def _arguments(tool: Tool[..., Any], request: Any) -> Object:
-    try:
-        tool.signature.bind(**request)
-        return {name: convert(tool.function, name, value) for name, value in request.items()}
-    except TypeError as error:
-        raise errors.Rejected(f"invalid request: {error}") from None
-    except pydantic.ValidationError as error:
-        raise errors.Rejected(f"invalid request: {_problems(error)}") from None
-
-
-async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
-    """Return the verb and body that report the outcome."""
-    op = Operation(
-        call["operation_id"],
-        call["key"],
-        call["attempt"],
-        call["tenant_id"],
-        call["task_id"],
-        call["run_id"],
-        call.get("traceparent"),
-    )
-
-    def enter() -> Any:
-        arguments = _arguments(tool, call["request"])
-        if time.time() * 1000 >= call["start_before_ms"]:
-            raise errors.NotSent("the call reached the function after its deadline")
-        return tool.function(op, **arguments)
-
-    try:
-        result = await (enter() if inspect.iscoroutinefunction(tool.function) else _loop.invoke(enter))
-        return "succeeded", plain(f"the result of {tool.name}", result)
-    except errors.Rejected as error:
-        return "rejected_again" if error.replayed else "rejected", errors.describe(error)
-    except errors.NotSent as error:
-        return "not_sent", {"detail": errors.describe(error)["detail"], "retry_after_ms": error.retry_after_ms}
-    except BaseException as error:
-        log.warning("tool %s raised an exception, so the outcome of %s is unknown", tool.name, op.id, exc_info=error)
-        return "unknown", {"detail": errors.describe(error)["detail"]}
 
 
 class Worker:
@@ -98,8 +54,8 @@ class Worker:
             self._active[call_id].saved(body.get("drain", False))
         elif verb == "stop" and call_id in self._active:
             self._active.pop(call_id).close()
-        elif verb == "invoke":
-            task = asyncio.create_task(self._invoke(call_id, body))
+        elif verb in _tools.VERBS:
+            task = asyncio.create_task(self._invoke(call_id, verb, body))
             self._tools.add(task)
             task.add_done_callback(self._tools.remove)
         elif verb == "ping":
@@ -110,8 +66,8 @@ class Worker:
         for run in [*self._active.values(), *(run for run, _ in self._parked.values())]:
             run.close()
 
-    async def _invoke(self, call_id: int, call: Object) -> None:
-        self._send(call_id, *await run_tool(self._app.tools[call["tool"]], call))
+    async def _invoke(self, call_id: int, verb: str, call: Object) -> None:
+        self._send(call_id, *await _tools.answer(self._app.tools[call["tool"]], verb, call))
 
     def _start(self, call_id: int, context: Object) -> None:
         run, _ = self._parked.pop(context["run_id"], (None, 0))

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import _loop, _replay, _worker
+from . import _loop, _replay, _tools, _worker
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_object
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
@@ -349,7 +349,7 @@ class Runner:
             executed, verb, body = self._unknown.pop(call.name, None), "unknown", None
             if executed is not False:
                 call.executions += 1
-                verb, body = await _worker.run_tool(
+                verb, body = await _tools.run_tool(
                     tool,
                     {
                         **identity,
