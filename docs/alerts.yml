@@ -1,4 +1,6 @@
 # Prometheus alert rules. Thresholds are starting points. docs/TROUBLESHOOTING.md explains each alert.
+# `X unless X offset 1h` covers a counter whose first sample is above zero, which increase() misses.
+# Each rule needs a case in tests/integration/alert_cases.yml.
 groups:
   - name: holdfast-effects
     rules:
@@ -20,7 +22,7 @@ groups:
         annotations:
           summary: "An operation stayed unknown past its tool's limit, or a compensation was refused: holdfast op list"
       - alert: HoldfastUndoRefused
-        expr: sum by (kind) (increase(holdfast_undo_total{outcome="refused"}[1h])) > 0
+        expr: sum by (kind) (increase(holdfast_undo_total{outcome="refused"}[1h]) > 0 or (holdfast_undo_total{outcome="refused"} unless holdfast_undo_total{outcome="refused"} offset 1h)) > 0
         labels: {severity: page}
         annotations:
           summary: "A {{ $labels.kind }} operation for a cancelled run could not be registered: holdfast op list"
@@ -41,12 +43,12 @@ groups:
         annotations:
           summary: "{{ $labels.tool }} rejects its credential; calls wait until it is replaced"
       - alert: HoldfastKeyConflict
-        expr: sum by (tool) (increase(holdfast_key_conflicts_total[1h])) > 0
+        expr: sum by (tool) (increase(holdfast_key_conflicts_total[1h]) > 0 or (holdfast_key_conflicts_total unless holdfast_key_conflicts_total offset 1h)) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.tool }} has seen an idempotency key with different parameters: holdfast op list"
       - alert: HoldfastForeignResource
-        expr: sum by (tool) (increase(holdfast_queries_total{outcome="foreign"}[1h])) > 0
+        expr: sum by (tool) (increase(holdfast_queries_total{outcome="foreign"}[1h]) > 0 or (holdfast_queries_total{outcome="foreign"} unless holdfast_queries_total{outcome="foreign"} offset 1h)) > 0
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.tool }} has a resource that uses an operation's ID but does not match it: holdfast op list"
@@ -57,7 +59,6 @@ groups:
           summary: "Completions are malformed or match no operation: check the sender's operation_id, run_id and request_digest"
   - name: holdfast-intake
     rules:
-      # The second term covers a pod that found the loss before its first scrape.
       - alert: HoldfastRecordsLost
         expr: sum by (topic) (increase(holdfast_kafka_records_lost_total[1h]) > 0 or (holdfast_kafka_records_lost_total unless holdfast_kafka_records_lost_total offset 1h)) > 0
         labels: {severity: page}
