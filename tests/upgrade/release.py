@@ -1,4 +1,4 @@
-"""Builds the released holdfast from git history and caches the binary under .deps/releases."""
+"""Builds released versions of holdfast from git history and caches them under .deps/releases."""
 
 import fcntl
 import os
@@ -9,18 +9,26 @@ from pathlib import Path
 
 from tests.lib.stack import DEPS, ROOT
 
-COMMIT = "d87e2cc2bba63514b82b722675c31c01e4939502"  # 0.1.0
+COMMITS = {
+    "0.1.0": "d87e2cc2bba63514b82b722675c31c01e4939502",
+    "0.2.0": "a06ea03c9db0a67e87a7946e94cb0c41db78df9a",
+}
 
 
-def build(binary: Path) -> None:
-    archive = subprocess.run(["git", "-C", ROOT, "archive", COMMIT], capture_output=True, check=False)
+def extract(version: str, folder, *paths: str) -> None:
+    commit = COMMITS[version]
+    archive = subprocess.run(["git", "-C", ROOT, "archive", commit, *paths], capture_output=True, check=False)
     if archive.returncode:
         raise RuntimeError(
-            f"the upgrade test needs commit {COMMIT}; in a shallow clone, run git fetch --unshallow: "
+            f"the upgrade test needs commit {commit}; in a shallow clone, run git fetch --unshallow: "
             + archive.stderr.decode(errors="replace")
         )
+    subprocess.run(["tar", "-xm"], input=archive.stdout, cwd=folder, check=True)
+
+
+def build_binary(version: str, target: Path) -> None:
     with tempfile.TemporaryDirectory(prefix="holdfast-release-") as source:
-        subprocess.run(["tar", "-xm"], input=archive.stdout, cwd=source, check=True)
+        extract(version, source)
         Path(source, ".deps").symlink_to(Path(DEPS).resolve())
         subprocess.run(["cmake", "--preset", "debug", "-DHOLDFAST_TESTS=OFF"], cwd=source, check=True)
         subprocess.run(
@@ -28,17 +36,38 @@ def build(binary: Path) -> None:
             cwd=source,
             check=True,
         )
-        partial = binary.with_suffix(".partial")
-        shutil.copy(Path(source, "build/debug/cli/holdfast"), partial)
-        partial.rename(binary)
+        shutil.copy(Path(source, "build/debug/cli/holdfast"), target)
 
 
-def released_binary() -> str:
-    """Returns the binary's path. Concurrent callers wait for a single build."""
-    binary = Path(DEPS, "releases", COMMIT[:7], "holdfast")
-    binary.parent.mkdir(parents=True, exist_ok=True)
-    with binary.with_suffix(".lock").open("w") as lock:
+def compile_typescript(package: Path) -> None:
+    subprocess.run(["node", "node_modules/typescript/bin/tsc", "--noCheck"], cwd=package, check=True)
+
+
+def build_clients(version: str, target: Path) -> None:
+    shutil.rmtree(target, ignore_errors=True)
+    target.mkdir()
+    extract(version, target, "sdk", "console/api/openapi.json")
+    package = target / "sdk/typescript"
+    subprocess.run(["npm", "ci", "--prefer-offline", "--no-audit", "--ignore-scripts"], cwd=package, check=True)
+    compile_typescript(package)
+
+
+def cached(version: str, name: str, build) -> Path:
+    """Concurrent callers wait for a single build."""
+    path = Path(DEPS, "releases", COMMITS[version][:7], name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with path.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not binary.exists():
-            build(binary)
-    return str(binary)
+        if not path.exists():
+            build(version, path.with_suffix(".partial"))
+            path.with_suffix(".partial").rename(path)
+    return path
+
+
+def released_binary(version: str) -> str:
+    return str(cached(version, "holdfast", build_binary))
+
+
+def released_clients(version: str) -> Path:
+    """Returns a partial source tree with the release's SDKs, ready to import, and its OpenAPI document."""
+    return cached(version, "clients", build_clients)

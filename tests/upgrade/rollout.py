@@ -1,5 +1,6 @@
 """A rolling upgrade from the released binary to this tree's, recording what test_upgrade.py compares."""
 
+import contextlib
 import json
 import os
 import signal
@@ -8,9 +9,10 @@ import urllib.request
 from pathlib import Path
 
 import psycopg
-from stack import free_port
-from world import ScenePod
+from stack import ROOT, free_port
+from world import ScenePod, World
 
+NEW = os.path.abspath(os.environ.get("HOLDFAST_TEST_BINARY", f"{ROOT}/build/debug/cli/holdfast-test"))
 PATIENCE = 120
 HANDLER = f"{sys.executable} {Path(__file__).with_name('handler.py')}"
 SLEEP_S = 3600
@@ -36,6 +38,34 @@ SQL_INTERFACE = """
     SELECT table_schema || '.' || table_name, 'view', column_name, data_type
       FROM information_schema.columns JOIN information_schema.views USING (table_schema, table_name)
      WHERE table_schema LIKE 'holdfast%'"""
+
+
+def leaves(value, path=()):
+    """The (path, value) pairs of a JSON document, without array positions."""
+    if isinstance(value, dict):
+        return {leaf for key, item in value.items() for leaf in leaves(item, (*path, key))}
+    if isinstance(value, list):
+        return {leaf for item in value for leaf in leaves(item, (*path, "[]"))}
+    return {(path, value)}
+
+
+def fields(document):
+    return {(path, float if type(value) is int else type(value)) for path, value in leaves(document) if value is not None}
+
+
+@contextlib.contextmanager
+def installation(services, name, folder, binary):
+    """A database and topics that `binary` created. A failure prints the pods' last warnings."""
+    world = World(services, name, str(folder), binary, 900)
+    try:
+        yield world
+    except Exception:
+        print(f"logs: {folder}")
+        for pod in world.pods.values():
+            print(pod.name, *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:], sep="\n")
+        raise
+    finally:
+        world.end()
 
 
 class Rollout:

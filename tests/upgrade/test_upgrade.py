@@ -1,63 +1,39 @@
-"""Data, pods, configuration and scripts of the last release keep working. HOLDFAST_TEST_BINARY is the new binary."""
+"""Data, pods, configuration and scripts of each release keep working. HOLDFAST_TEST_BINARY is the new binary."""
 
 import json
-import os
 import re
 import subprocess
 from collections import Counter
 
 import pytest
 from release import released_binary
-from rollout import Rollout
-from services import Services
-from stack import ROOT
-from world import World, always
-
-NEW = os.path.abspath(os.environ.get("HOLDFAST_TEST_BINARY", f"{ROOT}/build/debug/cli/holdfast-test"))
+from rollout import NEW, Rollout, fields, installation
+from world import always
 
 
-@pytest.fixture(scope="module")
-def old():
-    return released_binary()
+@pytest.fixture(scope="module", params=[pytest.param("0.1.0", marks=pytest.mark.full), "0.2.0"])
+def release(request):
+    return request.param
 
 
 @pytest.fixture(scope="module")
-def rollout(old, tmp_path_factory):
-    folder = tmp_path_factory.mktemp("upgrade")
-    with Services(str(folder), old) as services:
-        world = World(services, "upgrade", str(folder / "pods"), old, 900)
-        try:
-            made = Rollout(world, old, NEW)
-            made.populate()
-            made.migrate()
-            made.run_together()
-            made.finish()
-            yield made
-        except Exception:
-            print(f"logs: {folder}")
-            for pod in world.pods.values():
-                print(
-                    pod.name,
-                    *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:],
-                    sep="\n",
-                )
-            raise
-        finally:
-            world.end()
-            services.stack.kafka.discard()
+def old(release):
+    return released_binary(release)
+
+
+@pytest.fixture(scope="module")
+def rollout(services, release, old, tmp_path_factory):
+    with installation(services, f"upgrade {release}", tmp_path_factory.mktemp("upgrade"), old) as world:
+        made = Rollout(world, old, NEW)
+        made.populate()
+        made.migrate()
+        made.run_together()
+        made.finish()
+        yield made
 
 
 def output(*command):
     return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout
-
-
-def leaves(value, path=()):
-    """The (path, value) pairs of a JSON document, without array positions."""
-    if isinstance(value, dict):
-        return {leaf for key, item in value.items() for leaf in leaves(item, (*path, key))}
-    if isinstance(value, list):
-        return {leaf for item in value for leaf in leaves(item, (*path, "[]"))}
-    return {(path, value)}
 
 
 def missing(before, after):
@@ -70,13 +46,14 @@ def test_migration_keeps_every_row(rollout):
         assert missing(rows, rollout.after["rows"][table]) == [], table
 
 
-def test_an_upgrade_leaves_retention_off(rollout):
-    assert rollout.sql(f"SELECT run_keep_ms FROM {rollout.world.schema}.control") == [(None,)]
+def test_an_upgrade_keeps_the_retention(rollout, release):
+    [(kept,)] = rollout.sql(f"SELECT run_keep_ms FROM {rollout.world.schema}.control")
+    assert (kept is None) == (release == "0.1.0")
 
 
-def test_an_upgrade_does_not_rebuild_the_index_of_request_keys(rollout):
+def test_an_upgrade_does_not_rebuild_the_index_of_request_keys(rollout, release):
     query = f"SELECT DISTINCT collation for (request_key) FROM {rollout.world.schema}.requests"
-    assert rollout.sql(query) == [('"default"',)]
+    assert rollout.sql(query) == [('"default"' if release == "0.1.0" else '"C"',)]
 
 
 def test_history_is_intact_at_the_end(rollout):
@@ -130,13 +107,6 @@ def test_encrypted_values_stay_encrypted(rollout):
 
 
 def test_json_fields_keep_their_names_and_types(rollout):
-    def fields(document):
-        return {
-            (path, float if type(value) is int else type(value))
-            for path, value in leaves(document)
-            if value is not None
-        }
-
     for command, document in rollout.before["json"].items():
         assert document, command
         assert fields(document) - fields(rollout.after["json"][command]) == set(), command
