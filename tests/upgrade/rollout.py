@@ -50,7 +50,9 @@ def leaves(value, path=()):
 
 
 def fields(document):
-    return {(path, float if type(value) is int else type(value)) for path, value in leaves(document) if value is not None}
+    return {
+        (path, float if type(value) is int else type(value)) for path, value in leaves(document) if value is not None
+    }
 
 
 @contextlib.contextmanager
@@ -62,7 +64,9 @@ def installation(services, name, folder, binary):
     except Exception:
         print(f"logs: {folder}")
         for pod in world.pods.values():
-            print(pod.name, *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:], sep="\n")
+            print(
+                pod.name, *[line for line in pod.lines() if line.get("level") not in ("debug", "info")][-10:], sep="\n"
+            )
         raise
     finally:
         world.end()

@@ -84,7 +84,10 @@ class SdkRollout(Rollout):
     def client(self, language, **requests):
         """Runs the released Kafka client."""
         program = (sys.executable, "client.py") if language == "py" else ("node", "client.mjs")
-        address = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": self.world.bootstrap, "HOLDFAST_TOPICS_PREFIX": self.world.prefix}
+        address = {
+            "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": self.world.bootstrap,
+            "HOLDFAST_TOPICS_PREFIX": self.world.prefix,
+        }
         done = subprocess.run(
             [*program, json.dumps(requests)],
             cwd=self.old_sdk.apps,
@@ -114,7 +117,9 @@ class SdkRollout(Rollout):
 
     def api(self, route, name="", body=None):
         """Calls a route of the released OpenAPI document; `name` replaces its parameter."""
-        path = "/".join(urllib.parse.quote(name, safe="") if part.startswith("{") else part for part in route.split("/"))
+        path = "/".join(
+            urllib.parse.quote(name, safe="") if part.startswith("{") else part for part in route.split("/")
+        )
         request = urllib.request.Request(
             f"http://127.0.0.1:{self.api_port}/api/v1{path}",
             data=body and json.dumps(body).encode(),
@@ -135,7 +140,7 @@ class SdkRollout(Rollout):
         """Every run has made its last call before its wait, and no pod holds it."""
         stored = "SELECT count(*) FROM holdfast.agent_runs WHERE task_id = ANY(%s)"
         self.wait("the submissions", lambda: self.sql(stored, list(self.inputs)) == [(len(self.inputs),)])
-        self.world.wait(lambda: f"runs are still busy: {self.sql(BUSY)}", lambda: not self.sql(BUSY), 25)
+        self.world.wait(lambda: f"runs are still busy: {self.sql(BUSY)}", lambda: not self.sql(BUSY), PATIENCE)
 
     def park(self, *parks):
         for language in LANGUAGES:

@@ -45,7 +45,9 @@ def test_schedules_keep_firing(rollout, ends):
 
 
 def test_no_step_or_effect_happens_twice(rollout):
-    expected = [f"{task} {what}" for task in [*rollout.inputs, *rollout.scheduled()] for what in ("draw", "pay", "close")]
+    expected = [
+        f"{task} {what}" for task in [*rollout.inputs, *rollout.scheduled()] for what in ("draw", "pay", "close")
+    ]
     expected += [f"{task} doubtful" for task in rollout.inputs if task.endswith("unknown")]
     expected += [f"{child} ship" for child in rollout.children().values()]
     assert Counter(rollout.effects.read_text().splitlines()) == Counter(expected)
