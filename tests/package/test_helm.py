@@ -61,6 +61,32 @@ def test_bad_values_are_rejected(setting, message):
     assert message in template(EVERYTHING, "--set", setting, code=1)
 
 
+def test_numbers_are_accepted_as_tags_labels_and_annotations():
+    numbers = {"image": {"repository": "shop", "tag": 20261201}, "podAnnotations": {"port": 9464, "scrape": True}}
+    pod = render(MINIMAL | numbers | {"podLabels": {"build": 20261201}})["Deployment", "shop-holdfast"]["spec"][
+        "template"
+    ]
+    assert pod["spec"]["containers"][0]["image"] == "shop:20261201"
+    assert pod["metadata"]["labels"]["build"] == "20261201"
+    assert pod["metadata"]["annotations"].items() >= {"port": "9464", "scrape": "true"}.items()
+
+
+def test_secrets_are_not_world_readable(objects):
+    pods = [item["spec"]["template"]["spec"] for (kind, _), item in objects.items() if kind in ("Deployment", "Job")]
+    assert {v["secret"]["defaultMode"] for pod in pods for v in pod["volumes"] if "secret" in v} == {0o440}
+
+
+def test_an_update_waits_until_the_replaced_pod_is_gone(objects):
+    spec = objects["Deployment", "shop-holdfast"]["spec"]
+    grace = spec["template"]["spec"]["terminationGracePeriodSeconds"]
+    assert grace <= spec["minReadySeconds"] < spec["progressDeadlineSeconds"]
+
+
+def test_lost_scrapes_do_not_scale_down(objects):
+    triggers = objects["ScaledObject", "shop-holdfast"]["spec"]["triggers"]
+    assert [trigger["metadata"]["ignoreNullValues"] for trigger in triggers] == ["false", "false"]
+
+
 def test_selectors_match_only_their_own_component(objects):
     pods = {name: item["spec"]["template"] for (kind, name), item in objects.items() if kind in ("Deployment", "Job")}
     services = {name: item for (kind, name), item in objects.items() if kind == "Service"}

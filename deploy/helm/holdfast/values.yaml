@@ -1,7 +1,7 @@
 image:
   # Required. An image built from deploy/Containerfile, usually with your application added.
   repository: ""
-  # Empty: the chart's appVersion.
+  # Empty: the chart's appVersion. Quote a tag such as "1.10", which YAML would read as 1.1.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -86,6 +86,7 @@ extraVolumes: []
 extraVolumeMounts: []
 podSecurityContext:
   runAsNonRoot: true
+  # Secrets are readable only through this group.
   fsGroup: 10001
   seccompProfile: {type: RuntimeDefault}
 securityContext:

@@ -13,12 +13,24 @@ app.kubernetes.io/component: {{ .component }}
 namespace="{{ .Release.Namespace }}",service="{{ include "holdfast.name" . }}"
 {{- end }}
 
+{{/* A scalar as text. toString would print a large number from a values file with an exponent. */}}
+{{- define "holdfast.text" -}}
+{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* Labels or annotations, whose values must be strings. */}}
+{{- define "holdfast.texts" -}}
+{{- range $key, $value := . }}
+{{ quote $key }}: {{ include "holdfast.text" $value | quote }}
+{{- end }}
+{{- end }}
+
 {{/* A pod template up to its containers. Takes root, component, configMap and, optionally, the component's own secret. */}}
 {{- define "holdfast.pod" -}}
 {{- $values := .root.Values -}}
 metadata:
-  labels: {{- merge (include "holdfast.selector" . | fromYaml) $values.podLabels | toYaml | nindent 4 }}
-  annotations: {{- merge (dict "checksum/config" (sha256sum $values.config)) $values.podAnnotations | toYaml | nindent 4 }}
+  labels: {{- merge (include "holdfast.selector" . | fromYaml) $values.podLabels | include "holdfast.texts" | trim | nindent 4 }}
+  annotations: {{- merge (dict "checksum/config" (sha256sum $values.config)) $values.podAnnotations | include "holdfast.texts" | trim | nindent 4 }}
 spec:
   automountServiceAccountToken: false
   enableServiceLinks: false
@@ -30,9 +42,10 @@ spec:
   {{- end }}
   volumes:
     - {name: tmp, emptyDir: {}}
-    - {name: secret, secret: {secretName: {{ quote $values.secret.name }}}}
+    # Mode 0440, because libpq refuses a client key that everyone can read.
+    - {name: secret, secret: {defaultMode: 288, secretName: {{ quote $values.secret.name }}}}
     {{- with .secret }}
-    - {name: login, secret: {secretName: {{ quote . }}}}
+    - {name: login, secret: {defaultMode: 288, secretName: {{ quote . }}}}
     {{- end }}
     {{- if $values.config }}
     - {name: config, configMap: {name: {{ .configMap }}}}
@@ -48,7 +61,7 @@ spec:
 {{- $files := dict -}}
 {{- range concat (list "postgres.dsn" "admin.token") $values.secret.options }}{{ $_ := set $files . "holdfast" }}{{ end -}}
 {{- range .options }}{{ $_ := set $files . "login" }}{{ end -}}
-image: {{ printf "%s:%s" (required "image.repository is required" $values.image.repository) ($values.image.tag | default .root.Chart.AppVersion) | quote }}
+image: {{ printf "%s:%s" (required "image.repository is required" $values.image.repository) (include "holdfast.text" ($values.image.tag | kindIs "invalid" | ternary "" $values.image.tag) | default .root.Chart.AppVersion) | quote }}
 imagePullPolicy: {{ $values.image.pullPolicy }}
 securityContext: {{- toYaml $values.securityContext | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError

@@ -5,7 +5,8 @@
 {{- $series := include "holdfast.series" . }}
 {{- /* Executing runs count too. Otherwise pods that keep the queue empty would look idle. */}}
 {{- $runs := printf "(sum(max by (handler) (holdfast_handler_ready_runs{%s})) or vector(0)) + sum(holdfast_runs_held{%s})" $series $series }}
-{{- $lag := printf "sum(holdfast_kafka_consumer_lag{%s})" $series -}}
+{{- /* Both queries are empty only if no pod is scraped. KEDA then keeps the count instead of scaling down. */}}
+{{- $lag := printf "sum(holdfast_kafka_consumer_lag{%s}) or 0 * sum(holdfast_runs_held{%s})" $series $series -}}
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
@@ -24,7 +25,7 @@ spec:
         serverAddress: {{ required "keda.prometheusAddress is required" $keda.prometheusAddress | quote }}
         query: {{ quote .query }}
         threshold: "{{ int .target }}"
-        {{- range $key, $value := $keda.metadata }}
+        {{- range $key, $value := merge (dict) $keda.metadata (dict "ignoreNullValues" "false") }}
         {{ quote $key }}: {{ quote $value }}
         {{- end }}
       {{- with $keda.authenticationRef }}

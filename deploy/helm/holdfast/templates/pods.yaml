@@ -1,5 +1,6 @@
 {{- $name := include "holdfast.name" . }}
 {{- $pod := dict "root" . "component" "pod" "configMap" $name }}
+{{- $grace := add .Values.drainSeconds 25 }}
 {{- $labels := include "holdfast.selector" $pod -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -9,7 +10,15 @@ metadata:
 spec:
   {{- if not .Values.keda.enabled }}
   replicas: {{ int .Values.replicas }}
+  {{- else }}
+  {{- /* Removing the field would reset a running Deployment to one pod. */}}
+  {{- with lookup "apps/v1" "Deployment" .Release.Namespace $name }}
+  replicas: {{ int .spec.replicas }}
   {{- end }}
+  {{- end }}
+  # maxSurge does not count terminating pods. Waiting out the grace period leaves at most one of them.
+  minReadySeconds: {{ $grace }}
+  progressDeadlineSeconds: {{ add $grace 600 }}
   strategy:
     # Each extra pod needs its own database connections.
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -18,7 +27,7 @@ spec:
   template:
     {{- include "holdfast.pod" $pod | nindent 4 }}
       # A pod exits within pool.grace_ms + 20 s.
-      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 25 }}
+      terminationGracePeriodSeconds: {{ $grace }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
