@@ -1,0 +1,130 @@
+"""The cost of a ledger call to a Python function tool that does nothing, beside Restate's ctx.run.
+
+Each round starts one system afresh and stops it before the other starts. The order alternates, and medians are reported.
+"""
+
+import argparse
+import contextlib
+import statistics
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import harness
+import report
+import restate
+import systems
+
+ROOT = Path(__file__).resolve().parents[1]
+WORKER = f"PYTHONPATH={ROOT}/sdk/python/src exec {sys.executable} -m holdfast {ROOT}/bench/sdk/effects_app.py"
+SEQUENCE = 51  # effects_app.py has tasks of this length
+ROWS = {
+    "call_ms": "Each further call in a sequence, ms",
+    "calls_per_s": "Runs of three calls per second",
+    "call_p50_ms": "Result p50 of one-call runs at 100/s, ms",
+    "step_p50_ms": "Result p50 of one-step runs at 100/s, ms",
+    "wal_kb": "WAL per call, kB",
+    "step_ms": "Each further step in a sequence, ms",
+    "noop_per_s": "No-op runs per second",
+}
+NOTE = (
+    "Restate records an effect only afterwards, so ctx.run stands for both a call and a step. It has no Kafka on either "
+    "side:\nits TypeScript service is invoked over HTTP, from 128 connections for the throughput figures."
+)
+Figures = dict[str, float]
+
+
+class Side:
+    """The measurements on one running system. `run` takes a task name, a count and a rate."""
+
+    def __init__(self, run: Callable[[str, int, int], systems.Round], size: float, ledger: bool) -> None:
+        self.run, self.size, self.ledger = run, size, ledger
+
+    def scaled(self, count: int) -> int:
+        return max(1, round(count * self.size))
+
+    def further_ms(self, kind: str) -> float:
+        short, long = (
+            statistics.median(self.run(f"{kind}{length}", 1, 1).result_ms[0] for _ in range(self.scaled(9)))
+            for length in (1, SEQUENCE)
+        )
+        return (long - short) / (SEQUENCE - 1)
+
+    def sequence(self) -> Figures:
+        return {"call_ms": self.further_ms("calls")} | ({"step_ms": self.further_ms("steps")} if self.ledger else {})
+
+    def throughput(self) -> Figures:
+        calls, noop = self.run("calls3", self.scaled(2500), 0), self.run("steps0", self.scaled(5000), 0)
+        wal = (calls.wal_bytes / calls.count - noop.wal_bytes / noop.count) / 3
+        return {"calls_per_s": calls.rate, "noop_per_s": noop.rate} | ({"wal_kb": wal / 1000} if self.ledger else {})
+
+    def latency(self) -> Figures:
+        kinds = ("call", "step") if self.ledger else ("call",)
+        return {f"{k}_p50_ms": statistics.median(self.run(f"{k}s1", self.scaled(400), 100).result_ms) for k in kinds}
+
+
+WORKLOADS = {"sequence": Side.sequence, "latency": Side.latency, "throughput": Side.throughput}
+
+
+@contextlib.contextmanager
+def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[Side]:
+    if name == "holdfast":
+        with systems.holdfast(stack, {"worker.app.command": WORKER} | dict(options.set)) as system:
+            yield Side(system.run, options.size, ledger=True)
+        return
+    with restate.start() as driver:
+
+        def run(kind: str, count: int, rate: int) -> systems.Round:
+            return systems.Round(count, **systems.request(driver, kind, count, rate))
+
+        yield Side(run, options.size, ledger=False)
+
+
+def targets(ours: Figures, theirs: Figures) -> dict[str, tuple[str, float]]:
+    """The requirement and its margin, for each figure that can be judged."""
+    found = {}
+    if "call_ms" in ours and "call_ms" in theirs:
+        found["call_ms"] = "at most 5 times Restate", 5 * theirs["call_ms"] / ours["call_ms"]
+    if "calls_per_s" in ours and "calls_per_s" in theirs:
+        found["calls_per_s"] = "at least Restate's", ours["calls_per_s"] / theirs["calls_per_s"]
+    if "call_p50_ms" in ours:
+        found["call_p50_ms"] = "at most 1.5 times one-step runs", 1.5 * ours["step_p50_ms"] / ours["call_p50_ms"]
+    if "wal_kb" in ours:
+        found["wal_kb"] = "at most 4", 4 / ours["wal_kb"]
+    return found
+
+
+def measure(options: argparse.Namespace) -> int:
+    if options.write:
+        raise ValueError("effects does not support --write")
+    workloads = report.selected(options.workloads, WORKLOADS)
+    names = report.selected(options.systems, ("holdfast", "restate"))
+    if options.binary:
+        harness.HOLDFAST = str(Path(options.binary).resolve(strict=True))
+    rounds: dict[str, list[Figures]] = {name: [] for name in names}
+    with systems.start_servers() as stack:
+        for repetition in range(options.repetitions):
+            for name in names[:: -1 if repetition % 2 else 1]:
+                with started(name, stack, options) as side:
+                    side.run("calls3", side.scaled(500), 0)  # warm-up
+                    figures = {key: value for load in workloads for key, value in WORKLOADS[load](side).items()}
+                rounds[name].append(figures)
+                shown = ", ".join(f"{key} {report.number(value)}" for key, value in figures.items())
+                print(f"effects {repetition + 1}/{options.repetitions} {name}: {shown}", file=sys.stderr, flush=True)
+    medians = {name: {key: statistics.median(r[key] for r in got) for key in got[0]} for name, got in rounds.items()}
+    judged = targets(medians.get("holdfast", {}), medians.get("restate", {}))
+    rows = [
+        [
+            title,
+            *(report.number(side[key]) if key in side else "" for side in medians.values()),
+            report.verdict(*judged[key]) if key in judged else "",
+        ]
+        for key, title in ROWS.items()
+        if any(key in side for side in medians.values())
+    ]
+    titles = [f"Restate {restate.VERSION}" if name == "restate" else name for name in names]
+    print(report.table(["", *titles, "Required"], rows))
+    if "restate" in names:
+        print(f"\n{NOTE}")
+    return report.finish("effects", [margin for _, margin in judged.values()], medians)
