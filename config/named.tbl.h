@@ -57,6 +57,7 @@ NAMED(tool, in_progress_statuses, STATUSES, "202,409", 100, 599, "", DECLARED,
 
 NAMED(tool, query_url, TEXT, "", 0, 0, "", 0,
       "URL of the status query (GET). {operation_id} is the key that was sent; {remote_id} is the service's ID")
+NAMED(tool, lookup, BOOL, "false", 0, 0, "", 0, "kind = worker: the status query is the tool's lookup function. The SDK sets it")
 NAMED(tool, query, BOOL, "false", 0, 0, "", DECLARED, "capability = idempotency_key: query the status before repeating a key")
 NAMED(tool, query_found_statuses, STATUSES, "200-299", 100, 599, "", DECLARED, "Statuses of a query response that may contain the operation")
 NAMED(tool, query_absent_statuses, STATUSES, "404,410", 100, 599, "", DECLARED, "Query statuses that mean the operation does not exist")

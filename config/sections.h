@@ -238,6 +238,7 @@ struct config_tool {
     struct config_statuses in_progress_statuses;
 
     const char *query_url;
+    bool lookup;
     bool query;
     struct config_statuses query_found_statuses;
     struct config_statuses query_absent_statuses;

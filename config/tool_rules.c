@@ -225,7 +225,9 @@ static void check_query(const struct tool_check *c)
     const char *word = t->capability == CAPABILITY_QUERY ? "query" : "deterministic_id";
     bool has_url = t->query_url[0] != '\0';
     /* An MCP server may make tasks, and be asked about them by their identity. */
-    if (asks && !has_url && !(t->kind == TOOL_MCP && t->capability == CAPABILITY_QUERY))
+    if (t->lookup && (t->kind != TOOL_WORKER || has_url))
+        wrong(c, "lookup", "lookup is for kind = worker, and replaces query_url");
+    if (asks && !has_url && !t->lookup && !(t->kind == TOOL_MCP && t->capability == CAPABILITY_QUERY))
         wrong(c, "capability",
               "capability = %s needs a query_url, which returns the status of an operation",
               word);
@@ -236,7 +238,7 @@ static void check_query(const struct tool_check *c)
         wrong(c, "query_url",
               "query_url must contain {operation_id} or {remote_id}");
     if (t->query &&
-        (t->capability != CAPABILITY_IDEMPOTENCY_KEY || (!has_url && t->kind != TOOL_MCP)))
+        (t->capability != CAPABILITY_IDEMPOTENCY_KEY || (!has_url && !t->lookup && t->kind != TOOL_MCP)))
         wrong(c, "query", "query = true requires capability = idempotency_key and a query_url");
     if (has_url && !asks && !t->query)
         wrong(c, "query_url",

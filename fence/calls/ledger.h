@@ -100,7 +100,7 @@ struct ledger_question {
     enum outcome outcome; // claimed, gate_closed, token_used
     struct span operation_id;
     struct uuid run_id;
-    struct span tool_name, request_digest;
+    struct span tenant_id, task_id, tool_name, request_digest;
     struct json_span request_body;
     struct span external_key, remote_id, capability;
     struct json_span declaration;

@@ -19,6 +19,8 @@ static const struct db_column questions_columns[] = {
     ASKED(outcome),
     ASKED(operation_id),
     ASKED(run_id),
+    ASKED(tenant_id),
+    ASKED(task_id),
     ASKED(tool_name),
     ASKED(request_digest),
     ASKED(request_body),

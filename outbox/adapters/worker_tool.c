@@ -7,11 +7,12 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "outbox/adapters/adapter.h"
+#include "outbox/adapters/worker_reply_int.h"
 #include "schemas/protect/mask.h"
 #include "worker/worker.h"
 
 #define LATE_RESULT_US (600 * CLOCK_SECOND)
-enum { DRAIN_POLL_US = 10000, RETRY_AFTER_MAX_MS = 86400000 };
+enum { DRAIN_POLL_US = 10000 };
 
 struct invocation {
     struct worker_call call; /* first, so that a call converts to its invocation */
@@ -84,6 +85,8 @@ static void on_begin(struct worker_call *call)
     json_put_text(b, o, "tenant_id", c->tenant_id);
     json_put_text(b, o, "task_id", c->task_id);
     json_put_text(b, o, "run_id", span_of(uuid_format(c->run_id, run_id)));
+    json_put_text(b, o, "request_digest", c->request_digest);
+    json_put_integer(b, o, "epoch", c->epoch);
     json_put_integer(b, o, "attempt", c->attempt);
     json_put_text(b, o, "traceparent", c->traceparent);
     json_put_integer(b, o, "start_before_ms", (wall_us + left_us) / CLOCK_MS);
@@ -108,10 +111,13 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
         d->result = json_write(value, d->arena);
         d->for_key = replayed && d->declared->replays_errors;
     } else if (not_sent) {
-        int64_t ms = 0;
-        if (json_integer(json_get(value, "retry_after_ms"), &ms) && ms > RETRY_AFTER_MAX_MS)
-            ms = RETRY_AFTER_MAX_MS;
-        judge_not_sent(d, ms);
+        judge_not_sent(d, worker_reply_delay_ms(value));
+    } else if (span_eq_text(verb, "accepted")) {
+        d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("in_progress"), d->arena);
+        d->remote_id =
+            judge_bounded_id(json_text(json_get(value, "remote_id")), &d->evidence, d->arena);
+        d->taken = true;
+        judge_unknown(d, worker_reply_delay_ms(value));
     } else {
         struct span exception = json_text(json_get(value, "detail"));
         if (!mask_is_on(d->outbox->config, d->tool->config)) /* free text cannot be masked */
@@ -127,7 +133,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct json_error error;
     if (body.n > (size_t)in->d->declared->max_response_bytes) {
         judge_fault(in, "too_large", "the result exceeds the tool's max_response_bytes", true);
-    } else if (!json_parse(body, NULL, in->d->arena, &value, &error)) {
+    } else if (!json_parse(worker_reply_storable(body, in->d->arena), NULL, in->d->arena, &value, &error)) {
         judge_fault(in, "invalid_result", error.reason, true);
     } else {
         judge_report(in, verb, body, value);

@@ -33,6 +33,12 @@ static void give_up(struct dispatch *d, const char *error, int32_t attempts, int
     json_put_integer(b, result, "attempts", attempts);
     if (status != 0)
         json_put_integer(b, result, "status", status);
+    const struct json_value *evidence;
+    struct json_error invalid;
+    if (d->declared->kind == TOOL_WORKER && // the function's last exception
+        json_parse(d->evidence, NULL, d->arena, &evidence, &invalid) &&
+        json_get(evidence, "detail") != NULL)
+        json_put_copy(b, result, "detail", json_get(evidence, "detail"));
     d->verdict = VERDICT_FAILED_FINAL;
     d->result = json_build(b, result);
 }

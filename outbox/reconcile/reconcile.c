@@ -107,6 +107,10 @@ static void ask(struct reconciler *r, struct question *q)
         not_asked(q, arena_dup_text(q->arena, q->row.sealed_why));
         return;
     }
+    if (tool->lookup) {
+        worker_lookup(q);
+        return;
+    }
     const char *url = query_url(tool, &q->row, q->arena);
     if (tool->query_url[0] == '\0' || url == NULL) {
         not_asked(q, url == NULL                         ? "its remote_id is not known"
@@ -158,6 +162,7 @@ static struct question *question_new(struct reconciler *r, const struct ledger_q
         &c->operation_id, &c->tool_name,  &c->request_digest,    &c->external_key,
         &c->remote_id,    &c->capability, &c->request_body.text, &c->declaration.text,
         &c->traceparent,  &c->tracestate, &c->sealed_why,
+        &c->tenant_id,    &c->task_id,
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         *texts[i] = arena_dup(arena, *texts[i]);
@@ -409,6 +414,7 @@ void *reconcile_thread(void *argument)
         round_of(&r, &undoing);
     }
     http_client_cancel(r.http);
+    worker_lookups_abandon(outbox);
     queue_close(outbox->mcp_answered);
     take_mcp_answers(&r);
     record_answered(&r);

@@ -45,6 +45,11 @@ void query_judge_found(struct question *q, const struct json_value *found);
 const char *query_url(const struct config_tool *tool, const struct ledger_question *row,
                       struct arena *arena);
 
+// worker_lookup.c: asks the lookup function of an SDK tool. The question ends in the outbox's queue
+// mcp_answered. Thread: reconcile, which abandons the open ones before it closes that queue.
+void worker_lookup(struct question *q);
+void worker_lookups_abandon(struct outbox *outbox);
+
 // Its thread's body; the argument is the outbox.
 void *reconcile_thread(void *outbox);
 void reconcile_wake(struct outbox *outbox);

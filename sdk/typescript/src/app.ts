@@ -1,5 +1,6 @@
 // Registration of tasks and tools.
 import type { Context } from "./context.js";
+import type { Middleware } from "./hooks.js";
 import { type Duration, optionalMs, snakeCase } from "./values.js";
 import { serve } from "./worker.js";
 
@@ -13,6 +14,12 @@ export interface Operation {
   taskId: string;
   runId: string;
   traceparent?: string;
+  /** The run's lease epoch. A remote system can refuse a lower one than it has seen for this `runId`. */
+  epoch: number;
+  /** A later completion must quote it, with `id` and `runId`. */
+  requestDigest: string;
+  /** In a lookup, the ID that the tool reported with Accepted. */
+  remoteId?: string;
 }
 
 /** A validator that throws on invalid input, such as a Zod schema. */
@@ -24,7 +31,14 @@ export interface TaskOptions<In> {
   input?: Schema<In>;
   /** How long the task may execute without recording anything. */
   timeout?: Duration;
-  /** Any option of [handler.NAME], in camelCase. */
+  maxInFlight?: number;
+  maxConcurrency?: number;
+  rateLimit?: number;
+  ratePeriodMs?: number;
+  rateBurst?: number;
+  retryMs?: number;
+  retryMaxMs?: number;
+  /** Any other option of [handler.NAME], in camelCase. */
   [option: string]: unknown;
 }
 
@@ -36,7 +50,24 @@ export interface ToolOptions<In> {
   timeout?: Duration;
   /** Undoes a call that succeeds after its run was cancelled. */
   compensate?: Tool<{ request: In; result: never }, unknown>;
-  /** Any option of [tool.NAME], in camelCase. */
+  /** Validates the request before the function is entered. */
+  input?: Schema<unknown>;
+  /**
+   * Finds out what became of a call whose outcome is unknown. Returns the call's result, or null if the remote system
+   * does not know the call. Throws Accepted if the work is unfinished, or Rejected if it definitely failed.
+   * Needs the capability "query", "deterministic_id" or "idempotency_key", and must have no side effects.
+   */
+  lookup?: (op: Operation, request: In) => unknown;
+  maxAttempts?: number;
+  maxInFlight?: number;
+  maxInFlightTotal?: number;
+  maxResponseBytes?: number;
+  ratePerS?: number;
+  rateBurst?: number;
+  escalateAfterMs?: number;
+  replaysErrors?: boolean;
+  keyScope?: "run" | "submission";
+  /** Any other option of [tool.NAME], in camelCase. */
   [option: string]: unknown;
 }
 
@@ -45,6 +76,7 @@ export interface Task<In = never, Out = unknown> {
   readonly name: string;
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
+  readonly middleware?: readonly Middleware[];
   readonly run: (ctx: Context, input: In) => Out | PromiseLike<Out>;
 }
 
@@ -52,6 +84,9 @@ export interface Task<In = never, Out = unknown> {
 export interface Tool<In = never, Out = unknown> {
   readonly name: string;
   readonly options: Record<string, unknown>;
+  readonly input?: Schema<unknown>;
+  readonly middleware?: readonly Middleware[];
+  readonly lookup?: (op: Operation, request: never) => unknown;
   readonly run: (op: Operation, request: In) => Out | PromiseLike<Out>;
 }
 
@@ -67,18 +102,57 @@ function add<T extends { name: string }>(registry: Map<string, T>, item: T): T {
 export class App {
   readonly tasks = new Map<string, Task>();
   readonly tools = new Map<string, Tool>();
+  /** @internal */
+  readonly stopHooks: (() => unknown)[] = [];
+  private readonly startHooks: (() => unknown)[] = [];
+  private readonly wrappers: Middleware[] = [];
+
+  /** Runs `hook` in each worker process before it accepts work. Hooks run in order, and an error ends the process. */
+  onStart(hook: () => unknown): void {
+    this.startHooks.push(hook);
+  }
+
+  /** Runs `hook` when the pod stops the worker process. Hooks run in reverse order and share one second. */
+  onStop(hook: () => unknown): void {
+    this.stopHooks.push(hook);
+  }
+
+  /**
+   * Wraps every task, step, tool and lookup. The first middleware is the outermost. Around a task it runs on every
+   * replay and must follow the rules for task functions. Around a step it runs for each attempt, and not on replay.
+   */
+  middleware(wrapper: Middleware): void {
+    this.wrappers.push(wrapper);
+  }
+
+  /** @internal */
+  async start(): Promise<void> {
+    try {
+      for (const hook of this.startHooks) await hook();
+    } catch (error) {
+      console.error("a start hook failed:", error);
+      process.exit(1);
+    }
+  }
 
   task<In, Out>(name: string, run: Task<In, Out>["run"]): Task<In, Out>;
   task<In, Out>(name: string, options: TaskOptions<In>, run: Task<In, Out>["run"]): Task<In, Out>;
   task(name: string, ...args: [Task["run"]] | [TaskOptions<unknown>, Task["run"]]): Task {
     const [{ input, timeout, ...options }, run] = args.length === 2 ? args : [{}, args[0]];
-    return add(this.tasks, { name, run, input, options: snakeCase({ timeoutMs: optionalMs(timeout), ...options }) });
+    const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
+    return add(this.tasks, { name, run, input, middleware: this.wrappers, options: declared });
   }
 
   tool<In, Out>(name: string, run: Tool<In, Out>["run"]): Tool<In, Out>;
   tool<In, Out>(name: string, options: ToolOptions<NoInfer<In>>, run: Tool<In, Out>["run"]): Tool<In, Out>;
   tool(name: string, ...args: [Tool["run"]] | [ToolOptions<never>, Tool["run"]]): Tool {
-    const [{ retention, timeout, compensate, ...options }, run] = args.length === 2 ? args : [{}, args[0]];
+    const [{ retention, timeout, compensate, input, lookup, ...options }, run] =
+      args.length === 2 ? args : [{} as ToolOptions<never>, args[0]];
+    if (lookup) {
+      if (!["query", "deterministic_id", "idempotency_key"].includes(options.capability ?? "none"))
+        throw new RangeError(`tool ${name} would never be looked up; set capability: "query"`);
+      Object.assign(options, { lookup: true }, options.capability === "idempotency_key" && { query: true });
+    }
     const undo = compensate && {
       onCancel: "compensate",
       compensateTool: compensate.name,
@@ -87,6 +161,9 @@ export class App {
     return add(this.tools, {
       name,
       run,
+      input,
+      lookup,
+      middleware: this.wrappers,
       options: snakeCase({ retentionMs: optionalMs(retention), timeoutMs: optionalMs(timeout), ...undo, ...options }),
     });
   }

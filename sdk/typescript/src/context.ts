@@ -1,5 +1,7 @@
 import { randomUUID } from "node:crypto";
 import type { Task, Tool } from "./app.js";
+import { around, stepMiddleware } from "./hooks.js";
+import type { Json } from "./json.js";
 import { Action, type Handle, type Retry, type Run } from "./replay.js";
 import {
   type Duration,
@@ -69,13 +71,15 @@ export class Context {
    * Runs a function and records its result. It can run again if a crash comes before the record.
    * `signal` aborts on a timeout or cancellation. Throws StepFailed.
    */
-  step<T>(name: string, execute: (signal: AbortSignal) => T, options: StepOptions = {}): Handle<Awaited<T>> {
+  step<T>(name: string, execute: (signal: AbortSignal) => T, options: StepOptions = {}): Handle<Json<Awaited<T>>> {
     if (typeof name !== "string" || typeof execute !== "function")
       throw new TypeError('a step takes a name and a function, as in ctx.step("load", () => load(id))');
     const ms = optionalMs(options.timeout);
+    const wrapped = (signal: AbortSignal) =>
+      around(stepMiddleware.get(this), { kind: "step", name }, this, () => execute(signal));
     return this.run.addStep(
       name,
-      ms === undefined ? execute : (signal) => withTimeout(execute, signal, ms),
+      ms === undefined ? wrapped : (signal) => withTimeout(wrapped, signal, ms),
       options.retry ?? {},
     );
   }
@@ -84,7 +88,7 @@ export class Context {
    * Causes a side effect through the ledger. Waits while the outcome is unknown. Throws CallFailed.
    * `tool` comes from app.tool() or names a configured tool. `name` must be unique within the run.
    */
-  call<In, Out>(name: string, tool: Tool<In, Out>, request: NoInfer<In>): Handle<Out>;
+  call<In, Out>(name: string, tool: Tool<In, Out>, request: NoInfer<In>): Handle<Json<Out>>;
   call<Out = unknown>(name: string, tool: Tool<void, Out> | string, request?: unknown): Handle<Out>;
   call(name: string, tool: { name: string } | string, request: unknown = {}): Handle<unknown> {
     if (typeof tool === "function")
@@ -101,7 +105,7 @@ export class Context {
     task: Task<In, Out> | string,
     input?: NoInfer<In>,
     options: ChildOptions = {},
-  ): Handle<Out> {
+  ): Handle<Json<Out>> {
     const request = {
       handler: typeof task === "string" ? task : task.name,
       input: plainObject(`the input of "${name}"`, input),

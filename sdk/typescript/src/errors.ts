@@ -1,5 +1,6 @@
 // Errors that application code throws or catches.
 import { inspect } from "node:util";
+import { stringify } from "./json.js";
 import { type Duration, isObject, milliseconds, plain } from "./values.js";
 
 export class HoldfastError extends Error {
@@ -36,7 +37,7 @@ export class Rejected extends HoldfastError {
 
   constructor(detail: string, options: { data?: unknown; replayed?: boolean } = {}) {
     super(detail);
-    this.data = plain("the rejection data", options.data) ?? undefined;
+    this.data = plain("the rejection data", options.data, true) ?? undefined;
     this.replayed = options.replayed ?? false;
   }
 }
@@ -52,7 +53,7 @@ export class NotSent extends HoldfastError {
 }
 
 function summary(failure: unknown): unknown {
-  return (isObject(failure) && (failure.detail || failure.reason)) || JSON.stringify(failure);
+  return (isObject(failure) && (failure.detail || failure.reason)) || stringify(failure);
 }
 
 /** A recorded failure, thrown again on every replay. If the task does not catch it, the run fails. */

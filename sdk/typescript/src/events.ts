@@ -1,4 +1,5 @@
 // Events on the results topic. Field names are those of the record; see docs/MESSAGES.md.
+import { parse } from "./json.js";
 import { HoldfastError } from "./errors.js";
 
 interface Envelope {
@@ -38,6 +39,6 @@ export type ResultEvent = Envelope &
 export function parseEvent(value: string): ResultEvent {
   if (!value.startsWith("{"))
     throw new HoldfastError("a results record is not JSON; the client needs results.encoding = json");
-  const record = JSON.parse(value);
+  const record = parse(value);
   return /^(run|operation|submission)\./.test(record.type) ? record : { ...record, type: "emitted", name: record.type };
 }

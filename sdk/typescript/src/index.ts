@@ -17,5 +17,8 @@ export {
   TaskFailed,
 } from "./errors.js";
 export type { ResultEvent } from "./events.js";
+export type { Invocation, Middleware } from "./hooks.js";
+export type { Json } from "./json.js";
+export { Accepted } from "./tools.js";
 export type { Handle, Retry } from "./replay.js";
 export type { Duration } from "./values.js";

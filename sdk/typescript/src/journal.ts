@@ -1,4 +1,5 @@
 // What a run has recorded, and what it has yet to commit.
+import { stringify } from "./json.js";
 import type { AttemptEntry, Batch, DoneEntry, Entry, StartEntry, StepContext } from "./protocol.js";
 import { MAX_PAYLOAD_BYTES, sortedJson } from "./values.js";
 
@@ -79,7 +80,7 @@ export class Journal {
     let size = 0;
     let taken = 0;
     for (const item of this.unsaved) {
-      size += Buffer.byteLength(JSON.stringify(item));
+      size += Buffer.byteLength(stringify(item));
       if (taken && (size > MAX_PAYLOAD_BYTES || MAX_ITEMS.some(([field, limit]) => batch[field]?.length === limit)))
         break;
       for (const [field, values] of Object.entries(item)) (batch[field] ??= []).push(...values);

@@ -12,6 +12,7 @@ import {
   SignalTimeout,
   StepFailed,
 } from "./errors.js";
+import { checked, parse, parseChecked, stringify, unescape } from "./json.js";
 import { Journal } from "./journal.js";
 import type { AttemptEntry, Batch, Decision, Intent, LedgerRow, Result, Signal, StepContext } from "./protocol.js";
 import { type Duration, encode, MAX_TIMER_MS, milliseconds, plain, sortedJson } from "./values.js";
@@ -303,7 +304,7 @@ export class Run {
     try {
       const result = await insideStep.run(true, step.execute, controller.signal);
       try {
-        const value = encode("the result", result);
+        const value = encode("the result", result, true);
         encode("the result", value); // the journal holds it as a string, which is longer
         this.finished.push([step.action, result === undefined ? {} : { value }]);
       } catch (error) {
@@ -321,7 +322,7 @@ export class Run {
     const failures = (this.journal.attempts.get(name)?.failures ?? 0) + 1;
     console.warn('task %s: attempt %d of step "%s" failed:', this.context.task_id, failures, name, error);
     if (error instanceof Fail || failures >= (step.retry.attempts ?? 3)) {
-      this.finished.push([step.action, { error: JSON.stringify(describe(error)) }]);
+      this.finished.push([step.action, { error: stringify(describe(error)) }]);
       return;
     }
     const entry: AttemptEntry = {
@@ -346,7 +347,7 @@ export class Run {
   private callResult(action: Action): Result | undefined {
     const { status, result } = this.operations.get(action.name) ?? {};
     if (status === "failed_final" || status === "cancelled")
-      return { error: JSON.stringify(result ?? { reason: status }) };
+      return { error: stringify(result ?? { reason: status }) };
     return status === "succeeded" ? {} : undefined;
   }
 
@@ -363,11 +364,11 @@ export class Run {
     for (const unfinished of [this.calls, this.unregistered, this.waits]) unfinished.delete(action);
     this.queued.delete(action.name);
     if (result.error)
-      action.error = new ERRORS[action.kind as keyof typeof ERRORS](action.name, JSON.parse(result.error));
+      action.error = new ERRORS[action.kind as keyof typeof ERRORS](action.name, parse(result.error));
     else
       action.value = action.intent
-        ? this.operations.get(action.name)?.result
-        : result.value && JSON.parse(result.value);
+        ? unescape(this.operations.get(action.name)?.result)
+        : result.value && parseChecked(result.value);
     for (const waiter of action.waiters) waiter();
     this.awaiting -= action.waiters.size;
     action.waiters.clear();
@@ -419,7 +420,7 @@ export class Run {
         action.signal ? { error: JSON.stringify({ detail: "no signal arrived in time" }) } : {},
       );
     this.context.signals = this.context.signals.filter((other) => other !== signal);
-    return this.complete(action, { value: JSON.stringify(signal.payload) }, { consume: [signal.signal_id] });
+    return this.complete(action, { value: checked(signal.payload, true) }, { consume: [signal.signal_id] });
   }
 
   // Decisions.

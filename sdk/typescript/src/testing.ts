@@ -5,6 +5,7 @@ import type { App, Task, Tool } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import type { Decision, Intent, JournalRow, Signal, StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
+import { parse, stringify } from "./json.js";
 import { runTool } from "./tools.js";
 import { type Duration, milliseconds, plain, plainObject } from "./values.js";
 import { runTask } from "./worker.js";
@@ -206,7 +207,7 @@ export class TestRun<Out = unknown> {
     });
     const run = new Execution(context, (started) => runTask(this.task, started));
     let receive: (message: [string, Decision]) => void;
-    run.resume(context, (verb, decision) => receive([verb, JSON.parse(JSON.stringify(decision))]));
+    run.resume(context, (verb, decision) => receive([verb, parse(stringify(decision))]));
     try {
       for (;;) {
         const [verb, decision] = await new Promise<[string, Decision]>((resolve) => (receive = resolve));
@@ -344,7 +345,7 @@ export class Runner {
       if (executed !== false) call.executions++;
       const invocation = { ...identity, request: structuredClone(call.request), attempt, start_before_ms: Infinity };
       const [verb, body] =
-        executed === false ? ["unknown"] : await runTool({ name: call.tool, options, run }, invocation);
+        executed === false ? ["unknown"] : await runTool({ ...declared, name: call.tool, options, run }, invocation);
       if (executed || verb === "unknown" || (repeatable && this.crashes())) {
         inDoubt = options.capability !== "safe_to_repeat";
         if (!inDoubt && attempt >= Number(options.max_attempts ?? SAFE_ATTEMPTS)) {

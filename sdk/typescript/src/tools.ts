@@ -1,14 +1,51 @@
 // Execution of tool functions (docs/WORKER-PROTOCOL.md, "Tool calls").
-import type { Tool } from "./app.js";
-import { describe, NotSent, Rejected } from "./errors.js";
+import type { Operation, Tool } from "./app.js";
+import { describe, HoldfastError, NotSent, Rejected } from "./errors.js";
+import { around } from "./hooks.js";
+import { unescape } from "./json.js";
 import type { Invocation } from "./protocol.js";
-import { plain } from "./values.js";
+import { type Duration, milliseconds, plain } from "./values.js";
 
-export const TOOL_VERBS = ["invoke"];
+export const TOOL_VERBS = ["invoke", "lookup"];
 
-/** Returns the verb and body that report the outcome. */
-export async function runTool(tool: Tool, call: Invocation): Promise<[string, unknown]> {
-  const op = {
+type Call = Invocation & { epoch?: number; request_digest?: string; remote_id?: string | null };
+type Reply = [verb: string, body: unknown];
+
+/**
+ * Throw in a tool or lookup if the remote system has the request and has not finished it. The call stays unknown until
+ * a lookup, a completion or an operator settles it. `remoteId`, of up to 1,000 characters, is given to later lookups.
+ */
+export class Accepted extends HoldfastError {
+  readonly remoteId?: string;
+  /** The least time until the next lookup. */
+  readonly retryAfterMs: number;
+
+  constructor(remoteId?: string | number | bigint, options: { retryAfter?: Duration } = {}) {
+    super("accepted");
+    this.remoteId = remoteId?.toString();
+    this.retryAfterMs = milliseconds(options.retryAfter ?? 0);
+  }
+}
+
+/** The function was not entered, because it cannot accept the request. */
+class InvalidArguments extends Error {}
+
+/** Returns the reply to a call whose arguments the function cannot accept. */
+function refuse(error: InvalidArguments): Reply {
+  return ["rejected", describe(new Rejected(error.message))];
+}
+
+function requestOf(tool: Tool, call: Call): never {
+  try {
+    const request = unescape(call.request);
+    return (tool.input ? tool.input.parse(request) : request) as never;
+  } catch (error) {
+    throw new InvalidArguments(`invalid request: ${error}`);
+  }
+}
+
+function operation(call: Call): Operation {
+  return {
     id: call.operation_id,
     key: call.key,
     attempt: call.attempt,
@@ -16,20 +53,61 @@ export async function runTool(tool: Tool, call: Invocation): Promise<[string, un
     taskId: call.task_id,
     runId: call.run_id,
     traceparent: call.traceparent ?? undefined,
+    epoch: call.epoch ?? 0,
+    requestDigest: call.request_digest ?? "",
+    remoteId: call.remote_id ?? undefined,
+  };
+}
+
+async function execute(tool: Tool, kind: "tool" | "lookup", op: Operation, enter: () => unknown): Promise<unknown> {
+  const result = await around(tool.middleware, { kind, name: tool.name, operation: op }, op, enter);
+  if (result instanceof Accepted) throw result;
+  return plain(`the result of ${tool.name}`, result, true);
+}
+
+function accepted(error: Accepted): Reply {
+  return ["accepted", { remote_id: error.remoteId, retry_after_ms: error.retryAfterMs }];
+}
+
+/** Returns the verb and body that report the outcome. */
+export async function runTool(tool: Tool, call: Call): Promise<Reply> {
+  const op = operation(call);
+  let entered = false;
+  const enter = () => {
+    if (entered) throw new Error("a middleware called proceed() twice; only the ledger may repeat a tool");
+    const request = requestOf(tool, call);
+    if (Date.now() >= call.start_before_ms) throw new NotSent("the call reached the function after its deadline");
+    entered = true;
+    return tool.run(op, request);
   };
   try {
-    if (Date.now() >= call.start_before_ms) throw new NotSent("the call reached the function after its deadline");
-    return ["succeeded", plain(`the result of ${tool.name}`, await tool.run(op, call.request as never))];
+    return ["succeeded", await execute(tool, "tool", op, enter)];
   } catch (error) {
+    if (error instanceof InvalidArguments) return refuse(error);
+    if (error instanceof Accepted) return accepted(error);
     const failure = describe(error);
     if (error instanceof Rejected) return [error.replayed ? "rejected_again" : "rejected", failure];
     if (error instanceof NotSent) return ["not_sent", { detail: failure.detail, retry_after_ms: error.retryAfterMs }];
-    console.warn("tool %s threw an error, so the outcome of %s is unknown:", tool.name, op.id, error);
-    return ["unknown", { detail: failure.detail }];
+    console.warn("tool %s threw an error, so %s is %s:", tool.name, op.id, entered ? "unknown" : "sent again", error);
+    return [entered ? "unknown" : "not_sent", { detail: failure.detail }];
+  }
+}
+
+/** Returns the verb and body that report what the remote system knows about an earlier call. */
+export async function runLookup(tool: Tool, call: Call): Promise<Reply> {
+  const op = operation(call);
+  try {
+    const result = await execute(tool, "lookup", op, () => tool.lookup?.(op, requestOf(tool, call)));
+    return result === null ? ["absent", {}] : ["found", result];
+  } catch (error) {
+    if (error instanceof Accepted) return accepted(error);
+    if (error instanceof Rejected) return ["rejected", describe(error)];
+    console.warn("the lookup of %s failed for %s:", tool.name, op.id, error);
+    return ["unknown", { detail: describe(error).detail }];
   }
 }
 
 /** Returns the reply to one of TOOL_VERBS. */
-export function answer(tool: Tool, _verb: string, call: Invocation): Promise<[string, unknown]> {
-  return runTool(tool, call);
+export function answer(tool: Tool, verb: string, call: Call): Promise<Reply> {
+  return (verb === "lookup" ? runLookup : runTool)(tool, call);
 }

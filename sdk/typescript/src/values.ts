@@ -1,4 +1,5 @@
 // Conversion and validation of names, durations and payloads.
+import { checked, parseChecked } from "./json.js";
 
 /** Milliseconds, or text such as "250ms", "1h30m" or "14d". */
 export type Duration = string | number;
@@ -32,20 +33,11 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** JSON.stringify would silently turn these into {} or null. */
-function refuseLossy(_key: string, value: unknown): unknown {
-  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`it contains ${value}`);
-  if (value instanceof Map || value instanceof Set) throw new TypeError("it contains a Map or Set");
-  if (isObject(value) && typeof value.then === "function")
-    throw new TypeError("it contains a promise; is an await missing?");
-  return value;
-}
-
-/** Returns JSON text, or throws an error that names `what`. */
-export function encode(what: string, value: unknown): string {
+/** Returns JSON text, or throws an error that names `what`. `anyText` admits text that PostgreSQL cannot store. */
+export function encode(what: string, value: unknown, anyText = false): string {
   let text: string;
   try {
-    text = JSON.stringify(value, refuseLossy) ?? "null";
+    text = checked(value, anyText);
   } catch (cause) {
     throw new TypeError(`${what} cannot be stored as JSON: ${(cause as Error).message}`, { cause });
   }
@@ -53,8 +45,8 @@ export function encode(what: string, value: unknown): string {
   throw new RangeError(`${what} exceeds ${MAX_PAYLOAD_BYTES} bytes; store it elsewhere and pass a reference`);
 }
 
-export function plain(what: string, value: unknown): unknown {
-  return JSON.parse(encode(what, value));
+export function plain(what: string, value: unknown, anyText = false): unknown {
+  return parseChecked(encode(what, value, anyText));
 }
 
 export function plainObject(what: string, value: unknown): Record<string, unknown> {
@@ -63,10 +55,12 @@ export function plainObject(what: string, value: unknown): Record<string, unknow
   throw new TypeError(`${what} must be an object`);
 }
 
+/** The text of a digest. It rounds a bigint, because the journals of 0.2.0 have digests of rounded numbers. */
 export function sortedJson(value: unknown): string {
-  return JSON.stringify(value, (_key, item) =>
-    isObject(item) ? Object.fromEntries(Object.entries(item).sort(([a], [b]) => (a < b ? -1 : 1))) : item,
-  );
+  return JSON.stringify(value, (_key, item) => {
+    if (typeof item === "bigint") return Number(item);
+    return isObject(item) ? Object.fromEntries(Object.entries(item).sort(([a], [b]) => (a < b ? -1 : 1))) : item;
+  });
 }
 
 /** Renames camelCase options to the snake_case that holdfast uses. */

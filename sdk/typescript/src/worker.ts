@@ -3,6 +3,8 @@ import { Socket } from "node:net";
 import type { App, Task, Tool } from "./app.js";
 import { Context } from "./context.js";
 import { ActionFailed, Fail } from "./errors.js";
+import { around, runStopHooks, stepMiddleware } from "./hooks.js";
+import { parse, stringify } from "./json.js";
 import type { StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
 import { answer, TOOL_VERBS } from "./tools.js";
@@ -20,7 +22,9 @@ export function runTask(task: Task, run: Run): unknown {
   } catch (error) {
     throw new Fail(String(error), { reason: "invalid_input" });
   }
-  return task.run(new Context(run), input as never);
+  const ctx = new Context(run);
+  if (task.middleware?.length) stepMiddleware.set(ctx, task.middleware);
+  return around(task.middleware, { kind: "task", name: task.name }, ctx, () => task.run(ctx, input as never));
 }
 
 class Worker {
@@ -40,7 +44,7 @@ class Worker {
 
   receive(line: string): void {
     const [id = "", verb = ""] = line.split(" ", 2);
-    const body = JSON.parse(line.slice(id.length + verb.length + 2));
+    const body = parse(line.slice(id.length + verb.length + 2));
     if (verb === "start") {
       this.start(id, body.context);
     } else if (verb === "saved") {
@@ -88,7 +92,7 @@ export function serve(app: App): void {
   const lines: string[] = [];
   const worker = new Worker(app, (id, verb, body) => {
     if (!lines.length) setImmediate(() => output.write(lines.splice(0).join("")));
-    lines.push(`${id} ${verb} ${JSON.stringify(body)}\n`);
+    lines.push(`${id} ${verb} ${stringify(body)}\n`);
   });
   // Not node:readline, which also ends a line at U+2028 inside a JSON string.
   let partial = "";
@@ -98,10 +102,10 @@ export function serve(app: App): void {
     partial = parts.pop()!;
     for (const line of parts) worker.receive(line);
   });
-  input.on("end", () => process.exit());
+  input.on("end", () => void runStopHooks(app.stopHooks).then(() => process.exit()));
   // Node's default would end every run in the process because one branch of one task failed before it was awaited.
   process.on("unhandledRejection", (error) => {
     if (!(error instanceof ActionFailed)) console.error("unhandled rejection:", error);
   });
-  setImmediate(() => worker.hello());
+  setImmediate(() => void app.start().then(() => worker.hello()));
 }

@@ -1,7 +1,9 @@
 """Durable tasks as ordinary functions."""
 
 from . import events
+from ._forms import register_converter
 from ._replay import Handle, Retry
+from ._tools import Accepted
 from ._values import Duration
 from .app import App, Operation, Task, Tool
 from .client import AsyncClient, Client, Submission
@@ -19,8 +21,11 @@ from .errors import (
     StepFailed,
     TaskFailed,
 )
+from .hooks import Invocation, Middleware
+from .options import TaskOptions, ToolOptions
 
 __all__ = [
+    "Accepted",
     "ActionFailed",
     "App",
     "AsyncClient",
@@ -32,6 +37,8 @@ __all__ = [
     "Fail",
     "Handle",
     "HoldfastError",
+    "Invocation",
+    "Middleware",
     "NotSent",
     "Operation",
     "Rejected",
@@ -43,6 +50,9 @@ __all__ = [
     "SyncContext",
     "Task",
     "TaskFailed",
+    "TaskOptions",
     "Tool",
+    "ToolOptions",
     "events",
+    "register_converter",
 ]

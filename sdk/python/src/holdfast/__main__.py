@@ -33,6 +33,11 @@ def load(target: str) -> App:
     return apps.pop()
 
 
+async def serve(app: App) -> None:
+    async with app.hooks.running():
+        await _worker.serve(app)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m holdfast", description="Serve an application to the pod that started this process."
@@ -50,7 +55,7 @@ def main() -> None:
     app = load(target)
     gc.freeze()  # imported modules need not be scanned again
     with asyncio.Runner(loop_factory=_loop.Loop) as runner:
-        runner.run(_worker.serve(app))
+        runner.run(serve(app))
 
 
 if __name__ == "__main__":

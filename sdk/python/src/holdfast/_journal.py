@@ -71,7 +71,7 @@ class Journal:
         batch: Object = {"consume": []}
         size = 0
         while self.unsaved and all(len(batch.get(field, ())) < limit for field, limit in _MAX_ITEMS.items()):
-            item_size = len(dumps(self.unsaved[0]))
+            item_size = len(dumps(self.unsaved[0]).encode())
             if size and size + item_size > MAX_PAYLOAD_BYTES:
                 break
             size += item_size

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextvars
-import hashlib
 import json
 import logging
 import random
@@ -13,8 +12,9 @@ from dataclasses import dataclass, field
 from typing import Any, Generic, Self, TypeVar, cast
 
 from . import _loop, errors
+from ._arguments import Request
 from ._journal import Journal
-from ._values import Duration, Object, convert_result, dumps, encode, epoch_ms, milliseconds, plain
+from ._values import Duration, Object, convert_result, dumps, encode, encode_result, epoch_ms, milliseconds, plain
 
 T_co = TypeVar("T_co", covariant=True)
 Send = Callable[[str, Any], None]
@@ -192,9 +192,9 @@ class Run:
         self._queued[action.name] = Step(action, execute, retry, _loop.context_for(None))
         return Handle(self, action)
 
-    def add_call(self, action: Action, request: Object, **options: object) -> Handle[Any]:
-        self.start(action, digest=hashlib.sha256(json.dumps(request, sort_keys=True).encode()).hexdigest()[:32])
-        action.intent = {"id": action.name, **request, **options}
+    def add_call(self, action: Action, request: Request, **options: object) -> Handle[Any]:
+        self.start(action, request.value, request.digest)
+        action.intent = {"id": action.name, **request.body, **options}
         self._calls[action.name] = action
         self._track(action)
         return Handle(self, action)
@@ -277,7 +277,7 @@ class Run:
         try:
             value = await step.execute()
             try:
-                text = encode("the result", value)
+                text = encode_result(step.action.function, value)
                 encode("the result", text)  # the journal holds it as a string, which is longer
             except ValueError as error:
                 raise errors.Fail(str(error), reason="invalid_result") from None
@@ -333,7 +333,7 @@ class Run:
             value = (
                 self._operations[action.name]["result"] if action.intent else json.loads(result.get("value", "null"))
             )
-            action.value = convert_result(action.function, value)
+            action.value = convert_result(action.function, value, escaped=action.kind == "call")
         for waiter in action.waiters:
             if not waiter.done():
                 waiter.set_result(None)

@@ -3,31 +3,57 @@
 import inspect
 import logging
 import time
-from typing import Any
+from collections.abc import Awaitable, Callable
+from typing import Any, Literal
 
-import pydantic
-
-from . import _loop, errors
-from ._values import Object, convert, plain, problems
+from . import _annotations, _loop, errors
+from ._values import Duration, Object, decode, milliseconds, plain_reply, problems
 from .app import Operation, Tool
+from .hooks import Invocation
 
 log = logging.getLogger("holdfast")
-VERBS = ("invoke",)
+VERBS = ("invoke", "lookup")
+_MAX_REMOTE_ID = 1000
 
 
-def _arguments(tool: Tool[..., Any], request: Any) -> Object:
+class Accepted(errors.HoldfastError):
+    """Raise in a tool or lookup if the remote system has the request and has not finished it.
+
+    The call stays unknown until a lookup, a completion or an operator settles it. `remote_id`, of up to 1,000
+    characters, is stored and given to later lookups. `retry_after` is the least time until the next one.
+    """
+
+    def __init__(self, remote_id: str | int | None = None, *, retry_after: Duration = 0) -> None:
+        self.remote_id = None if remote_id is None else str(remote_id)
+        if self.remote_id is not None and len(self.remote_id) > _MAX_REMOTE_ID:
+            raise ValueError(f"remote_id exceeds {_MAX_REMOTE_ID} characters")
+        super().__init__("accepted")
+        self.retry_after_ms = milliseconds(retry_after)
+
+
+class _InvalidArguments(Exception):
+    """The function was not entered, because it cannot accept the request."""
+
+
+def _arguments(function: Callable[..., Any], signature: inspect.Signature, request: Any) -> Object:
+    name = None
     try:
-        tool.signature.bind(**request)
-        return {name: convert(tool.function, name, value) for name, value in request.items()}
-    except TypeError as error:
-        raise errors.Rejected(f"invalid request: {error}") from None
-    except pydantic.ValidationError as error:
-        raise errors.Rejected(f"invalid request: {problems(error)}") from None
+        signature.bind(**request)
+        arguments = {}
+        for name, value in request.items():
+            arguments[name] = decode(_annotations.of_argument(function, signature, name), value, escaped=True)
+        return arguments
+    except (TypeError, ValueError) as error:
+        raise _InvalidArguments(f"invalid request: {f'{name}: ' if name else ''}{problems(error)}") from None
 
 
-async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
-    """Return the verb and body that report the outcome."""
-    op = Operation(
+def _refuse(error: _InvalidArguments) -> tuple[str, Any]:
+    """Return the reply to a call whose arguments the function cannot accept."""
+    return "rejected", errors.describe(errors.Rejected(str(error)))
+
+
+def _operation(call: Object) -> Operation:
+    return Operation(
         call["operation_id"],
         call["key"],
         call["attempt"],
@@ -35,26 +61,92 @@ async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
         call["task_id"],
         call["run_id"],
         call.get("traceparent"),
+        call.get("epoch", 0),
+        call.get("request_digest", ""),
+        call.get("remote_id"),
     )
 
+
+async def _execute(
+    tool: Tool[..., Any], kind: Literal["tool", "lookup"], op: Operation, enter: Callable[[], Any], is_async: bool
+) -> Any:
+    def proceed() -> Awaitable[Any]:
+        return enter() if is_async else _loop.invoke(enter)  # type: ignore[no-any-return]
+
+    if tool.hooks.middleware:
+        invocation = Invocation(kind, tool.name, op.tenant_id, op.task_id, op.run_id, op.traceparent, op)
+        result = await tool.hooks.around(invocation, proceed)
+    else:
+        result = await proceed()
+    if isinstance(result, Accepted):
+        raise result
+    return result
+
+
+def _accepted(error: Accepted) -> tuple[str, Any]:
+    return "accepted", {"remote_id": error.remote_id, "retry_after_ms": error.retry_after_ms}
+
+
+async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
+    """Return the verb and body that report the outcome."""
+    op, entered = _operation(call), False
+
     def enter() -> Any:
-        arguments = _arguments(tool, call["request"])
+        nonlocal entered
+        if entered:
+            raise RuntimeError("a middleware called proceed() twice; only the ledger may repeat a tool")
+        arguments = _arguments(tool.function, tool.signature, call["request"])
         if time.time() * 1000 >= call["start_before_ms"]:
             raise errors.NotSent("the call reached the function after its deadline")
+        entered = True
         return tool.function(op, **arguments)
 
     try:
-        result = await (enter() if inspect.iscoroutinefunction(tool.function) else _loop.invoke(enter))
-        return "succeeded", plain(f"the result of {tool.name}", result)
+        result = await _execute(tool, "tool", op, enter, inspect.iscoroutinefunction(tool.function))
+        return "succeeded", plain_reply(f"the result of {tool.name}", result, tool.function)
+    except _InvalidArguments as error:
+        return _refuse(error)
+    except Accepted as error:
+        return _accepted(error)
     except errors.Rejected as error:
         return "rejected_again" if error.replayed else "rejected", errors.describe(error)
     except errors.NotSent as error:
         return "not_sent", {"detail": errors.describe(error)["detail"], "retry_after_ms": error.retry_after_ms}
     except BaseException as error:
+        if not entered:
+            log.warning("tool %s was not entered, so %s will be sent again", tool.name, op.id, exc_info=error)
+            return "not_sent", {"detail": errors.describe(error)["detail"], "retry_after_ms": 0}
         log.warning("tool %s raised an exception, so the outcome of %s is unknown", tool.name, op.id, exc_info=error)
+        return "unknown", {"detail": errors.describe(error)["detail"]}
+
+
+async def run_lookup(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
+    """Return the verb and body that report what the remote system knows about an earlier call."""
+    op, function = _operation(call), tool.lookup_function
+    if function is None:
+        return "unknown", {"detail": "the tool has no lookup function"}
+    signature = inspect.Signature(list(inspect.signature(function).parameters.values())[1:])
+    takes_all = any(p.kind is p.VAR_KEYWORD for p in signature.parameters.values())
+
+    def enter() -> Any:
+        arguments = _arguments(tool.function, tool.signature, call["request"])
+        defaults = {p.name: p.default for p in tool.signature.parameters.values() if p.default is not p.empty}
+        return function(op, **{k: v for k, v in (defaults | arguments).items() if takes_all or k in signature.parameters})
+
+    try:
+        result = await _execute(tool, "lookup", op, enter, inspect.iscoroutinefunction(function))
+        if result is None:
+            return "absent", {}
+        return "found", plain_reply(f"the result of {tool.name}", result, tool.function)
+    except Accepted as error:
+        return _accepted(error)
+    except errors.Rejected as error:
+        return "rejected", errors.describe(error)
+    except BaseException as error:
+        log.warning("the lookup of %s failed for %s", tool.name, op.id, exc_info=error)
         return "unknown", {"detail": errors.describe(error)["detail"]}
 
 
 async def answer(tool: Tool[..., Any], verb: str, call: Object) -> tuple[str, Any]:
     """Return the reply to one of VERBS."""
-    return await run_tool(tool, call)
+    return await (run_lookup if verb == "lookup" else run_tool)(tool, call)

@@ -1,10 +1,8 @@
 """Conversion and validation of names, durations and payloads."""
 
-import contextlib
-import functools
 import json
+import logging
 import re
-import typing
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any, TypeAlias
@@ -12,11 +10,17 @@ from typing import Any, TypeAlias
 import pydantic
 import pydantic_core
 
+from . import _annotations, _forms, _json
+from ._annotations import Declared
+from ._forms import Form
+from ._json import MAX_PAYLOAD_BYTES as MAX_PAYLOAD_BYTES
+from ._json import Unstorable
+
 Duration: TypeAlias = str | float | timedelta
 """Seconds, a timedelta, or text such as "250ms", "1h30m" or "14d"."""
 Object: TypeAlias = dict[str, Any]
 
-MAX_PAYLOAD_BYTES = 800_000
+log = logging.getLogger("holdfast")
 _UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h|d)")
 _IDENTIFIER = re.compile(r"[A-Za-z0-9_.:-]{1,64}")
@@ -45,68 +49,167 @@ def identifier(what: str, name: str) -> str:
 
 
 def _jsonable(value: object) -> Any:
-    if isinstance(value, set | frozenset):  # iteration order differs between processes
-        return sorted(value, key=dumps)
     return pydantic_core.to_jsonable_python(value)
 
 
-dumps = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_jsonable).encode
+_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=False, default=_jsonable).encode
+
+# The forms to try for a receiver with an annotation. The last is also for one without.
+PRIVATE = (Form("validation", "omit_defaults"), Form("validation"), Form())
+"""For requests, inputs and step results, which only their receiver reads."""
+_RESULT = (Form(), Form("validation"), Form())
+_OUTPUT = (Form(secrets="refuse"), Form("validation", secrets="refuse"), Form(secrets="refuse"))
+_PUBLISHED = (Form(secrets="mask", tags=False),)
+FOREIGN = (Form(tags=False),)
 
 
-def encode(what: str, value: object) -> str:
-    """Return JSON text, or raise a ValueError that names `what`."""
-    try:
-        text = dumps(value)
-    except (TypeError, ValueError, pydantic_core.PydanticSerializationError) as error:
-        raise ValueError(f"{what} cannot be stored as JSON: {error}") from None
-    if len(text) > MAX_PAYLOAD_BYTES:
+def dumps(value: object) -> str:
+    """Return the JSON text of a message, whose values have been checked."""
+    return _json.escape_surrogates(_encode(value))
+
+
+def decode(declared: Declared | None, value: Any, *, escaped: bool = False) -> Any:
+    """Convert a JSON value. `escaped` says that it may come from a tool's reply. Raises ValueError."""
+    text = _encode(value)
+    if (escaped and _json.ESCAPED in text) or _forms.TAG in text or _json.escape_surrogates(text) != text:
+        value = _forms.revive(_json.unescape(value) if escaped else value)
+        return value if declared is None else declared.adapter.validate_python(value, strict=False)
+    return value if declared is None else declared.adapter.validate_json(text)
+
+
+def choose(value: Any, declared: Declared | None, forms: tuple[Form, ...], path: _json.Path = ()) -> tuple[Form, Any]:
+    """Return the first form from which the receiver would decode an equal value, and its JSON. Raises Unstorable."""
+    if declared is None or _json.is_plain(value):
+        return forms[-1], forms[-1](value, path)
+    refusals = []
+    for form in dict.fromkeys(forms):
+        try:
+            candidate = form(value, path)
+            _forms.check_same(value, decode(declared, candidate), declared.exact, path)
+            return form, candidate
+        except Unstorable as error:
+            refusals.append((form.aliases, error))
+        except pydantic.ValidationError as error:
+            first = error.errors()[0]
+            problem = f"does not match the annotation {declared.name}: {first['msg']}"
+            refusals.append((form.aliases, Unstorable((*path, *first["loc"]), problem)))
+    raise max(refusals, key=lambda refusal: refusal[0] == "validation")[1]
+
+
+def limited(what: str, value: object) -> str:
+    """Return the text of a JSON value, or raise ValueError if it is too large."""
+    text = dumps(value)
+    if _json.size(text) > MAX_PAYLOAD_BYTES:
         raise ValueError(f"{what} exceeds {MAX_PAYLOAD_BYTES} bytes; store it elsewhere and pass a reference")
     return text
 
 
-def plain(what: str, value: object) -> Any:
-    """Return a copy made of JSON types."""
-    return json.loads(encode(what, value))
+def encode(
+    what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED
+) -> str:
+    """Return JSON text that PostgreSQL can store, or raise a ValueError that names `what` and the field."""
+    if not _json.is_plain(value):
+        try:
+            _, value = choose(_forms.without_iterators(value), declared, forms)
+            _json.check_storable(value)
+        except Unstorable as error:
+            raise ValueError(f"{what} cannot be stored as JSON: {error}") from None
+    return limited(what, value)
 
 
-def plain_object(what: str, value: object) -> Object:
-    copy = {} if value is None else plain(what, value)
+def plain(what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED) -> Any:
+    """Return a copy made of JSON types. By default it is for publication, so secrets are masked."""
+    return json.loads(encode(what, value, declared, forms))
+
+
+def plain_object(
+    what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED
+) -> Object:
+    copy = {} if value is None else plain(what, value, declared, forms)
     if not isinstance(copy, dict):
         raise TypeError(f"{what} must be a dict, dataclass or model, not {type(value).__name__}")
     return copy
+
+
+def input_type(task: Any) -> Declared | None:
+    """Return the annotation of a Task's input. A task that is given by name has none."""
+    parameters = () if isinstance(task, str) else task.signature.parameters
+    return next((_annotations.of(task.function, name) for name in parameters), None)
+
+
+def plain_input(task: Any, value: object) -> Object:
+    """Return the input for a Task, or for the name of one."""
+    return plain_object("the input", value, input_type(task), PRIVATE)
+
+
+def plain_payload(value: object) -> Any:
+    """Return a signal's payload. The sender does not know the receiver's type."""
+    return plain("the payload", value, None, PRIVATE)
+
+
+def plain_output(function: Callable[..., Any] | None, value: object) -> Any:
+    """Return a task's output, which is published."""
+    return plain("the task's output", value, _annotations.of(function, "return"), _OUTPUT)
+
+
+def encode_result(function: Callable[..., Any] | None, value: object) -> str:
+    """Return a step's result. The journal keeps it as text, so it may contain any character."""
+    if not _json.is_plain(value):
+        try:
+            _, value = choose(_forms.without_iterators(value), _annotations.of(function, "return"), PRIVATE)
+        except Unstorable as error:
+            raise ValueError(f"the result cannot be stored as JSON: {error}") from None
+    return limited("the result", value)
+
+
+def plain_reply(what: str, value: object, function: Callable[..., Any] | None = None) -> Any:
+    """Return part of a tool's reply. The effect has happened, so only a value without a JSON form is refused."""
+    if not _json.is_plain(value):
+        value = _forms.without_iterators(value)
+        try:
+            _, value = choose(value, _annotations.of(function, "return"), _RESULT)
+        except Exception as error:  # a validator may raise anything
+            value = Form()(value)
+            log.warning("%s will not arrive as it was returned: %s", what, error)
+    return json.loads(limited(what, value))
 
 
 def without_none(**fields: object) -> Object:
     return {name: value for name, value in fields.items() if value is not None}
 
 
-@functools.lru_cache(maxsize=1024)
-def _adapter(annotation: Any) -> pydantic.TypeAdapter[Any] | None:
-    try:
-        return pydantic.TypeAdapter(annotation)
-    except pydantic.PydanticUserError:
+def generated_defaults(declared: Declared | None, value: Any) -> Object:
+    """Return the defaults that decoding would add, if they may differ next time. Apply them with _json.merged()."""
+    if declared is None or not declared.generates:
+        return {}
+    return _json.added(value, PRIVATE[0](decode(declared, value)))
+
+
+def convert_result(function: Callable[..., Any] | None, value: Any, *, escaped: bool = False) -> Any:
+    """Convert a recorded result to the return annotation. `escaped` says that it is the result of a call."""
+    if value is None:
         return None
+    declared = _annotations.of(function, "return")
+    try:
+        return decode(declared, value, escaped=escaped)
+    except Exception as error:
+        # The work is done, so a wrong annotation must not make it look like a failure.
+        log.warning(
+            "the result of %s is returned as plain JSON, because it does not match %s: %s",
+            getattr(function, "__qualname__", "a function"),
+            declared.name if declared else "its converter",
+            problems(error),
+        )
+        return _json.unescape(value) if escaped else value
+
+
+def problems(error: Exception) -> str:
+    """Describe a validation error without the values."""
+    if not isinstance(error, pydantic.ValidationError):
+        return str(error)
+    return "; ".join(f"{'.'.join(map(str, e['loc'])) or 'value'}: {e['msg']}" for e in error.errors())
 
 
 def convert(function: Callable[..., Any] | None, parameter: str, value: Any) -> Any:
-    """Convert a JSON value to the annotated type, if there is a usable one. Raises ValidationError."""
-    while isinstance(function, functools.partial):
-        function = function.func
-    if parameter not in getattr(function, "__annotations__", ()):
-        return value
-    try:
-        adapter = _adapter(typing.get_type_hints(function, include_extras=True)[parameter])
-    except (NameError, TypeError):
-        return value
-    return value if adapter is None else adapter.validate_json(dumps(value))
-
-
-def convert_result(function: Callable[..., Any] | None, value: Any) -> Any:
-    # The work is done, so a wrong annotation must not make it look like a failure.
-    with contextlib.suppress(Exception):
-        return convert(function, "return", value)
-    return value
-
-
-def problems(error: pydantic.ValidationError) -> str:
-    return "; ".join(f"{'.'.join(map(str, e['loc'])) or 'value'}: {e['msg']}" for e in error.errors())
+    """Convert a JSON value to the annotated type. Raises ValueError, usually a ValidationError."""
+    return decode(_annotations.of(function, parameter), value)

@@ -10,13 +10,12 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-import pydantic
-
-from . import _loop, _tools, errors
+from . import _inputs, _loop, _tools
 from ._replay import Run
-from ._values import Object, convert, dumps, problems
+from ._values import Object, dumps, plain_output
 from .app import App, Task
 from .context import Context, SyncContext
+from .hooks import around_task
 
 PROTOCOL = 1
 INPUT_FD, OUTPUT_FD = 3, 4
@@ -26,12 +25,10 @@ _MAX_LINE_BYTES = 1 << 30
 
 
 async def run_task(task: Task[Any, Any], run: Run) -> Any:
-    try:
-        args = [convert(task.function, name, run.context["input"]) for name in task.signature.parameters]
-    except pydantic.ValidationError as error:
-        raise errors.Fail(problems(error), reason="invalid_input") from None
+    args = _inputs.arguments(task, run)
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
-    return await _loop.invoke(task.function, Context(run) if is_async else SyncContext(run), *args)
+    enter = functools.partial(_loop.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)
+    return plain_output(task.function, await around_task(task.hooks, task.name, run.context, enter))
 
 
 class Worker:

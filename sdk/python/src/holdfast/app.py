@@ -4,20 +4,25 @@ import inspect
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from ._values import Duration, Object, dumps, milliseconds, without_none
 from .context import Context, SyncContext
+from .hooks import Hooks, Middleware
+from .options import TaskOptions, ToolOptions
 
 In = TypeVar("In")
 Out = TypeVar("Out")
 P = ParamSpec("P")
+Hook = TypeVar("Hook", bound=Callable[[], object])
+Wrapper = TypeVar("Wrapper", bound=Middleware)
+Lookup = TypeVar("Lookup", bound=Callable[..., object])
 Capability = Literal["none", "idempotency_key", "safe_to_repeat", "query", "deterministic_id"]
 
 
 @dataclass(frozen=True)
 class Operation:
-    """The first argument of a tool function."""
+    """The first argument of a tool function and of its lookup function."""
 
     id: str
     key: str
@@ -27,6 +32,12 @@ class Operation:
     task_id: str
     run_id: str
     traceparent: str | None = None
+    epoch: int = 0
+    """The run's lease epoch. A remote system can refuse a lower one than it has seen for this `run_id`."""
+    request_digest: str = ""
+    """A later completion must quote it, with `id` and `run_id`."""
+    remote_id: str | None = None
+    """In a lookup, the ID that the tool reported with Accepted."""
 
 
 class _Registered:
@@ -34,6 +45,7 @@ class _Registered:
         self.name = name or function.__name__
         self.function = function
         self.options = options
+        self.hooks = Hooks()
         if not re.fullmatch(r"[A-Za-z0-9_-]{1,40}", self.name):
             raise ValueError(f"name {self.name!r} must be 1 to 40 letters, digits, - and _")
         parameters = list(inspect.signature(function).parameters.values())
@@ -48,6 +60,25 @@ class Task(_Registered, Generic[In, Out]):
 
 class Tool(_Registered, Generic[P, Out]):
     """A registered side effect. Pass it to ctx.call()."""
+
+    lookup_function: Callable[..., Any] | None = None
+
+    def lookup(self, function: Lookup) -> Lookup:
+        """Register the function that finds out what became of a call whose outcome is unknown.
+
+        It takes `op` and any of the tool's parameters. It returns the call's result, or None if the remote system does
+        not know the call. It raises Accepted if the work is unfinished, or Rejected if it definitely failed.
+        After None, Accepted or any other exception it is called again later. It must have no side effects.
+        The tool's capability must be "query", "deterministic_id" or "idempotency_key".
+        """
+        capability = self.options.get("capability")
+        if capability not in ("query", "deterministic_id", "idempotency_key"):
+            raise ValueError(f'tool {self.name} would never be looked up; set capability="query"')
+        if self.lookup_function is not None:
+            raise ValueError(f"tool {self.name} already has a lookup function")
+        self.lookup_function = function
+        self.options |= {"lookup": True} | ({"query": True} if capability == "idempotency_key" else {})
+        return function
 
     def request(self, /, *args: P.args, **kwargs: P.kwargs) -> Object:
         """Return the request that the ledger stores for these arguments."""
@@ -77,18 +108,41 @@ def _optional_ms(duration: Duration | None) -> int | None:
     return None if duration is None else milliseconds(duration)
 
 
-def _add(registry: dict[str, Any], item: _Registered) -> Any:
-    if registry.setdefault(item.name, item) is not item:
-        raise ValueError(f'"{item.name}" is registered twice')
-    return item
-
-
 class App:
     """The tasks and tools that one worker serves."""
 
     def __init__(self) -> None:
         self.tasks: dict[str, Task[Any, Any]] = {}
         self.tools: dict[str, Tool[..., Any]] = {}
+        self.hooks = Hooks()
+
+    def _add(self, registry: dict[str, Any], item: _Registered) -> Any:
+        if registry.setdefault(item.name, item) is not item:
+            raise ValueError(f'"{item.name}" is registered twice')
+        item.hooks = self.hooks
+        return item
+
+    def on_start(self, function: Hook) -> Hook:
+        """Run `function()` in each worker process before it accepts work, for example to open a connection pool.
+
+        Hooks run in order, on the thread and event loop of async tasks. An exception ends the process.
+        """
+        self.hooks.start.append(function)
+        return function
+
+    def on_stop(self, function: Hook) -> Hook:
+        """Run `function()` when the pod stops the worker process. Hooks run in reverse order and share one second."""
+        self.hooks.stop.append(function)
+        return function
+
+    def middleware(self, function: Wrapper) -> Wrapper:
+        """Wrap every task, step, tool and lookup in `async def function(invocation, proceed)`.
+
+        It must return `await proceed()`. The first middleware is the outermost. Around a task it runs on every replay
+        and must follow the rules for task functions. Around a step it runs for each attempt, and not on replay.
+        """
+        self.hooks.middleware.append(function)
+        return function
 
     @overload
     def task(self, function: Callable[[Context, In], Awaitable[Out]], /) -> Task[In, Out]: ...
@@ -100,9 +154,9 @@ class App:
     def task(self, function: Callable[[SyncContext], Out], /) -> Task[None, Out]: ...
     @overload
     def task(
-        self, /, name: str | None = None, *, timeout: Duration | None = None, **options: str | float
+        self, /, name: str | None = None, *, timeout: Duration | None = None, **options: Unpack[TaskOptions]
     ) -> _TaskDecorator: ...
-    def task(self, /, name: Any = None, *, timeout: Duration | None = None, **options: str | float) -> Any:
+    def task(self, /, name: Any = None, *, timeout: Duration | None = None, **options: Unpack[TaskOptions]) -> Any:
         """Register `function(ctx)` or `function(ctx, input)` as a handler, by default under its own name.
 
         `timeout` limits how long it may execute without recording anything. `options` are those of [handler.NAME].
@@ -110,13 +164,13 @@ class App:
 
         def register(function: Callable[..., Any]) -> Any:
             task = Task[Any, Any](
-                None if callable(name) else name, function, without_none(timeout_ms=_optional_ms(timeout)) | options
+                None if callable(name) else name, function, without_none(timeout_ms=_optional_ms(timeout)) | dict(options)
             )
             if len(task.signature.parameters) > 1:
                 raise TypeError(
                     f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"
                 )
-            return _add(self.tasks, task)
+            return self._add(self.tasks, task)
 
         return register(name) if callable(name) else register
 
@@ -134,7 +188,7 @@ class App:
         retention: Duration | None = None,
         timeout: Duration | None = None,
         compensate: Tool[..., Any] | None = None,
-        **options: str | float,
+        **options: Unpack[ToolOptions],
     ) -> _ToolDecorator: ...
     def tool(
         self,
@@ -145,7 +199,7 @@ class App:
         retention: Duration | None = None,
         timeout: Duration | None = None,
         compensate: Tool[..., Any] | None = None,
-        **options: str | float,
+        **options: Unpack[ToolOptions],
     ) -> Any:
         """Register `function(op, ...)` as a tool, by default under its own name.
 
@@ -164,9 +218,9 @@ class App:
             declared |= {"on_cancel": "compensate", "compensate_tool": compensate.name, "compensate_request": template}
 
         def register(function: Callable[..., Any]) -> Any:
-            tool = Tool[..., Any](None if callable(name) else name, function, declared | options)
+            tool = Tool[..., Any](None if callable(name) else name, function, declared | dict(options))
             if any(p.kind in (p.POSITIONAL_ONLY, p.VAR_POSITIONAL) for p in tool.signature.parameters.values()):
                 raise TypeError(f"tool {tool.name} must accept its arguments by keyword")
-            return _add(self.tools, tool)
+            return self._add(self.tools, tool)
 
         return register(name) if callable(name) else register

@@ -17,7 +17,7 @@ from typing import Any, Generic, Self, TypedDict, TypeVar, Unpack, cast, overloa
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from . import events
-from ._values import Duration, Object, convert_result, encode, identifier, milliseconds, plain_object, without_none
+from ._values import Duration, Object, convert_result, encode, identifier, milliseconds, plain_input, without_none
 from .app import Task
 from .errors import HoldfastError, TaskFailed
 from .events import Event
@@ -241,7 +241,7 @@ class Client:
         name, function = (task, None) if isinstance(task, str) else (task.name, task.function)
         record = {
             "handler": name,
-            "input": plain_object("the input", input),
+            "input": plain_input(task, input),
             "dedup": "task_id",
             "request_id": request_id,
             **options,

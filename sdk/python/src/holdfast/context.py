@@ -10,10 +10,11 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _loop
+from . import _arguments, _loop
 from ._replay import Action, Handle, Retry, Run
-from ._values import Duration, epoch_ms, identifier, milliseconds, plain, plain_object
+from ._values import Duration, epoch_ms, identifier, milliseconds, plain_object
 from .errors import Fail
+from .hooks import around_step
 
 if TYPE_CHECKING:
     from .app import Task, Tool
@@ -87,7 +88,7 @@ class Context(_Common):
         seconds = None if timeout is None else milliseconds(timeout) / 1000
         action = self._run.create("step", name)
         action.function = function
-        return self._run.add_step(action, lambda: asyncio.wait_for(_loop.invoke(function, *args), seconds), retry)
+        return self._run.add_step(action, lambda: asyncio.wait_for(around_step(name, lambda: _loop.invoke(function, *args)), seconds), retry)
 
     @overload
     def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Handle[T]: ...
@@ -98,20 +99,10 @@ class Context(_Common):
 
         `tool` is an @app.tool function or the name of a configured tool. `name` must be unique within the run.
         """
-        if isinstance(tool, str):
-            if len(args) + bool(kwargs) > 1:
-                raise TypeError("pass the request either as one argument or as keyword arguments")
-            target, request, function = tool, args[0] if args else kwargs, None
-        elif hasattr(tool, "request"):
-            target, request, function = tool.name, tool.request(*args, **kwargs), tool.function
-        else:
-            raise TypeError(
-                f'call "{name}" needs a function decorated with @app.tool, or the name of a configured tool'
-            )
-        request = plain(f'the request of "{name}"', request)
+        request = _arguments.for_call(name, tool, args, kwargs, self._run.journal.starts.get(name))
         action = self._run.create("call", identifier("call name", name))
-        action.function = function
-        return self._run.add_call(action, {"tool": target, "request": request})
+        action.function = None if isinstance(tool, str) else tool.function
+        return self._run.add_call(action, request)
 
     @overload
     def child(self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]) -> Handle[T]: ...
@@ -130,10 +121,7 @@ class Context(_Common):
         return self._child(name, task, input, detached=True, **options)
 
     def _child(self, name: str, task: Task[Any, Any] | str, input: object, **options: object) -> Handle[Any]:
-        request = {
-            "handler": task if isinstance(task, str) else task.name,
-            "input": plain_object(f'the input of "{name}"', input),
-        }
+        request = _arguments.for_child(name, task, input, self._run.journal.starts.get(name))
         action = self._run.create("child", identifier("child name", name))
         action.function = None if isinstance(task, str) else task.function
         return self._run.add_call(action, request, **options)

@@ -18,7 +18,8 @@ from datetime import UTC, datetime
 from typing import Any, Generic, TypeVar, cast, overload
 
 from . import _loop, _replay, _tools, _worker
-from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_object
+from ._json import stored
+from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
 
@@ -62,7 +63,7 @@ class Run(Generic[Out]):
         self.task_id = task_id
         self.events: list[tuple[str, Object]] = []
         self._runner, self._task, self._max_attempts = runner, task, max_attempts
-        self._input = plain_object("the input", input)
+        self._input = stored(plain_input(task, input))
         self._journal: list[Object] = []
         self._signals: list[Object] = []
         self._adoptable: dict[str, Call] = {}
@@ -94,7 +95,7 @@ class Run(Generic[Out]):
             {
                 "signal_id": str(uuid.uuid4()),
                 "name": name,
-                "payload": plain("the payload", payload),
+                "payload": stored(plain_payload(payload)),
                 "at": self._runner.now.isoformat(),
             }
         )
@@ -371,7 +372,7 @@ class Runner:
                     or not in_doubt
                     or (verb == "rejected_again" and tool.options.get("replays_errors"))
                 ):
-                    call.status, call.result = "succeeded" if verb == "succeeded" else "failed_final", body
+                    call.status, call.result = "succeeded" if verb == "succeeded" else "failed_final", stored(body)
                 return
 
 

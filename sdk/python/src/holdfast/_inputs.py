@@ -1,0 +1,29 @@
+"""Decoding of task inputs and signal payloads, whose senders may have left out generated defaults."""
+
+import json
+from typing import TYPE_CHECKING, Any
+
+from . import _json, errors
+from ._values import decode, dumps, generated_defaults, input_type, problems
+
+if TYPE_CHECKING:
+    from ._replay import Run
+    from .app import Task
+
+_DEFAULTS = "$defaults"
+
+
+def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
+    """Return the arguments of the task function after ctx. Raises Fail."""
+    if not task.signature.parameters:
+        return []
+    declared, value = input_type(task), run.context["input"]
+    try:
+        if _DEFAULTS in run.journal.starts:
+            value = _json.merged(value, json.loads(run.start(run.create("value", _DEFAULTS))))
+        elif not run.journal.replaying and (defaults := generated_defaults(declared, value)):
+            run.start(run.create("value", _DEFAULTS), dumps(defaults))
+            value = _json.merged(value, defaults)
+        return [decode(declared, value)]
+    except ValueError as error:
+        raise errors.Fail(problems(error), reason="invalid_input") from None

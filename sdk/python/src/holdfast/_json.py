@@ -1,0 +1,101 @@
+"""JSON text, and what the database does to it."""
+
+import json
+import re
+from typing import Any
+
+MAX_PAYLOAD_BYTES = 800_000
+MAX_DEPTH = 60  # the pod accepts 64 levels, and its messages use some
+MAX_INTEGER = 10**400
+ESCAPED = "\ufdd0"  # starts a string that the pod has escaped; see "Tool calls" in docs/WORKER-PROTOCOL.md
+_SURROGATE = re.compile("[\ud800-\udfff]")
+_UNSTORABLE = re.compile(f"[\0\ud800-\udfff]|^{ESCAPED}")
+
+Path = tuple[str | int, ...]
+
+
+class Unstorable(ValueError):
+    """The value at `path` cannot be stored, or would arrive changed."""
+
+    def __init__(self, path: Path, problem: str) -> None:
+        place = "".join(f"[{part}]" if isinstance(part, int) else f".{ascii(part)[1:-1]}" for part in path)
+        super().__init__(f"{place.removeprefix('.') or 'the value'} {problem}")
+
+
+def escape_surrogates(text: str) -> str:
+    """Make JSON text encodable as UTF-8."""
+    return text if text.isascii() else _SURROGATE.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
+
+
+def size(text: str) -> int:
+    return len(text) if text.isascii() else len(text.encode())
+
+
+def is_plain(value: Any, depth: int = 0) -> bool:
+    """Return whether JSON and PostgreSQL keep the value exactly. Most values pass and need no other check."""
+    kind = type(value)
+    if kind is str:
+        return "\0" not in value if value.isascii() else not _UNSTORABLE.search(value)
+    if kind is int:
+        return bool(abs(value) < MAX_INTEGER)
+    if kind is dict and depth < MAX_DEPTH:
+        return all(type(key) is str and is_plain(key) and is_plain(item, depth + 1) for key, item in value.items())
+    if kind is list and depth < MAX_DEPTH:
+        return all(is_plain(item, depth + 1) for item in value)
+    return value is None or kind is bool or (kind is float and value - value == 0)
+
+
+def check_storable(value: Any, path: Path = (), *, any_text: bool = False) -> None:
+    """Raise Unstorable for a JSON value that PostgreSQL would refuse."""
+    if isinstance(value, str):
+        if not any_text and (found := _UNSTORABLE.search(value)):
+            raise Unstorable(path, f"contains U+{ord(found[0]):04X}, which cannot be stored; remove or encode it")
+    elif isinstance(value, int) and abs(value) >= MAX_INTEGER:
+        raise Unstorable(path, "has more than 400 digits")
+    elif isinstance(value, dict | list):
+        if len(path) >= MAX_DEPTH:
+            raise Unstorable(path[:8], f"is nested more than {MAX_DEPTH} deep")
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            check_storable(key, (*path, key), any_text=any_text)
+            check_storable(item, (*path, key), any_text=any_text)
+
+
+def unescape(value: Any) -> Any:
+    """Restore the strings that the pod escaped in a tool's reply."""
+    if isinstance(value, str) and value.startswith(ESCAPED):
+        try:
+            return json.loads(f'"{value[1:]}"')
+        except ValueError:
+            return value
+    if isinstance(value, dict):
+        return {unescape(key): unescape(item) for key, item in value.items()}
+    return [unescape(item) for item in value] if isinstance(value, list) else value
+
+
+def stored(value: Any) -> Any:
+    """Return a copy with the keys in the order of jsonb: shorter ones first, then by bytes."""
+    if isinstance(value, dict):
+        keys = {key.encode(errors="surrogatepass"): key for key in value}
+        return {keys[raw]: stored(value[keys[raw]]) for raw in sorted(keys, key=lambda raw: (len(raw), raw))}
+    return [stored(item) for item in value] if isinstance(value, list) else value
+
+
+def added(base: Any, full: Any) -> dict[str, Any]:
+    """Return the fields that only `full` has. A leaf of the result is a list that holds the field's value."""
+    if isinstance(base, list) and isinstance(full, list) and len(base) == len(full):
+        base, full = ({str(i): item for i, item in enumerate(items)} for items in (base, full))
+    if not (isinstance(base, dict) and isinstance(full, dict)):
+        return {}
+    parts = ((key, added(base[key], item) if key in base else [item]) for key, item in full.items())
+    return {key: part for key, part in parts if part}
+
+
+def merged(base: Any, additions: dict[str, Any]) -> Any:
+    """Apply a result of added()."""
+    if additions and isinstance(base, list):
+        return [merged(item, additions.get(str(i), {})) for i, item in enumerate(base)]
+    if additions and isinstance(base, dict):
+        leaves = {key: part[0] for key, part in additions.items() if isinstance(part, list)}
+        inner = {key: merged(item, {} if key in leaves else additions.get(key, {})) for key, item in base.items()}
+        return leaves | inner
+    return base

@@ -1,0 +1,53 @@
+"""Options of @app.task and @app.tool. docs/CONFIGURATION.md describes them under [handler.NAME] and [tool.NAME]."""
+
+from typing import Literal, TypedDict
+
+
+class TaskOptions(TypedDict, total=False):
+    max_in_flight: int
+    max_concurrency: int
+    rate_limit: int
+    rate_period_ms: int
+    rate_burst: int
+    timeout_ms: int
+    retry_ms: int
+    retry_max_ms: int
+    signals: Literal["next_decision", "until_waited"]
+
+
+class ToolOptions(TypedDict, total=False):
+    max_attempts: int
+    max_in_flight: int
+    max_in_flight_total: int
+    max_response_bytes: int
+    rate_per_s: int
+    rate_burst: int
+    timeout_ms: int
+    retention_ms: int
+    escalate_after_ms: int
+    scope: Literal["endpoint", "account"]
+    key_scope: Literal["run", "submission"]
+    key_field: str
+    key_length: int
+    key_secret_env: str
+    key_secret_file: str
+    replays_errors: bool
+    remote_id: str
+    query: bool
+    query_url: str
+    query_found: str
+    query_absent: str
+    allow_private: bool
+    state: str
+    state_succeeded: str
+    state_failed: str
+    tag: str
+    owner: str
+    owner_is: str
+    spec: str
+    spec_is: str
+    on_cancel: Literal["finish", "remote_cancel", "compensate"]
+    compensate_tool: str
+    compensate_request: str
+    remote_cancel_tool: str
+    remote_cancel_request: str

@@ -1,0 +1,110 @@
+// JSON that keeps large integers, and the values that JSON or PostgreSQL would change.
+import { randomUUID } from "node:crypto";
+
+type Data = string | number | boolean | null | readonly Data[] | { readonly [key: string]: Data };
+type Method = (...args: never[]) => unknown;
+
+/** What a value of type T is after it has been stored: a Date is a string, and methods are gone. */
+export type Json<T> = unknown extends T
+  ? T
+  : T extends Data
+    ? T
+    : T extends undefined
+      ? null
+      : T extends void
+        ? T
+        : T extends bigint
+          ? bigint | number
+          : T extends { toJSON(): infer Form }
+            ? Json<Form>
+            : T extends Method | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | ArrayBufferView
+              ? never
+              : T extends readonly unknown[]
+                ? { [K in keyof T]: Json<T[K]> }
+                : { [K in keyof T as 0 extends 1 & T[K] ? K : T[K] extends Method ? never : K]: Field<T[K]> };
+type Field<T> = T extends undefined ? T : Json<T>;
+
+const ESCAPED = "\ufdd0"; // starts a string that the pod has escaped; see docs/WORKER-PROTOCOL.md
+const UNSTORABLE = /[\0\p{Surrogate}]|^\ufdd0/u;
+const MARK = `bigint:${randomUUID()}:`;
+const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
+
+/** JSON.parse, except that an integer beyond 2^53 becomes a bigint. */
+export function parse(text: string): ReturnType<typeof JSON.parse> {
+  if (!/[[:,\s-]\d{16}|^\d{16}/.test(text)) return JSON.parse(text);
+  const marked = text.replace(TOKEN, (token) =>
+    /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${MARK}${token}"` : token,
+  );
+  return JSON.parse(marked, (_key, value) =>
+    typeof value === "string" && value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value,
+  );
+}
+
+/** JSON.stringify for checked values, which may contain a bigint. */
+export function stringify(value: unknown): string {
+  try {
+    return JSON.stringify(value);
+  } catch {
+    const text = JSON.stringify(value, (_key, item) => (typeof item === "bigint" ? MARK + item : item));
+    return text.replace(MARKED, "$1");
+  }
+}
+
+function loss(value: unknown, anyText: boolean): string | undefined {
+  if (typeof value === "number") return Number.isFinite(value) ? undefined : `is ${value}`;
+  if (typeof value === "string")
+    return !anyText && UNSTORABLE.test(value) ? "contains U+0000, U+FDD0 or half a surrogate pair" : undefined;
+  if (typeof value === "bigint") return String(value).length > 400 ? "has more than 400 digits" : undefined;
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+  if (value instanceof Map || value instanceof Set) return "is a Map or Set";
+  if (typeof (value as { then?: unknown }).then === "function") return "is a promise; is an await missing?";
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return undefined;
+  if (value instanceof Error || ArrayBuffer.isView(value) || !Object.keys(value).length)
+    return `is a ${value.constructor.name}, whose content would be lost; copy the fields that you need`;
+  return undefined;
+}
+
+/** Returns JSON text, or throws a TypeError that names the field. Text with a bigint starts with a space. */
+export function checked(root: unknown, anyText: boolean): string {
+  const open: { value: unknown; key: string }[] = [];
+  let hasBigint = false;
+  const text = JSON.stringify(root, function (this: Record<string, unknown>, key, value: unknown) {
+    while (open.length && open.at(-1)!.value !== this) open.pop();
+    const problem =
+      loss(value, anyText) ??
+      loss(key, anyText) ??
+      (value === null && this[key] instanceof Date ? "is an invalid Date" : undefined) ??
+      (!anyText && open.length > MAX_DEPTH ? `is nested more than ${MAX_DEPTH} deep` : undefined);
+    if (problem) {
+      const path = [...open.map((outer) => outer.key), key].slice(1).join(".");
+      throw new TypeError(`${JSON.stringify(path).slice(1, -1) || "the value"} ${problem}`);
+    }
+    if (typeof value === "object") open.push({ value, key });
+    if (typeof value !== "bigint") return value;
+    hasBigint = true;
+    return MARK + value;
+  });
+  return hasBigint ? ` ${text.replace(MARKED, "$1")}` : (text ?? "null");
+}
+
+/** Reads a result of checked(). Without the space, large integers were numbers, as in every journal of 0.2.0. */
+export function parseChecked(text: string): ReturnType<typeof JSON.parse> {
+  return text.startsWith(" ") ? parse(text) : JSON.parse(text);
+}
+
+/** Restores the strings that the pod escaped in a tool's reply. */
+export function unescape(value: unknown): unknown {
+  if (typeof value === "string" && value.startsWith(ESCAPED)) {
+    try {
+      return JSON.parse(`"${value.slice(1)}"`);
+    } catch {
+      return value;
+    }
+  }
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(unescape);
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [unescape(key), unescape(item)]));
+}

@@ -1,0 +1,134 @@
+"""A Python value arrives equal to what was passed, or is refused with the name of its field."""
+
+import hashlib
+import json
+import random
+import uuid
+from datetime import UTC, datetime
+from decimal import Decimal
+from fractions import Fraction
+
+import pytest
+from pydantic import BaseModel, Field, SecretStr, field_validator
+
+import holdfast
+from holdfast import _arguments
+from holdfast.testing import Runner
+
+
+class Card(BaseModel):
+    owner: str
+
+
+class CompanyCard(Card):
+    vat: str
+
+
+class Charge(BaseModel):
+    discount: int = Field(default=0, serialization_alias="discountCents")
+    currency: str = Field(default="USD", validation_alias="ccy")
+    token: SecretStr | None = None
+    cards: dict[int, Card] = {}
+    blob: bytes = b""
+    tags: set[str] = set()
+    amount: Decimal = Decimal(0)
+    at: datetime | None = None
+
+
+class Order(BaseModel):
+    id: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+
+class Price(BaseModel):
+    cents: int
+
+    @field_validator("cents")
+    @classmethod
+    def scale(cls, value):
+        return value * 100
+
+
+def arrivals(annotation, value):
+    app, seen = holdfast.App(), []
+
+    @app.tool
+    def send(op, it: annotation) -> annotation:
+        seen.append(it)
+        return it
+
+    def load() -> annotation:
+        return value
+
+    @app.task
+    async def task(ctx):
+        seen.extend([await ctx.call("send", send, value), await ctx.step("load", load)])
+
+    Runner(app).start(task, max_attempts=1).result()
+    return seen
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_models_round_trip(seed):
+    rng = random.Random(seed)
+
+    def text():
+        return "".join(rng.choices('a"\\\n語😀', k=rng.randrange(5)))
+
+    fields = {
+        "discount": rng.getrandbits(70),
+        "ccy": text(),
+        "token": text(),
+        "cards": {rng.randrange(99): Card(owner=text())},
+        "blob": rng.randbytes(rng.randrange(4)),
+        "tags": {text() for _ in range(4)},
+        "amount": Decimal(rng.getrandbits(80)) / 100,
+        "at": datetime.fromtimestamp(rng.getrandbits(30), UTC),
+    }
+    charge = Charge(**dict(rng.sample(sorted(fields.items()), rng.randrange(9))))
+    seen = arrivals(Charge, charge)
+    assert seen == [charge] * 3 and seen[0].model_fields_set == charge.model_fields_set
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "message"),
+    [
+        (list[Card], [CompanyCard(owner="a", vat="b")], r"it\[0\] is a CompanyCard"),
+        (Price, Price(cents=1), r"it\.cents would arrive"),
+        (dict, {"note": "a\0"}, r"it\.note contains U\+0000"),
+    ],
+)
+def test_a_value_that_would_change_is_refused(annotation, value, message):
+    with pytest.raises(holdfast.TaskFailed, match=message):
+        arrivals(annotation, value)
+
+
+def test_a_converter_and_a_long_text():
+    holdfast.register_converter(Fraction, str, Fraction)
+    assert arrivals(list, [Fraction(1, 3)]) == [[Fraction(1, 3)]] * 3
+    assert arrivals(str, "語" * 140_000) == ["語" * 140_000] * 3
+
+
+def test_generated_defaults_do_not_diverge():
+    app = holdfast.App()
+
+    @app.tool
+    def send(op, order: Order):
+        return order.id
+
+    @app.task
+    async def task(ctx, order: Order):
+        await ctx.call("new", send, Order())
+        return await ctx.call("input", send, order) == str(order.id)
+
+    assert Runner(app).start(task, {}, max_attempts=1).result() is True
+
+
+def test_a_request_that_0_2_0_recorded_still_replays():
+    @holdfast.App().tool
+    def send(op, card: Card):
+        pass
+
+    body = {"tool": "send", "request": {"card": {"owner": "a", "vat": "b"}}}
+    entry = {"value": None, "digest": hashlib.sha256(json.dumps(body, sort_keys=True).encode()).hexdigest()[:32]}
+    request = _arguments.for_call("it", send, (CompanyCard(owner="a", vat="b"),), {}, entry)
+    assert (request.body, request.digest) == (body, entry["digest"])
