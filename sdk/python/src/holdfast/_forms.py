@@ -255,7 +255,9 @@ class Form:
         result: dict[str, Any] = {}
         for name, field in fields.items():
             serialized = [field.serialization_alias or name]
-            *parents, key = serialized if self.aliases == "serialization" else _input_path(name, field, cls.model_config)
+            *parents, key = (
+                serialized if self.aliases == "serialization" else _input_path(name, field, cls.model_config)
+            )
             place = functools.reduce(lambda outer, part: outer.setdefault(part, {}), parents, result)
             place[key] = self(dumped[name] if name in dumped else getattr(model, name), (*path, name))
         result |= {info.alias or name: dumped[name] for name, info in computed.items() if name in dumped}

@@ -131,7 +131,9 @@ async def run_lookup(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
     def enter() -> Any:
         arguments = _arguments(tool.function, tool.signature, call["request"])
         defaults = {p.name: p.default for p in tool.signature.parameters.values() if p.default is not p.empty}
-        return function(op, **{k: v for k, v in (defaults | arguments).items() if takes_all or k in signature.parameters})
+        return function(
+            op, **{k: v for k, v in (defaults | arguments).items() if takes_all or k in signature.parameters}
+        )
 
     try:
         result = await _execute(tool, "lookup", op, enter, inspect.iscoroutinefunction(function))

@@ -104,9 +104,7 @@ def limited(what: str, value: object) -> str:
     return text
 
 
-def encode(
-    what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED
-) -> str:
+def encode(what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED) -> str:
     """Return JSON text that PostgreSQL can store, or raise a ValueError that names `what` and the field."""
     if not _json.is_plain(value):
         try:

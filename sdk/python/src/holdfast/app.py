@@ -164,7 +164,9 @@ class App:
 
         def register(function: Callable[..., Any]) -> Any:
             task = Task[Any, Any](
-                None if callable(name) else name, function, without_none(timeout_ms=_optional_ms(timeout)) | dict(options)
+                None if callable(name) else name,
+                function,
+                without_none(timeout_ms=_optional_ms(timeout)) | dict(options),
             )
             if len(task.signature.parameters) > 1:
                 raise TypeError(

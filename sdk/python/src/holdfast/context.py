@@ -88,7 +88,9 @@ class Context(_Common):
         seconds = None if timeout is None else milliseconds(timeout) / 1000
         action = self._run.create("step", name)
         action.function = function
-        return self._run.add_step(action, lambda: asyncio.wait_for(around_step(name, lambda: _loop.invoke(function, *args)), seconds), retry)
+        return self._run.add_step(
+            action, lambda: asyncio.wait_for(around_step(name, lambda: _loop.invoke(function, *args)), seconds), retry
+        )
 
     @overload
     def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Handle[T]: ...
