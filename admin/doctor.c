@@ -5,6 +5,7 @@
 // "fail" must be fixed.
 #include "admin/admin_int.h"
 #include "admin/durability.h"
+#include "admin/pod_config.h"
 #include "admin/retention.h"
 #include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
@@ -315,6 +316,9 @@ static void check_postgres(struct doctor *d)
     check_login(d, row);
     check_direct_writers(d, db);
     check_keys(d, db);
+    const char *differing = pod_config_problem(db, d->arena);
+    must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
+         "finish the deploy, or give every pod the same settings (docs/ROLLOUT.md)");
     check_retention(d);
 }
 

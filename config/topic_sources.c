@@ -50,13 +50,25 @@ static bool is_reserved_topic(struct loading *l, const char *topic)
 
 static bool parse_start(struct config_topic_source *s)
 {
+    static const char *const formats[] = {"%Y-%m-%dT%T", "%Y-%m-%d %T", "%Y-%m-%dT%R",
+                                          "%Y-%m-%d %R"};
     struct tm t = {0};
-    const char *rest = strptime(s->start_time, "%Y-%m-%dT%T%z", &t);
+    const char *rest = NULL;
+    for (size_t i = 0; rest == NULL && i < COUNT_OF(formats); i++) {
+        t = (struct tm){0};
+        rest = strptime(s->start_time, formats[i], &t);
+    }
+    int64_t fraction_ms = 0;
+    if (rest != NULL && *rest == '.')
+        for (int64_t unit = 100; *++rest >= '0' && *rest <= '9'; unit /= 10)
+            fraction_ms += (*rest - '0') * unit;
+    if (rest != NULL)
+        rest = strptime(rest, " %z", &t);
     if (rest == NULL || *rest != '\0' || t.tm_year < 70)
         return false;
     int64_t offset = t.tm_gmtoff;
     int day = t.tm_mday;
-    s->start_ms = ((int64_t)timegm(&t) - offset) * 1000;
+    s->start_ms = ((int64_t)timegm(&t) - offset) * 1000 + fraction_ms;
     return t.tm_mday == day; /* timegm turns 30 February into March */
 }
 

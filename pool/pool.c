@@ -11,6 +11,7 @@
 #include "base/memory.h"
 #include "fence/prefilter.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/ingest/peers_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 
@@ -87,6 +88,7 @@ static void make_shared(struct pool *p)
 {
     const struct config *cfg = p->cfg;
     lock_init(&p->sleep_lock);
+    p->peers = peers_new(p->cfg);
     condition_init(&p->wake_sleepers);
     p->intents_topic = topic_of(cfg, "intents");
     p->wakeups_topic = topic_of(cfg, "wakeups");
@@ -257,6 +259,7 @@ static void free_shared(struct pool *p)
     queue_free(p->records);
     queue_free(p->steps);
     condition_destroy(&p->wake_sleepers);
+    peers_free(p->peers);
     lock_destroy(&p->sleep_lock);
     free(p->intents_topic);
     free(p->wakeups_topic);

@@ -48,6 +48,7 @@ struct pool {
     struct http_handler *http_handlers;
     struct plugin *plugins;
     struct dead_letters *dead;
+    struct peers *peers;
     _Atomic size_t record_bytes; /* memory of records between Kafka and their durable end */
 
     /* Why partitions are paused. */

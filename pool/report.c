@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "fence/calls/documents.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/ingest/peers_int.h"
 
 enum { REPORT_MS = 4000, MISSED_REPORTS = 3 };
 
@@ -27,12 +28,16 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     json_put_text(b, report, "pod", span_of(p->cfg->pod.name));
     json_put_text(b, report, "version", SPAN_LIT(HOLDFAST_VERSION));
     json_put_integer(b, report, "uptime_ms", (now - timer->started_us) / CLOCK_MS);
-    json_put_integer(b, report, "ttl_ms",
-                     stopping ? 0 : MISSED_REPORTS * (REPORT_MS + p->cfg->sweep.interval_ms));
+    int64_t ttl_ms = stopping ? 0 : MISSED_REPORTS * (REPORT_MS + p->cfg->sweep.interval_ms);
+    json_put_integer(b, report, "ttl_ms", ttl_ms);
+    json_put_node(b, report, "config", peers_describe(p->peers, b, arena));
     const struct document_in in = {{json_build(b, report)}};
     struct document_row *rows;
     size_t n;
     enum outcome outcome = fence_call(p->sweep_fence, &record_pod, &in, NULL, arena, &rows, &n);
+    if (outcome == OUTCOME_OK && n == 1 &&
+        peers_update(p->peers, rows->document.text, now + ttl_ms * CLOCK_MS))
+        timer->next_us = now;
     if (outcome != OUTCOME_OK && fence_is_connected(p->sweep_fence))
         log_event(LOG_WARN, "pod.report_failed", LOG_OUTCOME(outcome),
                   LOG_TEXT("detail", fence_error(p->sweep_fence)));

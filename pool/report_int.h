@@ -1,4 +1,4 @@
-/* Publishes this pod's slots for `holdfast status`. */
+/* Publishes this pod's slots for `holdfast status`, and exchanges sources with other pods. */
 #ifndef HOLDFAST_POOL_REPORT_INT_H
 #define HOLDFAST_POOL_REPORT_INT_H
 

@@ -18,6 +18,7 @@ type Result = { outcome: string; run_id?: string; task_id?: string };
 type BulkResult = Page<TaskReference> & { matched: number; applied: number; refused: number };
 
 interface Status {
+  config_differences?: { setting: string; groups: string[][] }[];
   now: string;
   gate: { open: boolean; reason: string | null };
   runs: { ready: number; running: number; waiting: number };

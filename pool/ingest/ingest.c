@@ -10,6 +10,7 @@
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/peers_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/intent.h"
@@ -130,7 +131,7 @@ static void take(struct ingest *in, struct broker_record *raw)
     struct reject reject;
     r->origin = bytes;
     metric_add(METRIC_RECORDS, LABELS(raw->topic), 1);
-    enum source_result mapped = source_decode(p->cfg, &bytes, r->arena, &r->message, &reject);
+    enum source_result mapped = peers_decode(p->peers, &bytes, r->arena, &r->message, &reject);
     if (mapped == SOURCE_SKIPPED) {
         metric_add(METRIC_SOURCE_SKIPPED, LABELS(raw->topic), 1);
         record_done(r);
@@ -185,7 +186,7 @@ static void await_room(const struct ingest *in)
 static enum intake wanted(const struct ingest *in)
 {
     struct pool *p = in->pool;
-    if (atomic_load(&p->submit_away) ||
+    if (atomic_load(&p->submit_away) || !peers_allow_reading(p->peers) ||
         !(in->intake == INTAKE_SHUT ? has_much_room(p) : has_room(p)))
         return INTAKE_SHUT;
     return atomic_load(&p->backlog_full) ? INTAKE_SLOW : INTAKE_OPEN;
@@ -238,6 +239,8 @@ static bool open_consumer(struct ingest *in)
         .callbacks = {.opaque = in, .assigned = assigned},
     };
     struct broker_error error;
+    while (!atomic_load(&p->stopping) && !peers_allow_reading(p->peers))
+        pool_sleep_until(p, pool_wakes(p), clock_deadline_us(POLL_MS * CLOCK_MS));
     while (!atomic_load(&p->stopping)) {
         enum broker_result result =
             broker_cluster_id(p->broker, 1000, in->cluster, sizeof(in->cluster), &error);

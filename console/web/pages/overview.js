@@ -1,11 +1,17 @@
 import { pauseAction } from "../actions.js";
 import { get, withQuery } from "../api.js";
 import { chart } from "../chart.js";
-import { badge, card, code, empty, link, small, table, tabs } from "../components.js";
+import { badge, card, code, empty, link, notice, small, table, tabs } from "../components.js";
 import { h } from "../dom.js";
 import { compact, count, duration, plural } from "../format.js";
 
 const WINDOWS = { "5 min": "300", "15 min": "", "1 h": "3600", "6 h": "21600", "24 h": "86400" };
+
+/** @param {{ setting: string, groups: string[][] }[]} found */
+function differences(found) {
+  const parts = found.map(({ setting, groups }) => `${setting}: ${groups.map((pods) => pods.join(", ")).join(" against ")}`);
+  return found.length > 0 && notice("warn", "Pods differ in their configuration.", parts.join("; "));
+}
 
 /** @param {import("../chart.js").Period} period */
 function charts(period) {
@@ -111,6 +117,7 @@ export async function overviewPage(route) {
     title: "Overview",
     actions: tabs(route, "window", WINDOWS),
     body: [
+      differences(status.config_differences ?? []),
       h("div.stats", {}, stats),
       h("div.columns", {}, charts({ ...activity, from, to })),
       card("Pods", pods, small("Busy slots by handler")),

@@ -61,6 +61,7 @@ BEGIN
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
+               'config_differences', @schema@.config_differences(),
                'tools', ARRAY(SELECT to_jsonb(x) FROM tools x ORDER BY x.name))
       FROM @schema@.gate_reason() g (reason);
 END $$;

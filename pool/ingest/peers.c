@@ -1,0 +1,197 @@
+#include "pool/ingest/peers_int.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/lock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "pool/ingest/settings_int.h"
+#include "schemas/codec/canon.h"
+
+struct peers {
+    const struct config *cfg;
+    struct digest digest; /* of this pod's sources */
+
+    /* Written by the sweep thread under the lock. */
+    struct lock lock;
+    struct arena *arena;
+    const struct json_value *others; /* [{digest, sources, applies}] */
+    struct config adopted;           /* only its sources are set */
+    int64_t until_us;
+    bool registered, admitted, logged_wait;
+};
+
+/* clang-format off */
+#define TEXT_FIELD(name) {#name, offsetof(struct config_topic_source, name)}
+/* clang-format on */
+static const struct {
+    const char *name;
+    size_t offset;
+} text_fields[] = {
+    TEXT_FIELD(name),      TEXT_FIELD(topic),   TEXT_FIELD(handler),
+    TEXT_FIELD(tenant),    TEXT_FIELD(task_id), TEXT_FIELD(task_id_prefix),
+    TEXT_FIELD(dedup_key), TEXT_FIELD(filter),  TEXT_FIELD(filter_value),
+};
+
+static const char **field_of(struct config_topic_source *source, size_t field)
+{
+    return (const char **)(void *)((char *)source + text_fields[field].offset);
+}
+
+static struct json_node *encode_sources(const struct config *cfg, struct json_builder *b)
+{
+    struct json_node *list = json_new_array(b);
+    for (size_t i = 0; i < cfg->n_sources; i++) {
+        struct config_topic_source source = cfg->sources[i];
+        struct json_node *item = json_new_object(b);
+        for (size_t f = 0; f < COUNT_OF(text_fields); f++)
+            json_put_text(b, item, text_fields[f].name, span_of(*field_of(&source, f)));
+        json_put_integer(b, item, "start_ms", source.start_ms);
+        json_put_integer(b, item, "max_attempts", source.max_attempts);
+        json_push(b, list, item);
+    }
+    return list;
+}
+
+static bool decode_source(const struct json_value *item, struct arena *arena,
+                          struct config_topic_source *ret)
+{
+    for (size_t f = 0; f < COUNT_OF(text_fields); f++) {
+        const struct json_value *text = json_get(item, text_fields[f].name);
+        if (!json_is(text, JSON_STRING))
+            return false;
+        *field_of(ret, f) = arena_dup_text(arena, json_text(text));
+    }
+    return json_integer(json_get(item, "start_ms"), &ret->start_ms) &&
+           json_integer(json_get(item, "max_attempts"), &ret->max_attempts);
+}
+
+static bool reads_sources(const struct config *cfg)
+{
+    return cfg->ingest.enabled && cfg->n_sources > 0;
+}
+
+struct peers *peers_new(const struct config *cfg)
+{
+    struct peers *peers = memory_new(1, sizeof(*peers));
+    peers->cfg = cfg;
+    peers->arena = arena_new();
+    lock_init(&peers->lock);
+    struct json_builder *b = json_builder_new(peers->arena);
+    peers->digest = digest_bytes(json_build(b, encode_sources(cfg, b)));
+    return peers;
+}
+
+void peers_free(struct peers *peers)
+{
+    if (peers == NULL)
+        return;
+    lock_destroy(&peers->lock);
+    arena_free(peers->arena);
+    free(peers);
+}
+
+struct json_node *peers_describe(struct peers *peers, struct json_builder *b, struct arena *arena)
+{
+    const struct config *cfg = peers->cfg;
+    struct json_node *config = json_new_object(b), *settings = shared_settings(cfg, b, arena);
+    if (cfg->ingest.enabled)
+        json_put_text(b, settings, "sources", span_of(peers->digest.text));
+    json_put_node(b, config, "settings", settings);
+    if (!reads_sources(cfg))
+        return config;
+    struct json_node *applies = json_new_array(b);
+    for (struct json_iter it = json_iter(peers->others); json_next(&it);)
+        json_push(b, applies, json_new_copy(b, json_get(it.value, "digest")));
+    json_put_text(b, config, "group", span_of(cfg->ingest.group));
+    json_put_text(b, config, "digest", span_of(peers->digest.text));
+    json_put_node(b, config, "sources", encode_sources(cfg, b));
+    json_put_node(b, config, "applies", applies);
+    return config;
+}
+
+static bool adopt(const struct json_value *others, struct arena *arena, struct config *ret)
+{
+    size_t n = 0;
+    for (struct json_iter other = json_iter(others); json_next(&other);)
+        n += json_count(json_get(other.value, "sources"));
+    struct config_topic_source *sources = arena_array(arena, n + 1, sizeof(*sources));
+    *ret = (struct config){.sources = sources};
+    for (struct json_iter other = json_iter(others); json_next(&other);)
+        for (struct json_iter it = json_iter(json_get(other.value, "sources")); json_next(&it);)
+            if (!decode_source(it.value, arena, &sources[ret->n_sources++]))
+                return false;
+    return true;
+}
+
+/* Whether every other pod applies the sources with this digest. */
+static bool all_apply(const struct json_value *others, const char *digest)
+{
+    for (struct json_iter other = json_iter(others); json_next(&other);) {
+        bool found = false;
+        for (struct json_iter it = json_iter(json_get(other.value, "applies")); json_next(&it);)
+            found = found || span_eq_text(json_text(it.value), digest);
+        if (!found)
+            return false;
+    }
+    return true;
+}
+
+bool peers_update(struct peers *peers, struct span reply, int64_t until_us)
+{
+    if (!reads_sources(peers->cfg))
+        return false;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *document = NULL;
+    struct json_error error;
+    struct config adopted;
+    if (!json_parse(reply, NULL, arena, &document, &error) ||
+        !adopt(json_get(document, "others"), arena, &adopted)) {
+        log_event(LOG_ERROR, "ingest.sources_not_understood");
+        return false;
+    }
+    const struct json_value *others = json_get(document, "others");
+    LOCK_SCOPE(&peers->lock);
+    bool changed = others != NULL && peers->others != NULL &&
+                   !span_eq(json_write(others, arena), json_write(peers->others, arena));
+    if (clock_mono_us() >= peers->until_us)
+        peers->registered = peers->admitted = false;
+    /* Two pods that register at once can miss each other, so only a later reply counts. */
+    if (peers->registered && !peers->admitted) {
+        peers->admitted = all_apply(others, peers->digest.text);
+        if (peers->admitted)
+            log_event(LOG_INFO, "ingest.sources_agreed");
+        else if (!peers->logged_wait)
+            log_event(LOG_INFO, "ingest.waits_for_pods");
+        peers->logged_wait = !peers->admitted;
+    }
+    struct arena *previous = peers->arena;
+    peers->arena = arena;
+    arena = previous;
+    peers->others = others;
+    peers->adopted = adopted;
+    peers->until_us = until_us;
+    peers->registered = true;
+    return changed || !peers->admitted;
+}
+
+bool peers_allow_reading(struct peers *peers)
+{
+    LOCK_SCOPE(&peers->lock);
+    return !reads_sources(peers->cfg) || (peers->admitted && clock_mono_us() < peers->until_us);
+}
+
+enum source_result peers_decode(struct peers *peers, const struct raw_record *record,
+                                struct arena *arena, struct message *ret, struct reject *ret_reject)
+{
+    enum source_result own = source_decode(peers->cfg, record, arena, ret, ret_reject);
+    if (own != SOURCE_SKIPPED)
+        return own;
+    LOCK_SCOPE(&peers->lock);
+    enum source_result other = source_decode(&peers->adopted, record, arena, ret, ret_reject);
+    if (other == SOURCE_REJECTED) /* it can point into the adopted source, which may be replaced */
+        ret_reject->place = arena_dup(arena, ret_reject->place);
+    return other == SOURCE_NONE ? SOURCE_SKIPPED : other;
+}

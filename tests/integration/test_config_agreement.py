@@ -1,0 +1,98 @@
+"""Pods whose sources and settings differ, as during a deploy."""
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic
+
+from tests.integration.outbox_stack import CONFIG, STALL_TOLERANT, FullPods
+from tests.lib.pod import Pod
+from tests.lib.stack import wait_until
+
+SOURCE = """
+[handler.{0}]
+kind = command
+command = echo 1
+[source.{0}]
+topic = {1}
+handler = {0}
+task_id = /id
+task_id_prefix = {0}-
+filter = /type
+filter_value = {0}
+"""
+
+
+@pytest.fixture
+def site(build, postgres, kafka, tmp_path):
+    made = FullPods(build, postgres, kafka, tmp_path)
+    yield made
+    made.end_pods()
+    made.close()
+
+
+def configure(site, name, text):
+    path = Path(site.folder, f"{name}.conf")
+    base = CONFIG.format(dsn=site.pod_dsn, bootstrap=site.kafka.bootstrap, prefix=site.prefix, name=name)
+    path.write_text(base + STALL_TOLERANT + text)
+    return str(path)
+
+
+def test_a_source_that_only_one_pod_has_loses_no_event(site):
+    topic = site.topic("orders")
+    site.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(60)
+    created, paid = (SOURCE.format(kind, topic) for kind in ("created", "paid"))
+    old = site.full_pod(configure(site, "old", created))
+    producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
+
+    def send(kind, numbers):
+        for n in numbers:
+            producer.produce(topic, json.dumps({"type": kind, "id": n}), partition=n % 4)
+        assert producer.flush(60) == 0
+
+    def stored(kind):
+        return site.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id ~ %s", f"^{kind}-")
+
+    send("created", range(4))
+    wait_until(lambda: stored("created") == 4, 60, "the old pod reads every partition")
+    config = configure(site, "new", created + paid + "[privacy]\nmask = /card\n")
+    new = site.full_pod(config)
+    wait_until(lambda: Pod("new", new.log).events("ingest.sources_agreed"), 60, "the old pod applies the new source")
+    assert Pod("new", new.log).events("ingest.waits_for_pods")
+    send("paid", range(100))
+    send("ignored", range(4))
+    wait_until(lambda: stored("paid") == 100, 60, "every event of the new source is a task")
+    assert stored("ignored") == 0
+
+    def verdict():
+        done = subprocess.run(
+            [f"{site.build}/cli/holdfast", "doctor", "--json", "-c", config], capture_output=True, check=False
+        )
+        [check] = [c for c in json.loads(done.stdout.splitlines()[-1])["checks"] if c["check"] == "pods.config"]
+        return check["result"], check["says"]
+
+    assert verdict() == ("warn", "pods differ in privacy.mask: p1 against p2; sources: p1 against p2")
+    old.terminate()
+    assert old.wait(60) == 0
+    assert verdict() == ("ok", "the live pods agree")
+
+
+@pytest.mark.parametrize(
+    ("time", "code"),
+    [
+        ("2025-01-01 00:00:00Z", 0),
+        ("2025-01-01T00:00:00.250+01:00", 0),
+        ("2025-01-01 09:30 +0100", 0),
+        ("2025-01-01 00:00:00", 2),
+        ("2025-02-30 00:00:00Z", 2),
+    ],
+)
+def test_start_time_accepts_common_forms(build, time, code):
+    settings = [f"--set=source.s.{option}" for option in ("topic=t", "handler=plan", f"start_time={time}")]
+    done = subprocess.run(
+        [f"{build}/cli/holdfast", "config", "print", *settings], capture_output=True, text=True, check=False
+    )
+    assert done.returncode == code, done.stderr
