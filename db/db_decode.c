@@ -58,7 +58,9 @@ static struct uuid uuid_of(struct wire w)
 static struct db_time time_of(struct wire w)
 {
     int64_t us = int_of(w);
-    if (us != INT64_MAX && us != INT64_MIN)
+    if (us > INT64_MAX - epoch_shift_us) /* PostgreSQL's last 30 years do not fit */
+        us = INT64_MAX;
+    else if (us != INT64_MIN)
         us += epoch_shift_us;
     return w.p ? DB_TIME(us) : DB_TIME_NULL;
 }

@@ -56,8 +56,14 @@ static void print_list(const struct admin_reply *r)
                 widths[i] = strlen(cell(it.value, i));
     }
     print_row(NULL, widths);
-    for (struct json_iter it = json_iter(list); json_next(&it);)
+    for (struct json_iter it = json_iter(list); json_next(&it);) {
         print_row(it.value, widths);
+        if (field_integer(it.value, "skipped") > 0)
+            printf("  firings skipped because of overlap: %lld\n",
+                   (long long)field_integer(it.value, "skipped"));
+        if (*field_text(it.value, "error") != '\0')
+            printf("  paused by an error: %s\n", field_text(it.value, "error"));
+    }
 }
 
 // NULL: a usage error was printed.

@@ -117,7 +117,8 @@ bool rfc3339_parse(struct span text, int64_t *ret_us)
 
 void rfc3339_format(int64_t us, char ret[RFC3339_SIZE])
 {
-    CHECK(us >= RFC3339_MIN_US && us <= RFC3339_MAX_US);
+    /* Release 0.2.0 could store a deadline after the year 9999, which must not stop a pod. */
+    us = us < RFC3339_MIN_US ? RFC3339_MIN_US : us > RFC3339_MAX_US ? RFC3339_MAX_US : us;
     int64_t days = us / DAY_US, rest = us % DAY_US;
     if (rest < 0) {
         days--;

@@ -12,7 +12,8 @@ INSERT INTO @schema@.run_transition (from_status, verb, to_status, authority) VA
     ('running', 'commit',  'failed',    'holder'),
     ('running', 'acquire', 'failed',    'acquire'), -- attempts_exhausted, deadline_exceeded, context_too_large
     ('running', 'claim',   'failed',    'acquire'),
-    ('running', 'sweep',   'failed',    'control'), -- attempts_exhausted, found when the last lease ran out
+    ('pending', 'sweep',   'running',   'control'), -- only to fail at its deadline
+    ('running', 'sweep',   'failed',    'control'), -- deadline_exceeded; attempts_exhausted, found when the last lease ran out
     ('pending', 'cancel',  'cancelled', 'control'),
     ('running', 'cancel',  'cancelled', 'control'),
     ('',        'followups_apply', 'pending',   'control'), -- a child task, or a schedule fires

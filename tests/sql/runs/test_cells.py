@@ -102,6 +102,7 @@ RUN_STEPS = {
     ("running", "acquire", "failed"): lambda db: RUN_VERBS["acquire after expiry"](db, run_in(db, "running")),
     ("running", "claim", "failed"): lambda db: RUN_VERBS["claim past the deadline"](db, run_in(db, "running")),
     ("running", "sweep", "failed"): lambda db: RUN_VERBS["sweep"](db, run_in(db, "running")),
+    ("pending", "sweep", "running"): lambda db: (db.submit(task="t1", deadline=db.one("SELECT now()")), db.sweep()),
     ("pending", "cancel", "cancelled"): lambda db: (run_in(db, "pending"), db.cancel(task="t1")),
     ("running", "cancel", "cancelled"): lambda db: run_in(db, "cancelled"),
     ("pending", "submit", "cancelled"): lambda db: (run_in(db, "pending"), db.submit(task="t1", cancel_previous=True)),

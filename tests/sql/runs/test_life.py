@@ -328,12 +328,10 @@ def test_deadline(db):
     commit(db, got, wait_signal="never")
     assert db.run(got.run_id).timer_at is not None
     db.sql("UPDATE @schema@.agent_runs SET deadline = clock_timestamp() - interval '1 second'")
+    db.sql("UPDATE @schema@.deadlines SET at = clock_timestamp() - interval '1 second'")
     db.sql("UPDATE @schema@.timers SET at = clock_timestamp() - interval '1 second'")
     row = db.sweep()
-    assert (row.timers_due, row.deadlines, row.due) == (1, 1, [got.run_id])
-    assert db.run(got.run_id).woke_reason == "deadline"
-    [gone] = db.claim("b")
-    assert (gone.outcome, gone.input) == ("deadline_exceeded", None)
+    assert (row.timers_due, row.deadlines, row.due) == (1, 1, [])
     assert db.run(got.run_id).status == "failed"
     assert db.claim("b") == []
 

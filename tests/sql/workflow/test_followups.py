@@ -143,8 +143,7 @@ def test_not_before_and_deadline_apply_to_keyed_runs(db):
     now, hour = db.one("SELECT clock_timestamp()"), datetime.timedelta(hours=1)
     [later] = db.submit(task="later", concurrency_key="k", not_before=now + hour)
     db.submit(task="late", concurrency_key="k", deadline=now)
-    db.sweep()
-    assert [run.outcome for run in claim(db)] == ["deadline_exceeded"]
+    assert (db.sweep().deadlines, claim(db)) == (1, [])
     assert db.run(later.run_id).timer_at == now + hour
 
 

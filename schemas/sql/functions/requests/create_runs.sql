@@ -4,7 +4,7 @@
 -- Controls that waited for the task are the caller's.
 -- p_items: the positions to create; NULL means all. p_new_tasks: every task already names its run.
 -- p_attempts: where not NULL, the run is created with that attempt count and leased to p_owner until p_until.
--- Tables: agent_runs, run_data, worker_leases, agent_tasks, ready, timers, run_events, outbox_events.
+-- Tables: agent_runs, run_data, worker_leases, agent_tasks, ready, timers, deadlines, run_events, outbox_events.
 CREATE OR REPLACE FUNCTION @schema@.create_runs(p_t timestamptz, p_run_ids uuid[], p_tenants text[], p_tasks text[],
     p_handlers text[], p_priorities integer[], p_max_attempts integer[], p_deadlines timestamptz[],
     p_not_before timestamptz[], p_first uuid[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[], p_labels jsonb[],
@@ -43,6 +43,10 @@ BEGIN
         INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
         SELECT p_run_ids[n], p_tenants[n], p_handlers[n], coalesce(p_priorities[n], 0), p_t
         FROM unnest(v_items) n WHERE coalesce(p_not_before[n] <= p_t, true) AND p_attempts[n] IS NULL;
+    END IF;
+    IF num_nonnulls(VARIADIC p_deadlines) > 0 THEN
+        INSERT INTO @schema@.deadlines (run_id, at)
+        SELECT p_run_ids[n], p_deadlines[n] FROM unnest(v_items) n WHERE p_deadlines[n] IS NOT NULL;
     END IF;
     IF p_t < ANY (p_not_before) THEN
         INSERT INTO @schema@.timers (run_id, at)

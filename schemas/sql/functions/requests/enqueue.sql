@@ -34,13 +34,9 @@ DECLARE
     r        record;
 BEGIN
     PERFORM @schema@.read_committed('enqueue');
-    v_error := coalesce(@schema@.submission_error(tenant_id, handler, input, priority, max_attempts), CASE
-        WHEN task_id !~ '^[^\u0001-\u001f\u007f-\u009f\u2028-\u202e\u2066-\u2069\ufeff]+$' OR length(task_id) > 200
-            THEN 'task_id must be 1 to 200 printable characters'
+    v_error := coalesce(@schema@.submission_error(tenant_id, handler, input, priority, max_attempts),
+        @schema@.task_options_error(task_id, not_before, deadline, concurrency_key, concurrency_limit, labels), CASE
         WHEN input ? '$sealed' THEN 'the input field "$sealed" is reserved'
-        WHEN concurrency_key IS NULL AND concurrency_limit IS NOT NULL THEN 'concurrency_limit needs concurrency_key'
-        WHEN jsonb_typeof(labels) <> 'object' OR labels @? 'strict $.* ? (@.type() != "string")'
-            THEN 'labels must be an object with string values'
         WHEN traceparent !~ '^00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$' THEN 'traceparent must be a W3C traceparent' END);
     IF v_error IS NULL THEN
         SELECT s.outcome, s.run_id, s.detail INTO r FROM @iface@.submit(

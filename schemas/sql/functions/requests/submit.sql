@@ -100,6 +100,8 @@ BEGIN
                WHEN @schema@.too_long('name', p_handler[d.n]) IS NOT NULL
                    THEN 'the handler''s ' || @schema@.too_long('name', p_handler[d.n])
                WHEN NOT isfinite(p_not_before[d.n]) OR NOT isfinite(p_deadline[d.n]) THEN 'not_before or deadline is infinite'
+               WHEN NOT (@schema@.is_record_time(p_not_before[d.n]) AND @schema@.is_record_time(p_deadline[d.n]))
+                   THEN 'not_before and deadline must be in the years 1 to 9999, in UTC'
                WHEN length(p_concurrency_key[d.n]) NOT BETWEEN 1 AND 200 THEN 'concurrency_key must have 1 to 200 characters'
                WHEN p_concurrency_key[d.n] IS NOT NULL AND p_concurrency_limit[d.n] < 1 THEN 'concurrency_limit must be positive'
                WHEN p_max_attempts[d.n] < 1 THEN 'max_attempts must be positive'

@@ -39,7 +39,7 @@ END $$;
 -- erase_task(p_query) → document                                        interface; operator
 --
 -- Erases the payloads of {tenant, task} and of its child tasks, all or nothing. Returns {outcome, tasks, runs, detail}.
--- Outcomes: ok; missing; not_allowed (a child task); task_active; unsettled_operations; busy (unpublished events).
+-- Outcomes: ok; missing; not_allowed (a child task that was not spawned); task_active; unsettled_operations; busy (unpublished events).
 -- Errors: 25001, 55P03. Locks: tasks, runs, operations, signals.
 CREATE OR REPLACE FUNCTION @iface@.erase_task(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -60,6 +60,8 @@ DECLARE
     v_tasks    text[];
     v_runs     uuid[];
     v_chains   uuid[];
+    v_own      uuid[];
+    v_spawns   text[];
     v_parent   text;
     v_blockers text[];
     v_refusal  text[]; -- outcome and detail
@@ -68,10 +70,18 @@ BEGIN
     v_tasks := @schema@.task_family(v_tenant, v_task);
     PERFORM FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = ANY (v_tasks) ORDER BY k.task_id FOR NO KEY UPDATE;
     SELECT array_agg(r.run_id), array_agg(DISTINCT r.first_run_id),
-           min(@schema@.run_parent(r.run_id) ->> 'task_id') FILTER (WHERE r.task_id = v_task)
-      INTO v_runs, v_chains, v_parent FROM @schema@.agent_runs r WHERE r.tenant_id = v_tenant AND r.task_id = ANY (v_tasks);
+           array_agg(r.run_id) FILTER (WHERE r.task_id = v_task)
+      INTO v_runs, v_chains, v_own FROM @schema@.agent_runs r WHERE r.tenant_id = v_tenant AND r.task_id = ANY (v_tasks);
+    -- A spawner never receives the task's result. Its only copy is the input, in the operations that started the task.
+    SELECT array_agg(o.operation_id), min(p.task_id) FILTER (WHERE NOT o.declaration @> '{"detached": true}')
+      INTO v_spawns, v_parent FROM @schema@.child_runs c
+     CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = c.parent_run_id OFFSET 0) p
+     CROSS JOIN LATERAL @schema@.operations_of_chain(p.first_run_id) o
+     WHERE c.run_id = ANY (v_own) AND o.tool_name = 'holdfast.task' AND o.remote_id = v_task;
     PERFORM FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) ORDER BY r.run_id FOR NO KEY UPDATE;
-    PERFORM FROM @schema@.tool_operations o WHERE o.run_id = ANY (v_runs) ORDER BY o.operation_id FOR NO KEY UPDATE;
+    PERFORM FROM @schema@.tool_operations o
+     WHERE o.operation_id = ANY (v_spawns || ARRAY(SELECT x.operation_id FROM @schema@.tool_operations x WHERE x.run_id = ANY (v_runs)))
+     ORDER BY o.operation_id FOR NO KEY UPDATE;
 
     v_blockers := ARRAY(SELECT b.blocker FROM @schema@.chain_blockers(v_chains, 'infinity') b);
     v_refusal := CASE
@@ -89,6 +99,7 @@ BEGIN
     END IF;
 
     PERFORM @schema@.erase_runs(v_runs);
+    UPDATE @schema@.tool_operations o SET request_body = '{"$erased": true}' WHERE o.operation_id = ANY (v_spawns);
     -- A later submission must not receive a signal whose payload is gone, so unconsumed ones are tied to an ended run.
     UPDATE @schema@.signals s
        SET payload = NULL, run_id = coalesce(s.run_id, (SELECT k.active_run_id FROM @schema@.agent_tasks k

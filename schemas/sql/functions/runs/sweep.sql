@@ -8,7 +8,8 @@
 --   leases_expired    leases that ran out: their runs are ready, and their next acquisition is a takeover
 --                     (of runs that have ended: cleared, not counted)
 --   exhausted         of these, those at their attempt limit: failed
---   timers_due        parked runs that became ready by time; deadlines: those of them by their deadline
+--   timers_due        parked runs that became ready by time
+--   deadlines         runs without a lease whose deadline has passed: failed
 --   claims_expired    dispatches whose claim ran out; doubtful: the tool of each operation that is in doubt by it for the
 --                     first time
 --   requests_missing  controls whose task never came; missing: of those that are records, to be dead-lettered,
@@ -47,7 +48,7 @@ DECLARE
     v_ready    uuid[];
     v_fail     uuid[];
     v_woken    uuid[];
-    v_deadline integer := 0;
+    v_expired  uuid[];
     v_claims   integer;
     v_missing  integer := 0;
     v_records  jsonb;
@@ -100,12 +101,12 @@ BEGIN
     -- Times reached. A timer of a run that does not wait any more is nobody's; it should not be there.
     IF v_parked IS NOT NULL THEN
         v_woken := @schema@.wake_runs(v_parked, t);
-        SELECT count(*) FILTER (WHERE r.woke_reason = 'deadline') INTO v_deadline
-        FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_woken);
         DELETE FROM @schema@.timers m USING @schema@.agent_runs r
         WHERE m.run_id = ANY (v_parked) AND r.run_id = m.run_id
           AND (r.status NOT IN ('pending', 'running') OR r.wait_mode IS NULL OR r.woke_reason IS NOT NULL);
     END IF;
+
+    v_expired := @schema@.expire_runs(p_limit, p_careful);
 
     -- Controls that waited in vain.
     IF v_keys.keys IS NOT NULL OR v_letters.keys IS NOT NULL THEN
@@ -125,8 +126,9 @@ BEGIN
     GET DIAGNOSTICS v_pruned = ROW_COUNT;
 
     RETURN QUERY SELECT 'ok', coalesce(cardinality(v_ready), 0) + coalesce(cardinality(v_fail), 0),
-        coalesce(cardinality(v_woken), 0), v_deadline, coalesce(cardinality(v_fail), 0), coalesce(v_claims, 0), v_missing,
-        v_pruned, coalesce(v_ready, '{}') || coalesce(v_woken, '{}'), v_records, v_escalated, v_doubtful,
+        coalesce(cardinality(v_woken), 0), cardinality(v_expired), coalesce(cardinality(v_fail), 0), coalesce(v_claims, 0), v_missing,
+        v_pruned, ARRAY(SELECT u.id FROM unnest(v_ready || v_woken) AS u(id) WHERE u.id <> ALL (v_expired)),
+        v_records, v_escalated, v_doubtful,
         @schema@.prune_requests(t, p_limit);
 END $$;
 

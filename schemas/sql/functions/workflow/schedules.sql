@@ -9,18 +9,29 @@ DECLARE
     s      @schema@.schedules;
     n      integer;
     v_at   timestamptz;
+    v_next timestamptz;
     v_task text;
+    v_overlaps boolean;
 BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
         n := array_position(p_ids, s.firing_id);
         CONTINUE WHEN p_inputs[n] IS NULL OR (s.next_at <= t) IS NOT TRUE;
-        v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, t) END;
+        BEGIN
+            v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, t) END;
+            v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
+        EXCEPTION WHEN data_exception THEN -- such as a time zone that has left tzdata; it must not stop the other follow-ups
+            UPDATE @schema@.schedules x SET next_at = NULL, firing_id = DEFAULT, error = SQLERRM WHERE x.firing_id = s.firing_id;
+            RAISE WARNING 'holdfast: schedule %/% is paused: %', s.tenant_id, s.name, SQLERRM;
+            o_done := o_done || s.firing_id;
+            CONTINUE;
+        END;
         v_task := 'schedule:' || s.name || to_char(v_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
+        v_overlaps := s.overlap = 'skip' AND EXISTS ( -- the last task may have been retried
+            SELECT FROM @schema@.agent_runs r
+            WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(s.last_run_id))) AND r.status IN ('pending', 'running'));
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
         SELECT s.tenant_id, v_task, p_run_ids[n]
-        WHERE (s.missed <> 'skip' OR v_at > t - interval '1 minute')
-          AND (s.overlap <> 'skip' OR NOT EXISTS (SELECT FROM @schema@.agent_runs r
-                                                  WHERE r.run_id = s.last_run_id AND r.status IN ('pending', 'running')))
+        WHERE (s.missed <> 'skip' OR v_at > t - interval '1 minute') AND NOT v_overlaps
         ON CONFLICT DO NOTHING;
         IF FOUND THEN
             PERFORM @schema@.create_runs(t, p_run_ids[n:n], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
@@ -32,7 +43,8 @@ BEGIN
             o_runs := o_runs || p_run_ids[n];
         END IF;
         UPDATE @schema@.schedules x
-        SET next_at = @schema@.cron_next(s.cron, s.time_zone, v_at), firing_id = DEFAULT, last_at = s.last_at, last_run_id = s.last_run_id
+        SET next_at = v_next, firing_id = DEFAULT, last_at = s.last_at,
+            last_run_id = s.last_run_id, skipped = s.skipped + v_overlaps::integer
         WHERE x.firing_id = s.firing_id;
         o_done := o_done || s.firing_id;
     END LOOP;
@@ -46,7 +58,7 @@ LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
 $$;
 
 -- schedule_set: creates or replaces a schedule. NULL options take their defaults.                     interface; operator
--- A paused schedule stays paused, and the next firing stays as it is unless the expression or zone changes.
+-- A schedule that an operator paused stays paused, and the next firing stays as it is unless the expression or zone changes.
 -- Outcomes: created, replaced, invalid (see detail).
 -- Errors: 25001. Locks: the schedule.
 CREATE OR REPLACE FUNCTION @iface@.schedule_set(p_tenant text, p_name text, p_cron text, p_handler text, p_input jsonb DEFAULT '{}',
@@ -91,7 +103,9 @@ BEGIN
     SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,
         max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = excluded.overlap, changed_by = p_by,
         firing_id = excluded.firing_id,
-        next_at = CASE WHEN s.next_at IS NULL OR (s.cron, s.time_zone) = (p_cron, v_zone) THEN s.next_at ELSE v_next END
+        error = NULL,
+        next_at = CASE WHEN s.error IS NOT NULL THEN v_next
+                       WHEN s.next_at IS NULL OR (s.cron, s.time_zone) = (p_cron, v_zone) THEN s.next_at ELSE v_next END
     RETURNING CASE WHEN s.xmax = 0 THEN 'created' ELSE 'replaced' END, @schema@.schedule_json(s) INTO outcome, schedule;
     RETURN NEXT;
 END $$;
@@ -115,7 +129,7 @@ BEGIN
     ELSIF p_action IN ('pause', 'resume') THEN
         UPDATE @schema@.schedules s
         SET next_at = CASE WHEN p_action = 'resume' THEN coalesce(s.next_at, @schema@.cron_next(s.cron, s.time_zone, clock_timestamp())) END,
-            firing_id = DEFAULT, changed_by = p_by
+            firing_id = DEFAULT, changed_by = p_by, error = NULL
         WHERE s.tenant_id = p_tenant AND s.name = p_name RETURNING @schema@.schedule_json(s) INTO schedule;
     ELSE
         RAISE EXCEPTION 'schedule_control: the action must be pause, resume or delete' USING ERRCODE = '22023';

@@ -1,0 +1,64 @@
+"""Deadlines, schedules, keys and erasure hold when they are combined."""
+
+import datetime
+
+import pytest
+from retention_calls import call, finish, publish, spawn, start
+from test_schedules import define, miss_three
+from workflow_calls import claim, declare, drain
+
+
+@pytest.mark.parametrize("state", ["no pod", "paused", "at its limit"])
+def test_the_sweep_fails_an_expired_run_and_frees_its_key(db, state):
+    declare(db, max_concurrency=1)
+    if state == "paused":
+        db.sql("SELECT @iface@.handler_pause('plan', true, 'ann', 'deploy')")
+    if state == "at its limit":
+        start(db)
+    now = db.one("SELECT clock_timestamp()")
+    late, patient = db.submit(
+        {"task": "late", "concurrency_key": "k", "deadline": now},
+        {"task": "patient", "concurrency_key": "k", "handler": "other", "deadline": now + datetime.timedelta(hours=1)},
+    )
+    drain(db)
+    assert db.sweep().deadlines == 1
+    assert db.one("SELECT failure ->> 'reason' FROM @schema@.run_data WHERE run_id = %s", late.run_id) == (
+        "deadline_exceeded"
+    )
+    assert db.events(late.run_id) == ["run.failed"]
+    assert [run.task_id for run in claim(db, handlers=["other"])] == ["patient"]
+    assert db.one("SELECT run_id FROM @schema@.deadlines") == patient.run_id
+
+
+def test_a_removed_time_zone_pauses_only_its_schedule(db):
+    miss_three(db, name="good")
+    miss_three(db, name="bad")
+    db.sql("UPDATE @schema@.schedules SET time_zone = 'Gone/Zone' WHERE name = 'bad'")
+    db.submit(task="keyed", concurrency_key="k")
+    assert sorted(run.task_id[:13] for run in claim(db)) == ["keyed", "schedule:good"]
+    bad, good = (row.schedule for row in db.call("schedule_list"))
+    assert (bad["paused"], good["paused"], good["error"]) == (True, False, None)
+    assert "Gone/Zone" in bad["error"]
+    fixed = define(db, name="bad", time_zone="Europe/Berlin").schedule
+    assert (fixed["paused"], fixed["error"]) == (False, None)
+
+
+def test_skipped_firings_are_counted_also_during_a_retry(db):
+    miss_three(db, missed="all", overlap="skip")
+    [run] = claim(db)
+    assert db.call("schedule_list")[0].schedule["skipped"] == 2
+    finish(db, run, "failed")
+    db.retry(task=run.task_id)
+    miss_three(db, overlap="skip")
+    assert [again.task_id for again in claim(db)] == [run.task_id]
+    assert db.call("schedule_list")[0].schedule["skipped"] == 3
+
+
+def test_a_spawned_task_is_erased_while_its_spawner_runs(db):
+    spawner = start(db)
+    child = finish(db, spawn(db, spawner, detached=True))
+    publish(db)
+    assert call(db, "erase_task", task=child.task_id)["outcome"] == "ok"
+    assert db.one("SELECT request_body FROM @schema@.tool_operations") == {"$erased": True}
+    assert db.one("SELECT output FROM @schema@.run_data WHERE run_id = %s", child.run_id) == {"$erased": True}
+    finish(db, spawner)
