@@ -83,6 +83,7 @@ static struct admin_reply bulk_targets(struct admin *a, bool retry,
         return admin_fail(a, OUTCOME_INVALID, NULL, "status must be %s",
                           retry ? "failed, cancelled or succeeded to retry"
                                 : "pending or running to cancel");
+    query = value_with_text(a->arena, query, "bulk", span_of(retry ? "retry" : "cancel"));
     int64_t limit;
     if (!json_integer(json_get(request, "limit"), &limit))
         limit = BULK_PAGE;

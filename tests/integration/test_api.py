@@ -149,7 +149,7 @@ def test_list_and_bulk(stack):
     stack.cli("list", "--status", "broken", code=2)
     for mistake in (["-r", "no filter"], ["-l", "batch"], ["--search", "", "-r", "empty variable"]):
         stack.cli("bulk", "cancel", *mistake, code=2)
-    assert listed("bulk", "retry", "-l", "batch=7", "--dry-run") == list("21")
+    assert listed("bulk", "retry", "-l", "batch=7", "--dry-run") == list("12")
     assert "2 retried" in stack.cli("bulk", "retry", "-l", "batch=7", "-r", "fixed").stderr
     assert listed("bulk", "retry", "-l", "batch=7", "-r", "repeated") == []
     stack.await_run("batch-1", "succeeded")

@@ -4,8 +4,9 @@ import datetime
 
 import pytest
 from retention_calls import call, finish, publish, spawn, start
+from test_followups import spawn as fan_out
 from test_schedules import define, miss_three
-from workflow_calls import claim, declare, drain
+from workflow_calls import apply, claim, declare, drain, due
 
 
 @pytest.mark.parametrize("state", ["no pod", "paused", "at its limit"])
@@ -62,3 +63,45 @@ def test_a_spawned_task_is_erased_while_its_spawner_runs(db):
     assert db.one("SELECT request_body FROM @schema@.tool_operations") == {"$erased": True}
     assert db.one("SELECT output FROM @schema@.run_data WHERE run_id = %s", child.run_id) == {"$erased": True}
     finish(db, spawner)
+
+
+def targets(db, action, **query):
+    """The tasks that a bulk action takes, read in small pages."""
+    query = {"bulk": action, "status": "failed" if action == "retry" else "unfinished", "last_only": True} | query
+    tasks, cursor = [], None
+    while True:
+        page = call(db, "admin_runs", limit=3, cursor=cursor, **query)
+        tasks += [run["task_id"] for run in page["items"]]
+        if not (cursor := page["next_cursor"]):
+            return tasks
+
+
+@pytest.mark.parametrize("detached", [False, True])
+def test_bulk_actions_leave_children_to_their_parent(db, detached):
+    parent = start(db, labels={"a": "b"})
+    child = spawn(db, parent, detached=detached)
+    expected = {"t", child.task_id} if detached else {"t"}
+    assert set(targets(db, "cancel", label=["a=b"])) == expected
+    assert targets(db, "cancel", search="child") == [child.task_id]
+    finish(db, child, "failed")
+    assert set(targets(db, "retry")) == expected - {"t"}
+    finish(db, parent, "failed")
+    assert set(targets(db, "retry")) == expected
+    assert targets(db, "retry", task=child.task_id) == [child.task_id]
+
+
+def test_bulk_retry_keeps_the_order_of_a_key(db):
+    tasks = [f"t{n}" for n in range(10)]
+    db.submit(*[{"task": task, "concurrency_key": "k"} for task in tasks])
+    for _ in tasks:
+        finish(db, claim(db)[0], "failed")
+    assert targets(db, "retry") == tasks
+
+
+def test_a_fan_out_does_not_delay_an_admission(db):
+    declare(db)
+    fan_out(db, start(db), *[f"c{n}" for n in range(300)])
+    [urgent] = db.submit(task="urgent", tenant="acme", concurrency_key="k")
+    apply(db, due(db))
+    assert db.run(urgent.run_id).ready
+    assert db.one("SELECT count(*) FROM @schema@.followups") > 0

@@ -38,6 +38,8 @@ BEGIN
         RETURN QUERY SELECT x.created_at, x.run_id FROM unnest(v_ids) u (id),
                             LATERAL (SELECT r.created_at, r.run_id FROM @schema@.agent_runs r WHERE r.run_id = u.id OFFSET 0) x
                       WHERE (x.created_at, x.run_id) < (p_at, p_id) ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
+    ELSIF v_status IN ('failed', 'cancelled') AND p_query ? 'bulk' THEN
+        RETURN QUERY SELECT * FROM @schema@.retry_candidates(p_query, p_at, p_id, p_limit);
     ELSIF v_status IN ('failed', 'cancelled') THEN
         RETURN QUERY SELECT h.at, h.run_id FROM @schema@.run_events h
                       WHERE h.kind = v_status AND h.at BETWEEN v_since AND p_at AND (h.at < p_at OR h.run_id < p_id)
@@ -52,7 +54,7 @@ END $$;
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, tenant, task, search, label
--- (["key=value" or "key"]), since, until, last_only. A call examines a bounded number of runs, so a short page can have a
+-- (["key=value" or "key"]), since, until, last_only, bulk (bulk.sql). A call examines a bounded number of runs, so a short page can have a
 -- next one. Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_runs(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -96,6 +98,7 @@ BEGIN
                           FROM @schema@.run_data d, jsonb_each_text(d.labels) l WHERE d.run_id = r.run_id))
                AND (NOT p_query @> '{"last_only": true}' OR r.run_id = (
                         SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id))
+               AND (NOT p_query ? 'bulk' OR NOT @schema@.left_to_parent(r.run_id, p_query))
              ORDER BY u.n LIMIT v_page.size + 1 - cardinality(v_found)
         LOOP
             v_found := v_found || m.id;

@@ -43,12 +43,18 @@ DECLARE
     v_limit integer := @schema@.batch_check('followups_due', ARRAY[p_limit]);
     v_bytes bigint := 0;
     t       timestamptz := clock_timestamp();
+    -- Half of a batch is reserved for other work than child starts, so that a large fan-out does not delay it.
+    v_first bigint[] := ARRAY(SELECT x.id FROM @schema@.followups x WHERE x.kind <> 'start_child' AND x.due_at <= t
+                              ORDER BY x.due_at, x.id LIMIT v_limit / 2);
     f       record;
 BEGIN
     FOR f IN (SELECT s.firing_id AS id, 'schedule' AS kind, s.tenant_id || '/' || s.name AS subject, s.input
               FROM @schema@.schedules s WHERE s.next_at <= t ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
              UNION ALL
-             (SELECT x.id, x.kind, x.subject, NULL FROM @schema@.followups x WHERE x.due_at <= t ORDER BY x.due_at, x.id LIMIT v_limit)
+             (SELECT x.id, x.kind, x.subject, NULL FROM @schema@.followups x WHERE x.id = ANY (v_first) ORDER BY x.due_at, x.id)
+             UNION ALL
+             (SELECT x.id, x.kind, x.subject, NULL FROM @schema@.followups x
+              WHERE x.due_at <= t AND x.id <> ALL (v_first) ORDER BY x.due_at, x.id LIMIT v_limit)
              LIMIT v_limit
     LOOP
         SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL INTO id, run_id, value, from_place, to_place;

@@ -15,3 +15,6 @@ WHERE r.deadline IS NOT NULL;
 ALTER TABLE @schema@.schedules
     ADD COLUMN skipped bigint NOT NULL DEFAULT 0, -- firings that overlap = skip dropped
     ADD COLUMN error   text;                      -- why the schedule was paused automatically
+
+-- Lets admissions, results and cancellations pass a backlog of child starts.
+CREATE INDEX followups_other_idx ON @schema@.followups (due_at, id) WHERE kind <> 'start_child';

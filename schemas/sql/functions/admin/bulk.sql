@@ -1,0 +1,64 @@
+-- Which runs a bulk action takes, and in what order. Internal, for admin_runs.
+
+-- key_position: the place of a run in its concurrency key's queue; 0 without a key.
+CREATE OR REPLACE FUNCTION @schema@.key_position(p_run_id uuid) RETURNS bigint
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce((SELECT k.position FROM @schema@.keyed_runs k
+                     WHERE k.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)), 0);
+END $$;
+
+-- retry_candidates: as run_candidates() for failed or cancelled runs, but in the order of their first submission.
+CREATE OR REPLACE FUNCTION @schema@.retry_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
+RETURNS TABLE (at timestamptz, run_id uuid)
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_status   text := p_query ->> 'status';
+    v_at       timestamptz := CASE WHEN p_at = 'infinity' THEN '-infinity' ELSE p_at END;
+    v_since    timestamptz := greatest((p_query ->> 'since')::timestamptz, v_at);
+    v_position bigint := @schema@.key_position(p_id);
+BEGIN
+    RETURN QUERY
+    SELECT f.created_at, h.run_id FROM @schema@.run_events h
+     CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x
+                          WHERE x.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = h.run_id) OFFSET 0) f
+     CROSS JOIN LATERAL (SELECT coalesce((SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = f.run_id), 0) OFFSET 0) q(n)
+     WHERE h.kind = v_status AND h.at >= v_since AND (f.created_at, q.n, h.run_id) > (v_at, v_position, p_id)
+     ORDER BY f.created_at, q.n, h.run_id LIMIT p_limit;
+END $$;
+
+-- left_to_parent: whether the bulk action p_query.bulk leaves this child run to its parent. A retried parent retries its
+-- children, and no parent receives the result of a child that is retried alone. A cancelled parent cancels its children, and
+-- cancelling one of them first would wake it.
+CREATE OR REPLACE FUNCTION @schema@.left_to_parent(p_run_id uuid, p_query jsonb) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    p @schema@.agent_runs;
+BEGIN
+    IF p_query ? 'task' OR @schema@.as_uuid(p_query ->> 'search') IS NOT NULL THEN
+        RETURN false;
+    ELSIF p_query ->> 'bulk' = 'retry' THEN
+        RETURN EXISTS (SELECT FROM @schema@.child_runs c
+                        WHERE c.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
+                          AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+                                 FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id));
+    END IF;
+    LOOP
+        SELECT r.* INTO p FROM @schema@.agent_runs r WHERE r.run_id = (
+            SELECT c.parent_run_id FROM @schema@.child_runs c WHERE c.run_id = p_run_id
+               AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o
+                     WHERE o.operation_id = c.operation_id) LIMIT 1);
+        IF NOT FOUND THEN
+            RETURN false;
+        END IF;
+        -- A child has its parent's tenant and labels, so those filters match both.
+        IF p.status NOT IN ('pending', 'running')
+           OR (p_query ->> 'status' IN ('unfinished', p.status) AND p.handler = coalesce(p_query ->> 'handler', p.handler)
+               AND p.created_at >= coalesce((p_query ->> 'since')::timestamptz, '-infinity')
+               AND p.created_at < coalesce((p_query ->> 'until')::timestamptz, 'infinity')
+               AND strpos(lower(p.task_id), lower(coalesce(p_query ->> 'search', ''))) > 0) THEN
+            RETURN true;
+        END IF;
+        p_run_id := p.run_id;
+    END LOOP;
+END $$;
