@@ -133,7 +133,8 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct json_error error;
     if (body.n > (size_t)in->d->declared->max_response_bytes) {
         judge_fault(in, "too_large", "the result exceeds the tool's max_response_bytes", true);
-    } else if (!json_parse(worker_reply_storable(body, in->d->arena), NULL, in->d->arena, &value, &error)) {
+    } else if (!json_parse(worker_reply_storable(body, in->d->arena), NULL, in->d->arena, &value,
+                           &error)) {
         judge_fault(in, "invalid_result", error.reason, true);
     } else {
         judge_report(in, verb, body, value);

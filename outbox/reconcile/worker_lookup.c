@@ -15,13 +15,13 @@ static void finish(struct lookup *l, const char *fault, const char *detail, stru
     struct question *q = l->q;
     struct outbox *outbox = q->outbox;
     if (fault != NULL)
-        q->evidence = evidence_of_output(
-            &(struct evidence_output){.fault = fault,
-                                      .detail = detail,
-                                      .output = output,
-                                      .took_us = clock_mono_us() - l->started_us,
-                                      .exit_code = -1},
-            q->arena);
+        q->evidence =
+            evidence_of_output(&(struct evidence_output){.fault = fault,
+                                                         .detail = detail,
+                                                         .output = output,
+                                                         .took_us = clock_mono_us() - l->started_us,
+                                                         .exit_code = -1},
+                               q->arena);
     worker_finish(&l->call);
     CHECK(queue_force_push(outbox->mcp_answered, q));
     reconcile_wake(outbox);
@@ -64,13 +64,13 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
         finish(l, "invalid_result", error.reason, SPAN_NULL);
         return;
     }
-    q->evidence = evidence_of_output(
-        &(struct evidence_output){.fault = "none",
-                                  .detail = "",
-                                  .output = body,
-                                  .took_us = clock_mono_us() - l->started_us,
-                                  .exit_code = -1},
-        q->arena);
+    q->evidence =
+        evidence_of_output(&(struct evidence_output){.fault = "none",
+                                                     .detail = "",
+                                                     .output = body,
+                                                     .took_us = clock_mono_us() - l->started_us,
+                                                     .exit_code = -1},
+                           q->arena);
     if (span_eq_text(verb, "found")) {
         query_judge_found(q, value);
     } else if (span_eq_text(verb, "absent")) {
