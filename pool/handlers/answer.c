@@ -421,11 +421,17 @@ static bool decide_fail(struct reading *r)
     r->d->word = "fail";
     r->d->output.text = failure != NULL ? json_write(failure, r->arena)
                                         : SPAN_LIT("{\"reason\":\"handler_failed\"}");
-    if (after == NULL) {
+    bool retry;
+    if (!read_flag(r, r->line, "retry", &retry))
+        return false;
+    if (after == NULL && !retry) {
         r->d->finish = SPAN_LIT("failed");
         return true;
     }
-    if (!json_integer(after, &ms) || ms < 0 || ms > SLEEP_MAX_MS)
+    if (after == NULL)
+        ms = clock_backoff_ms(r->session->failures, r->session->config->retry_ms,
+                              r->session->config->retry_max_ms);
+    else if (!json_integer(after, &ms) || ms < 0 || ms > SLEEP_MAX_MS)
         return refuse(r, "\"retry_after_ms\" must be an integer from 0 to %lld",
                       (long long)SLEEP_MAX_MS);
     r->d->word = "retry";
@@ -466,7 +472,7 @@ static const struct kind {
     {{"sleep", 5}, {{"ms", 2}, {"until", 5}}, decide_sleep},
     {{"wait_signal", 11}, {{"name", 4}, {"ms", 2}, {"until", 5}}, decide_wait_signal},
     {{"succeed", 7}, {{"output", 6}}, decide_succeed},
-    {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}}, decide_fail},
+    {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}}, decide_fail},
     {{"reload", 6}, {{0}}, decide_reload},
 };
 

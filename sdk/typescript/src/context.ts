@@ -1,50 +1,41 @@
 import { randomUUID } from "node:crypto";
+import type { Action, Handle } from "./action.js";
 import type { Task, Tool } from "./app.js";
 import { around, stepMiddleware } from "./hooks.js";
 import type { Json } from "./json.js";
-import { Action, type Handle, type Retry, type Run } from "./replay.js";
-import {
-  type Duration,
-  identifier,
-  MAX_TIMER_MS,
-  milliseconds,
-  optionalMs,
-  plain,
-  plainObject,
-  snakeCase,
-} from "./values.js";
+import { race } from "./race.js";
+import type { Run } from "./replay.js";
+import { operationName, Request } from "./requests.js";
+import type { Retry } from "./steps.js";
+import { type Duration, identifier, milliseconds, optionalMs, plain, plainObject, snakeCase } from "./values.js";
+
+const MAX_EFFECT_VERSION = 1_000_000;
 
 export interface StepOptions {
   retry?: Retry;
-  /** For each attempt. */
+  /** For each attempt. It overrides the task's timeout. */
   timeout?: Duration;
 }
 
-export interface ChildOptions {
+export interface CallOptions {
+  /** A higher version lets a retried task send a changed request under the same name. Default 1. */
+  effectVersion?: number;
+}
+
+export interface ChildOptions extends CallOptions {
   priority?: number;
   maxAttempts?: number;
   concurrencyKey?: string;
 }
 
-type Winner<T> = { [K in keyof T]: { key: K; value: Awaited<T[K]> } }[keyof T];
+type Outcome<T> = Awaited<T extends () => infer R ? R : T>;
+type Winner<T> = { [K in keyof T]: { key: K; value: Outcome<T[K]> } }[keyof T];
 
-async function withTimeout(
-  execute: (signal: AbortSignal) => unknown,
-  stopped: AbortSignal,
-  ms: number,
-): Promise<unknown> {
-  const controller = new AbortController();
-  const aborted = new Promise((_, reject) => (controller.signal.onabort = () => reject(controller.signal.reason)));
-  const timer = setTimeout(
-    () => controller.abort(new DOMException(`no result within ${ms} ms`, "TimeoutError")),
-    Math.min(ms, MAX_TIMER_MS),
-  );
-  stopped.onabort = () => controller.abort();
-  try {
-    return await Promise.race([aborted, execute(controller.signal)]);
-  } finally {
-    clearTimeout(timer);
-  }
+function intentOptions(options: CallOptions): Record<string, unknown> {
+  const version = options.effectVersion ?? 1;
+  if (!Number.isInteger(version) || version < 1 || version > MAX_EFFECT_VERSION)
+    throw new RangeError(`effectVersion must be an integer from 1 to ${MAX_EFFECT_VERSION}, not ${version}`);
+  return snakeCase(options);
 }
 
 /** The first argument of a task function. Each operation starts when it is called, not when it is awaited. */
@@ -74,29 +65,36 @@ export class Context {
   step<T>(name: string, execute: (signal: AbortSignal) => T, options: StepOptions = {}): Handle<Json<Awaited<T>>> {
     if (typeof name !== "string" || typeof execute !== "function")
       throw new TypeError('a step takes a name and a function, as in ctx.step("load", () => load(id))');
+    if (/[\0\p{Surrogate}]/u.test(name))
+      throw new RangeError(`step name ${JSON.stringify(name)} contains a character that cannot be stored`);
+    const { retry = {} } = options;
     const ms = optionalMs(options.timeout);
     const wrapped = (signal: AbortSignal) =>
       around(stepMiddleware.get(this), { kind: "step", name }, this, () => execute(signal));
-    return this.run.addStep(
-      name,
-      ms === undefined ? wrapped : (signal) => withTimeout(wrapped, signal, ms),
-      options.retry ?? {},
-    );
+    return this.run.begin(() => this.run.addStep(name, wrapped, retry, ms));
   }
 
   /**
    * Causes a side effect through the ledger. Waits while the outcome is unknown. Throws CallFailed.
    * `tool` comes from app.tool() or names a configured tool. `name` must be unique within the run.
    */
-  call<In, Out>(name: string, tool: Tool<In, Out>, request: NoInfer<In>): Handle<Json<Out>>;
-  call<Out = unknown>(name: string, tool: Tool<void, Out> | string, request?: unknown): Handle<Out>;
-  call(name: string, tool: { name: string } | string, request: unknown = {}): Handle<unknown> {
+  call<In, Out>(name: string, tool: Tool<In, Out>, request: NoInfer<In>, options?: CallOptions): Handle<Json<Out>>;
+  call<Out = unknown>(
+    name: string,
+    tool: Tool<void, Out> | string,
+    request?: unknown,
+    options?: CallOptions,
+  ): Handle<Out>;
+  call(name: string, tool: { name: string } | string, request: unknown = {}, options: CallOptions = {}): Handle<unknown> {
     if (typeof tool === "function")
       throw new TypeError(`call "${name}" needs the result of app.tool(), or the name of a configured tool`);
-    return this.run.addCall("call", identifier("call name", name), {
+    const id = operationName("a call name", name);
+    const value = {
       tool: typeof tool === "string" ? tool : tool.name,
       request: plain(`the request of "${name}"`, request),
-    });
+    };
+    const checked = intentOptions(options);
+    return this.run.begin(() => this.run.addCall("call", id, new Request(value, { request }), checked));
   }
 
   /** Runs another task exactly once. It is cancelled if this run fails or is cancelled. Throws ChildFailed. */
@@ -110,7 +108,9 @@ export class Context {
       handler: typeof task === "string" ? task : task.name,
       input: plainObject(`the input of "${name}"`, input),
     };
-    return this.run.addCall("child", identifier("child name", name), request, snakeCase(options));
+    const id = operationName("a child name", name);
+    const checked = intentOptions(options);
+    return this.run.begin(() => this.run.addCall("child", id, new Request(request, { input }), checked));
   }
 
   /** Starts a task that outlives this run. The handle completes once the task exists. */
@@ -126,15 +126,15 @@ export class Context {
 
   /** Waits for a duration, or until a time, without occupying a worker. */
   sleep(time: Duration | Date): Handle<void> {
-    return this.run.addWait(
-      time instanceof Date ? milliseconds(time.getTime()) : this.run.nowMs() + milliseconds(time),
-    );
+    const until = time instanceof Date ? milliseconds(time.getTime()) : this.run.nowMs() + milliseconds(time);
+    return this.run.begin(() => this.run.addWait(until));
   }
 
   /** Waits for the next signal of this name, which may have arrived already, and returns its payload. Throws SignalTimeout. */
   signal<T = unknown>(name: string, options: { timeout?: Duration } = {}): Handle<T> {
     const ms = optionalMs(options.timeout);
-    return this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, identifier("signal name", name));
+    identifier("signal name", name);
+    return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, name));
   }
 
   /** Publishes an event on the results topic, once. */
@@ -142,7 +142,7 @@ export class Context {
     if (/^(run|operation|submission)\./i.test(identifier("event type", type)))
       throw new RangeError(`event type "${type}" is reserved`);
     const events = [{ type, body: plainObject(`event "${type}"`, data) }];
-    this.run.start(this.run.create("event", `$event:${type}`), null, null, { events });
+    this.run.start(this.run.create("event", `$event:${type}`), null, { events });
   }
 
   /** Returns the database's current time, recorded for replay. */
@@ -157,12 +157,7 @@ export class Context {
 
   /** Returns false in runs that passed this point before the check was added, otherwise true. */
   patched(change: string): boolean {
-    const name = `$patch:${change}`;
-    if (!this.run.actions.has(name)) {
-      const action = this.run.create("value", name);
-      if (this.run.journal.starts.has(name) || !this.replaying) action.value = this.run.start(action, true);
-    }
-    return this.run.actions.get(name)?.value === true;
+    return this.run.patched(change);
   }
 
   /** Waits until every handle or promise has finished, then returns the results or throws the first failure. */
@@ -181,17 +176,11 @@ export class Context {
     return Promise.all(work);
   }
 
-  /** Returns the key and result of the first to finish. Losing calls continue; a losing signal wait consumes nothing. */
-  async race<T extends Record<string, PromiseLike<unknown>>>(work: T): Promise<Winner<T>> {
-    const branches = Object.entries(work).map(([key, branch]) => ({
-      key,
-      ...(branch instanceof Action ? this.run.wait(branch) : { promise: branch, withdraw: undefined }),
-    }));
-    if (!branches.length) throw new RangeError("ctx.race() needs at least one entry");
-    try {
-      return await Promise.race(branches.map(async ({ key, promise }) => ({ key, value: await promise }) as Winner<T>));
-    } finally {
-      for (const branch of branches) branch.withdraw?.();
-    }
+  /**
+   * Returns the key and result of the first to finish. A branch is a handle, a promise, or a function to call.
+   * A losing branch starts nothing more and consumes no signal. Calls that it has already started continue.
+   */
+  race<T extends Record<string, PromiseLike<unknown> | (() => unknown)>>(work: T): Promise<Winner<T>> {
+    return race(this.run, work) as Promise<Winner<T>>;
   }
 }

@@ -1,5 +1,5 @@
 // Errors that application code throws or catches.
-import { inspect } from "node:util";
+import { inspect, types } from "node:util";
 import { stringify } from "./json.js";
 import { type Duration, isObject, milliseconds, plain } from "./values.js";
 
@@ -68,7 +68,7 @@ export abstract class ActionFailed extends HoldfastError {
   }
 }
 
-/** A step threw Fail or used all its attempts. */
+/** A step threw Fail or used all its attempts. `failure` has the error's type, code, cause and traceback. */
 export class StepFailed extends ActionFailed {
   readonly reason = "step_failed";
 }
@@ -103,22 +103,83 @@ function storable(text: string, length: number): string {
   return Buffer.from(text.slice(0, length).replaceAll("\0", "?")).toString();
 }
 
-/** Returns the failure object that is stored for a thrown value. */
-export function describe(thrown: unknown): Record<string, unknown> {
-  const error = thrown instanceof Error ? thrown : new Error(inspect(thrown));
-  const detail = storable(error.message, 1000);
+/** A getter or proxy of the thrown value must not hide the failure. */
+function member(value: unknown, name: string): unknown {
+  try {
+    return (value as Record<string, unknown> | undefined)?.[name];
+  } catch {
+    return undefined;
+  }
+}
+
+function shown(value: unknown): string {
+  try {
+    return typeof value === "string" ? value : inspect(value);
+  } catch {
+    return "(cannot be shown)";
+  }
+}
+
+/** Writes to standard error, which the pod logs. */
+export function warn(text: string, ...errors: unknown[]): void {
+  console.warn("%s", [text, ...errors.map(shown)].join(" "));
+}
+
+/** Returns the error that `error` wraps. */
+export function causeOf(error: unknown): unknown {
+  const members = member(error, "errors");
+  return member(error, "cause") ?? (error instanceof AggregateError && Array.isArray(members) ? members[0] : undefined);
+}
+
+/** Returns the final failure in an AggregateError, such as Promise.any() throws, or else the error itself. */
+export function unwrap(error: unknown): unknown {
+  const members = error instanceof AggregateError ? member(error, "errors") : undefined;
+  if (!Array.isArray(members)) return error;
+  return members.find((inner) => inner instanceof Fail || inner instanceof ActionFailed) ?? error;
+}
+
+/** A subclass that does not set `name` would be reported as its base class. */
+function className(error: unknown): string {
+  const name = member(error, "name");
+  const own = member(member(error, "constructor"), "name");
+  const builtIn = (text: unknown) => typeof text !== "string" || !text || text in globalThis;
+  const chosen = [name, own].find((text) => !builtIn(text)) ?? name;
+  return typeof chosen === "string" && chosen ? storable(chosen, 200) : "Error";
+}
+
+function codeOf(error: unknown): string | number | undefined {
+  for (const name of ["code", "status", "statusCode"]) {
+    const code = member(error, name);
+    if (typeof code === "string") return storable(code, 100);
+    if (Number.isSafeInteger(code)) return code as number;
+  }
+  return undefined;
+}
+
+function traceback(error: unknown, heading: string): string | undefined {
+  const stack = member(error, "stack");
+  const frames = typeof stack === "string" ? stack.split("\n").filter((line) => /^\s+at /.test(line)) : [];
+  return frames.length ? storable([heading.slice(0, 500), ...frames].join("\n"), 4000) : undefined;
+}
+
+/** Returns the failure object that is stored for a thrown value. Never throws. */
+export function describe(thrown: unknown, causes = 4): Record<string, unknown> {
+  const error = unwrap(thrown);
+  const message = member(error, "message");
+  const isError = error instanceof Error || types.isNativeError(error);
+  const detail = storable(shown(isError || typeof message === "string" ? (message ?? "") : error), 1000);
   if (error instanceof ActionFailed) {
     const failure = { reason: error.reason, detail, step: error.step, cause: error.failure };
     if (!isObject(error.failure)) return failure;
-    const { traceback, ...cause } = error.failure;
-    return { ...failure, cause, traceback };
+    const { traceback: frames, ...cause } = error.failure;
+    return { ...failure, cause, traceback: frames };
   }
-  if (error instanceof Fail) return { reason: error.reason, type: error.name, detail, data: error.data };
-  if (error instanceof Rejected) return { reason: "rejected", detail, data: error.data };
-  return {
-    reason: "exception",
-    type: error.name,
-    detail: `${error.name}: ${detail}`,
-    traceback: storable(error.stack ?? "", 4000),
-  };
+  const type = className(error);
+  const wrapped = causeOf(error);
+  const common = { code: codeOf(error), cause: wrapped != null && causes ? describe(wrapped, causes - 1) : undefined };
+  if (error instanceof Rejected)
+    return { reason: "rejected", type: type === "Rejected" ? undefined : type, detail, data: error.data, ...common };
+  const described = { type, ...common, traceback: traceback(error, `${type}: ${detail}`) };
+  if (error instanceof Fail) return { reason: storable(error.reason, 200), detail, data: error.data, ...described };
+  return { reason: "exception", detail: `${type}: ${detail}`, ...described };
 }

@@ -2,7 +2,7 @@ export { App } from "./app.js";
 export type { Operation, Schema, Task, TaskOptions, Tool, ToolOptions } from "./app.js";
 export { Client } from "./client.js";
 export type { ClientOptions, Submission, SubmitOptions } from "./client.js";
-export type { ChildOptions, Context, StepOptions } from "./context.js";
+export type { CallOptions, ChildOptions, Context, StepOptions } from "./context.js";
 export {
   ActionFailed,
   CallFailed,
@@ -20,5 +20,6 @@ export type { ResultEvent } from "./events.js";
 export type { Invocation, Middleware } from "./hooks.js";
 export type { Json } from "./json.js";
 export { Accepted } from "./tools.js";
-export type { Handle, Retry } from "./replay.js";
+export type { Handle } from "./action.js";
+export type { Retry } from "./steps.js";
 export type { Duration } from "./values.js";

@@ -1,35 +1,48 @@
 // What a run has recorded, and what it has yet to commit.
-import { stringify } from "./json.js";
-import type { AttemptEntry, Batch, DoneEntry, Entry, StartEntry, StepContext } from "./protocol.js";
-import { MAX_PAYLOAD_BYTES, sortedJson } from "./values.js";
+import type { AttemptEntry, Batch, DoneEntry, Entry, MarkEntry, StartEntry, StepContext } from "./protocol.js";
+import { sortedJson } from "./values.js";
 
+export const PATCH = "$patch:";
 const MAX_ITEMS = [
   ["events", 100],
   ["intents", 1000],
   ["journal", 2000],
 ] as const;
+/** Leaves room for encryption under the default of max_body_bytes. */
+export const MAX_BATCH_BYTES = 500_000;
+
+/** An entry with its place in the journal. `inherited` entries come from a run that this one retries. */
+export type Loaded<T> = T & { index: number; inherited?: boolean; finished?: boolean };
+
+export const sizeOf = (value: unknown): number => Buffer.byteLength(sortedJson(value));
 
 /** Returns the entries of an ended run that its retry keeps. */
 function inherit(entries: Entry[]): Entry[] {
   const last = entries.at(-1);
   const reset = new Set(last?.type === "reset" ? last.names : []);
   const kept = entries
-    .filter((entry) => entry.type === "start" || entry.type === "done")
+    .filter((e) => e.type === "start" || e.type === "done" || e.type === "lost" || e.type === "fired")
     .filter((entry) => !reset.has(entry.name));
   const done = new Set(kept.filter((entry) => entry.type === "done").map((entry) => entry.name));
-  // An unfinished call may change its request. The database refuses that if the call had an effect.
-  return kept.map((entry) => (done.has(entry.name) ? entry : { ...entry, digest: null }));
+  return kept.map((entry) => ({ ...entry, inherited: true, finished: done.has(entry.name) }));
 }
 
 export class Journal {
   /** Recorded starts that the function has not reached. */
-  readonly starts = new Map<string, StartEntry>();
+  readonly starts = new Map<string, Loaded<StartEntry>>();
+  /** The same for ctx.patched(), whose call may have been removed. */
+  readonly patches = new Map<string, Loaded<StartEntry>>();
   /** Recorded results that it has not been given. */
-  readonly results: DoneEntry[] = [];
+  readonly results: Loaded<DoneEntry | MarkEntry>[] = [];
   readonly failed = new Set<string>();
   readonly attempts = new Map<string, AttemptEntry>();
+  /** Races whose losing branches were stopped at once. */
+  readonly lost = new Set<string>();
+  /** The deadlines of foreign timers. */
+  readonly timers = new Map<string, number>();
   /** The parts of each item are committed together. */
   unsaved: Batch[] = [];
+  private loaded = 0;
   private revision: number;
   /** Since that revision. */
   private written: Entry[] = [];
@@ -49,22 +62,36 @@ export class Journal {
   }
 
   private load(entries: Entry[]): void {
-    for (const entry of entries) {
+    const unfollowed: StartEntry[] = [];
+    for (const stored of entries) {
+      const entry = { ...stored, index: ++this.loaded };
+      if (entry.type === "start" && entry.name.startsWith(PATCH)) {
+        this.patches.set(entry.name, entry);
+        unfollowed.push(entry);
+        continue;
+      }
+      if (entry.type === "start" || entry.type === "done" || entry.type === "attempt")
+        for (const patch of unfollowed.splice(0)) patch.next ??= entry.name;
       if (entry.type === "start") this.starts.set(entry.name, entry);
-      if (entry.type === "attempt") this.attempts.set(entry.name, entry);
-      if (entry.type === "done") this.results.push(entry);
+      else if (entry.type === "attempt") this.attempts.set(entry.name, entry);
+      else if (entry.type === "timer") this.timers.set(entry.name, entry.until);
+      else if (entry.type === "lost" && !entry.late) this.lost.add(entry.name);
+      else if (entry.type === "done" || entry.type === "lost" || entry.type === "fired") this.results.push(entry);
       if (entry.type === "done" && entry.error) this.failed.add(entry.name);
     }
   }
 
   /** Loads what other processes have recorded. Returns false if our own entries were not committed. */
   catchUp(context: StepContext): boolean {
-    const rows = (context.journal ?? []).filter((row) => row.run_id === context.run_id && row.revision > this.revision);
-    const entries = rows.flatMap((row) => row.entries);
-    const ours = entries.splice(0, this.written.length);
-    if (this.unsaved.length || context.revision <= this.revision || sortedJson(ours) !== sortedJson(this.written))
-      return false;
-    this.load(entries);
+    // With equal epochs, the lease never ended.
+    if (context.since_epoch !== context.epoch) {
+      const rows = (context.journal ?? []).filter((row) => row.run_id === context.run_id);
+      const others = rows.filter((row) => row.revision > this.revision).flatMap((row) => row.entries);
+      const ours = others.splice(0, this.written.length);
+      if (context.revision <= this.revision || sortedJson(ours) !== sortedJson(this.written)) return false;
+      if (others.length && this.unsaved.length) return false;
+      this.load(others);
+    }
     this.revision = context.revision;
     this.written = [];
     return true;
@@ -77,14 +104,15 @@ export class Journal {
   /** Removes and returns as much unsaved work as one commit accepts. */
   take(): Batch {
     const batch: Record<string, unknown[]> = { consume: [] };
-    let size = 0;
+    let bytes = 0;
     let taken = 0;
     for (const item of this.unsaved) {
-      size += Buffer.byteLength(stringify(item));
-      if (taken && (size > MAX_PAYLOAD_BYTES || MAX_ITEMS.some(([field, limit]) => batch[field]?.length === limit)))
-        break;
+      const size = sizeOf(item);
+      const full = MAX_ITEMS.some(([field, limit]) => batch[field]?.length === limit);
+      if (taken && (full || bytes + size > MAX_BATCH_BYTES)) break;
       for (const [field, values] of Object.entries(item)) (batch[field] ??= []).push(...values);
       this.written.push(...(item.journal ?? []));
+      bytes += size;
       taken++;
     }
     this.unsaved.splice(0, taken);

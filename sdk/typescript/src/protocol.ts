@@ -11,19 +11,34 @@ export interface StartEntry {
   kind: string;
   value: unknown;
   digest: string | null;
+  /** JSON text. */
+  fields?: string;
+  /** JSON text. */
+  defaults?: string;
+  version?: number;
+  next?: string;
 }
 export interface DoneEntry extends Result {
   type: "done";
   name: string;
   kind: string;
+  /** Microseconds. */
+  at?: number;
 }
+export type MarkEntry = { type: "lost"; name: string; late?: boolean } | { type: "fired"; name: string };
 export interface AttemptEntry {
   type: "attempt";
   name: string;
   failures: number;
   until: number;
 }
-export type Entry = StartEntry | DoneEntry | AttemptEntry | { type: "reset"; names: string[] };
+export type Entry =
+  | StartEntry
+  | DoneEntry
+  | AttemptEntry
+  | MarkEntry
+  | { type: "timer"; name: string; until: number }
+  | { type: "reset"; names: string[] };
 
 export interface JournalRow {
   run_id: string;
@@ -31,7 +46,9 @@ export interface JournalRow {
   entries: Entry[];
 }
 export interface LedgerRow {
+  operation_id?: string;
   step_id: string;
+  settled_at?: string | null;
   status: string;
   result: unknown;
   unsent: boolean;
@@ -41,6 +58,12 @@ export interface Signal {
   name: string;
   payload: unknown;
   at: string;
+}
+
+export interface News {
+  as_of: string;
+  operations?: LedgerRow[] | null;
+  signals?: Signal[] | null;
 }
 
 export interface StepContext {
@@ -53,6 +76,9 @@ export interface StepContext {
   revision: number;
   failures: number;
   now: string;
+  as_of?: string;
+  masked?: boolean;
+  earlier?: { operations?: LedgerRow[] }[];
   input: unknown;
   journal?: JournalRow[];
   operations: LedgerRow[];
@@ -67,6 +93,7 @@ export interface Intent {
   handler?: string;
   input?: unknown;
   detached?: boolean;
+  effect_version?: number;
   max_attempts?: number;
 }
 
@@ -87,8 +114,18 @@ export interface Decision extends Batch {
   output?: unknown;
   detach?: string[];
   failure?: unknown;
+  retry?: boolean;
   retry_after_ms?: number;
 }
+
+export interface Divergence {
+  reason: "replay_diverged";
+  step: string | null;
+  detail: string;
+  cause?: unknown;
+}
+
+export type Message = [verb: "save" | "decide", body: Decision] | [verb: "timer", body: { at: number }];
 
 export interface Invocation {
   tool: string;

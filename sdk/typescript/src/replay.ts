@@ -1,151 +1,162 @@
 // Executes a task function against its journal and turns what it waits for into decisions.
 // Results reach the function one per turn of the event loop, in recorded order, so promise chains replay identically.
-import { AsyncLocalStorage } from "node:async_hooks";
-import { createHash } from "node:crypto";
+import { AsyncResource } from "node:async_hooks";
+import { Action, compare, type Handle, type Order, type Waiter } from "./action.js";
+import { Branches } from "./branches.js";
 import {
   ActionFailed,
   CallFailed,
+  causeOf,
   ChildFailed,
   describe,
   Fail,
   RetryAfter,
   SignalTimeout,
   StepFailed,
+  unwrap,
+  warn,
 } from "./errors.js";
+import { Foreign } from "./foreign.js";
+import { Journal, type Loaded, MAX_BATCH_BYTES, PATCH, sizeOf } from "./journal.js";
 import { checked, parse, parseChecked, stringify, unescape } from "./json.js";
-import { Journal } from "./journal.js";
-import type { AttemptEntry, Batch, Decision, Intent, LedgerRow, Result, Signal, StepContext } from "./protocol.js";
-import { type Duration, encode, MAX_TIMER_MS, milliseconds, plain, sortedJson } from "./values.js";
+import type {
+  Batch,
+  Decision,
+  Divergence,
+  DoneEntry,
+  Intent,
+  LedgerRow,
+  Message,
+  News,
+  Result,
+  Signal,
+  StartEntry,
+  StepContext,
+} from "./protocol.js";
+import type { Request } from "./requests.js";
+import { insideStep, scope } from "./scope.js";
+import { backoffMs, type Retry, type Step, Steps } from "./steps.js";
+import { plain } from "./values.js";
 
-/** How often a step is attempted. The delay doubles after each failure, with jitter. */
-export interface Retry {
-  /** Default 3. */
-  attempts?: number;
-  /** Default "1s". */
-  delay?: Duration;
-  /** Default "1m". */
-  maxDelay?: Duration;
-}
-
-/** Work that has been started. Await it for the result, any number of times. */
-export interface Handle<T> extends Promise<T> {
-  /** Lets the run succeed while this call is in flight or its outcome is unknown. */
-  detach(): this;
-}
-
-type Send = (verb: "save" | "decide", body: Decision) => void;
-interface Step {
+type Send = (...message: Message) => void;
+interface Due {
+  order: Order;
   action: Action;
-  execute: (signal: AbortSignal) => unknown;
-  retry: Retry;
+  signal?: Signal;
 }
 
 const ERRORS = { step: StepFailed, call: CallFailed, child: ChildFailed, signal: SignalTimeout };
 const MAX_WAITED_OPERATIONS = 1000;
+const MAX_WAITED_SIGNALS = 100;
 const MAX_WAIT_MS = 365 * 86_400_000;
 /** For conditions that a decision cannot wait for. */
 const POLL_MS = 5000;
-const STALE_CONTEXT_MS = 1000;
-const insideStep = new AsyncLocalStorage<boolean>();
+/** A run keeps its lease for a foreign timer up to this long. */
+const SHORT_TIMER_MS = 1000;
+const MAX_SKIPPED_TIMERS = 1000;
 
-function backoffMs(retry: Retry, failures: number, error?: unknown): number {
-  if (error instanceof RetryAfter) return error.delayMs;
-  const longest = Math.min(
-    milliseconds(retry.delay ?? "1s") * 2 ** Math.min(failures, 30),
-    milliseconds(retry.maxDelay ?? "1m"),
-  );
-  return Math.round((longest * (1 + Math.random())) / 2);
+function microseconds(time: string): number {
+  return Date.parse(time) * 1000 + Number((/\.\d{3}(\d{1,3})/.exec(time)?.[1] ?? "").padEnd(3, "0"));
 }
 
-/** Something that the task function started: a step, call, child, sleep, signal wait, event or recorded value. */
-export class Action<T = unknown> implements Handle<T> {
-  readonly [Symbol.toStringTag] = "Handle";
-  intent?: Intent;
-  signal?: string;
-  until: number | null = null;
-  /** Its start was found in the journal. */
-  recorded = false;
-  detached = false;
-  done = false;
-  value: unknown;
-  error?: ActionFailed;
-  /** How many actions existed when the function received the result. */
-  position = 0;
-  readonly waiters = new Set<() => void>();
+const earliest = (times: number[]) => times.reduce((a, b) => Math.min(a, b), Infinity);
 
-  constructor(
-    private readonly run: Run,
-    readonly name: string,
-    readonly kind: string,
-  ) {}
-
-  then<A = T, B = never>(
-    fulfilled?: ((value: T) => A | PromiseLike<A>) | null,
-    rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
-  ): Promise<A | B> {
-    return this.run.wait(this).promise.then(fulfilled, rejected);
-  }
-
-  catch<B = never>(rejected?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {
-    return this.then(undefined, rejected);
-  }
-
-  finally(settled?: (() => void) | null): Promise<T> {
-    return this.then().finally(settled);
-  }
-
-  detach(): this {
-    this.detached = true;
-    return this;
-  }
+/** Returns the decision for a run that this code cannot replay. Another pod may have the right code. */
+function divergenceDecision(failure: Divergence): Decision {
+  return { decision: "fail", failure, retry: true };
 }
 
 /** One execution of a task function. It outlives a lease if the worker keeps it. */
 export class Run {
   readonly journal: Journal;
   readonly actions = new Map<string, Action>();
+  readonly branches = new Branches();
+  races = 0;
+  keepaliveMs = 30_000;
   closed = false;
-  protected contextMs = 0;
+  divergence?: Divergence;
+  /** How long foreign timers and I/O can delay a decision. */
+  protected patienceMs = 10_000;
+  /** Microseconds. */
+  protected asOf = 0;
+  protected readonly operations = new Map<string, LedgerRow>();
+  private clockMs = 0;
   private received = 0;
+  /** The engine's own callbacks belong to no step or branch. */
+  private readonly outside = scope.run({}, () => new AsyncResource("holdfast.Run"));
+  private readonly foreign = new Foreign(() => this.touch());
+  private readonly steps = new Steps(this);
   private readonly names = new Map<string, number>();
-  private readonly operations = new Map<string, LedgerRow>();
+  private signals: Signal[] = [];
+  private readonly consumed = new Set<string>();
   /** Unfinished calls and children. */
   private readonly calls = new Set<Action>();
   private readonly unregistered = new Set<Action>();
   /** Unfinished sleeps and signal waits. */
   private readonly waits = new Set<Action>();
-  private readonly queued = new Map<string, Step>();
-  private readonly running = new Set<AbortController>();
-  private readonly finished: [Action, Result][] = [];
-  private awaiting = 0;
+  /** The earliest is last. */
+  private readonly finished: { order: Order; action: Action; result: Result }[] = [];
+  private sorted = true;
+  private sequence = 0;
+  /** Includes finished actions whose waiters belong to a losing branch. */
+  private readonly awaited = new Set<Action>();
+  /** Losers that release 0.2.0 did not stop. */
+  private readonly uncut = new Map<string, () => void>();
+  /** Unsaved patch entries that lack `next`. */
+  private readonly unfollowed: StartEntry[] = [];
+  /** The index of the first start that was not in the journal. */
+  private firstNew = Infinity;
+  private changed = false;
+  /** The function was awaiting durable work when it was last idle. */
+  private overlapped = false;
+  private skippedTimers = 0;
   private ending?: Decision;
   /** Set while the pod holds the lease. */
   private send?: Send;
   private saving = false;
   private draining = false;
-  /** A step has started under this lease. */
-  private worked = false;
   private scheduled = false;
-  private timer?: ReturnType<typeof setTimeout>;
+  /** The call's timer in the pod. */
+  private timerMs = Infinity;
+  private keepalive?: ReturnType<typeof setTimeout>;
+  private recheck?: ReturnType<typeof setTimeout>;
+  private heldSince?: number;
 
   constructor(
     public context: StepContext,
     body: (run: Run) => unknown,
   ) {
     this.journal = new Journal(context);
-    queueMicrotask(() => insideStep.run(false, () => void this.execute(body)));
+    queueMicrotask(() => void this.execute(body));
   }
 
   // Messages from the pod.
 
   resume(context: StepContext, send: Send): void {
-    this.context = context;
+    this.context = { ...this.context, ...context };
     this.send = send;
-    this.worked = false;
-    this.contextMs = Date.parse(context.now);
+    this.timerMs = Infinity;
+    this.clockMs = Date.parse(context.now);
     this.received = performance.now();
-    for (const operation of context.operations) this.operations.set(operation.step_id, operation);
-    for (const action of this.calls) this.track(action);
+    this.deliver({ ...context, as_of: context.as_of ?? context.now });
+    if (context.since_epoch !== context.epoch)
+      for (const action of this.calls) if (!this.operations.has(action.name)) this.track(action);
+  }
+
+  deliver(news: News): void {
+    this.asOf = Math.max(this.asOf, microseconds(news.as_of));
+    if (Math.floor(this.asOf / 1000) > this.nowMs()) {
+      this.clockMs = Math.floor(this.asOf / 1000);
+      this.received = performance.now();
+    }
+    if (this.timerMs * 1000 <= this.asOf) this.timerMs = Infinity;
+    if (news.signals !== undefined) this.signals = (news.signals ?? []).filter((s) => !this.consumed.has(s.signal_id));
+    for (const operation of news.operations ?? []) {
+      if (this.callResult(operation.step_id)) continue;
+      this.operations.set(operation.step_id, operation);
+      const action = this.actions.get(operation.step_id);
+      if (action && this.calls.has(action)) this.track(action);
+    }
     this.touch();
   }
 
@@ -159,19 +170,33 @@ export class Run {
   close(): void {
     this.closed = true;
     this.send = undefined;
-    clearTimeout(this.timer);
-    this.cancelSteps();
+    clearTimeout(this.recheck);
+    clearTimeout(this.keepalive);
+    this.foreign.close();
+    this.steps.cancel();
   }
 
   // Requests from the task function.
 
   nowMs(): number {
-    return this.contextMs + Math.floor(performance.now() - this.received);
+    return this.clockMs + Math.floor(performance.now() - this.received);
+  }
+
+  /** Calls `start` now or, in a losing branch, if the task awaits that branch again. */
+  begin<T>(start: () => Handle<T>): Handle<T> {
+    if (insideStep() || !this.branches.callerLost()) return start();
+    const gate = new Action<void>(this, "", "gate", -1);
+    const started = gate.then(() => (gate.detached ? start().detach() : start()));
+    gate.done = true;
+    const handle: Handle<T> = Object.assign(started, { detach: () => (void gate.detach(), handle) });
+    return handle;
   }
 
   create<T>(kind: string, base: string): Action<T> {
-    if (insideStep.getStore())
+    if (insideStep())
       throw new Fail("ctx cannot be used inside a step; move this to the task function", { reason: "invalid_use" });
+    if ((kind === "event" || kind === "value") && this.branches.callerLost())
+      throw new Fail("a branch that lost ctx.race() cannot use ctx any more", { reason: "invalid_use" });
     let name = base;
     while (this.actions.has(name)) {
       // Numbering an effect would hide a repeated one.
@@ -180,38 +205,70 @@ export class Run {
       this.names.set(base, (this.names.get(base) ?? 1) + 1);
       name = `${base}#${this.names.get(base)}`;
     }
-    const action = new Action<T>(this, name, kind);
+    if (!name.startsWith(PATCH)) for (const patch of this.unfollowed.splice(0)) patch.next = name;
+    const action = new Action<T>(this, name, kind, this.actions.size);
     this.actions.set(name, action);
+    this.changed = true;
+    this.heldSince = undefined;
     this.touch();
     return action;
   }
 
-  /** Records that the action started, and returns the `value` of its first execution. */
-  start<T>(action: Action, value: T, digest: string | null = null, along?: Batch): T {
+  private recordedStart(action: Action): Loaded<StartEntry> | undefined {
     const entry = this.journal.starts.get(action.name);
-    if (!entry) {
-      if (!this.ending) this.journal.add({ type: "start", name: action.name, kind: action.kind, value, digest }, along);
-      return value;
-    }
     this.journal.starts.delete(action.name);
-    if (entry.kind !== action.kind || (entry.digest ?? digest) !== digest)
-      this.diverge(entry, "now has a different target or request");
-    action.recorded = true;
-    return entry.value as T;
+    if (!entry) this.firstNew = Math.min(this.firstNew, action.index);
+    else if (entry.kind !== action.kind) this.diverge(entry, `is now a ${action.kind}`);
+    action.recorded = entry !== undefined;
+    return entry;
   }
 
-  addStep<T>(name: string, execute: Step["execute"], retry: Retry): Action<T> {
+  private addStart({ name, kind }: Action, members: Partial<StartEntry>, along?: Batch): StartEntry {
+    const entry: StartEntry = { type: "start", name, kind, value: null, digest: null, ...members };
+    if (!this.ending) this.journal.add(entry, along);
+    return entry;
+  }
+
+  /** Records that the action started, and returns the `value` of its first execution. */
+  start<T>(action: Action, value: T, along?: Batch): T {
+    return (this.recordedStart(action) ?? this.addStart(action, { value }, along)).value as T;
+  }
+
+  patched(change: string): boolean {
+    const name = PATCH + change;
+    if (!this.actions.has(name)) {
+      const action = this.create("value", name);
+      const recorded = this.journal.patches.delete(name);
+      action.value = recorded || !this.journal.replaying;
+      if (action.value && !recorded) this.unfollowed.push(this.addStart(action, { value: true }));
+    }
+    return this.actions.get(name)?.value === true;
+  }
+
+  addStep<T>(name: string, execute: Step["execute"], retry: Retry, timeoutMs?: number): Action<T> {
     backoffMs(retry, 0); // rejects an invalid duration now, not at the first failure
     const action = this.create<T>("step", name);
-    this.queued.set(action.name, { action, execute, retry });
+    const caller = new AsyncResource("holdfast.Step");
+    this.steps.queued.set(action.name, { action, execute, retry, timeoutMs, caller });
     return action;
   }
 
-  addCall<T>(kind: "call" | "child", name: string, request: object, options: object = {}): Action<T> {
+  addCall<T>(kind: "call" | "child", name: string, request: Request, options: Partial<Intent> = {}): Action<T> {
     const action = this.create<T>(kind, name);
-    this.start(action, null, createHash("sha256").update(sortedJson(request)).digest("hex").slice(0, 32));
+    const version = options.effect_version ?? 1;
+    const entry = this.recordedStart(action);
+    let { value } = request;
+    if (!entry) {
+      this.addStart(action, { ...request.record(), ...(version !== 1 && { version }) });
+    } else if (!this.context.masked) {
+      // In a retry, an unfinished call may change its request. The database refuses that if it had an effect.
+      const mayChange = entry.inherited && (!entry.finished || version > (entry.version ?? 1));
+      const recorded = request.asRecorded(entry);
+      if (!recorded && !mayChange) this.diverge(entry, request.difference(entry));
+      value = recorded ?? value;
+    }
     if (this.ending) return action;
-    action.intent = { id: name, ...request, ...options };
+    action.intent = { id: name, ...value, ...options };
     this.calls.add(action);
     this.track(action);
     return action;
@@ -225,46 +282,104 @@ export class Run {
     return action;
   }
 
-  wait<T>(action: Action<T>): { promise: Promise<T>; withdraw: () => void } {
-    let waiter: () => void;
-    const promise = new Promise<T>((resolve, reject) => {
-      waiter = () => (action.error ? reject(action.error) : resolve(action.value as T));
-      if (action.done) return waiter();
-      action.waiters.add(waiter);
-      this.awaiting++;
-      this.touch();
-    });
-    return { promise, withdraw: () => void (action.waiters.delete(waiter) && this.awaiting--) };
+  wait(action: Action, waiter: Waiter): void {
+    if (action.done) {
+      action.observed = true;
+      return waiter.wake();
+    }
+    action.waiters.add(waiter);
+    this.awaited.add(action);
+    this.touch();
   }
 
-  causeOf(error: unknown): Action | undefined {
-    if (error instanceof ActionFailed) return this.actions.get(error.step);
-    return error instanceof Error ? this.causeOf(error.cause) : undefined;
+  withdraw(action: Action, waiter: Waiter): void {
+    action.waiters.delete(waiter);
+    action.abandoned = !action.done;
+    if (!action.waiters.size) this.awaited.delete(action);
+    this.changed = true;
+  }
+
+  /** Stops the losing branches of a race. */
+  lose(race: string, cut: () => void): void {
+    if (!this.journal.lost.has(race) && !this.ending) {
+      if (this.journal.replaying) return void this.uncut.set(race, cut);
+      this.journal.add({ type: "lost", name: race });
+    }
+    cut();
+    this.touch();
+  }
+
+  /** Returns whether `action` is a sleep or signal wait that would have ended earlier, had it been awaited. */
+  finishesBefore(action: Action, finished: Action): boolean {
+    const due = this.waits.has(action) ? this.due(action) : undefined;
+    return due !== undefined && compare(due.order, finished.order, false) < 0;
+  }
+
+  causeOf(thrown: unknown): Action | undefined {
+    let error = unwrap(thrown);
+    // Causes can form a cycle.
+    for (let depth = 0; error !== undefined && depth < 100; depth++, error = unwrap(causeOf(error)))
+      if (error instanceof ActionFailed) return this.actions.get(error.step);
+    return undefined;
+  }
+
+  private isAwaited(action: Action): boolean {
+    for (const { consumer } of action.waiters) if (!this.branches.lost(consumer)) return true;
+    return false;
+  }
+
+  /** False for the work of a losing branch, unless something awaits it again. */
+  private isWanted(action: Action): boolean {
+    return action.waiters.size ? this.isAwaited(action) : !action.abandoned && !action.branch?.lost;
+  }
+
+  private isAwaiting(): boolean {
+    for (const action of this.awaited) if (this.isAwaited(action)) return true;
+    return false;
   }
 
   // The end of the function.
 
   private async execute(body: (run: Run) => unknown): Promise<void> {
     try {
-      const output = plain("the task's output", await body(this));
-      const skipped =
-        this.journal.starts.values().next().value ??
-        this.journal.results.find((entry) => !this.actions.has(entry.name));
+      const output = plain("the task's output", await scope.run({ foreign: this.foreign }, body, this));
+      const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
       this.ending ??= { decision: "succeed", output };
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);
     }
-    this.cancelSteps();
+    this.steps.cancel();
     this.touch();
   }
 
-  private fail(error: unknown): void {
-    this.ending = { decision: "fail", failure: describe(error) };
-    if (!(error instanceof Fail || error instanceof ActionFailed)) {
-      console.warn("task %s threw an error:", this.context.task_id, error);
-      this.ending.retry_after_ms = backoffMs({}, this.context.failures, error);
+  /** Returns a recorded action that the function has not reached. */
+  private skipped(): StartEntry | DoneEntry | undefined {
+    const start = this.journal.starts.values().next().value;
+    const result = this.journal.results.find((entry) => entry.type === "done" && !this.actions.has(entry.name));
+    if (result?.type === "done" && result.index < (start?.index ?? Infinity)) return result;
+    return start ?? this.missingPatch();
+  }
+
+  /** Returns a patch that this code predates. Code that only dropped the guard starts the same action next. */
+  private missingPatch(): StartEntry | undefined {
+    for (const entry of this.journal.patches.values()) {
+      const following = this.actions.get(entry.next ?? "");
+      if (!following || (this.firstNew < following.index && !entry.inherited)) return entry;
     }
+    return undefined;
+  }
+
+  private fail(thrown: unknown): void {
+    const failure = describe(thrown);
+    const error = unwrap(thrown);
+    const final = error instanceof Fail || error instanceof ActionFailed;
+    if (!final) warn(`task ${this.context.task_id} threw an error:`, thrown);
+    const skipped = this.skipped();
+    if (skipped) return this.diverge(skipped, `was not reached, because the task threw ${failure.detail}`, failure);
+    this.ending = { decision: "fail", failure };
+    if (error instanceof RetryAfter) this.ending.retry_after_ms = error.delayMs;
+    else if (!final) this.ending.retry = true;
     if (this.journal.replaying) {
       this.journal.unsaved = [];
       return;
@@ -279,214 +394,320 @@ export class Run {
     });
   }
 
-  private diverge(entry: { kind: string; name: string }, problem = "was not reached"): void {
-    const detail = `replay diverged: recorded ${entry.kind} "${entry.name}" ${problem}; the code changed or is not deterministic`;
+  private diverge({ kind, name }: { kind: string; name: string }, problem = "was not reached", cause?: unknown): void {
+    if (this.ending) return;
+    const what = name.startsWith(PATCH) ? `patch "${name.slice(PATCH.length)}"` : `${kind} "${name}"`;
+    const detail = `replay diverged: recorded ${what} ${problem}; the code changed or is not deterministic`;
     this.journal.unsaved = [];
-    this.ending ??= {
-      decision: "fail",
-      failure: { reason: "replay_diverged", step: entry.name, detail },
-      retry_after_ms: backoffMs({}, this.context.failures), // another pod may have the right code
-    };
+    this.divergence = { reason: "replay_diverged", step: name, detail, ...(cause !== undefined && { cause }) };
+    this.ending = divergenceDecision(this.divergence);
     this.touch();
   }
 
-  // Steps.
-
-  private dueMs(step: Step): number {
-    return this.journal.attempts.get(step.action.name)?.until ?? 0;
-  }
-
-  private async attempt(step: Step): Promise<void> {
-    const controller = new AbortController();
-    this.queued.delete(step.action.name);
-    this.running.add(controller);
-    this.worked = true;
-    try {
-      const result = await insideStep.run(true, step.execute, controller.signal);
-      try {
-        const value = encode("the result", result, true);
-        encode("the result", value); // the journal holds it as a string, which is longer
-        this.finished.push([step.action, result === undefined ? {} : { value }]);
-      } catch (error) {
-        throw new Fail((error as Error).message, { reason: "invalid_result" });
-      }
-    } catch (error) {
-      if (!controller.signal.aborted) this.attemptFailed(step, error);
+  private reportUnawaited(): void {
+    for (const action of this.actions.values()) {
+      if (action.observed || action.detached) continue;
+      const failure = action.intent ? this.callResult(action.name)?.error : action.error?.message;
+      const unfinished = action.kind === "step" && !action.done && this.isWanted(action);
+      if (!failure && !unfinished) continue;
+      const problem = failure ? `failed: ${failure.slice(0, 200)}` : "had not finished when the task returned";
+      warn(`task ${this.context.task_id}: ${action.kind} "${action.name}" was not awaited and ${problem}`);
     }
-    this.running.delete(controller);
-    this.touch();
-  }
-
-  private attemptFailed(step: Step, error: unknown): void {
-    const { name } = step.action;
-    const failures = (this.journal.attempts.get(name)?.failures ?? 0) + 1;
-    console.warn('task %s: attempt %d of step "%s" failed:', this.context.task_id, failures, name, error);
-    if (error instanceof Fail || failures >= (step.retry.attempts ?? 3)) {
-      this.finished.push([step.action, { error: stringify(describe(error)) }]);
-      return;
-    }
-    const entry: AttemptEntry = {
-      type: "attempt",
-      name,
-      failures,
-      until: this.nowMs() + backoffMs(step.retry, failures - 1, error),
-    };
-    this.journal.attempts.set(name, entry);
-    this.journal.add(entry);
-    this.queued.set(name, step);
-  }
-
-  private cancelSteps(): void {
-    for (const controller of this.running) controller.abort();
-    this.running.clear();
   }
 
   // Giving results to the function.
 
   /** Undefined until the call is settled. The value of a success stays in the ledger. */
-  private callResult(action: Action): Result | undefined {
-    const { status, result } = this.operations.get(action.name) ?? {};
+  private callResult(name: string): Result | undefined {
+    const { status, result } = this.operations.get(name) ?? {};
     if (status === "failed_final" || status === "cancelled")
       return { error: stringify(result ?? { reason: status }) };
     return status === "succeeded" ? {} : undefined;
   }
 
   private track(action: Action): void {
-    const result = this.callResult(action);
-    this.unregistered.delete(action);
-    if (result) this.finished.push([action, result]);
-    else if (!this.operations.has(action.name) && !this.journal.failed.has(action.name)) this.unregistered.add(action);
+    const operation = this.operations.get(action.name);
+    const result = this.callResult(action.name);
+    if (operation) this.unregistered.delete(action);
+    else if (!this.journal.failed.has(action.name)) this.unregistered.add(action);
+    if (result) this.finish(action, result, operation?.settled_at ? microseconds(operation.settled_at) : 0);
   }
 
-  private deliver(action: Action, result: Result): void {
+  stepFinished(action: Action, result: Result): void {
+    this.finish(action, result, this.nowMs() * 1000);
+  }
+
+  private finish(action: Action, result: Result, at: number): void {
+    this.finished.push({ order: [at, 0, this.sequence++], action, result });
+    this.sorted = false;
+  }
+
+  private give(action: Action, result: Result & { at?: number }): void {
+    const timer = action.kind === "sleep" || (action.kind === "signal" && result.error);
     action.done = true;
     action.position = this.actions.size;
+    action.order = [result.at ?? 0, timer ? 1 : 0, this.sequence++];
+    this.heldSince = undefined;
+    this.skippedTimers = 0;
     for (const unfinished of [this.calls, this.unregistered, this.waits]) unfinished.delete(action);
-    this.queued.delete(action.name);
+    this.steps.queued.delete(action.name);
     if (result.error)
       action.error = new ERRORS[action.kind as keyof typeof ERRORS](action.name, parse(result.error));
     else
       action.value = action.intent
         ? unescape(this.operations.get(action.name)?.result)
         : result.value && parseChecked(result.value);
-    for (const waiter of action.waiters) waiter();
-    this.awaiting -= action.waiters.size;
-    action.waiters.clear();
+    this.wake(action);
+  }
+
+  private wake(action: Action): void {
+    for (const waiter of action.waiters) {
+      if (this.branches.lost(waiter.consumer)) continue;
+      action.waiters.delete(waiter);
+      action.observed = true;
+      waiter.wake();
+    }
+    if (!action.waiters.size) this.awaited.delete(action);
     this.touch();
   }
 
   private replayOne(): void {
-    const entry = this.journal.results[0];
-    if (!entry) return this.diverge(this.journal.starts.values().next().value!);
-    const action = this.actions.get(entry.name);
-    if (action?.kind !== entry.kind) return this.diverge(entry);
-    const result = action.intent && !entry.error ? this.callResult(action) : entry;
-    if (result) {
-      this.journal.results.shift();
-      this.deliver(action, result);
-    } else {
-      // A retry: the database must first adopt or repeat the earlier run's call.
-      this.register((call) => call.recorded);
-      this.park([action], [], []);
+    const { results, starts } = this.journal;
+    const entry = results[0];
+    const start = starts.values().next().value;
+    if (entry && entry.type !== "done") {
+      if (entry.type === "fired") {
+        const timer = this.foreign.timers().find(({ name }) => name === entry.name);
+        if (!timer && this.foreign.hasIo() && this.hold()) return;
+        timer?.fire();
+      }
+      this.uncut.get(entry.name)?.();
+      this.uncut.delete(entry.name);
+      results.shift();
+      return this.touch();
     }
+    if (start && start.index < (entry?.index ?? Infinity) && this.awaitForeign()) return;
+    const action = entry && this.actions.get(entry.name);
+    if (!entry || action?.kind !== entry.kind) {
+      if (!this.awaitForeign()) this.diverge(entry ?? start!);
+      return;
+    }
+    const result = action.intent && !entry.error ? this.callResult(action.name) : entry;
+    if (!result) return this.adopt(action);
+    results.shift();
+    this.give(action, { ...result, at: entry.at });
   }
 
-  private complete(action: Action, result: Result, along?: Batch): true {
-    this.journal.add({ type: "done", name: action.name, kind: action.kind, ...result }, along);
-    this.deliver(action, result);
+  /** In a retry, lets the database adopt or repeat the earlier run's calls. Nothing new is committed. */
+  protected adopt(action: Action): void {
+    const intents: Intent[] = [];
+    let bytes = 0;
+    for (const call of [...this.unregistered].filter(({ recorded }) => recorded).slice(0, MAX_WAITED_OPERATIONS)) {
+      bytes += sizeOf(call.intent);
+      if (intents.length && bytes > MAX_BATCH_BYTES) break;
+      this.unregistered.delete(call);
+      intents.push(call.intent!);
+    }
+    const operations = this.operationIds(this.operations.has(action.name) ? [action] : []);
+    this.decide({ decision: "plan", wait: "any", keep: true, consume: [], intents, operations });
+  }
+
+  /** Returns whether the function may yet reach a recorded action. Its timers are not waited for again. */
+  private awaitForeign(): boolean {
+    if (this.foreign.hasIo() && this.hold()) return true;
+    const timers = this.foreign.timers();
+    if (!timers.length || this.skippedTimers++ >= MAX_SKIPPED_TIMERS) return false;
+    timers.reduce((a, b) => (b.remainingMs < a.remainingMs ? b : a)).fire();
     return true;
   }
 
-  private awaited(): Action[] {
-    return [...this.waits].filter((action) => action.waiters.size);
+  /** Returns when a sleep or signal wait ends, as far as is known, and with which signal. */
+  private due(action: Action): Due | undefined {
+    const deadline = (action.until ?? Infinity) * 1000;
+    const index = action.signal ? this.signals.findIndex(({ name }) => name === action.signal) : -1;
+    const signal = this.signals[index];
+    const at = signal ? microseconds(signal.at) : Infinity;
+    if (signal && at <= deadline) return { order: [at, 0, index], action, signal };
+    return action.until === null ? undefined : { order: [deadline, 1, 0], action };
   }
 
-  private completeOne(): boolean {
-    for (let next; (next = this.finished.shift());) if (!next[0].done) return this.complete(...next);
-    const ready: { at: number; action: Action; signal?: Signal }[] = [];
-    for (const action of this.awaited()) {
-      const signal = this.context.signals.find((s) => s.name === action.signal);
-      const until = action.until ?? Infinity;
-      // Signals are known only up to the time of the context, so a later timeout could overlook one.
-      const now = this.running.size && !action.signal ? this.nowMs() : this.contextMs;
-      if (signal && Date.parse(signal.at) <= until) ready.push({ at: Date.parse(signal.at), action, signal });
-      else if (until <= now) ready.push({ at: until, action });
+  private complete(action: Action, [at]: Order, result: Result, along?: Batch): true {
+    const entry: DoneEntry = { type: "done", name: action.name, kind: action.kind, at, ...result };
+    this.journal.add(entry, along);
+    this.give(action, entry);
+    return true;
+  }
+
+  protected completeOne(): boolean {
+    if (!this.sorted) this.finished.sort((a, b) => compare(b.order, a.order));
+    this.sorted = true;
+    while (this.finished.at(-1)?.action.done) this.finished.pop();
+    let first: Due | undefined;
+    for (const action of this.waits) {
+      const due = this.isAwaited(action) ? this.due(action) : undefined;
+      if (due && (due.signal || due.order[0] <= this.asOf) && (!first || compare(due.order, first.order) < 0))
+        first = due;
     }
-    const { action, signal } = ready.sort((a, b) => a.at - b.at)[0] ?? {};
-    if (!action) return false;
-    if (!signal)
-      return this.complete(
-        action,
-        action.signal ? { error: JSON.stringify({ detail: "no signal arrived in time" }) } : {},
-      );
-    this.context.signals = this.context.signals.filter((other) => other !== signal);
-    return this.complete(action, { value: checked(signal.payload, true) }, { consume: [signal.signal_id] });
+    const next = this.finished.at(-1);
+    if (next && (!first || compare(next.order, first.order, false) <= 0))
+      return this.complete(next.action, next.order, next.result);
+    if (!first) return false;
+    const { action, order, signal } = first;
+    if (!signal) {
+      const timeout = { error: JSON.stringify({ detail: "no signal arrived in time" }) };
+      return this.complete(action, order, action.signal ? timeout : {});
+    }
+    this.signals = this.signals.filter((other) => other !== signal);
+    this.consumed.add(signal.signal_id);
+    return this.complete(action, order, { value: checked(signal.payload, true) }, { consume: [signal.signal_id] });
   }
 
   // Decisions.
 
-  private touch(): void {
-    if (!this.scheduled) setImmediate(() => this.advance());
+  touch(): void {
+    if (this.scheduled) return;
     this.scheduled = true;
+    this.outside.runInAsyncScope(() => setImmediate(() => this.idle()));
+  }
+
+  private idle(): void {
+    this.scheduled = false;
+    const { fired } = this.foreign;
+    // A timer that overtook a durable wait must do so again on replay.
+    if (fired && this.overlapped && this.changed && !this.ending && !this.journal.replaying)
+      this.journal.add({ type: "fired", name: fired });
+    this.foreign.fired = undefined;
+    this.changed = false;
+    this.overlapped = this.awaited.size > 0;
+    if (!this.branches.hasLosers) return this.advance();
+    const consumers = [...this.awaited].flatMap(({ waiters }) => [...waiters].map(({ consumer }) => consumer));
+    this.branches.trace(consumers, () => this.advance());
   }
 
   private advance(): void {
-    this.scheduled = false;
     if (!this.send || this.saving) return;
-    if (this.ending) {
-      this.end(this.ending);
-    } else if (this.journal.replaying) {
-      if (this.awaiting) this.replayOne();
-    } else if (!(this.awaiting && this.completeOne())) {
-      this.work();
+    if (this.ending) return this.end(this.ending);
+    if (this.foreign.timers().some(({ firing }) => firing)) return;
+    for (const action of this.awaited) if (action.done && this.isAwaited(action)) return this.wake(action);
+    const awaiting = this.isAwaiting();
+    if (this.journal.replaying) {
+      if (awaiting) this.replayOne();
+      return;
     }
+    const patch = this.missingPatch();
+    if (patch) {
+      if (awaiting && !this.awaitForeign()) this.diverge(patch);
+      return;
+    }
+    for (const [race, cut] of this.uncut) {
+      this.uncut.delete(race);
+      this.journal.add({ type: "lost", name: race, late: true });
+      cut();
+      return this.touch();
+    }
+    if (!(awaiting && this.completeOne())) this.work(awaiting);
   }
 
-  private register(wanted: (action: Action) => boolean = () => true): void {
-    for (const action of [...this.unregistered].filter(wanted)) {
-      this.unregistered.delete(action);
-      this.journal.unsaved.push({ intents: [action.intent!] });
-    }
+  private register(): void {
+    for (const action of this.unregistered) this.journal.unsaved.push({ intents: [action.intent!] });
+    this.unregistered.clear();
   }
 
-  private work(): void {
+  protected work(awaiting: boolean): void {
     this.register();
+    const { steps } = this;
     const now = this.nowMs();
-    const awaited = this.awaited();
-    const queued = [...this.queued.values()];
-    const due = queued.filter((step) => this.dueMs(step) <= now);
-    const retries = queued.map((step) => this.dueMs(step)).filter((time) => time > now);
-    const idle = this.awaiting > 0 && !this.running.size;
-    const stale = this.calls.size + awaited.length > 0 && this.worked && now - this.contextMs > STALE_CONTEXT_MS;
-    if (idle && !due.length) {
-      this.park(
-        [...this.calls],
-        awaited.flatMap((a) => a.signal ?? []),
-        [...retries, ...awaited.flatMap((a) => a.until ?? [])],
-      );
-    } else if (idle && (this.draining || stale)) {
-      this.commit({ decision: "continue", keep: true }); // only a new context shows new results and signals
+    const waits = [...this.waits].filter((action) => this.isAwaited(action));
+    const queued = [...steps.queued.values()].filter(({ action }) => this.isWanted(action));
+    const due = queued.filter((step) => steps.dueMs(step) <= now);
+    const retries = queued.map((step) => steps.dueMs(step)).filter((time) => time > now);
+    const times = [...retries, ...waits.flatMap((action) => action.until ?? [])];
+    const idle = awaiting && !steps.running.size;
+    let hold = false;
+    if (awaiting && this.foreign.pending()) {
+      if (this.fireRecordedTimer(times)) return;
+      hold = idle && !due.length && this.holdForForeign(times);
+    }
+    if (idle && !due.length && !hold) {
+      const signals = waits.flatMap((action) => action.signal ?? []);
+      this.park([...this.calls], signals, times);
+    } else if (idle && this.draining) {
+      this.commit({ decision: "continue", keep: true });
     } else if (this.journal.unsaved.length) {
-      this.commit(); // earlier results are durable before another step starts
+      // Earlier results are durable before another step starts.
+      if (awaiting || due.length || !this.unfollowed.length) this.commit();
     } else {
-      if (!this.draining) for (const step of due) void this.attempt(step);
-      const until = Math.min(...retries, ...awaited.filter((a) => !a.signal).flatMap((a) => a.until ?? []));
-      clearTimeout(this.timer);
-      if (until - now < MAX_TIMER_MS) this.timer = setTimeout(() => this.onTimer(until), Math.max(0, until - now) + 1);
+      if (!this.draining) for (const step of due) void steps.start(step);
+      this.tellPod(earliest(times));
     }
   }
 
-  protected onTimer(_until: number): void {
+  private tellPod(timerMs: number): void {
+    if (timerMs !== Infinity && timerMs !== this.timerMs) this.send?.("timer", { at: (this.timerMs = timerMs) });
+    if ([...this.steps.running.keys()].some(({ timeoutMs }) => timeoutMs !== undefined))
+      this.keepalive ??= setTimeout(() => this.keepAlive(), this.keepaliveMs).unref();
+  }
+
+  /** An empty save restarts the task's timeout, so that a step's own timeout applies. */
+  private keepAlive(): void {
+    this.keepalive = undefined;
+    if (!this.send || !this.steps.running.size) return;
+    this.journal.unsaved.push({});
     this.touch();
   }
 
+  /** Keeps the deadline of a foreign timer that a replay has restarted. */
+  private fireRecordedTimer(times: number[]): boolean {
+    for (const timer of this.foreign.timers()) {
+      const until = this.journal.timers.get(timer.name);
+      if (until === undefined) continue;
+      if (until * 1000 <= this.asOf) {
+        this.journal.timers.delete(timer.name); // an interval stays pending
+        timer.fire();
+        return true;
+      }
+      times.push(until);
+    }
+    return false;
+  }
+
+  /** Returns whether to keep the lease for foreign work. If not, adds to `times` when to look at it again. */
+  private holdForForeign(times: number[]): boolean {
+    const timers = this.foreign.timers().filter(({ name }) => !this.journal.timers.has(name));
+    const soon = this.foreign.hasIo() || timers.some(({ remainingMs }) => remainingMs <= SHORT_TIMER_MS);
+    if (soon && this.hold()) return true;
+    if (soon) times.push(this.nowMs() + POLL_MS);
+    for (const { name, remainingMs } of timers) {
+      if (remainingMs <= SHORT_TIMER_MS) continue;
+      const until = this.nowMs() + remainingMs;
+      this.journal.timers.set(name, until);
+      this.journal.add({ type: "timer", name, until });
+      times.push(until);
+    }
+    return false;
+  }
+
+  /** Returns true until the function has made no progress for `patienceMs`. */
+  private hold(): boolean {
+    this.heldSince ??= performance.now();
+    if (performance.now() - this.heldSince >= this.patienceMs) return false;
+    clearTimeout(this.recheck);
+    this.recheck = setTimeout(() => this.touch(), 100);
+    return true;
+  }
+
   private operationIds(actions: Action[]): string[] {
-    return actions.map((action) => `${this.context.tenant_id}/${this.context.run_id}/${action.name}/1`);
+    const { tenant_id, run_id } = this.context;
+    return actions.map(
+      ({ name, intent }) =>
+        this.operations.get(name)?.operation_id ?? `${tenant_id}/${run_id}/${name}/${intent?.effect_version ?? 1}`,
+    );
   }
 
   private park(calls: Action[], signals: string[], times: number[]): void {
     const implicit = new Set(this.journal.unsaved.flatMap((item) => item.intents ?? []).map((intent) => intent.id));
-    if (calls.length > MAX_WAITED_OPERATIONS) times.push(this.nowMs() + POLL_MS);
+    const names = [...new Set(signals)];
+    if (calls.length > MAX_WAITED_OPERATIONS || names.length > MAX_WAITED_SIGNALS) times.push(this.nowMs() + POLL_MS);
     this.commit({
       decision: "plan",
       wait: "any",
@@ -494,20 +715,19 @@ export class Run {
       operations: this.operationIds(
         calls.slice(0, MAX_WAITED_OPERATIONS).filter((action) => !implicit.has(action.name)),
       ),
-      signals: signals.length ? [...new Set(signals)] : undefined,
-      ms: times.length ? Math.min(Math.max(0, Math.min(...times) - this.nowMs()), MAX_WAIT_MS) : undefined,
+      signals: names.length ? names.slice(0, MAX_WAITED_SIGNALS) : undefined,
+      ms: times.length ? Math.min(Math.max(0, earliest(times) - this.nowMs()), MAX_WAIT_MS) : undefined,
     });
   }
 
-  private end(ending: Decision): void {
+  protected end(ending: Decision): void {
+    if (this.divergence) return this.decide(ending);
     if (ending.decision === "fail") {
       // A failed attempt takes neither consumed signals nor intents, so those are committed first.
       return this.commit(this.journal.unsaved.some((item) => item.consume ?? item.intents) ? undefined : ending);
     }
     this.register();
-    const unsettled = [...this.calls].filter(
-      (action) => !this.callResult(action) && !this.journal.failed.has(action.name),
-    );
+    const unsettled = [...this.calls].filter(({ name }) => !this.callResult(name) && !this.journal.failed.has(name));
     const blocking = unsettled.filter((action) => {
       const operation = this.operations.get(action.name);
       return !action.detached || !operation || operation.status === "prepared" || operation.unsent;
@@ -519,21 +739,25 @@ export class Run {
 
   /** Sends the decision, or only a save if there is none or the unsaved work needs several commits. */
   private commit(decision?: Decision): void {
-    const send = this.send!;
+    this.unfollowed.length = 0;
     const batch = this.journal.take();
     if (!decision || this.journal.unsaved.length) {
       this.saving = true;
-      return send(
+      return this.send!(
         "save",
         batch.intents ? { decision: "plan", wait: "none", ...batch } : { decision: "continue", ...batch },
       );
     }
+    // The default consumes leftover signals, which must not reach the task's next run.
+    if (!decision.keep) delete batch.consume;
+    this.decide({ ...decision, ...batch });
+  }
+
+  protected decide(decision: Decision): void {
+    const send = this.send!;
     this.send = undefined;
-    clearTimeout(this.timer);
-    if (!decision.keep) {
-      delete batch.consume; // the default consumes leftover signals, which must not reach the task's next run
-      this.close();
-    }
-    send("decide", { ...decision, ...batch });
+    if (decision.decision === "succeed") this.reportUnawaited();
+    if (!decision.keep) this.close();
+    send("decide", decision);
   }
 }

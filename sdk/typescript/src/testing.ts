@@ -1,18 +1,39 @@
 // Runs tasks in unit tests, without a pod or any service. The runner replaces the database with a model and uses the
 // real worker code. It replays the function after every wait, so code that is not deterministic fails here first.
 import { randomUUID } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { isDeepStrictEqual } from "node:util";
 import type { App, Task, Tool } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
-import type { Decision, Intent, JournalRow, Signal, StepContext } from "./protocol.js";
+import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
+import { check, type History } from "./replay-check.js";
 import { Run } from "./replay.js";
 import { parse, stringify } from "./json.js";
+import { operationName } from "./requests.js";
 import { runTool } from "./tools.js";
-import { type Duration, milliseconds, plain, plainObject } from "./values.js";
+import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainObject } from "./values.js";
 import { runTask } from "./worker.js";
 
 const MAX_SENDS = 10;
 /** The default of tool.NAME.max_attempts. */
 const SAFE_ATTEMPTS = 5;
+/** The defaults of handler.NAME. */
+const RETRY_MS = 1000;
+const RETRY_MAX_MS = 60_000;
+/** A periodic timer in the task function would wake a blocked run for ever. */
+const MAX_IDLE_WAKES = 100;
+
+export type { History };
+
+/** The code cannot replay a recorded history. `failure.step` names the first action that differs. */
+export class Diverged extends HoldfastError {
+  constructor(
+    taskId: string,
+    readonly failure: Divergence,
+  ) {
+    super(`task "${taskId}": ${failure.detail}`);
+  }
+}
 
 /** The run cannot finish until the test sends a signal or resolves an unknown outcome. */
 export class Blocked extends HoldfastError {}
@@ -38,17 +59,12 @@ export interface RunnerOptions {
 
 const isOpen = (call: Call) => ["prepared", "dispatching", "unknown"].includes(call.status);
 
-/** Its clock stands still, except that a timer which expires during a step moves it. */
+/** Its clock moves only when the runner's does. */
 class Execution extends Run {
-  private expiredMs = 0;
+  protected override patienceMs = 1000;
 
   override nowMs(): number {
-    return Math.max(this.contextMs, this.expiredMs);
-  }
-
-  protected override onTimer(until: number): void {
-    this.expiredMs = until;
-    super.onTimer(until);
+    return Math.floor(this.asOf / 1000);
   }
 }
 
@@ -62,6 +78,10 @@ export class TestRun<Out = unknown> {
   wakeMs = 0;
   private outcome: unknown;
   private failures = 0;
+  private idleWakes = 0;
+  private executing = false;
+  /** In the order of settlement. */
+  private readonly settledAt = new Map<Call, string>();
   private readonly journal: JournalRow[] = [];
   private signals: Signal[] = [];
   private readonly adoptable = new Map<string, Call>();
@@ -102,7 +122,7 @@ export class TestRun<Out = unknown> {
 
   /** Decides an unknown outcome, as an operator would. */
   async resolve(name: string, result?: unknown, { succeeded = true } = {}): Promise<void> {
-    const call = this.calls.get(name);
+    const call = this.calls.get(operationName("a call name", name));
     if (call?.status !== "unknown") throw new RangeError(`call "${name}" is ${call?.status}, not unknown`);
     call.status = succeeded ? "succeeded" : "failed_final";
     call.result = plain("the result", result);
@@ -124,9 +144,10 @@ export class TestRun<Out = unknown> {
       else this.adoptable.delete(name);
     }
     this.calls.clear();
+    this.settledAt.clear();
     this.status = "running";
     this.runId = randomUUID();
-    this.failures = this.wakeMs = 0;
+    this.failures = this.wakeMs = this.idleWakes = 0;
     await this.runner.settle();
   }
 
@@ -150,11 +171,14 @@ export class TestRun<Out = unknown> {
 
   private register(intent: Intent): Call {
     const name = intent.id;
+    const version = intent.effect_version ?? 1;
+    if (version > 1 && !isDeepStrictEqual(this.adoptable.get(name)?.request, intent.input ?? intent.request))
+      this.adoptable.delete(name);
     const call = this.adoptable.get(name) ?? {
       name,
       tool: intent.tool ?? "holdfast.task",
       request: intent.input ?? intent.request,
-      key: `default/${this.runId}/${name}/1`,
+      key: `default/${this.runId}/${name}/${version}`,
       status: "prepared",
       executions: 0,
     };
@@ -173,51 +197,92 @@ export class TestRun<Out = unknown> {
     this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
     this.awaitedCalls.push(...(decision.operations ?? []).map((id) => this.calls.get(id.split("/")[2]!)!));
     this.awaitedSignals = decision.signals ?? [];
-    this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? 0);
+    const backoffMs = Math.min(Number(this.task.options.retry_ms ?? RETRY_MS) * 2 ** this.failures, RETRY_MAX_MS);
+    this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? (decision.retry ? backoffMs : 0));
     if (decision.decision === "succeed") {
       this.end("succeeded", decision.output);
     } else if (decision.decision === "fail") {
-      if (++this.failures >= this.maxAttempts || decision.retry_after_ms === undefined)
+      if (++this.failures >= this.maxAttempts || (!decision.retry && decision.retry_after_ms === undefined))
         this.end("failed", decision.failure);
     } else if (decision.wait === "any") {
       this.failures = 0;
-      this.wakeMs += decision.ms ?? Infinity;
+      this.idleWakes = decision.journal?.some(({ type }) => type !== "timer") ? 0 : this.idleWakes + 1;
+      this.wakeMs += this.idleWakes < MAX_IDLE_WAKES ? (decision.ms ?? Infinity) : Infinity;
     }
   }
 
-  private async execute(): Promise<void> {
-    const context: StepContext = structuredClone({
+  /** Returns what the run has recorded, as JSON values that replay() accepts. */
+  history(): StepContext {
+    return structuredClone({
       tenant_id: "default",
       task_id: this.taskId,
       run_id: this.runId,
       handler: this.task.name,
-      epoch: 0,
+      epoch: 1,
       revision: this.journal.length,
       failures: this.failures,
       now: this.runner.now.toISOString(),
       input: this.input,
       journal: this.journal,
-      signals: this.signals,
-      operations: [...this.calls.values()].map(({ name, status, result = null }) => ({
-        step_id: name,
-        status,
-        result,
-        unsent: false,
-      })),
+      ...this.news(),
     });
+  }
+
+  private news(): Pick<StepContext, "operations" | "signals"> & { as_of: string } {
+    this.stamp();
+    const operations = [...new Set([...this.settledAt.keys(), ...this.calls.values()])].map((call) => ({
+      step_id: call.name,
+      status: call.status,
+      result: call.result ?? null,
+      unsent: false,
+      settled_at: this.settledAt.get(call) ?? null,
+    }));
+    return structuredClone({ operations, signals: this.signals, as_of: this.runner.now.toISOString() });
+  }
+
+  private stamp(): void {
+    for (const call of this.calls.values())
+      if (!isOpen(call) && !this.settledAt.has(call)) this.settledAt.set(call, this.runner.now.toISOString());
+  }
+
+  private async execute(): Promise<void> {
+    const { runner } = this;
+    const context = this.history();
     const run = new Execution(context, (started) => runTask(this.task, started));
-    let receive: (message: [string, Decision]) => void;
-    run.resume(context, (verb, decision) => receive([verb, parse(stringify(decision))]));
+    const messages: (Message | ["expired", { at: number }])[] = [];
+    let notify: (() => void) | undefined;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const receive = (message: (typeof messages)[number]) => {
+      messages.push(message);
+      notify?.();
+    };
+    run.resume(context, (...message) => receive(parse(stringify(message))));
+    this.executing = true;
     try {
-      for (;;) {
-        const [verb, decision] = await new Promise<[string, Decision]>((resolve) => (receive = resolve));
-        if (this.runner.crashes()) return;
-        this.runner.nowMs = run.nowMs();
-        this.apply(decision);
-        if (verb === "decide" || this.runner.crashes()) return;
-        run.saved(false);
+      while (this.status === "running") {
+        if (!messages.length) await new Promise<void>((resolve) => (notify = resolve));
+        const [verb, body] = messages.shift()!;
+        if (verb === "timer") {
+          // Time passes at its real speed while a step executes.
+          clearTimeout(timer);
+          timer = setTimeout(() => receive(["expired", body]), Math.min(body.at - runner.nowMs, MAX_TIMER_MS));
+        } else if (verb === "expired") {
+          runner.nowMs = Math.max(runner.nowMs, body.at);
+          await runner.progress();
+          run.deliver(this.news());
+        } else {
+          if (runner.crashes()) return;
+          this.apply(body);
+          if (verb === "decide" || runner.crashes()) return;
+          run.saved(false);
+          if (!body.intents) continue;
+          await runner.progress();
+          run.deliver(this.news());
+        }
       }
     } finally {
+      this.executing = false;
+      clearTimeout(timer);
       run.close();
     }
   }
@@ -231,11 +296,12 @@ export class TestRun<Out = unknown> {
         call.result = call.child.outcome;
       }
     }
+    this.stamp();
     const due =
       this.wakeMs <= this.runner.nowMs ||
       !this.awaitedCalls.every(isOpen) ||
       this.signals.some((signal) => this.awaitedSignals.includes(signal.name));
-    if (this.status !== "running" || !due) return false;
+    if (this.status !== "running" || this.executing || !due) return false;
     await this.execute();
     return true;
   }
@@ -284,7 +350,7 @@ export class Runner {
 
   /** Loses the response of the next call with this name, or with `executed: false` its request. */
   injectUnknown(name: string, { executed = true } = {}): void {
-    this.unknown.set(name, executed);
+    this.unknown.set(operationName("a call name", name), executed);
   }
 
   /** @internal */
@@ -314,12 +380,15 @@ export class Runner {
 
   /** @internal Concurrent callers take turns, so that no run executes twice at once. */
   settle(): Promise<void> {
-    return (this.settled = this.settled.then(async () => {
-      for (let progressed = true; progressed;) {
-        progressed = false;
-        for (const run of this.runs) progressed = (await run.progress()) || progressed;
-      }
-    }));
+    return (this.settled = this.settled.then(() => this.progress()));
+  }
+
+  /** @internal */
+  async progress(): Promise<void> {
+    for (let progressed = true; progressed;) {
+      progressed = false;
+      for (const run of this.runs) progressed = (await run.progress()) || progressed;
+    }
   }
 
   /** @internal */
@@ -375,4 +444,20 @@ export function* eachCrash(app: App, options: Omit<RunnerOptions, "crashAt"> = {
     yield runner;
     if (!runner.crashed) return;
   }
+}
+
+/**
+ * Checks that the app can continue a recorded run, without executing a step or tool. Throws Diverged.
+ * `history` comes from run.history(), or is the path of a JSON file such as `holdfast replay` exports.
+ */
+export async function replay(app: App, history: History | string | URL): Promise<void> {
+  const loaded =
+    typeof history === "string" || history instanceof URL
+      ? parse(new TextDecoder().decode(await readFile(history)))
+      : history;
+  const context = Object(loaded?.context ?? loaded);
+  const missing = ["handler", "input", "run_id", "task_id", "tenant_id"].filter((key) => !(key in context));
+  if (missing.length) throw new TypeError(`this is not the history of a run: it lacks ${missing.join(", ")}`);
+  const failure = await check(app, context);
+  if (failure) throw new Diverged(context.task_id, failure);
 }

@@ -2,14 +2,15 @@
 import { Socket } from "node:net";
 import type { App, Task, Tool } from "./app.js";
 import { Context } from "./context.js";
-import { ActionFailed, Fail } from "./errors.js";
+import { ActionFailed, Fail, warn } from "./errors.js";
 import { around, runStopHooks, stepMiddleware } from "./hooks.js";
 import { parse, stringify } from "./json.js";
 import type { StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
+import { noteDefaults } from "./requests.js";
 import { answer, TOOL_VERBS } from "./tools.js";
 
-const PROTOCOL = 1;
+const PROTOCOL = Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX) >= 2 ? 2 : 1;
 const INPUT_FD = 3;
 const OUTPUT_FD = 4;
 const KEPT_RUNS = 1000;
@@ -22,6 +23,7 @@ export function runTask(task: Task, run: Run): unknown {
   } catch (error) {
     throw new Fail(String(error), { reason: "invalid_input" });
   }
+  noteDefaults(run.context.input, input);
   const ctx = new Context(run);
   if (task.middleware?.length) stepMiddleware.set(ctx, task.middleware);
   return around(task.middleware, { kind: "task", name: task.name }, ctx, () => task.run(ctx, input as never));
@@ -49,6 +51,8 @@ class Worker {
       this.start(id, body.context);
     } else if (verb === "saved") {
       this.active.get(id)?.saved(body.drain === true);
+    } else if (verb === "deliver") {
+      this.active.get(id)?.deliver(body);
     } else if (verb === "stop") {
       this.active.get(id)?.close();
       this.active.delete(id);
@@ -65,11 +69,19 @@ class Worker {
     this.parked.delete(context.run_id);
     const usable =
       kept && (context.since_epoch ?? kept.context.epoch) === kept.context.epoch && kept.journal.catchUp(context);
+    if (!usable) kept?.close();
     if (!usable && context.since_epoch !== undefined) return this.send(id, "decide", { decision: "reload" });
     const run = usable ? kept : new Run(context, (started) => runTask(this.app.tasks.get(context.handler)!, started));
+    const timeoutMs = Number(this.app.tasks.get(context.handler)?.options.timeout_ms ?? Infinity);
+    run.keepaliveMs = Math.min(run.keepaliveMs, timeoutMs / 3);
     this.active.set(id, run);
-    run.resume(context, (verb, decision) => {
-      this.send(id, verb, decision);
+    run.resume(context, (verb, body) => {
+      if (PROTOCOL === 1 && verb === "timer") {
+        const news = { as_of: new Date(body.at).toISOString() };
+        setTimeout(() => this.active.get(id)?.deliver(news), Math.min(body.at - run.nowMs(), 2 ** 31 - 1));
+        return; // such a pod has no timers
+      }
+      this.send(id, verb, body);
       if (verb !== "decide") return;
       this.active.delete(id);
       if (!run.closed) this.parked.set(context.run_id, { run, since: performance.now() });
@@ -78,9 +90,10 @@ class Worker {
   }
 
   private evict(): void {
-    for (const [runId, { since }] of this.parked) {
+    for (const [runId, { run, since }] of this.parked) {
       if (this.parked.size <= KEPT_RUNS && performance.now() - since < KEPT_MS) return;
       this.parked.delete(runId);
+      run.close();
     }
   }
 }
@@ -105,7 +118,8 @@ export function serve(app: App): void {
   input.on("end", () => void runStopHooks(app.stopHooks).then(() => process.exit()));
   // Node's default would end every run in the process because one branch of one task failed before it was awaited.
   process.on("unhandledRejection", (error) => {
-    if (!(error instanceof ActionFailed)) console.error("unhandled rejection:", error);
+    if (error instanceof ActionFailed) warn(`a branch of a task failed before it was awaited: ${error.message}`);
+    else warn("unhandled rejection:", error);
   });
   setImmediate(() => void app.start().then(() => worker.hello()));
 }

@@ -1,8 +1,9 @@
 """Durable tasks as ordinary functions."""
 
 from . import events
+from ._actions import Retry
 from ._forms import register_converter
-from ._replay import Handle, Retry
+from ._replay import Handle
 from ._tools import Accepted
 from ._values import Duration
 from .app import App, Operation, Task, Tool

@@ -3,31 +3,37 @@
 import itertools
 from collections import deque
 
-from ._values import MAX_PAYLOAD_BYTES, Object, dumps
+from ._values import Object, dumps
 
+PATCH = "$patch:"
 _MAX_ITEMS = {"events": 100, "intents": 1000, "journal": 2000}
+MAX_BATCH_BYTES = 500_000  # leaves room for encryption under the default of max_body_bytes
+_SMALL_ITEM_BYTES = 200
 
 
 def _inherit(entries: list[Object]) -> list[Object]:
     """Return the entries of an ended run that its retry keeps."""
     reset = set(entries[-1].get("names", ())) if entries else set()
-    kept = [entry for entry in entries if entry["type"] in ("start", "done") and entry["name"] not in reset]
+    kept = [e for e in entries if e["type"] in ("start", "done", "lost", "fired") and e["name"] not in reset]
     done = {entry["name"] for entry in kept if entry["type"] == "done"}
-    # An unfinished call may change its request. The database refuses that if the call had an effect.
-    return [entry if entry["name"] in done else {**entry, "digest": None} for entry in kept]
+    return [{**entry, "inherited": True, "finished": entry["name"] in done} for entry in kept]
 
 
 class Journal:
     def __init__(self, context: Object) -> None:
         self.starts: dict[str, Object] = {}  # recorded starts that the function has not reached
+        self.patches: dict[str, Object] = {}  # the same for ctx.patched(), whose call may have been removed
         self.results: deque[Object] = deque()  # recorded results that it has not been given
         self.failed: set[str] = set()
         self.attempts: dict[str, Object] = {}
-        self.unsaved: deque[Object] = deque()
+        self.lost: set[str] = set()  # races whose losing branches were stopped at once
+        self.timers: dict[str, int] = {}  # the deadlines of foreign timers
+        self.unsaved: deque[tuple[int, Object]] = deque()
+        self._loaded = 0
         self._revision: int = context["revision"]
         self._written: list[Object] = []  # since that revision
         entries: list[Object] = []
-        for run_id, rows in itertools.groupby(context.get("journal", ()), lambda row: row["run_id"]):
+        for run_id, rows in itertools.groupby(context.get("journal") or (), lambda row: row["run_id"]):
             entries.extend(entry for row in rows for entry in row["entries"])
             if run_id != context["run_id"]:
                 entries = _inherit(entries)
@@ -38,44 +44,66 @@ class Journal:
         return bool(self.results or self.starts)
 
     def _load(self, entries: list[Object]) -> None:
+        unfollowed: list[Object] = []
         for entry in entries:
-            if entry["type"] == "start":
+            self._loaded += 1
+            kind, entry = entry["type"], {**entry, "index": self._loaded}
+            if kind == "start" and entry["name"].startswith(PATCH):
+                self.patches[entry["name"]] = entry
+                unfollowed.append(entry)
+                continue
+            while unfollowed and kind in ("start", "done", "attempt"):
+                unfollowed.pop().setdefault("next", entry["name"])
+            if kind == "start":
                 self.starts[entry["name"]] = entry
-            elif entry["type"] == "attempt":
+            elif kind == "attempt":
                 self.attempts[entry["name"]] = entry
-            elif entry["type"] == "done":
+            elif kind == "timer":
+                self.timers[entry["name"]] = entry["until"]
+            elif kind == "lost" and not entry.get("late"):
+                self.lost.add(entry["name"])
+            elif kind in ("done", "lost", "fired"):
                 self.results.append(entry)
                 if "error" in entry:
                     self.failed.add(entry["name"])
 
     def catch_up(self, context: Object) -> bool:
         """Load what other processes have recorded. Return False if our own entries were not committed."""
-        rows = (
-            row
-            for row in context.get("journal", ())
-            if row["run_id"] == context["run_id"] and row["revision"] > self._revision
-        )
-        entries = [entry for row in rows for entry in row["entries"]]
-        if self.unsaved or context["revision"] <= self._revision or entries[: len(self._written)] != self._written:
-            return False
-        self._load(entries[len(self._written) :])
+        if context.get("since_epoch") != context["epoch"]:  # otherwise the lease never ended
+            rows = (
+                row
+                for row in context.get("journal") or ()
+                if row["run_id"] == context["run_id"] and row["revision"] > self._revision
+            )
+            entries = [entry for row in rows for entry in row["entries"]]
+            ours, others = entries[: len(self._written)], entries[len(self._written) :]
+            if context["revision"] <= self._revision or ours != self._written or (others and self.unsaved):
+                return False
+            self._load(others)
         self._revision, self._written = context["revision"], []
         return True
 
-    def add(self, **fields: object) -> None:
-        """Queue one item for each named list of a decision. They are committed together."""
-        self.unsaved.append(fields)
+    def add(self, size: int | None = None, /, **fields: object) -> None:
+        """Queue one item for each named list of a decision. They are committed together.
+
+        `size` is the size of the item's payload in bytes, if the caller knows it.
+        """
+        size = len(dumps(fields).encode(errors="replace")) if size is None else size + _SMALL_ITEM_BYTES
+        self.unsaved.append((size, fields))
+
+    def discard(self) -> None:
+        self.unsaved.clear()
 
     def take(self) -> Object:
         """Remove and return as much unsaved work as one commit accepts."""
         batch: Object = {"consume": []}
-        size = 0
-        while self.unsaved and all(len(batch.get(field, ())) < limit for field, limit in _MAX_ITEMS.items()):
-            item_size = len(dumps(self.unsaved[0]).encode())
-            if size and size + item_size > MAX_PAYLOAD_BYTES:
-                break
-            size += item_size
-            for field, item in self.unsaved.popleft().items():
-                batch.setdefault(field, []).append(item)
+        total, full = 0, False
+        while self.unsaved and not full and (not total or total + self.unsaved[0][0] <= MAX_BATCH_BYTES):
+            size, fields = self.unsaved.popleft()
+            total += size
+            for field, item in fields.items():
+                items = batch.setdefault(field, [])
+                items.append(item)
+                full |= len(items) == _MAX_ITEMS.get(field)
         self._written.extend(batch.get("journal", ()))
         return batch

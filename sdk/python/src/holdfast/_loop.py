@@ -6,11 +6,14 @@ That makes asyncio.gather() and TaskGroup behave the same on every replay.
 
 import asyncio
 import contextvars
+import functools
 import inspect
-import sys
+import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+
+from ._foreign import Foreign
+from ._threads import Threads
 
 current: contextvars.ContextVar["Activity | None"] = contextvars.ContextVar("holdfast_activity", default=None)
 
@@ -19,6 +22,8 @@ class Activity:
     """Calls `on_idle` whenever no callback that was scheduled under this activity is left to run."""
 
     def __init__(self, on_idle: Callable[[], None]) -> None:
+        self.foreign = Foreign()
+        self.thread = threading.get_ident()
         self._on_idle = on_idle
         self._loop = asyncio.get_running_loop()
         self._outside = contextvars.Context()
@@ -44,8 +49,7 @@ class Activity:
 class Loop(asyncio.SelectorEventLoop):
     def __init__(self) -> None:
         super().__init__()
-        # The pod limits concurrency. A limit here could fill the pool with tasks that wait for their own steps.
-        self.set_default_executor(ThreadPoolExecutor(sys.maxsize, "holdfast"))
+        self.set_default_executor(Threads())
 
     def call_soon(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> asyncio.Handle:  # type: ignore[override]
         handle = super().call_soon(callback, *args, context=context)
@@ -53,6 +57,55 @@ class Loop(asyncio.SelectorEventLoop):
         if activity is not None:
             activity.touch()
         return handle
+
+    def call_at(  # type: ignore[override]
+        self, when: float, callback: Any, *args: Any, context: contextvars.Context | None = None
+    ) -> asyncio.TimerHandle:
+        activity = current.get() if context is None else context.get(current)
+        if activity is None:
+            return super().call_at(when, callback, *args, context=context)
+        if context is None:
+            context = contextvars.copy_context()
+
+        def expire() -> None:
+            activity.touch()
+            callback(*args)
+
+        return activity.foreign.add_timer(functools.partial(super().call_at, when, context=context), expire, context)
+
+    def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
+        future = super().run_in_executor(executor, func, *args)
+        if activity := current.get():
+            foreign = activity.foreign
+            foreign.threads += 1
+
+            def finished(_: object) -> None:
+                foreign.threads -= 1
+
+            future.add_done_callback(finished)
+        return future
+
+    # Transports and sock_*() register through these two, not through the public methods.
+
+    def _add_reader(self, *args: Any) -> Any:
+        return _watch(super()._add_reader(*args))  # type: ignore[misc]
+
+    def _add_writer(self, *args: Any) -> Any:
+        return _watch(super()._add_writer(*args))  # type: ignore[misc]
+
+
+def _watch(handle: asyncio.Handle | None) -> asyncio.Handle | None:
+    if handle and (activity := current.get()):
+        activity.foreign.add_socket(handle)
+    return handle
+
+
+@functools.cache
+def background() -> Loop:
+    """Return the loop of the test runner. There is one, because async clients at module level stay bound to the first."""
+    loop = Loop()
+    threading.Thread(target=loop.run_forever, name="holdfast-testing", daemon=True).start()
+    return loop
 
 
 def context_for(activity: Activity | None) -> contextvars.Context:
@@ -72,5 +125,7 @@ async def invoke(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> 
         except StopIteration as error:  # a future cannot carry it and would never finish
             raise RuntimeError("function raised StopIteration") from error
 
-    result = await asyncio.to_thread(call)
+    # The base method, because the thread of a `def` task is not foreign work.
+    loop: Any = asyncio.get_running_loop()
+    result = await asyncio.BaseEventLoop.run_in_executor(loop, None, contextvars.copy_context().run, call)
     return await result if inspect.isawaitable(result) else result

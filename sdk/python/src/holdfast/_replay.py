@@ -1,23 +1,27 @@
 """Executes a task function against its journal and turns what it waits for into decisions."""
 
 import asyncio
-import contextvars
+import heapq
+import itertools
 import json
 import logging
-import random
+import threading
 import time
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Awaitable, Callable, Generator
-from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, Generic, Self, TypeVar, cast
 
-from . import _loop, errors
-from ._arguments import Request
-from ._journal import Journal
-from ._values import Duration, Object, convert_result, dumps, encode, encode_result, epoch_ms, milliseconds, plain
+from . import _arguments, _loop, errors
+from ._actions import Action, Branch, Retry, Step, branch
+from ._journal import MAX_BATCH_BYTES, PATCH, Journal
+from ._requests import Request
+from ._steps import Steps
+from ._values import Object, convert_result, dumps, plain
 
 T_co = TypeVar("T_co", covariant=True)
 Send = Callable[[str, Any], None]
+Order = tuple[int, bool, int]
 
 log = logging.getLogger("holdfast")
 _ERRORS = {
@@ -28,58 +32,20 @@ _ERRORS = {
 }
 _SETTLED = ("succeeded", "failed_final", "cancelled")
 _MAX_WAITED_OPERATIONS = 1000
+_MAX_WAITED_SIGNALS = 100
 _MAX_WAIT_MS = 365 * 86_400_000
 _POLL_MS = 5000  # for conditions that a decision cannot wait for
-_STALE_CONTEXT_MS = 1000
+_SHORT_TIMER_MS = 1000  # a run keeps its lease for a foreign timer up to this long
+_MAX_SKIPPED_TIMERS = 1000
 
 
-@dataclass(frozen=True)
-class Retry:
-    """How often a step is attempted. The delay doubles after each failure, with jitter."""
-
-    attempts: int = 3
-    delay: Duration = "1s"
-    max_delay: Duration = "1m"
-
-    def __post_init__(self) -> None:
-        if self.attempts < 1:
-            raise ValueError("attempts must be at least 1")
-        milliseconds(self.delay)
-        milliseconds(self.max_delay)
+def _microseconds(text: str) -> int:
+    return round(datetime.fromisoformat(text).timestamp() * 1_000_000)
 
 
-def _backoff_ms(retry: Retry, failures: int, error: BaseException | None = None) -> int:
-    if isinstance(error, errors.RetryAfter):
-        return error.delay_ms
-    longest = min(milliseconds(retry.delay) << min(failures, 30), milliseconds(retry.max_delay))
-    return random.randint(longest // 2, longest)
-
-
-@dataclass(eq=False)
-class Action:
-    """Something that the task function started: a step, call, child, sleep, signal wait, event or recorded value."""
-
-    name: str
-    kind: str
-    function: Callable[..., Any] | None = None  # its return annotation types the result
-    intent: Object | None = None
-    signal: str | None = None
-    until: int | None = None
-    recorded: bool = False  # its start was found in the journal
-    detached: bool = False
-    done: bool = False
-    value: Any = None
-    error: errors.ActionFailed | None = None
-    position: int = 0  # how many actions existed when the function received the result
-    waiters: set[asyncio.Future[None]] = field(default_factory=set)
-
-
-@dataclass
-class Step:
-    action: Action
-    execute: Callable[[], Awaitable[Any]]
-    retry: Retry
-    context: contextvars.Context
+def _divergence(failure: Object) -> Object:
+    """Return the decision for a run that this code cannot replay. Another pod may have the right code."""
+    return {"decision": "fail", "failure": failure, "retry": True}
 
 
 class Handle(Generic[T_co]):
@@ -101,39 +67,73 @@ class Handle(Generic[T_co]):
 class Run:
     """One execution of a task function. It outlives a lease if the worker keeps it. Not thread-safe."""
 
+    keepalive_ms = 30_000
+    patience_ms = 10_000  # how long foreign timers and sockets can delay a decision
+
     def __init__(self, context: Object, body: Callable[["Run"], Awaitable[Any]]) -> None:
         self.context = context
         self.journal = Journal(context)
         self.actions: dict[str, Action] = {}
+        self.races = 0
         self.closed = False
+        self.divergence: Object | None = None
         self.activity = _loop.Activity(self._advance)
+        self._steps = Steps(self)
         self._names: Counter[str] = Counter()
         self._operations: dict[str, Object] = {}
+        self._signals: list[Object] = []
+        self._consumed: set[str] = set()
         self._calls: dict[str, Action] = {}  # unfinished calls and children
         self._unregistered: dict[str, Action] = {}
         self._waits: dict[str, Action] = {}  # unfinished sleeps and signal waits
-        self._queued: dict[str, Step] = {}
-        self._running: dict[str, asyncio.Task[None]] = {}
-        self._finished: deque[tuple[Action, Object]] = deque()
-        self._awaiting = 0
+        self._finished: list[tuple[Order, Action, Object]] = []  # a heap
+        self._sequence = itertools.count()
+        self._awaited: set[Action] = set()
+        self._uncut: dict[str, list[Branch]] = {}  # losers that release 0.2.0 did not stop
+        self._unfollowed: list[Object] = []  # unsaved patch entries that lack `next`
+        self._first_new: int | None = None  # the index of the first start that was not in the journal
+        self._changes = self._changes_seen = 0
+        self._overlapped = False  # the function was awaiting durable work when it was last idle
+        self._skipped_timers = 0
         self._ending: Object | None = None
         self._send: Send | None = None  # set while the pod holds the lease
         self._saving = False
         self._draining = False
-        self._worked = False  # a step has started under this lease
-        self._timer: asyncio.TimerHandle | None = None
-        self._context_ms = 0
+        self._timer_ms: int | None = None  # the call's timer in the pod
+        self._keepalive: asyncio.TimerHandle | None = None
+        self._recheck: asyncio.TimerHandle | None = None
+        self._held_since: float | None = None
+        self._as_of = 0  # microseconds
+        self._clock_ms = 0
         self._received = 0.0
         self._task = asyncio.create_task(self._execute(body), context=_loop.context_for(self.activity))
 
     # Messages from the pod.
 
     def resume(self, context: Object, send: Send) -> None:
-        self.context, self._send, self._worked = context, send, False
-        self._context_ms, self._received = epoch_ms(context["now"]), time.monotonic()
-        self._operations.update((operation["step_id"], operation) for operation in context["operations"])
-        for action in self._calls.values():
-            self._track(action)
+        self.context = context if context is self.context else self.context | context
+        self._send, self._timer_ms = send, None
+        self._clock_ms, self._received = _microseconds(context["now"]) // 1000, time.monotonic()
+        self.deliver(context)
+        if context.get("since_epoch") != context["epoch"]:
+            for action in self._calls.values():
+                if action.name not in self._operations:
+                    self._track(action)
+
+    def deliver(self, news: Object) -> None:
+        self._as_of = max(self._as_of, _microseconds(news.get("as_of") or news["now"]))
+        if self._as_of // 1000 > self.now_ms():
+            self._clock_ms, self._received = self._as_of // 1000, time.monotonic()
+        if self._timer_ms is not None and self._timer_ms * 1000 <= self._as_of:
+            self._timer_ms = None
+        if "signals" in news:
+            self._signals = [s for s in news["signals"] or () if s["signal_id"] not in self._consumed]
+        for operation in news.get("operations") or ():
+            name = operation["step_id"]
+            if self._status(name) not in _SETTLED:
+                self._operations[name] = operation
+                if name in self._calls:
+                    self._track(self._calls[name])
         self.activity.touch()
 
     def saved(self, drain: bool) -> None:
@@ -142,26 +142,34 @@ class Run:
 
     def close(self) -> None:
         self.closed, self._send = True, None
-        self._set_timer(None)
-        self._cancel_steps()
+        if self._recheck:
+            self._recheck.cancel()
+        self._steps.cancel()
         self._task.cancel()
-        for action in self.actions.values():
+        for action in self._awaited:
             for waiter in action.waiters:
                 waiter.cancel()
 
     # Requests from the task function.
 
     def now_ms(self) -> int:
-        return self._context_ms + int((time.monotonic() - self._received) * 1000)
+        return self._clock_ms + int((time.monotonic() - self._received) * 1000)
 
-    def _check_caller(self) -> None:
+    def _check_caller(self) -> Branch | None:
         if self.closed or self._ending:
             raise asyncio.CancelledError
-        if _loop.current.get() is not self.activity:
-            raise errors.Fail("ctx cannot be used inside a step; move this to the task function", reason="invalid_use")
+        if _loop.current.get() is not self.activity or threading.get_ident() != self.activity.thread:
+            raise errors.Fail(
+                "ctx and its handles cannot be used inside a step or another thread; move this to the task function",
+                reason="invalid_use",
+            )
+        scope = branch.get()
+        if scope and scope.lost:
+            raise asyncio.CancelledError
+        return scope
 
     def create(self, kind: str, name: str) -> Action:
-        self._check_caller()
+        scope = self._check_caller()
         if kind not in ("call", "child"):  # numbering an effect would hide a repeated one
             base = name
             while name in self.actions:
@@ -169,32 +177,73 @@ class Run:
                 name = f"{base}#{self._names[base] + 1}"
         elif name in self.actions:
             raise errors.Fail(f'the name "{name}" is used twice; add a key, as in "{name}:42"', reason="invalid_use")
-        action = self.actions[name] = Action(name, kind)
+        while self._unfollowed and not name.startswith(PATCH):
+            self._unfollowed.pop()["next"] = name
+        action = self.actions[name] = Action(name, kind, len(self.actions), scope)
+        self._changes += 1
+        self._held_since = None
         self.activity.touch()
         return action
 
-    def start(self, action: Action, value: Any = None, digest: str | None = None, **along: object) -> Any:
-        """Record that the action started, and return the `value` of its first execution."""
+    def _recorded_start(self, action: Action) -> Object | None:
         entry = self.journal.starts.pop(action.name, None)
         if entry is None:
-            self.journal.add(
-                journal={"type": "start", "name": action.name, "kind": action.kind, "value": value, "digest": digest},
-                **along,
-            )
-            return value
-        if entry["kind"] != action.kind or entry["digest"] not in (None, digest):
-            self._diverge(entry, "now has a different target or request")
+            if self._first_new is None:
+                self._first_new = action.index
+        elif entry["kind"] != action.kind:
+            self._diverge(entry, f"is now a {action.kind}")
             raise asyncio.CancelledError
-        action.recorded = True
-        return entry["value"]
+        action.recorded = entry is not None
+        return entry
 
-    def add_step(self, action: Action, execute: Callable[[], Awaitable[Any]], retry: Retry) -> Handle[Any]:
-        self._queued[action.name] = Step(action, execute, retry, _loop.context_for(None))
+    @staticmethod
+    def _start_entry(action: Action, value: Any = None) -> Object:
+        return {"type": "start", "name": action.name, "kind": action.kind, "value": value, "digest": None}
+
+    def start(self, action: Action, value: Any = None, **along: object) -> Any:
+        """Record that the action started, and return the `value` of its first execution."""
+        if entry := self._recorded_start(action):
+            return entry["value"]
+        self.journal.add(journal=self._start_entry(action, value), **along)
+        return value
+
+    def patched(self, change: str) -> bool:
+        name = PATCH + change
+        if name not in self.actions:
+            action = self.create("value", name)
+            if self.journal.patches.pop(name, None):
+                action.value = True
+            elif not self.journal.replaying:
+                action.value = True
+                self._unfollowed.append(self._start_entry(action, True))
+                self.journal.add(journal=self._unfollowed[-1])
+        return bool(self.actions[name].value)
+
+    def add_step(
+        self, action: Action, execute: Callable[[], Awaitable[Any]], retry: Retry, timeout_ms: int | None
+    ) -> Handle[Any]:
+        self._steps.queued[action.name] = Step(action, execute, retry, timeout_ms, _loop.context_for(None))
         return Handle(self, action)
 
-    def add_call(self, action: Action, request: Request, **options: object) -> Handle[Any]:
-        self.start(action, request.value, request.digest)
-        action.intent = {"id": action.name, **request.body, **options}
+    def add_call(self, action: Action, sent: _arguments.Request, source: Object, **options: Any) -> Handle[Any]:
+        request = Request(sent.body, sent.body | source)
+        value, version = request.value, options.get("effect_version", 1)
+        entry = self._recorded_start(action)
+        if entry is None:
+            entry = self._start_entry(action, sent.value) | request.record(sent.value is None) | {"digest": sent.digest}
+            if version != 1:
+                entry["version"] = version
+            size = len(entry["fields"]) + len(entry.get("defaults", "")) + len(sent.value or "")
+            self.journal.add(size * 2, journal=entry)
+        elif entry["digest"] != sent.digest and not self.context.get("masked"):
+            # In a retry, an unfinished call may change its request. The database refuses that if it had an effect.
+            may_change = "inherited" in entry and (not entry["finished"] or version > entry.get("version", 1))
+            if not entry["value"] and (recorded := request.as_recorded(entry)):
+                value = recorded
+            elif not may_change:
+                self._diverge(entry, request.difference(entry))
+                raise asyncio.CancelledError
+        action.intent, action.size = {"id": action.name, **value, **options}, request.size
         self._calls[action.name] = action
         self._track(action)
         return Handle(self, action)
@@ -205,24 +254,59 @@ class Run:
         return Handle(self, action)
 
     async def wait(self, action: Action) -> Any:
-        self._check_caller()
+        scope = self._check_caller()
         if not action.done:
             waiter = asyncio.get_running_loop().create_future()
-            action.waiters.add(waiter)
-            self._awaiting += 1
+            action.waiters[waiter] = scope
+            self._awaited.add(action)
             try:
                 await waiter
             finally:
-                self._awaiting -= 1
-                action.waiters.remove(waiter)
+                del action.waiters[waiter]
+                if not action.waiters:
+                    self._awaited.discard(action)
+                    action.abandoned = not action.done
+                    self._changes += 1
+        action.observed = True
         if action.error:
             raise action.error
         return action.value
 
+    def lose(self, race: str, branches: list[Branch]) -> None:
+        """Stop the losing branches of a race."""
+        if self.closed or self._ending:
+            return
+        if race not in self.journal.lost:
+            if self.journal.replaying:
+                self._uncut[race] = branches
+                return
+            self.journal.lost.add(race)
+            self.journal.add(0, journal={"type": "lost", "name": race})
+        self._cut(branches)
+
+    def _cut(self, branches: list[Branch]) -> None:
+        for loser in branches:
+            loser.cut = True
+        for action in self._awaited:
+            for waiter, scope in action.waiters.items():
+                if scope and scope.lost:
+                    waiter.cancel()
+        self.activity.touch()
+
+    def finishes_before(self, action: Action, finished: Action) -> bool:
+        """Return whether `action` is a sleep or signal wait that would have ended earlier, had it been awaited."""
+        due = self._due(action) if action.name in self._waits else None
+        return due is not None and due[0][:2] < finished.order[:2]
+
     def cause_of(self, error: BaseException | None) -> Action | None:
-        while error is not None and not isinstance(error, errors.ActionFailed):
-            error = error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error.__context__
-        return self.actions.get(error.name) if error else None
+        for _ in range(100):  # causes can form a cycle
+            if error is None:
+                break
+            error = errors.unwrap(error)
+            if isinstance(error, errors.ActionFailed):
+                return self.actions.get(error.name)
+            error = error.__context__ if error.__cause__ is None else error.__cause__
+        return None
 
     # The end of the function.
 
@@ -233,22 +317,43 @@ class Run:
             if not self.closed and not self._ending:
                 self._fail(error)
         else:
-            skipped = [
-                *self.journal.starts.values(),
-                *(e for e in self.journal.results if e["name"] not in self.actions),
-            ]
-            if skipped:
-                self._diverge(skipped[0])
+            if skipped := self._skipped():
+                self._diverge(skipped)
             self._ending = self._ending or {"decision": "succeed", "output": output}
-        self._cancel_steps()
+        self._steps.cancel()
+        self.activity.touch()
+
+    def _skipped(self) -> Object | None:
+        """Return a recorded action that the function has not reached."""
+        results = (e for e in self.journal.results if e["type"] == "done" and e["name"] not in self.actions)
+        entries = itertools.chain(self.journal.starts.values(), results)
+        return min(entries, key=lambda entry: entry["index"], default=None) or self._missing_patch()
+
+    def _missing_patch(self) -> Object | None:
+        """Return a patch that this code predates. Code that only dropped the guard starts the same action next."""
+        for entry in self.journal.patches.values():
+            following = self.actions.get(entry.get("next", ""))
+            if following is None or (
+                self._first_new is not None and self._first_new < following.index and "inherited" not in entry
+            ):
+                return entry
+        return None
 
     def _fail(self, error: BaseException) -> None:
-        self._ending = {"decision": "fail", "failure": errors.describe(error)}
-        if not isinstance(error, errors.Fail | errors.ActionFailed):
+        failure, main = errors.describe(error), errors.unwrap(error)
+        final = isinstance(main, errors.Fail | errors.ActionFailed)
+        if not final:
             log.warning("task %s raised an exception", self.context["task_id"], exc_info=error)
-            self._ending["retry_after_ms"] = _backoff_ms(Retry(), self.context["failures"], error)
+        if skipped := self._skipped():
+            self._diverge(skipped, f"was not reached, because the task raised {failure['detail']}", cause=failure)
+            return
+        self._ending = {"decision": "fail", "failure": failure}
+        if isinstance(main, errors.RetryAfter):
+            self._ending["retry_after_ms"] = main.delay_ms
+        elif not final:
+            self._ending["retry"] = True
         if self.journal.replaying:
-            self.journal.unsaved.clear()
+            self.journal.discard()
             return
         # A retry repeats the action that failed, unless the function responded with an effect such as a refund.
         actions = list(self.actions.values())
@@ -257,58 +362,37 @@ class Run:
         names = [a.name for i, a in enumerate(actions) if i >= cut or (a.error and a.position >= cut)]
         self.journal.add(journal={"type": "reset", "names": names})
 
-    def _diverge(self, entry: Object, problem: str = "was not reached") -> None:
-        detail = f'replay diverged: recorded {entry["kind"]} "{entry["name"]}" {problem}; the code changed or is not deterministic'
-        self.journal.unsaved.clear()
-        self._ending = self._ending or {
-            "decision": "fail",
-            "failure": {"reason": "replay_diverged", "step": entry["name"], "detail": detail},
-            "retry_after_ms": _backoff_ms(Retry(), self.context["failures"]),  # another pod may have the right code
-        }
+    def _diverge(self, entry: Object, problem: str = "was not reached", **more: object) -> None:
+        what = "patch" if entry["name"].startswith(PATCH) else entry["kind"]
+        name = entry["name"].removeprefix(PATCH)
+        detail = f'replay diverged: recorded {what} "{name}" {problem}; the code changed or is not deterministic'
+        if not self._ending:
+            self.journal.discard()
+            self.divergence = {"reason": "replay_diverged", "step": entry["name"], "detail": detail, **more}
+            self._ending = _divergence(self.divergence)
         self.activity.touch()
 
-    # Steps.
-
-    def _due_ms(self, name: str) -> int:
-        return int(self.journal.attempts.get(name, {}).get("until", 0))
-
-    async def _attempt(self, step: Step) -> None:
-        name = step.action.name
-        try:
-            value = await step.execute()
-            try:
-                text = encode_result(step.action.function, value)
-                encode("the result", text)  # the journal holds it as a string, which is longer
-            except ValueError as error:
-                raise errors.Fail(str(error), reason="invalid_result") from None
-            self._finished.append((step.action, {"value": text}))
-        except BaseException as error:
-            if name in self._running:
-                self._attempt_failed(step, error)
-        self._running.pop(name, None)
-        self.activity.touch()
-
-    def _attempt_failed(self, step: Step, error: BaseException) -> None:
-        name = step.action.name
-        failures = self.journal.attempts.get(name, {}).get("failures", 0) + 1
-        log.warning('task %s: attempt %d of step "%s" failed', self.context["task_id"], failures, name, exc_info=error)
-        if isinstance(error, errors.Fail) or failures >= step.retry.attempts:
-            self._finished.append((step.action, {"error": dumps(errors.describe(error))}))
-            return
-        until = self.now_ms() + _backoff_ms(step.retry, failures - 1, error)
-        entry = self.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}
-        self.journal.add(journal=entry)
-        self._queued[name] = step
-
-    def _cancel_steps(self) -> None:
-        for task in self._running.values():
-            task.cancel()
-        self._running.clear()
+    def _report_unawaited(self) -> None:
+        for action in self.actions.values():
+            if action.observed or action.detached:
+                continue
+            if action.intent and self._status(action.name) in ("failed_final", "cancelled"):
+                problem = f"failed: {self._call_result(action.name)['error']:.200}"
+            elif action.kind == "step" and action.error:
+                problem = f"failed: {action.error}"
+            elif action.kind == "step" and not action.done and action.wanted:
+                problem = "had not finished when the task returned"
+            else:
+                continue
+            log.warning(
+                'task %s: %s "%s" was not awaited and %s', self.context["task_id"], action.kind, action.name, problem
+            )
 
     # Giving results to the function.
 
     def _status(self, name: str) -> str | None:
-        return self._operations.get(name, {}).get("status")
+        operation = self._operations.get(name)
+        return operation["status"] if operation else None
 
     def _call_result(self, name: str) -> Object:
         operation = self._operations[name]
@@ -317,161 +401,261 @@ class Run:
         return {"error": dumps(operation["result"] or {"reason": operation["status"]})}
 
     def _track(self, action: Action) -> None:
+        operation = self._operations.get(action.name)
+        if operation is None:
+            if action.name not in self.journal.failed:
+                self._unregistered[action.name] = action
+            return
         self._unregistered.pop(action.name, None)
-        if self._status(action.name) in _SETTLED:
-            self._finished.append((action, self._call_result(action.name)))
-        elif action.name not in self._operations and action.name not in self.journal.failed:
-            self._unregistered[action.name] = action
+        if operation["status"] in _SETTLED:
+            at = _microseconds(operation["settled_at"]) if operation.get("settled_at") else 0
+            heapq.heappush(self._finished, ((at, False, next(self._sequence)), action, self._call_result(action.name)))
 
-    def _deliver(self, action: Action, result: Object) -> None:
+    def step_finished(self, action: Action, result: Object) -> None:
+        heapq.heappush(self._finished, ((self.now_ms() * 1000, False, next(self._sequence)), action, result))
+
+    def _give(self, action: Action, entry: Object) -> None:
         action.done, action.position = True, len(self.actions)
-        for unfinished in (self._calls, self._unregistered, self._waits, self._queued):
+        timer = action.kind == "sleep" or (action.kind == "signal" and "error" in entry)
+        action.order = entry.get("at", 0), timer, next(self._sequence)
+        self._held_since, self._skipped_timers = None, 0
+        for unfinished in (self._calls, self._unregistered, self._waits, self._steps.queued):
             unfinished.pop(action.name, None)
-        if "error" in result:
-            action.error = _ERRORS[action.kind](action.name, json.loads(result["error"]))
+        if "error" in entry:
+            action.error = _ERRORS[action.kind](action.name, json.loads(entry["error"]))
         else:
-            value = (
-                self._operations[action.name]["result"] if action.intent else json.loads(result.get("value", "null"))
-            )
+            value = self._operations[action.name]["result"] if action.intent else json.loads(entry.get("value", "null"))
             action.value = convert_result(action.function, value, escaped=action.kind == "call")
         for waiter in action.waiters:
             if not waiter.done():
                 waiter.set_result(None)
         self.activity.touch()
 
-    def _replay_one(self) -> bool:
-        if not self.journal.results:
-            self._diverge(next(iter(self.journal.starts.values())))
+    def _replay_one(self) -> None:
+        journal, foreign = self.journal, self.activity.foreign
+        entry = journal.results[0] if journal.results else None
+        start = next(iter(journal.starts.values()), None)
+        if entry and entry["type"] == "lost":
+            self._cut(self._uncut.pop(journal.results.popleft()["name"], []))
+        elif entry and entry["type"] == "fired":
+            if timer := foreign.timers().get(entry["name"]):
+                timer.fire()
+            elif foreign.threads:
+                return
+            journal.results.popleft()
+            self.activity.touch()
+        elif start and (entry is None or start["index"] < entry["index"]) and self._await_foreign():
+            return
+        elif entry and (action := self.actions.get(entry["name"])) and action.kind == entry["kind"]:
+            if action.intent and "error" not in entry:
+                if self._status(action.name) not in _SETTLED:
+                    self._adopt(action)
+                    return
+                entry = entry | self._call_result(action.name)
+            journal.results.popleft()
+            self._give(action, entry)
+        elif not self._await_foreign():
+            self._diverge(entry or cast(Object, start))
+
+    def _adopt(self, action: Action) -> None:
+        """In a retry, let the database adopt or repeat the earlier run's calls. Nothing new is committed."""
+        recorded = [a for a in self._unregistered.values() if a.recorded]
+        intents: list[Object | None] = []
+        size = 0
+        for call in recorded[:_MAX_WAITED_OPERATIONS]:
+            size += call.size
+            if intents and size > MAX_BATCH_BYTES:
+                break
+            intents.append(self._unregistered.pop(call.name).intent)
+        decision: Object = {"decision": "plan", "wait": "any", "keep": True, "consume": [], "intents": intents}
+        decision["operations"] = [self._operation_id(action)] if action.name in self._operations else []
+        self._decide(decision)
+
+    def _await_foreign(self) -> bool:
+        """Return whether the function may yet reach a recorded action. Its timers are not waited for again."""
+        foreign = self.activity.foreign
+        if foreign.threads or (foreign.has_sockets() and self._hold()):
             return True
-        entry = self.journal.results[0]
-        action = self.actions.get(entry["name"])
-        if action is None or action.kind != entry["kind"]:
-            self._diverge(entry)
-            return True
-        if action.intent and "error" not in entry:
-            if self._status(action.name) not in _SETTLED:
-                return False  # a retry: the database must first adopt or repeat the earlier run's call
-            entry = self._call_result(action.name)
-        self.journal.results.popleft()
-        self._deliver(action, entry)
+        if not foreign.timers() or self._skipped_timers >= _MAX_SKIPPED_TIMERS:
+            return False
+        self._skipped_timers += 1
+        min(foreign.timers().values(), key=lambda timer: timer.remaining_ms()).fire()
         return True
 
-    def _complete(self, action: Action, result: Object, **along: object) -> None:
-        self.journal.add(journal={"type": "done", "name": action.name, "kind": action.kind, **result}, **along)
-        self._deliver(action, result)
-
-    def _awaited(self) -> list[Action]:
-        return [action for action in self._waits.values() if action.waiters]
+    def _due(self, action: Action) -> tuple[Order, Object | None] | None:
+        """Return when a sleep or signal wait ends, as far as is known, and with which signal."""
+        deadline = None if action.until is None else action.until * 1000
+        for index, signal in enumerate(self._signals if action.signal else ()):
+            if signal["name"] == action.signal:
+                at = _microseconds(signal["at"])
+                if deadline is None or at <= deadline:
+                    return (at, False, index), signal
+                break
+        return None if deadline is None else ((deadline, True, 0), None)
 
     def _complete_one(self) -> bool:
-        while self._finished:
-            action, result = self._finished.popleft()
-            if not action.done:
-                self._complete(action, result)
-                return True
-        ready: list[tuple[int, Action, Object | None]] = []
-        for action in self._awaited():
-            signal = next((s for s in self.context["signals"] if s["name"] == action.signal), None)
-            # Signals are known only up to the time of the context, so a later timeout could overlook one.
-            now = self.now_ms() if self._running and not action.signal else self._context_ms
-            if signal and (action.until is None or epoch_ms(signal["at"]) <= action.until):
-                ready.append((epoch_ms(signal["at"]), action, signal))
-            elif action.until is not None and action.until <= now:
-                ready.append((action.until, action, None))
-        if not ready:
+        while self._finished and self._finished[0][1].done:
+            heapq.heappop(self._finished)
+        first: tuple[Order, Action, Object | None] | None = None
+        for action in self._waits.values():
+            due = self._due(action) if action.waiters else None
+            if due and (due[1] or due[0][0] <= self._as_of) and (first is None or due[0] < first[0]):
+                first = due[0], action, due[1]
+        along: Object = {}
+        if self._finished and (first is None or self._finished[0][0][:2] <= first[0][:2]):
+            order, action, result = heapq.heappop(self._finished)
+        elif first is None:
             return False
-        _, action, signal = min(ready, key=lambda item: item[0])
-        if signal:
-            self.context["signals"].remove(signal)
-            self._complete(action, {"value": dumps(signal["payload"])}, consume=signal["signal_id"])
         else:
-            self._complete(action, {"error": dumps({"detail": "no signal arrived in time"})} if action.signal else {})
+            order, action, signal = first
+            result = {"error": dumps({"detail": "no signal arrived in time"})} if action.signal else {}
+            if signal:
+                self._signals.remove(signal)
+                self._consumed.add(signal["signal_id"])
+                result, along = {"value": dumps(signal["payload"])}, {"consume": signal["signal_id"]}
+        entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}
+        self.journal.add(None if result else 0, journal=entry, **along)
+        self._give(action, entry)
         return True
 
     # Decisions.
 
     def _advance(self) -> None:
+        foreign = self.activity.foreign
+        # A timer that ended or overtook a durable wait must do so again on replay.
+        mattered = foreign.fired and self._overlapped and self._changes != self._changes_seen
+        if mattered and not self._ending and not self.journal.replaying:
+            self.journal.add(0, journal={"type": "fired", "name": foreign.fired})
+        foreign.fired, self._changes_seen, self._overlapped = None, self._changes, bool(self._awaited)
         if self._send is None or self._saving:
             return
         if self._ending:
             self._end(self._ending)
-        elif not self.journal.replaying:
-            if not (self._awaiting and self._complete_one()):
-                self._work()
-        elif self._awaiting and not self._replay_one():
-            self.journal.unsaved.extend({"intents": a.intent} for a in self._take_unregistered(recorded_only=True))
-            self._park([self.journal.results[0]["name"]], [], [])
+        elif self.journal.replaying:
+            if self._awaited:
+                self._replay_one()
+        elif self.journal.patches and (patch := self._missing_patch()):
+            if self._awaited and not self._await_foreign():
+                self._diverge(patch)
+        elif self._uncut:
+            race, branches = self._uncut.popitem()
+            self.journal.add(0, journal={"type": "lost", "name": race, "late": True})
+            self._cut(branches)
+        elif not (self._awaited and self._complete_one()):
+            self._work()
 
-    def _take_unregistered(self, recorded_only: bool = False) -> list[Action]:
-        return [
-            self._unregistered.pop(name)
-            for name, a in list(self._unregistered.items())
-            if a.recorded or not recorded_only
-        ]
+    def _register(self) -> None:
+        for action in self._unregistered.values():
+            self.journal.add(action.size, intents=action.intent)
+        self._unregistered.clear()
 
     def _work(self) -> None:
-        self.journal.unsaved.extend({"intents": a.intent} for a in self._take_unregistered())
-        now, awaited = self.now_ms(), self._awaited()
-        due = [name for name in self._queued if self._due_ms(name) <= now]
-        retries = [self._due_ms(name) for name in self._queued if self._due_ms(name) > now]
-        idle = self._awaiting and not self._running
-        if idle and not due:
-            self._park(
-                list(self._calls),
-                [a.signal for a in awaited if a.signal],
-                retries + [a.until for a in awaited if a.until is not None],
-            )
-        elif idle and (
-            self._draining or ((self._calls or awaited) and self._worked and now - self._context_ms > _STALE_CONTEXT_MS)
-        ):
-            self._commit({"decision": "continue", "keep": True})  # only a new context shows new results and signals
+        self._register()
+        now, steps = self.now_ms(), self._steps
+        waits = [action for action in self._waits.values() if action.waiters]
+        queued = [step for step in steps.queued.values() if step.action.wanted]
+        due = [step for step in queued if steps.due_ms(step) <= now]
+        times = [steps.due_ms(step) for step in queued if steps.due_ms(step) > now]
+        times += [action.until for action in waits if action.until is not None]
+        idle, hold = bool(self._awaited) and not steps.running, False
+        if self._awaited and self.activity.foreign.pending():
+            if self._fire_recorded_timer(times):
+                return
+            if idle and not due:
+                hold = self._hold_for_foreign(times)
+        if idle and not due and not hold:
+            self._park(list(self._calls.values()), [a.signal for a in waits if a.signal], times)
+        elif idle and self._draining:
+            self._commit({"decision": "continue", "keep": True})
         elif self.journal.unsaved:
-            self._commit(None)  # earlier results are durable before another step starts
+            if self._awaited or due or not self._unfollowed:
+                self._commit(None)  # earlier results are durable before another step starts
         else:
-            for name in () if self._draining else due:
-                step = self._queued.pop(name)
-                self._running[name] = asyncio.create_task(self._attempt(step), context=step.context)
-                self._worked = True
-            self._set_timer(
-                min(retries + [a.until for a in awaited if a.until is not None and not a.signal], default=None)
-            )
+            for step in () if self._draining else due:
+                steps.start(step)
+            self._tell_pod(min(times, default=None))
 
-    def _set_timer(self, until: int | None) -> None:
-        if self._timer:
-            self._timer.cancel()
-        if until is not None:
-            self._timer = asyncio.get_running_loop().call_later(
-                (until - self.now_ms() + 1) / 1000, self._on_timer, until
-            )
+    def _tell_pod(self, timer_ms: int | None) -> None:
+        assert self._send is not None
+        if timer_ms is not None and timer_ms != self._timer_ms:
+            self._timer_ms = timer_ms
+            self._send("timer", {"at": timer_ms})
+        if not self._keepalive and any(step.timeout_ms is not None for step in self._steps.running):
+            self._keepalive = asyncio.get_running_loop().call_later(self.keepalive_ms / 1000, self._keep_alive)
 
-    def _on_timer(self, until: int) -> None:
-        self.activity.touch()
+    def _keep_alive(self) -> None:
+        """An empty save restarts the task's timeout, so that a step's own timeout applies."""
+        self._keepalive = None
+        if self._send and self._steps.running:
+            self.journal.add(0)
+            self.activity.touch()
 
-    def _operation_id(self, name: str) -> str:
-        return f"{self.context['tenant_id']}/{self.context['run_id']}/{name}/1"
+    def _fire_recorded_timer(self, times: list[int]) -> bool:
+        """Keep the deadline of a foreign timer that a replay has restarted."""
+        for name, timer in self.activity.foreign.timers().items():
+            if (until := self.journal.timers.get(name)) is not None:
+                if until * 1000 <= self._as_of:
+                    timer.fire()
+                    return True
+                times.append(until)
+        return False
 
-    def _park(self, calls: list[str], signals: list[str], times: list[int]) -> None:
+    def _hold_for_foreign(self, times: list[int]) -> bool:
+        """Return whether to keep the lease for foreign work. If not, add to `times` when to look at it again."""
+        foreign = self.activity.foreign
+        timers = [timer for name, timer in foreign.timers().items() if name not in self.journal.timers]
+        soon = foreign.has_sockets() or any(timer.remaining_ms() <= _SHORT_TIMER_MS for timer in timers)
+        if foreign.threads or (soon and self._hold()):
+            return True
+        if soon:
+            times.append(self.now_ms() + _POLL_MS)
+        for timer in timers:
+            if timer.remaining_ms() > _SHORT_TIMER_MS:
+                until = self.journal.timers[timer.name] = self.now_ms() + timer.remaining_ms()
+                self.journal.add(0, journal={"type": "timer", "name": timer.name, "until": until})
+                times.append(until)
+        return False
+
+    def _hold(self) -> bool:
+        """Return True until the function has made no progress for `patience_ms`."""
+        self._held_since = self._held_since or time.monotonic()
+        if (time.monotonic() - self._held_since) * 1000 >= self.patience_ms:
+            return False
+        if self._recheck:
+            self._recheck.cancel()
+        self._recheck = asyncio.get_running_loop().call_later(0.1, self.activity.touch)
+        return True
+
+    def _operation_id(self, action: Action) -> str:
+        if known := self._operations.get(action.name, {}).get("operation_id"):
+            return str(known)
+        version = cast(Object, action.intent).get("effect_version", 1)
+        return f"{self.context['tenant_id']}/{self.context['run_id']}/{action.name}/{version}"
+
+    def _park(self, calls: list[Action], signals: list[str], times: list[int]) -> None:
         decision: Object = {"decision": "plan", "wait": "any", "keep": True}
-        new = {item["intents"]["id"] for item in self.journal.unsaved if "intents" in item}  # waited for implicitly
-        decision["operations"] = [
-            self._operation_id(name) for name in calls[:_MAX_WAITED_OPERATIONS] if name not in new
-        ]
-        if len(calls) > _MAX_WAITED_OPERATIONS:
-            times = [*times, self.now_ms() + _POLL_MS]
+        new = {item["intents"]["id"] for _, item in self.journal.unsaved if "intents" in item}  # waited for implicitly
+        decision["operations"] = [self._operation_id(a) for a in calls[:_MAX_WAITED_OPERATIONS] if a.name not in new]
         if signals:
-            decision["signals"] = sorted(set(signals))
+            signals = sorted(set(signals))
+            decision["signals"] = signals[:_MAX_WAITED_SIGNALS]
+        if len(calls) > _MAX_WAITED_OPERATIONS or len(signals) > _MAX_WAITED_SIGNALS:
+            times = [*times, self.now_ms() + _POLL_MS]
         if times:
             decision["ms"] = min(max(0, min(times) - self.now_ms()), _MAX_WAIT_MS)
         self._commit(decision)
 
     def _end(self, ending: Object) -> None:
+        if self.divergence:
+            self.journal.discard()
+            self._decide(ending)
+            return
         if ending["decision"] == "fail":
             # A failed attempt takes neither consumed signals nor intents, so those are committed first.
-            self._commit(
-                None if any("consume" in item or "intents" in item for item in self.journal.unsaved) else ending
-            )
+            first = any("consume" in item or "intents" in item for _, item in self.journal.unsaved)
+            self._commit(None if first else ending)
             return
-        self.journal.unsaved.extend({"intents": a.intent} for a in self._take_unregistered())
+        self._register()
         unsettled = [
             a
             for a in self._calls.values()
@@ -483,27 +667,29 @@ class Run:
             if not a.detached or self._status(a.name) in (None, "prepared") or self._operations[a.name]["unsent"]
         ]
         if blocking:
-            self._park([a.name for a in blocking], [], [self.now_ms() + _POLL_MS for a in blocking if a.detached])
+            self._park(blocking, [], [self.now_ms() + _POLL_MS for a in blocking if a.detached])
         else:
-            self._commit({**ending, "detach": [self._operation_id(a.name) for a in unsettled]})
+            self._commit({**ending, "detach": [self._operation_id(a) for a in unsettled]})
 
     def _commit(self, decision: Object | None) -> None:
         """Send the decision, or only a save if there is none or the unsaved work needs several commits."""
-        send = self._send
-        assert send is not None
+        assert self._send is not None
+        self._unfollowed.clear()
         batch = self.journal.take()
         if decision is None or self.journal.unsaved:
             self._saving = True
-            send(
-                "save",
-                {"decision": "plan", "wait": "none", **batch}
-                if "intents" in batch
-                else {"decision": "continue", **batch},
-            )
+            kind = {"decision": "plan", "wait": "none"} if "intents" in batch else {"decision": "continue"}
+            self._send("save", kind | batch)
             return
-        self._send = None
-        self._set_timer(None)
         if not decision.get("keep"):
             del batch["consume"]  # the default consumes leftover signals, which must not reach the task's next run
+        self._decide(decision | batch)
+
+    def _decide(self, decision: Object) -> None:
+        send, self._send = self._send, None
+        assert send is not None
+        if decision["decision"] == "succeed":
+            self._report_unawaited()
+        if not decision.get("keep"):
             self.close()
-        send("decide", decision | batch)
+        send("decide", decision)

@@ -8,6 +8,7 @@ import os
 import time
 from collections import OrderedDict
 from collections.abc import Callable
+from datetime import UTC, datetime
 from typing import Any
 
 from . import _inputs, _loop, _tools
@@ -17,7 +18,7 @@ from .app import App, Task
 from .context import Context, SyncContext
 from .hooks import around_task
 
-PROTOCOL = 1
+PROTOCOL = 2 if int(os.environ.get("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) >= 2 else 1
 INPUT_FD, OUTPUT_FD = 3, 4
 _KEPT_RUNS = 1000
 _KEPT_SECONDS = 600
@@ -49,6 +50,8 @@ class Worker:
             self._start(call_id, body["context"])
         elif verb == "saved" and call_id in self._active:
             self._active[call_id].saved(body.get("drain", False))
+        elif verb == "deliver" and call_id in self._active:
+            self._active[call_id].deliver(body)
         elif verb == "stop" and call_id in self._active:
             self._active.pop(call_id).close()
         elif verb in _tools.VERBS:
@@ -74,12 +77,17 @@ class Worker:
         if run is None and "since_epoch" in context:
             self._send(call_id, "decide", {"decision": "reload"})
             return
-        run = self._active[call_id] = run or Run(
-            context, functools.partial(run_task, self._app.tasks[context["handler"]])
-        )
+        task = self._app.tasks[context["handler"]]
+        run = self._active[call_id] = run or Run(context, functools.partial(run_task, task))
+        run.keepalive_ms = min(Run.keepalive_ms, int(task.options.get("timeout_ms", 300_000)) // 3)
         run.resume(context, functools.partial(self._reply, call_id))
 
     def _reply(self, call_id: int, verb: str, body: Object) -> None:
+        if PROTOCOL == 1 and verb == "timer":  # such a pod has no timers
+            news = {"as_of": datetime.fromtimestamp(body["at"] / 1000, UTC).isoformat()}
+            delay = (body["at"] - self._active[call_id].now_ms()) / 1000
+            asyncio.get_running_loop().call_later(delay, self.receive, call_id, "deliver", news)
+            return
         self._send(call_id, verb, body)
         if verb == "decide" and not (run := self._active.pop(call_id)).closed:
             if replaced := self._parked.pop(run.context["run_id"], None):

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import functools
 import inspect
+import threading
 import uuid
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _arguments, _loop
-from ._replay import Action, Handle, Retry, Run
+from . import _arguments, _loop, _race
+from ._actions import Action, Retry
+from ._replay import Handle, Run
+from ._requests import operation_name
 from ._values import Duration, epoch_ms, identifier, milliseconds, plain_object
 from .errors import Fail
 from .hooks import around_step
@@ -25,12 +29,29 @@ V = TypeVar("V")
 P = ParamSpec("P")
 Args = TypeVarTuple("Args")
 _DEFAULT_RETRY = Retry()
+_MAX_EFFECT_VERSION = 1_000_000
 
 
 class ChildOptions(TypedDict, total=False):
     priority: int
     max_attempts: int
     concurrency_key: str
+    effect_version: int
+
+
+def _with_version(options: dict[str, Any]) -> dict[str, Any]:
+    version = options.get("effect_version", 1)
+    if type(version) is not int or not 1 <= version <= _MAX_EFFECT_VERSION:
+        raise ValueError(f"effect_version must be an integer from 1 to {_MAX_EFFECT_VERSION}, not {version!r}")
+    return options
+
+
+def _takes_version(tool: Tool[..., Any] | str, args: tuple[Any, ...]) -> bool:
+    """Return whether the keyword `effect_version` is a field of the request."""
+    if isinstance(tool, str):
+        return not args
+    parameters = tool.signature.parameters.values() if hasattr(tool, "signature") else ()
+    return any(p.name == "effect_version" or p.kind is p.VAR_KEYWORD for p in parameters)
 
 
 class _Common:
@@ -74,37 +95,68 @@ class Context(_Common):
         retry: Retry = ...,
         timeout: Duration | None = ...,
     ) -> Handle[T]: ...
+    @overload
     def step(
         self,
         name: str,
-        function: Callable[[*Args], Any],
-        *args: *Args,
-        retry: Retry = _DEFAULT_RETRY,
-        timeout: Duration | None = None,
+        function: Callable[..., Awaitable[T]],
+        /,
+        *args: Any,
+        retry: Retry = ...,
+        timeout: Duration | None = ...,
+        **kwargs: Any,
+    ) -> Handle[T]: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[..., T],
+        /,
+        *args: Any,
+        retry: Retry = ...,
+        timeout: Duration | None = ...,
+        **kwargs: Any,
+    ) -> Handle[T]: ...
+    def step(  # type: ignore[misc]
+        self, /, *args: Any, retry: Retry = _DEFAULT_RETRY, timeout: Duration | None = None, **kwargs: Any
     ) -> Handle[Any]:
-        """Run a function and record its result. It can run again if a crash comes before the record. Raises StepFailed."""
+        """Run `function(*args, **kwargs)` and record its result. Raises StepFailed.
+
+        It can run again if a crash comes before the record. `timeout` limits each attempt and overrides the task's.
+        """
+        name = args[0] if args else kwargs.pop("name", None)
+        function = args[1] if len(args) > 1 else kwargs.pop("function", None)
         if not isinstance(name, str) or not callable(function):
             raise TypeError('a step takes a name and a function, as in ctx.step("load", load, user_id)')
-        seconds = None if timeout is None else milliseconds(timeout) / 1000
+        if not name.isprintable() and ("\0" in name or name != name.encode(errors="replace").decode()):
+            raise ValueError(f"step name {name!r} contains a character that cannot be stored")
+        timeout_ms = None if timeout is None else milliseconds(timeout)
         action = self._run.create("step", name)
         action.function = function
-        return self._run.add_step(
-            action, lambda: asyncio.wait_for(around_step(name, lambda: _loop.invoke(function, *args)), seconds), retry
-        )
+        execute = functools.partial(_loop.invoke, function, *args[2:], **kwargs)
+        return self._run.add_step(action, lambda: around_step(name, execute), retry, timeout_ms)
 
     @overload
     def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Handle[T]: ...
+    @overload
+    def call(self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any) -> Handle[T]: ...
     @overload
     def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Handle[Any]: ...
     def call(self, name: str, tool: Tool[..., Any] | str, /, *args: Any, **kwargs: Any) -> Handle[Any]:
         """Cause a side effect through the ledger. Waits while the outcome is unknown. Raises CallFailed.
 
         `tool` is an @app.tool function or the name of a configured tool. `name` must be unique within the run.
+        A higher `effect_version` lets a retried task send a changed request under the same name.
         """
-        request = _arguments.for_call(name, tool, args, kwargs, self._run.journal.starts.get(name))
-        action = self._run.create("call", identifier("call name", name))
+        options = {}
+        if "effect_version" in kwargs and not _takes_version(tool, args):
+            options = _with_version({"effect_version": kwargs.pop("effect_version")})
+        key = operation_name("a call name", name)
+        request = _arguments.for_call(name, tool, args, kwargs, self._run.journal.starts.get(key))
+        action = self._run.create("call", key)
         action.function = None if isinstance(tool, str) else tool.function
-        return self._run.add_call(action, request)
+        source = (args[0] if args else kwargs) if isinstance(tool, str) else tool.request(*args, **kwargs)
+        return self._run.add_call(action, request, {"request": source}, **options)
 
     @overload
     def child(self, name: str, task: Task[U, T], input: U = ..., **options: Unpack[ChildOptions]) -> Handle[T]: ...
@@ -123,10 +175,12 @@ class Context(_Common):
         return self._child(name, task, input, detached=True, **options)
 
     def _child(self, name: str, task: Task[Any, Any] | str, input: object, **options: object) -> Handle[Any]:
-        request = _arguments.for_child(name, task, input, self._run.journal.starts.get(name))
-        action = self._run.create("child", identifier("child name", name))
+        key = operation_name("a child name", name)
+        request = _arguments.for_child(name, task, input, self._run.journal.starts.get(key))
+        _with_version(options)
+        action = self._run.create("child", key)
         action.function = None if isinstance(task, str) else task.function
-        return self._run.add_call(action, request, **options)
+        return self._run.add_call(action, request, {"input": input}, **options)
 
     def sleep(self, time: Duration | datetime) -> Handle[None]:
         """Wait for a duration, or until a time, without occupying a worker."""
@@ -159,12 +213,7 @@ class Context(_Common):
 
     def patched(self, change: str) -> bool:
         """Return False in runs that passed this point before the check was added, otherwise True."""
-        name = "$patch:" + change
-        if name not in self._run.actions:
-            action = self._run.create("value", name)
-            if name in self._run.journal.starts or not self.replaying:
-                action.value = self._run.start(action, True)
-        return bool(self._run.actions[name].value)
+        return self._run.patched(change)
 
     @overload
     async def all(self, a: Awaitable[T], b: Awaitable[U], /) -> tuple[T, U]: ...
@@ -174,13 +223,13 @@ class Context(_Common):
     async def all(self, *work: Awaitable[T]) -> tuple[T, ...]: ...
     async def all(self, *work: Awaitable[Any]) -> tuple[Any, ...]:
         """Wait until every handle or coroutine has finished, then return the results or raise the first failure."""
-        failures: list[Exception] = []
+        failures: list[BaseException] = []
         unhandled: list[Action] = []
 
         async def settle(branch: Awaitable[Any]) -> Any:
             try:
                 return await branch
-            except Exception as error:
+            except (Exception, SystemExit) as error:  # SystemExit in an asyncio task would end the process
                 failures.append(error)
                 cause = self._run.cause_of(error)
                 if cause and cause.position == len(self._run.actions):
@@ -194,18 +243,11 @@ class Context(_Common):
         return tuple(results)
 
     async def race(self, **work: Awaitable[Any]) -> tuple[str, Any]:
-        """Return the keyword and result of the first to finish. Losing calls continue; a losing signal wait consumes nothing."""
+        """Return the keyword and result of the first to finish.
 
-        async def watch(branch: Awaitable[Any]) -> Any:
-            return await branch
-
-        branches = {key: asyncio.create_task(watch(branch)) for key, branch in work.items()}
-        try:
-            await asyncio.wait(branches.values(), return_when=asyncio.FIRST_COMPLETED)
-            return next((key, branch.result()) for key, branch in branches.items() if branch.done())
-        finally:
-            for branch in branches.values():
-                branch.cancel()
+        A losing branch starts nothing more and consumes no signal. Calls that it has already started continue.
+        """
+        return await _race.race(self._run, work)
 
 
 class _Starter:
@@ -228,6 +270,10 @@ class SyncContext(_Common):
         """Starts work without blocking: `ctx.all(ctx.start.step(...), ctx.start.call(...))`."""
 
     def _on_loop(self, operation: Callable[[Context], Any]) -> Any:
+        if threading.get_ident() == self._run.activity.thread and _loop.current.get() is self._run.activity:
+            raise Fail(
+                "a coroutine cannot use the ctx of a `def` task; make the task `async def`", reason="invalid_use"
+            )
         if _loop.current.get() is not self._run.activity:
             raise Fail(
                 "ctx cannot be used inside a step or another thread; move this to the task function",
@@ -243,18 +289,33 @@ class SyncContext(_Common):
         except concurrent.futures.CancelledError:
             raise asyncio.CancelledError from None  # `except Exception` must not catch it
 
+    @overload
     def step(
         self,
         name: str,
         function: Callable[[*Args], T],
         *args: *Args,
-        retry: Retry = _DEFAULT_RETRY,
-        timeout: Duration | None = None,
-    ) -> T:
-        return cast(T, self._on_loop(lambda ctx: ctx.step(name, function, *args, retry=retry, timeout=timeout)))
+        retry: Retry = ...,
+        timeout: Duration | None = ...,
+    ) -> T: ...
+    @overload
+    def step(
+        self,
+        name: str,
+        function: Callable[..., T],
+        /,
+        *args: Any,
+        retry: Retry = ...,
+        timeout: Duration | None = ...,
+        **kwargs: Any,
+    ) -> T: ...
+    def step(self, /, *args: Any, **kwargs: Any) -> Any:  # type: ignore[misc]
+        return self._on_loop(lambda ctx: ctx.step(*args, **kwargs))
 
     @overload
     def call(self, name: str, tool: Tool[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    @overload
+    def call(self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any) -> T: ...
     @overload
     def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Any: ...
     def call(self, name: str, tool: Any, /, *args: Any, **kwargs: Any) -> Any:

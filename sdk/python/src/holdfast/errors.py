@@ -1,5 +1,6 @@
 """Exceptions that application code raises or catches."""
 
+import enum
 import traceback
 from pathlib import Path
 from typing import Any
@@ -66,7 +67,7 @@ class ActionFailed(HoldfastError):
 
 
 class StepFailed(ActionFailed):
-    """A step raised Fail or used all its attempts. `failure["type"]` names the original exception."""
+    """A step raised Fail or used all its attempts. `failure` has the exception's type, code, cause and traceback."""
 
     reason = "step_failed"
 
@@ -103,25 +104,81 @@ def _storable(text: str) -> str:
     return text.replace("\0", "?").encode(errors="replace").decode()
 
 
-def describe(error: BaseException) -> Object:
-    """Return the failure object that is stored for an exception."""
-    detail = _storable(str(error)[:1000])
+def _attribute(error: BaseException, name: str) -> Any:
+    try:
+        return getattr(error, name)
+    except Exception:
+        return None
+
+
+def _message(error: BaseException) -> str:
+    try:
+        return _storable(str(error)[:1000])
+    except Exception:
+        return _storable(", ".join(arg[:1000] for arg in error.args if isinstance(arg, str))[:1000])
+
+
+def _code(error: BaseException) -> str | int | None:
+    for name in ("code", "errno", "status_code", "sqlstate"):
+        code = _attribute(error, name)
+        code = code.value if isinstance(code, enum.Enum) else code
+        if isinstance(code, str):
+            return _storable(code[:100])
+        if isinstance(code, int) and abs(code) < 2**53:
+            return int(code)
+    return None
+
+
+def _traceback(error: BaseException, last_line: str) -> str | None:
+    stack = traceback.extract_tb(error.__traceback__)
+    frames = [frame for frame in stack if not frame.filename.startswith(_PACKAGE)]
+    if not frames:
+        return None
+    text = "".join(traceback.format_list(frames))
+    if len(text) > 3400:  # the outer frames are the application's, and the inner ones show where it happened
+        text = f"{text[:1700]}\n  ...\n{text[-1700:]}"
+    return _storable(f"Traceback (most recent call last):\n{text}{last_line[:500]}\n")
+
+
+def cause(error: BaseException) -> BaseException | None:
+    """Return the exception that `error` wraps."""
+    if isinstance(error, BaseExceptionGroup):
+        return error.exceptions[0]
+    if error.__cause__ is not None or error.__suppress_context__:
+        return error.__cause__
+    return error.__context__
+
+
+def unwrap(error: BaseException) -> BaseException:
+    """Return the member that stands for an exception group, such as TaskGroup raises: a final failure, or the first."""
+    if not isinstance(error, BaseExceptionGroup):
+        return error
+    members = [unwrap(member) for member in error.exceptions]
+    return next((member for member in members if isinstance(member, Fail | ActionFailed)), members[0])
+
+
+def describe(error: BaseException, causes: int = 4) -> Object:
+    """Return the failure object that is stored for an exception. Never raises."""
+    error = unwrap(error)
+    name, detail = type(error).__name__, _message(error)
     if isinstance(error, ActionFailed):
         failure = {"reason": error.reason, "detail": detail, "step": error.name, "cause": error.failure}
         if isinstance(error.failure, dict) and "traceback" in error.failure:
-            failure["cause"] = cause = dict(error.failure)
-            failure["traceback"] = cause.pop("traceback")
+            failure["cause"] = inner = dict(error.failure)
+            failure["traceback"] = inner.pop("traceback")
+        elif frames := _traceback(error, f"{name}: {detail}"):
+            failure["traceback"] = frames
         return failure
-    if isinstance(error, Fail):
-        return without_none(reason=error.reason, type=type(error).__name__, detail=detail, data=error.data)
-    if isinstance(error, Rejected):
-        return without_none(reason="rejected", detail=detail, data=error.data)
-    trace = traceback.TracebackException.from_exception(error)
-    trace.stack[:] = [frame for frame in trace.stack if not frame.filename.startswith(_PACKAGE)]
-    name = type(error).__name__
-    return {
-        "reason": "exception",
-        "type": name,
-        "detail": f"{name}: {detail}",
-        "traceback": _storable("".join(trace.format())[-4000:]),
+    wrapped = cause(error)
+    common = {
+        "code": _code(error),
+        "cause": describe(wrapped, causes - 1) if wrapped is not None and causes else None,
     }
+    if isinstance(error, Rejected):
+        subclass = None if type(error) is Rejected else name
+        return without_none(reason="rejected", type=subclass, detail=detail, data=_attribute(error, "data"), **common)
+    common["traceback"] = _traceback(error, f"{name}: {detail}")
+    if isinstance(error, Fail):
+        reason = _storable(str(_attribute(error, "reason") or "failed"))
+        return without_none(reason=reason, type=name, detail=detail, data=_attribute(error, "data"), **common)
+    return without_none(reason="exception", type=name, detail=f"{name}: {detail}", **common)

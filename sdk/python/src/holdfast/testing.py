@@ -9,16 +9,18 @@ import functools
 import itertools
 import json
 import math
-import threading
+import os
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import _loop, _replay, _tools, _worker
+from . import _loop, _replay, _replay_check, _tools, _worker
 from ._json import stored
+from ._requests import operation_name
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
@@ -28,10 +30,20 @@ Out = TypeVar("Out")
 _OPEN = ("prepared", "dispatching", "unknown")
 _MAX_SENDS = 10
 _SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
+_RETRY_MS, _RETRY_MAX_MS = 1000, 60_000  # the defaults of handler.NAME
+_MAX_IDLE_WAKES = 100  # a periodic asyncio timer would wake a blocked run for ever
 
 
 class Blocked(HoldfastError):
     """The run cannot finish until the test sends a signal or resolves an unknown outcome."""
+
+
+class Diverged(HoldfastError):
+    """The code cannot replay a recorded history. `failure["step"]` names the first action that differs."""
+
+    def __init__(self, task_id: str, failure: Object) -> None:
+        super().__init__(f'task "{task_id}": {failure["detail"]}')
+        self.failure = failure
 
 
 @dataclass
@@ -46,14 +58,11 @@ class Call:
     result: Any = None
     executions: int = 0
     child: "Run[Any] | None" = None
+    _settled: tuple[int, int] | None = None  # the time, and a sequence number
 
 
-@functools.cache
-def _event_loop() -> asyncio.AbstractEventLoop:
-    # One loop for all tests, because async clients at module level stay bound to the first.
-    loop = _loop.Loop()
-    threading.Thread(target=loop.run_forever, name="holdfast-testing", daemon=True).start()
-    return loop
+def _timestamp(ms: int) -> str:
+    return datetime.fromtimestamp(ms / 1000, UTC).isoformat()
 
 
 class Run(Generic[Out]):
@@ -67,6 +76,7 @@ class Run(Generic[Out]):
         self._journal: list[Object] = []
         self._signals: list[Object] = []
         self._adoptable: dict[str, Call] = {}
+        self._executing = False
         self._begin()
 
     def _begin(self) -> None:
@@ -74,7 +84,7 @@ class Run(Generic[Out]):
         self.calls: dict[str, Call] = {}
         self._outcome: Any = None
         self._run_id = str(uuid.uuid4())
-        self._revision = self._failures = 0
+        self._revision = self._failures = self._idle_wakes = 0
         self._wake_ms: float = 0
         self._awaited_calls: list[str] = []
         self._awaited_signals: list[str] = []
@@ -103,7 +113,7 @@ class Run(Generic[Out]):
 
     def resolve(self, name: str, result: object = None, *, succeeded: bool = True) -> None:
         """Decide an unknown outcome, as an operator would."""
-        call = self.calls[name]
+        call = self.calls[operation_name("a call name", name)]
         if call.status != "unknown":
             raise ValueError(f'call "{name}" is {call.status}, not unknown')
         call.status, call.result = "succeeded" if succeeded else "failed_final", plain("the result", result)
@@ -149,8 +159,10 @@ class Run(Generic[Out]):
             name,
             intent.get("tool", "holdfast.task"),
             intent.get("request", intent.get("input")),
-            f"default/{self._run_id}/{name}/1",
+            f"default/{self._run_id}/{name}/{intent.get('effect_version', 1)}",
         )
+        if name in self._adoptable and not call.key.endswith("/1") and self._adoptable[name].request != call.request:
+            del self._adoptable[name]
         self.calls[name] = self._adoptable.get(name, call)
         if "handler" in intent and name not in self._adoptable:
             call.child = self._runner._create(
@@ -172,12 +184,16 @@ class Run(Generic[Out]):
             self._end("succeeded", decision["output"])
         elif decision["decision"] == "fail":
             self._failures += 1
-            self._wake_ms = self._runner._now_ms + decision.get("retry_after_ms", 0)
-            if "retry_after_ms" not in decision or self._failures >= self._max_attempts:
+            backoff_ms = min(int(self._task.options.get("retry_ms", _RETRY_MS)) << self._failures - 1, _RETRY_MAX_MS)
+            self._wake_ms = self._runner._now_ms + decision.get("retry_after_ms", backoff_ms)
+            if not ("retry" in decision or "retry_after_ms" in decision) or self._failures >= self._max_attempts:
                 self._end("failed", decision["failure"])
         elif decision.get("wait") == "any":
             self._failures = 0
-            self._wake_ms = self._runner._now_ms + decision.get("ms", math.inf)
+            progressed = any(entry["type"] != "timer" for entry in decision.get("journal", ()))
+            self._idle_wakes = 0 if progressed else self._idle_wakes + 1
+            wait_ms = decision.get("ms", math.inf) if self._idle_wakes < _MAX_IDLE_WAKES else math.inf
+            self._wake_ms = self._runner._now_ms + wait_ms
             self._awaited_calls = [o.split("/")[2] for o in decision["operations"]] + [
                 i["id"] for i in decision.get("intents", ())
             ]
@@ -189,40 +205,66 @@ class Run(Generic[Out]):
             or any(signal["name"] in self._awaited_signals for signal in self._signals)
         )
 
+    def history(self) -> Object:
+        """Return what the run has recorded, as JSON values that replay() accepts."""
+        identity = {"tenant_id": "default", "task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
+        state = {"epoch": 1, "revision": self._revision, "failures": self._failures, "now": self._runner.now}
+        history: Object = json.loads(dumps(identity | state | {"input": self._input, "journal": self._journal}))
+        return history | self._news()
+
+    def _news(self) -> Object:
+        self._stamp()
+        operations = [
+            {
+                "step_id": call.name,
+                "status": call.status,
+                "result": call.result,
+                "unsent": False,
+                "settled_at": call._settled and _timestamp(call._settled[0]),
+            }
+            for call in sorted(self.calls.values(), key=lambda call: call._settled or (0, 0))
+        ]
+        news = {"operations": operations, "signals": self._signals, "as_of": _timestamp(self._runner._now_ms)}
+        return cast(Object, json.loads(dumps(news)))
+
+    def _stamp(self) -> None:
+        for call in self.calls.values():
+            if call.status not in _OPEN and not call._settled:
+                call._settled = self._runner._now_ms, next(self._runner._sequence)
+
     async def _execute(self) -> None:
-        context = json.loads(
-            dumps(
-                {
-                    "tenant_id": "default",
-                    "task_id": self.task_id,
-                    "run_id": self._run_id,
-                    "revision": self._revision,
-                    "failures": self._failures,
-                    "now": self._runner.now,
-                    "input": self._input,
-                    "journal": self._journal,
-                    "signals": self._signals,
-                    "operations": [
-                        {"step_id": c.name, "status": c.status, "result": c.result, "unsent": False}
-                        for c in self.calls.values()
-                    ],
-                }
-            )
-        )
+        context, runner = self.history(), self._runner
         messages: asyncio.Queue[tuple[str, Object]] = asyncio.Queue()
         run = _Execution(context, functools.partial(_worker.run_task, self._task))
         run.resume(context, lambda verb, body: messages.put_nowait((verb, json.loads(dumps(body)))))
+        timer: asyncio.TimerHandle | None = None
+        self._executing = True
         try:
-            while True:
-                verb, decision = await messages.get()
-                if self._runner._crashes():
-                    return
-                self._runner._now_ms = run.now_ms()
-                self._apply(decision)
-                if verb == "decide" or self._runner._crashes():
-                    return
-                run.saved(drain=False)
+            while self.status == "running":
+                verb, body = await messages.get()
+                if verb == "timer":  # time passes at its real speed while a step executes
+                    if timer:
+                        timer.cancel()
+                    delay = (body["at"] - runner._now_ms) / 1000
+                    timer = asyncio.get_running_loop().call_later(delay, messages.put_nowait, ("expired", body))
+                elif verb == "expired":
+                    runner._now_ms = max(runner._now_ms, body["at"])
+                    await runner._progress()
+                    run.deliver(self._news())
+                elif verb in ("save", "decide"):
+                    if runner._crashes():
+                        return
+                    self._apply(body)
+                    if verb == "decide" or runner._crashes():
+                        return
+                    run.saved(drain=False)
+                    if "intents" in body:
+                        await runner._progress()
+                        run.deliver(self._news())
         finally:
+            self._executing = False
+            if timer:
+                timer.cancel()
             run.close()
 
     async def _progress(self) -> bool:
@@ -236,23 +278,20 @@ class Run(Generic[Out]):
                     "succeeded" if call.child.status == "succeeded" else "failed_final",
                     call.child._outcome,
                 )
-        if self._is_due():
+        self._stamp()
+        if not self._executing and self._is_due():
             await self._execute()
             return True
         return before != [call.status for call in self.calls.values()]
 
 
 class _Execution(_replay.Run):
-    """Its clock stands still, except that a timer which expires during a step moves it."""
+    """Its clock moves only when the runner's does."""
 
-    _expired_ms = 0
+    patience_ms = 1000
 
     def now_ms(self) -> int:
-        return max(self._context_ms, self._expired_ms)
-
-    def _on_timer(self, until: int) -> None:
-        self._expired_ms = until
-        super()._on_timer(until)
+        return self._as_of // 1000
 
 
 class Runner:
@@ -272,6 +311,7 @@ class Runner:
             self._tools[name] = Tool(name, function, app.tools[name].options if name in app.tools else {})
         self._now_ms = int(time.time() * 1000)
         self._runs: list[Run[Any]] = []
+        self._sequence = itertools.count()
         self._unknown: dict[str, bool] = {}
 
     @property
@@ -304,7 +344,7 @@ class Runner:
 
     def inject_unknown(self, name: str, *, executed: bool = True) -> None:
         """Lose the response of the next call with this name, or with `executed=False` its request."""
-        self._unknown[name] = executed
+        self._unknown[operation_name("a call name", name)] = executed
 
     def _create(self, name: str, input: object, task_id: str, max_attempts: int) -> Run[Any]:
         if name not in self._app.tasks:
@@ -325,12 +365,12 @@ class Runner:
         self._settle()
         return True
 
-    def _settle(self) -> None:
-        async def settle() -> None:
-            while sum([await run._progress() for run in self._runs]):
-                pass
+    async def _progress(self) -> None:
+        while sum([await run._progress() for run in self._runs]):
+            pass
 
-        asyncio.run_coroutine_threadsafe(settle(), _event_loop()).result()
+    def _settle(self) -> None:
+        asyncio.run_coroutine_threadsafe(self._progress(), _loop.background()).result()
 
     async def _dispatch(self, run: Run[Any], call: Call) -> None:
         if call.tool not in self._tools:
@@ -386,3 +426,16 @@ def each_crash(app: App, *, tools: Mapping[str, Callable[..., Any]] | None = Non
         yield runner
         if not runner.crashed:
             return
+
+
+def replay(app: App, history: Object | str | os.PathLike[str]) -> None:
+    """Check that the app can continue a recorded run, without executing a step or tool. Raises Diverged.
+
+    `history` comes from Run.history(), or is the path of a JSON file such as `holdfast replay` exports.
+    """
+    context = history if isinstance(history, dict) else json.loads(Path(history).read_bytes())
+    context = context.get("context", context) if isinstance(context, dict) else {}
+    if missing := {"tenant_id", "task_id", "run_id", "handler", "input"} - context.keys():
+        raise ValueError(f"this is not the history of a run: it lacks {', '.join(sorted(missing))}")
+    if failure := _replay_check.check(app, context):
+        raise Diverged(context["task_id"], failure)

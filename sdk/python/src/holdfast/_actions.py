@@ -1,0 +1,89 @@
+"""The work that a task function has started."""
+
+import asyncio
+import contextvars
+import random
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from . import errors
+from ._values import Duration, Object, milliseconds
+
+
+@dataclass(frozen=True)
+class Retry:
+    """How often a step is attempted. The delay doubles after each failure, with jitter."""
+
+    attempts: int = 3
+    delay: Duration = "1s"
+    max_delay: Duration = "1m"
+
+    def __post_init__(self) -> None:
+        if self.attempts < 1:
+            raise ValueError("attempts must be at least 1")
+        milliseconds(self.delay)
+        milliseconds(self.max_delay)
+
+
+def backoff_ms(retry: Retry, failures: int, error: BaseException) -> int:
+    if isinstance(error, errors.RetryAfter):
+        return error.delay_ms
+    longest = min(milliseconds(retry.delay) << min(failures, 30), milliseconds(retry.max_delay))
+    return random.randint(longest // 2, longest)
+
+
+class Branch:
+    """One coroutine of ctx.race(), with every asyncio task that it creates."""
+
+    def __init__(self) -> None:
+        self.cut = False
+        self._parent = branch.get()
+
+    @property
+    def lost(self) -> bool:
+        return self.cut or (self._parent is not None and self._parent.lost)
+
+
+branch: contextvars.ContextVar[Branch | None] = contextvars.ContextVar("holdfast_branch", default=None)
+
+
+@dataclass(eq=False, slots=True)
+class Action:
+    """Something that the task function started: a step, call, child, sleep, signal wait, event or recorded value."""
+
+    name: str
+    kind: str
+    index: int
+    branch: Branch | None
+    function: Callable[..., Any] | None = None  # its return annotation types the result
+    intent: Object | None = None
+    size: int = 0  # of the intent, in bytes
+    signal: str | None = None
+    until: int | None = None
+    recorded: bool = False  # its start was found in the journal
+    detached: bool = False
+    abandoned: bool = False  # the function has stopped waiting for it
+    observed: bool = False  # the function has received the result
+    done: bool = False
+    value: Any = None
+    error: errors.ActionFailed | None = None
+    order: tuple[int, bool, int] = (0, False, 0)  # the result's time in microseconds, whether it is a timer, a sequence
+    position: int = 0  # how many actions existed when the function received the result
+    waiters: dict[asyncio.Future[None], Branch | None] = field(default_factory=dict)
+
+    @property
+    def wanted(self) -> bool:
+        """False for the work of a losing branch, unless something awaits it again."""
+        return bool(self.waiters) or not (self.abandoned or (self.branch and self.branch.lost))
+
+
+@dataclass(eq=False)
+class Step:
+    action: Action
+    execute: Callable[[], Awaitable[Any]]
+    retry: Retry
+    timeout_ms: int | None
+    context: contextvars.Context
+    task: asyncio.Task[None] | None = None  # the attempt that is executing
+    timer: asyncio.TimerHandle | None = None

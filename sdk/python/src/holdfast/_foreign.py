@@ -1,0 +1,72 @@
+"""Timers, threads and sockets that a task function uses outside steps, as asyncio.wait_for() and frameworks do.
+
+A run must not park or report a divergence while one of them may still let the function continue.
+"""
+
+import asyncio
+import contextvars
+from collections.abc import Callable
+from dataclasses import dataclass
+
+_PRUNE_EVERY = 64
+
+
+@dataclass
+class Timer:
+    name: str  # the same on every replay, because timers are numbered as they are created
+    handle: asyncio.TimerHandle
+    callback: Callable[[], object]
+    context: contextvars.Context
+
+    def remaining_ms(self) -> int:
+        return max(0, round((self.handle.when() - asyncio.get_running_loop().time()) * 1000))
+
+    def fire(self) -> None:
+        self.handle.cancel()
+        asyncio.get_running_loop().call_soon(self.callback, context=self.context)
+
+
+class Foreign:
+    def __init__(self) -> None:
+        self.threads = 0
+        self.fired: str | None = None  # the timer that expired since the function was last idle
+        self._count = 0
+        self._timers: dict[str, Timer] = {}
+        self._sockets: list[asyncio.Handle] = []
+
+    def add_timer(
+        self,
+        schedule: Callable[[Callable[[], None]], asyncio.TimerHandle],
+        callback: Callable[[], object],
+        context: contextvars.Context,
+    ) -> asyncio.TimerHandle:
+        self._count += 1
+        name = f"$timer:{self._count}"
+        if self._count % _PRUNE_EVERY == 0:
+            self.timers()
+
+        def expire() -> None:
+            self._timers.pop(name, None)
+            self.fired = name
+            callback()
+
+        handle = schedule(expire)
+        self._timers[name] = Timer(name, handle, expire, context)
+        return handle
+
+    def add_socket(self, handle: asyncio.Handle) -> None:
+        self.has_sockets()
+        self._sockets.append(handle)
+
+    def timers(self) -> dict[str, Timer]:
+        if self._timers:
+            self._timers = {name: timer for name, timer in self._timers.items() if not timer.handle.cancelled()}
+        return self._timers
+
+    def has_sockets(self) -> bool:
+        if self._sockets:
+            self._sockets = [handle for handle in self._sockets if not handle.cancelled()]
+        return bool(self._sockets)
+
+    def pending(self) -> bool:
+        return bool(self.threads or self.timers() or self.has_sockets())

@@ -1,0 +1,66 @@
+"""Replays a recorded run against an application, without executing a step or tool and without writing anything."""
+
+import asyncio
+import functools
+
+from . import _loop, _worker
+from ._actions import Action
+from ._replay import Run
+from ._values import Object
+from .app import App
+
+_TIMEOUT_SECONDS = 30
+
+
+class _DryRun(Run):
+    """Stops where a real run would start new work or commit."""
+
+    def _work(self) -> None:
+        self._decide({"decision": "continue"})
+
+    def _end(self, ending: Object) -> None:
+        self._work()
+
+    def _complete_one(self) -> bool:
+        return False
+
+    def _adopt(self, action: Action) -> None:
+        for earlier in reversed(self.context.get("earlier") or ()):
+            for operation in earlier.get("operations", ()):
+                if operation["step_id"] == action.name and operation["status"] == "succeeded":
+                    self._operations[action.name] = operation
+                    self.activity.touch()
+                    return
+        self._work()
+
+
+def _failure(step: str | None, detail: str) -> Object:
+    return {"reason": "replay_diverged", "step": step, "detail": detail}
+
+
+async def check_async(app: App, context: Object) -> Object | None:
+    """Like check(), for callers on a `_loop.Loop`."""
+    if context["handler"] not in app.tasks:
+        return _failure(None, f'the application has no task "{context["handler"]}"')
+    if not any(row["entries"] for row in context.get("journal") or ()):
+        return None  # nothing can diverge, and a task that never uses ctx must not execute
+    context = {"epoch": 0, "revision": 0, "failures": 0, "now": "1970-01-01T00:00:00Z", **context}
+    context.pop("since_epoch", None)
+    stopped = asyncio.Event()
+    run = _DryRun(context, functools.partial(_worker.run_task, app.tasks[context["handler"]]))
+    run.resume(context, lambda verb, body: stopped.set())
+    try:
+        await asyncio.wait_for(stopped.wait(), _TIMEOUT_SECONDS)
+    except TimeoutError:
+        return _failure(None, f"the replay did not finish within {_TIMEOUT_SECONDS} s")
+    finally:
+        run.close()
+    return run.divergence
+
+
+def check(app: App, context: Object) -> Object | None:
+    """Return None if the app can replay the run, otherwise the `replay_diverged` failure.
+
+    `context` is a complete step context. With `"masked": true`, requests are not compared. Blocks; thread-safe.
+    """
+    return asyncio.run_coroutine_threadsafe(check_async(app, context), _loop.background()).result()

@@ -1,0 +1,84 @@
+"""Executes the steps of one run, with their timeouts and retries."""
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING
+
+from . import errors
+from ._actions import Step, backoff_ms
+from ._values import dumps, encode, encode_result
+
+if TYPE_CHECKING:
+    from ._replay import Run
+
+log = logging.getLogger("holdfast")
+
+
+class Steps:
+    def __init__(self, run: "Run") -> None:
+        self._run = run
+        self.queued: dict[str, Step] = {}
+        self.running: set[Step] = set()
+
+    def due_ms(self, step: Step) -> int:
+        attempt = self._run.journal.attempts.get(step.action.name)
+        return attempt["until"] if attempt else 0
+
+    def _failures(self, step: Step) -> int:
+        attempt = self._run.journal.attempts.get(step.action.name)
+        return attempt["failures"] if attempt else 0
+
+    def start(self, step: Step) -> None:
+        del self.queued[step.action.name]
+        self.running.add(step)
+        step.task = asyncio.create_task(self._attempt(step), context=step.context.copy())
+        if step.timeout_ms is not None:
+            step.timer = asyncio.get_running_loop().call_later(step.timeout_ms / 1000, self._expire, step)
+
+    def cancel(self) -> None:
+        for step in list(self.running):
+            self._stop(step).cancel()
+
+    def _stop(self, step: Step) -> asyncio.Task[None]:
+        task, step.task = step.task, None
+        assert task is not None
+        if step.timer:
+            step.timer.cancel()
+        self.running.remove(step)
+        self._run.activity.touch()
+        return task
+
+    def _expire(self, step: Step) -> None:
+        # Does not wait for the attempt, which may be a thread or may ignore the cancellation.
+        self._stop(step).cancel()
+        self._failed(step, TimeoutError(f"no result within {step.timeout_ms} ms"))
+
+    async def _attempt(self, step: Step) -> None:
+        task = step.task
+        try:
+            value = await step.execute()
+            try:
+                text = encode_result(step.action.function, value)
+                encode("the result", text)  # the journal holds it as a string, which is longer
+            except ValueError as error:
+                raise errors.Fail(str(error), reason="invalid_result") from None
+        except BaseException as error:
+            if task and step.task is task:
+                self._stop(step)
+                self._failed(step, error)
+        else:
+            if task and step.task is task:
+                self._stop(step)
+                self._run.step_finished(step.action, {"value": text})
+
+    def _failed(self, step: Step, error: BaseException) -> None:
+        run, name, failures = self._run, step.action.name, self._failures(step) + 1
+        log.warning('task %s: attempt %d of step "%s" failed', run.context["task_id"], failures, name, exc_info=error)
+        error = errors.unwrap(error)
+        if isinstance(error, errors.Fail) or failures >= step.retry.attempts:
+            run.step_finished(step.action, {"error": dumps(errors.describe(error))})
+            return
+        until = run.now_ms() + backoff_ms(step.retry, failures - 1, error)
+        entry = run.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}
+        run.journal.add(journal=entry)
+        self.queued[name] = step

@@ -1,0 +1,77 @@
+// The work that a task function has started.
+import type { Consumer } from "./branches.js";
+import type { ActionFailed } from "./errors.js";
+import type { Intent } from "./protocol.js";
+import type { Run } from "./replay.js";
+import { scope } from "./scope.js";
+
+/** Work that has been started. Await it for the result, any number of times. */
+export interface Handle<T> extends Promise<T> {
+  /** Lets the run succeed while this call is in flight or its outcome is unknown. */
+  detach(): this;
+}
+
+/** A result's time in microseconds, 1 for a timer, and a sequence number. */
+export type Order = [at: number, timer: 0 | 1, sequence: number];
+
+export function compare(a: Order, b: Order, bySequence = true): number {
+  return a[0] - b[0] || a[1] - b[1] || (bySequence ? a[2] - b[2] : 0);
+}
+
+export interface Waiter {
+  consumer: Consumer;
+  wake: () => void;
+}
+
+/** Something that the task function started: a step, call, child, sleep, signal wait, event or recorded value. */
+export class Action<T = unknown> implements Handle<T> {
+  readonly [Symbol.toStringTag] = "Handle";
+  readonly branch = scope.getStore()?.branch;
+  intent?: Intent;
+  signal?: string;
+  until: number | null = null;
+  /** Its start was found in the journal. */
+  recorded = false;
+  detached = false;
+  /** It lost a race. */
+  abandoned = false;
+  /** The function has received the result. */
+  observed = false;
+  done = false;
+  value: unknown;
+  error?: ActionFailed;
+  order: Order = [0, 0, 0];
+  /** How many actions existed when the function received the result. */
+  position = 0;
+  readonly waiters = new Set<Waiter>();
+
+  constructor(
+    private readonly run: Run,
+    readonly name: string,
+    readonly kind: string,
+    readonly index: number,
+  ) {}
+
+  then<A = T, B = never>(
+    fulfilled?: ((value: T) => A | PromiseLike<A>) | null,
+    rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    return new Promise<T>((resolve, reject) => {
+      const wake = () => (this.error ? reject(this.error) : resolve(this.value as T));
+      this.run.wait(this, { consumer: { resolve, branch: scope.getStore()?.branch }, wake });
+    }).then(fulfilled, rejected);
+  }
+
+  catch<B = never>(rejected?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {
+    return this.then(undefined, rejected);
+  }
+
+  finally(settled?: (() => void) | null): Promise<T> {
+    return this.then().finally(settled);
+  }
+
+  detach(): this {
+    this.detached = true;
+    return this;
+  }
+}

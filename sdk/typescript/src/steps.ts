@@ -1,0 +1,118 @@
+// Executes the steps of one run, with their timeouts and retries.
+import type { AsyncResource } from "node:async_hooks";
+import type { Action } from "./action.js";
+import { describe, Fail, RetryAfter, unwrap, warn } from "./errors.js";
+import { stringify } from "./json.js";
+import type { AttemptEntry, Result } from "./protocol.js";
+import type { Run } from "./replay.js";
+import { scope } from "./scope.js";
+import { type Duration, encode, MAX_TIMER_MS, milliseconds } from "./values.js";
+
+/** How often a step is attempted. The delay doubles after each failure, with jitter. */
+export interface Retry {
+  /** Default 3. */
+  attempts?: number;
+  /** Default "1s". */
+  delay?: Duration;
+  /** Default "1m". */
+  maxDelay?: Duration;
+}
+
+export interface Step {
+  action: Action;
+  execute: (signal: AbortSignal) => unknown;
+  retry: Retry;
+  timeoutMs?: number;
+  /** Has the AsyncLocalStorage values of the code that called ctx.step(). */
+  caller: AsyncResource;
+}
+
+const DEFAULT_ATTEMPTS = 3;
+
+export function backoffMs(retry: Retry, failures: number, error?: unknown): number {
+  if (error instanceof RetryAfter) return error.delayMs;
+  const longest = Math.min(
+    milliseconds(retry.delay ?? "1s") * 2 ** Math.min(failures, 30),
+    milliseconds(retry.maxDelay ?? "1m"),
+  );
+  return Math.round((longest * (1 + Math.random())) / 2);
+}
+
+function stored(result: unknown): Result {
+  try {
+    const value = encode("the result", result, true);
+    encode("the result", value); // the journal holds it as a string, which is longer
+    return result === undefined ? {} : { value };
+  } catch (error) {
+    throw new Fail((error as Error).message, { reason: "invalid_result" });
+  }
+}
+
+export class Steps {
+  readonly queued = new Map<string, Step>();
+  readonly running = new Map<Step, { controller: AbortController; timer?: ReturnType<typeof setTimeout> }>();
+
+  constructor(private readonly run: Run) {}
+
+  dueMs(step: Step): number {
+    return this.run.journal.attempts.get(step.action.name)?.until ?? 0;
+  }
+
+  private failures(step: Step): number {
+    return this.run.journal.attempts.get(step.action.name)?.failures ?? 0;
+  }
+
+  async start(step: Step): Promise<void> {
+    const controller = new AbortController();
+    const { signal } = controller;
+    const { timeoutMs } = step;
+    const timer =
+      timeoutMs === undefined ? undefined : setTimeout(() => this.expire(step), Math.min(timeoutMs, MAX_TIMER_MS));
+    this.queued.delete(step.action.name);
+    this.running.set(step, { controller, timer });
+    try {
+      const execute = async () => await step.execute(signal);
+      const result = stored(await step.caller.runInAsyncScope(() => scope.run({}, execute)));
+      if (signal.aborted) return;
+      this.stop(step);
+      this.run.stepFinished(step.action, result);
+    } catch (error) {
+      if (signal.aborted) return;
+      this.stop(step);
+      this.failed(step, error);
+    }
+  }
+
+  cancel(): void {
+    for (const step of this.running.keys()) this.stop(step).abort();
+  }
+
+  private stop(step: Step): AbortController {
+    const { controller, timer } = this.running.get(step)!;
+    clearTimeout(timer);
+    this.running.delete(step);
+    this.run.touch();
+    return controller;
+  }
+
+  private expire(step: Step): void {
+    const error = new DOMException(`no result within ${step.timeoutMs} ms`, "TimeoutError");
+    this.stop(step).abort(error);
+    this.failed(step, error);
+  }
+
+  private failed(step: Step, thrown: unknown): void {
+    const { run } = this;
+    const { name } = step.action;
+    const failures = this.failures(step) + 1;
+    const error = unwrap(thrown);
+    warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown);
+    if (error instanceof Fail || failures >= (step.retry.attempts ?? DEFAULT_ATTEMPTS))
+      return run.stepFinished(step.action, { error: stringify(describe(error)) });
+    const until = run.nowMs() + backoffMs(step.retry, failures - 1, error);
+    const entry: AttemptEntry = { type: "attempt", name, failures, until };
+    run.journal.attempts.set(name, entry);
+    run.journal.add(entry);
+    this.queued.set(name, step);
+  }
+}
