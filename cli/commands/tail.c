@@ -110,6 +110,22 @@ static int follow(struct tail *tail, struct broker_consumer *consumer, int64_t t
     return EXIT_HOLDS;
 }
 
+// A missing ACL is not fatal to the consumer, which would otherwise wait in silence.
+static void report_error(void *opaque, const char *text, bool fatal)
+{
+    enum { QUIET_US = 10 * CLOCK_SECOND };
+    static _Atomic int64_t quiet_until_us;
+    (void)opaque;
+    if (!fatal && clock_mono_us() < quiet_until_us)
+        return;
+    quiet_until_us = clock_deadline_us(QUIET_US);
+    fprintf(stderr, "holdfast: Kafka: %s%s\n", text,
+            strcasestr(text, "authoriz") == NULL
+                ? ""
+                : "; tail needs READ on the results topic and on groups that start with "
+                  "holdfast-tail-");
+}
+
 int command_tail(struct invocation *inv)
 {
     int64_t timeout_us = 0;
@@ -123,7 +139,8 @@ int command_tail(struct invocation *inv)
     struct config *cfg CLEANUP(config_drop) = session_config(inv, CONFIG_NEEDS_KAFKA);
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
-    struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, NULL);
+    const struct broker_hooks hooks = {.error = report_error};
+    struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, &hooks);
     if (broker == NULL)
         return EXIT_CANNOT_RUN;
     char topic[256], group[64] = "holdfast-tail-";

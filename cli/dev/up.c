@@ -187,13 +187,12 @@ static bool make_topics(struct up *up)
 {
     if (up->mock != NULL)
         return true;
-    struct broker_property bootstrap = {"bootstrap.servers", up->bootstrap, BROKER_ALL};
     struct broker *broker CLEANUP(session_broker_drop) = NULL;
     struct broker_topic topics[BROKER_TOPIC_ROLES];
     struct broker_topic_state states[BROKER_TOPIC_ROLES];
     struct broker_error error;
     broker_topics_of(up->cfg->topics.prefix, (int32_t)up->cfg->topics.partitions, SHARDS, topics);
-    if (broker_open(&bootstrap, 1, NULL, &broker, &error) == BROKER_OK &&
+    if (broker_open_config(up->cfg, up->bootstrap, NULL, &broker, &error) == BROKER_OK &&
         broker_topics_apply(broker, topics, COUNT_OF(topics), -1, ADMIN_MS, states, &error) ==
             BROKER_OK)
         return true;
@@ -247,6 +246,7 @@ static bool write_facts(const struct up *up, const char *conf)
     json_put_text(b, o, "schema", span_of(up->cfg->postgres.schema));
     json_put_text(b, o, "bootstrap", span_of(up->bootstrap));
     json_put_text(b, o, "topic_prefix", span_of(up->cfg->topics.prefix));
+    json_put_text(b, o, "control_topic", span_of(up->cfg->ingest.control_topic));
     json_put_bool(b, o, "embedded_broker", up->mock != NULL);
     json_put_text(b, o, "postgres_bin", span_of(up->stack.postgres_bin));
     for (long i = 0; i < up->pod_n; i++) {
