@@ -6,6 +6,7 @@ from ._forms import register_converter
 from ._replay import Handle
 from ._tools import Accepted
 from ._values import Duration
+from .api import ApiError, ResultGone, RunInfo, TaskNotFound
 from .app import App, Operation, Task, Tool
 from .client import AsyncClient, Client, Submission
 from .context import Context, SyncContext
@@ -28,6 +29,7 @@ from .options import TaskOptions, ToolOptions
 __all__ = [
     "Accepted",
     "ActionFailed",
+    "ApiError",
     "App",
     "AsyncClient",
     "CallFailed",
@@ -43,8 +45,10 @@ __all__ = [
     "NotSent",
     "Operation",
     "Rejected",
+    "ResultGone",
     "Retry",
     "RetryAfter",
+    "RunInfo",
     "SignalTimeout",
     "StepFailed",
     "Submission",
@@ -52,6 +56,7 @@ __all__ = [
     "Task",
     "TaskFailed",
     "TaskOptions",
+    "TaskNotFound",
     "Tool",
     "ToolOptions",
     "events",

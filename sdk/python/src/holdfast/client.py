@@ -1,32 +1,39 @@
-"""Submits tasks and reads their results through Kafka."""
+"""Submits tasks through Kafka, and reads their results from Kafka or the HTTP API."""
 
 import asyncio
+import builtins
 import contextlib
+import itertools
 import json
-import math
 import os
-import struct
 import time
 import uuid
 from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Generic, Self, TypedDict, TypeVar, Unpack, cast, overload
+from typing import Any, Generic, Literal, Self, TypedDict, TypeVar, Unpack, cast, overload
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
 from . import events
+from ._connection import Connection
+from ._poller import Poll, Poller
+from ._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
 from ._values import Duration, Object, convert_result, encode, identifier, milliseconds, plain_input, without_none
+from .api import Api, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
 from .app import Task
 from .errors import HoldfastError, TaskFailed
 from .events import Event
 
 In = TypeVar("In")
 Out = TypeVar("Out")
-_REQUEST_SECONDS = 30
 _POLL_SECONDS = 0.01
 _POSITION_SECONDS = 10
+_STATUS_GRACE_SECONDS = 2
+_ASYNC_THREADS = 8
+T = TypeVar("T")
 
 
 class SubmitOptions(TypedDict, total=False):
@@ -37,6 +44,7 @@ class SubmitOptions(TypedDict, total=False):
     deadline: datetime
     concurrency_key: str
     concurrency_limit: int
+    on_active: Literal["reject", "cancel_previous"]
     labels: dict[str, str]
     traceparent: str
 
@@ -46,29 +54,14 @@ class ClientOptions(TypedDict, total=False):
     tenant_id: str
     kafka: Mapping[str, Any]
     """librdkafka properties, for example for TLS and SASL."""
-
-
-def murmur2(key: bytes) -> int:
-    """Kafka's hash for partitioning, which confluent-kafka does not expose in every supported version."""
-    multiplier, mask = 0x5BD1E995, 0xFFFFFFFF
-    whole = len(key) & ~3
-    state = 0x9747B28C ^ len(key)
-    for (word,) in struct.iter_unpack("<I", key[:whole]):
-        word = word * multiplier & mask
-        state = (state * multiplier ^ (word ^ word >> 24) * multiplier) & mask
-    if key[whole:]:
-        state = (state ^ int.from_bytes(key[whole:], "little")) * multiplier & mask
-    state = (state ^ state >> 13) * multiplier & mask
-    return (state ^ state >> 15) & 0x7FFFFFFF
-
-
-def _decode(message: Message) -> Event:
-    if message.error():
-        raise KafkaException(message.error())
-    try:
-        return events.parse(json.loads(message.value() or b""))
-    except ValueError:
-        raise HoldfastError("a results record is not JSON; the client needs results.encoding = json") from None
+    api: str
+    """URL of `holdfast serve`. Default: HOLDFAST_CLIENT_API, then the stack of `holdfast up APP`."""
+    token: str
+    """For the API. Default: HOLDFAST_CLIENT_TOKEN."""
+    tasks_topic: str
+    """Full name of the tenant's own topic, if it has one in ingest.tenants."""
+    control_topic: str
+    """The pods' ingest.control_topic. Default: HOLDFAST_INGEST_CONTROL_TOPIC."""
 
 
 @dataclass(frozen=True)
@@ -77,66 +70,36 @@ class Submission(Generic[Out]):
 
     task_id: str
     _client: "Client" = field(repr=False)
-    _partition: int = field(repr=False)
-    _offset: int = field(repr=False)  # the events that this request causes come later
+    _start: Offsets = field(repr=False, hash=False)  # the events that this request causes come later
     _request_id: str | None = field(default=None, repr=False)
     _function: Callable[..., Any] | None = field(default=None, repr=False)
 
     def result(self, timeout: Duration | None = None) -> Out:
-        """Wait for the output. Raises TaskFailed, or TimeoutError while the task continues."""
-        deadline = math.inf if timeout is None else time.monotonic() + milliseconds(timeout) / 1000
-        with contextlib.closing(self._watch(_POLL_SECONDS)) as watch:
-            while (event := next(watch)) is None:
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f'task "{self.task_id}" has not finished')
-        return self._output(event)
+        """Wait for the output. Raises TaskFailed, TaskNotFound, ResultGone, or TimeoutError if the time is up."""
+        seconds = None if timeout is None else milliseconds(timeout) / 1000
+        future = self._watch()
+        try:
+            return self._output(future.result(seconds))
+        except TimeoutError:
+            raise TimeoutError(f'task "{self.task_id}" has not finished') from None
+        finally:
+            future.cancel()
 
     def __await__(self) -> Generator[Any, None, Out]:
         async def wait() -> Out:
-            watch = self._watch(0)
-            try:
-                while (event := next(watch)) is None:
-                    await asyncio.sleep(_POLL_SECONDS)
-            finally:
-                await asyncio.to_thread(watch.close)
-            return self._output(event)
+            return self._output(await asyncio.wrap_future(self._watch()))
 
         return wait().__await__()
 
-    def _watch(self, poll_seconds: float) -> Generator[Event | None, None, None]:
-        """Yield None after each poll, until the task's most recent run has ended."""
-        client, offset, key = self._client, self._offset, self.task_id.encode()
-        latest: Event | None = None
-        duplicate = False
-        with contextlib.closing(client._consumer({"enable.partition.eof": True})) as consumer:
-            consumer.assign([TopicPartition(client._results, self._partition, offset)])
-            end = None
-            while True:
-                for message in consumer.consume(5000, poll_seconds):
-                    error = message.error()
-                    if error and error.code() == KafkaError._PARTITION_EOF:
-                        end = latest
-                        if latest is None and duplicate and offset != OFFSET_BEGINNING:
-                            offset = OFFSET_BEGINNING  # it may have ended long ago
-                            consumer.assign([TopicPartition(client._results, self._partition, offset)])
-                            break
-                    elif (error or message.key() == key) and (event := _decode(message)).tenant_id == client.tenant_id:
-                        duplicate |= isinstance(event, events.SubmissionDuplicate)
-                        if event.type.startswith("run.") or self._is_refusal(event, latest):
-                            latest = event
-                yield (
-                    end
-                    if isinstance(
-                        end, events.RunSucceeded | events.RunFailed | events.RunCancelled | events.SubmissionRejected
-                    )
-                    else None
-                )
-
-    def _is_refusal(self, event: Event, latest: Event | None) -> bool:
-        if not isinstance(event, events.SubmissionRejected) or self._request_id is None:
-            return False
-        request_id = event.failure.get("request_id")
-        return bool(request_id == self._request_id or (request_id is None and latest is None))
+    def _watch(self) -> Future[Event]:
+        client, submitted = self._client, self._request_id is not None
+        wait = Wait(client.tenant_id, self.task_id, self._request_id, dict(self._start))
+        connection = client._connection()
+        if submitted or connection.poller is None:
+            connection.reader.add(wait)
+        if connection.poller:
+            connection.poller.add(Poll(wait, in_reader=submitted), delay=0.2 if submitted else 0)
+        return wait.future
 
     def _output(self, event: Event) -> Out:
         if not isinstance(event, events.RunSucceeded):
@@ -150,11 +113,13 @@ class Client:
     """Thread-safe. A method that sends returns once Kafka has stored the record, or raises KafkaException.
 
     `brokers` defaults to HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then to the stack of `holdfast up APP` in this directory.
+    Connections are opened on first use in each process, so a client may be created before a web server forks.
     """
 
     def __init__(self, brokers: str | None = None, **options: Unpack[ClientOptions]) -> None:
         brokers = brokers or os.environ.get("HOLDFAST_KAFKA_BOOTSTRAP_SERVERS")
         prefix = os.environ.get("HOLDFAST_TOPICS_PREFIX", "holdfast.")
+        stack: Object = {}
         if not brokers:
             try:
                 stack = json.loads(Path(".holdfast/stack.json").read_text())
@@ -166,18 +131,14 @@ class Client:
         prefix = options.get("topic_prefix", prefix)
         self.tenant_id = identifier("tenant_id", options.get("tenant_id", "default"))
         self._tasks, self._results = prefix + "tasks", prefix + "results"
-        self._kafka: Object = {"bootstrap.servers": brokers, "log_level": 4, **options.get("kafka", {})}
-        self._producer = Producer(
-            {
-                "message.timeout.ms": _REQUEST_SECONDS * 1000,
-                "linger.ms": 0,
-                **self._kafka,
-                "enable.idempotence": True,
-                "partitioner": "murmur2_random",
-            }
-        )
-        self._lookup = self._consumer({})
-        self._positions: tuple[float, int, dict[int, int]] = (-math.inf, 0, {})
+        self._tasks = options.get("tasks_topic", self._tasks)
+        control = os.environ.get("HOLDFAST_INGEST_CONTROL_TOPIC") or stack.get("control_topic")
+        self._control = options.get("control_topic", control) or self._tasks
+        url = options.get("api") or os.environ.get("HOLDFAST_CLIENT_API") or stack.get("console_url")
+        token = options.get("token") or os.environ.get("HOLDFAST_CLIENT_TOKEN")
+        self._api = Api(url, token, self.tenant_id) if url else None
+        self._kafka: Object = {"bootstrap.servers": brokers, **options.get("kafka", {})}
+        self._connections: dict[int, Connection] = {}
 
     def __enter__(self) -> Self:
         return self
@@ -186,43 +147,33 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        self._lookup.close()
+        """Release the connections. Waits that are reading Kafka raise HoldfastError."""
+        if connection := self._connections.pop(os.getpid(), None):
+            connection.close()
 
-    def _consumer(self, properties: Object) -> Consumer:
-        defaults = {"group.id": "holdfast-client", "auto.offset.reset": "earliest", "fetch.wait.max.ms": 100}
-        return Consumer(
-            {**defaults, **self._kafka, "enable.auto.commit": False, "isolation.level": "read_committed", **properties}
-        )
+    def _connection(self) -> Connection:
+        if connection := self._connections.get(os.getpid()):
+            return connection
+        connection = Connection(self._kafka, self._results)
+        connection.poller = Poller(self._api, connection.reader) if self._api else None
+        return self._connections.setdefault(os.getpid(), connection)
 
-    def _partition_count(self) -> int:
-        topic = self._lookup.list_topics(self._results, _REQUEST_SECONDS).topics[self._results]
-        if topic.error:
-            raise HoldfastError(f"topic {self._results}: {topic.error.str()}; check topic_prefix")
-        return len(topic.partitions)
-
-    def _position(self, task_id: str, max_age: float = _POSITION_SECONDS) -> tuple[int, int]:
-        """Return the task's partition of the results topic and a recent end offset."""
-        if time.monotonic() - self._positions[0] >= max_age:
-            self._positions = time.monotonic(), self._partition_count(), {}
-        _, count, offsets = self._positions
-        partition = murmur2(task_id.encode()) % count
-        if partition not in offsets:
-            offsets[partition] = self._lookup.get_watermark_offsets(
-                TopicPartition(self._results, partition), _REQUEST_SECONDS
-            )[1]
-        return partition, offsets[partition]
+    def _need_api(self) -> Api:
+        if self._api is None:
+            raise HoldfastError('this method needs the HTTP API: pass api=URL, or run "holdfast up APP" here')
+        return self._api
 
     def _send(self, record: Object) -> None:
         headers = without_none(traceparent=record.pop("traceparent", None))
         # Submissions that share a concurrency key keep their order only within one partition.
         key = record.get("concurrency_key", record["task_id"])
-        reports: list[KafkaError | None] = []
+        reports: builtins.list[KafkaError | None] = []
         value = encode("the record", {"tenant_id": self.tenant_id, **record})
-        self._producer.produce(
-            self._tasks, value.encode(), key, headers=headers, on_delivery=lambda error, _: reports.append(error)
-        )
+        producer = self._connection().producer()
+        topic = self._control if "type" in record else self._tasks
+        producer.produce(topic, value.encode(), key, headers=headers, on_delivery=lambda e, _: reports.append(e))
         while not reports:
-            self._producer.poll(_POLL_SECONDS)
+            producer.poll(_POLL_SECONDS)
         if reports[0]:
             raise KafkaException(reports[0])
 
@@ -246,16 +197,55 @@ class Client:
             "request_id": request_id,
             **options,
         }
-        partition, offset = self._position(task_id)
+        start = self._connection().end_offsets(_POSITION_SECONDS)
         self._send(record)
-        return Submission(task_id, self, partition, offset, request_id, function)
+        return Submission(task_id, self, start, request_id, function)
 
     def task(self, task_id: str) -> Submission[Any]:
-        """Refer to a task that was submitted earlier. Its result is available while Kafka retains the event."""
-        return Submission(task_id, self, self._position(task_id)[0], OFFSET_BEGINNING)
+        """Refer to a task that was submitted earlier. Without the API, its result is searched for in Kafka."""
+        return Submission(task_id, self, {})
 
-    def signal(self, task_id: str, name: str, payload: object = None, *, signal_id: str | None = None) -> None:
-        """Send a signal. Pass `signal_id` to make it safe to resend."""
+    def status(self, task_id: str) -> RunInfo:
+        """Return the task's latest run. Raises TaskNotFound if no pod has stored it within two seconds, or ApiError."""
+        deadline = time.monotonic() + _STATUS_GRACE_SECONDS
+        while True:
+            try:
+                return self._need_api().latest(task_id)
+            except TaskNotFound:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.1)
+
+    def list(self, *, limit: int = 100, **filters: Unpack[RunFilter]) -> builtins.list[RunInfo]:
+        """Return at most `limit` of the tenant's runs, newest first. Raises ApiError."""
+        return list(itertools.islice(self._need_api().runs({**filters, "limit": min(limit, 1000)}), limit))
+
+    def set_schedule(
+        self, name: str, cron: str, task: Task[Any, Any] | str, input: object = None, **options: Unpack[ScheduleOptions]
+    ) -> None:
+        """Create or replace a schedule. Raises ApiError."""
+        handler = task if isinstance(task, str) else task.name
+        schedule = {"cron": cron, "handler": handler, "input": plain_input(task, input), **options}
+        self._need_api().request("schedules", name, body={"reason": "SDK client", "schedule": schedule})
+
+    def change_schedule(self, name: str, action: Literal["pause", "resume", "delete"]) -> None:
+        """Pause, resume or delete a schedule. Raises ApiError."""
+        self._need_api().request("schedules", name, action, body={"reason": "SDK client"})
+
+    def schedules(self) -> builtins.list[Object]:
+        """Return the tenant's schedules, with the fields of `holdfast schedule list --json`. Raises ApiError."""
+        return list(self._need_api().request("schedules")["items"])
+
+    def signal(
+        self,
+        task_id: str,
+        name: str,
+        payload: object = None,
+        *,
+        signal_id: str | None = None,
+        run_id: str | None = None,
+    ) -> None:
+        """Send a signal. Pass `signal_id` to make it safe to resend, and `run_id` to address only that run."""
         self._send(
             {
                 "type": "signal",
@@ -263,6 +253,7 @@ class Client:
                 "name": identifier("signal name", name),
                 "payload": payload,
                 "signal_id": signal_id or str(uuid.uuid4()),
+                **without_none(run_id=run_id),
             }
         )
 
@@ -271,10 +262,10 @@ class Client:
 
     def retry(self, task_id: str, *, fresh: bool = False) -> Submission[Any]:
         """Continue an ended task from its recorded steps. With `fresh`, repeat every step and effect."""
-        partition, offset = self._position(task_id, max_age=0)
+        start = self._connection().end_offsets(0)
         request_id = str(uuid.uuid4())
         self._send({"type": "retry", "task_id": task_id, "fresh": fresh, "request_id": request_id})
-        return Submission(task_id, self, partition, offset, request_id)
+        return Submission(task_id, self, start, request_id)
 
     def events(self, *, task_id: str | None = None, group: str | None = None) -> Iterator[Event]:
         """Iterate over the tenant's events without end, from the oldest that Kafka retains.
@@ -288,19 +279,27 @@ class Client:
         self, task_id: str | None, group: str | None, seconds: float
     ) -> Generator[Event | None, None, None]:
         properties = {"group.id": group, "enable.auto.commit": True, "enable.auto.offset.store": False} if group else {}
-        with contextlib.closing(self._consumer(properties)) as consumer:
+        connection = self._connection()
+        with contextlib.closing(connection.consumer(properties)) as consumer:
+            count, refreshed = 0, time.monotonic()
             if group:
                 consumer.subscribe([self._results])
             else:
-                partitions = [self._position(task_id)[0]] if task_id else range(self._partition_count())
-                consumer.assign([TopicPartition(self._results, p, OFFSET_BEGINNING) for p in partitions])
-            yield None  # nothing after this blocks for longer than `seconds`
+                count = connection.partition_count()
+                consumer.assign([TopicPartition(self._results, p, OFFSET_BEGINNING) for p in range(count)])
+            yield None
             while True:
+                if not group and time.monotonic() - refreshed > REFRESH_SECONDS:
+                    with contextlib.suppress(KafkaException):
+                        added = range(count, connection.partition_count(timeout=0.2))
+                        consumer.incremental_assign([TopicPartition(self._results, p, OFFSET_BEGINNING) for p in added])
+                        count += len(added)
+                    refreshed = time.monotonic()
                 message = consumer.poll(seconds)
-                if message is None:
+                if message is None or (not group and is_group_denied(message)):
                     yield None
                     continue
-                event = _decode(message)
+                event = decode(message)
                 if event.tenant_id == self.tenant_id and task_id in (None, event.task_id):
                     yield event
                 if group:
@@ -312,6 +311,13 @@ class AsyncClient:
 
     def __init__(self, brokers: str | None = None, **options: Unpack[ClientOptions]) -> None:
         self._client = Client(brokers, **options)
+        self._pools: dict[int, ThreadPoolExecutor] = {}
+
+    async def _call(self, function: Callable[[], T]) -> T:
+        # The loop's default pool has up to 32 threads, and belongs to the application.
+        if (pid := os.getpid()) not in self._pools:
+            self._pools[pid] = ThreadPoolExecutor(_ASYNC_THREADS, "holdfast-client")
+        return await asyncio.wrap_future(self._pools[pid].submit(function))
 
     async def __aenter__(self) -> Self:
         return self
@@ -321,6 +327,8 @@ class AsyncClient:
 
     async def close(self) -> None:
         await asyncio.to_thread(self._client.close)
+        if pool := self._pools.pop(os.getpid(), None):
+            pool.shutdown(wait=False)
 
     @overload
     async def submit(
@@ -329,19 +337,44 @@ class AsyncClient:
     @overload
     async def submit(self, task: str, input: object = ..., **options: Unpack[SubmitOptions]) -> Submission[Any]: ...
     async def submit(self, task: Any, input: object = None, **options: Unpack[SubmitOptions]) -> Submission[Any]:
-        return await asyncio.to_thread(lambda: self._client.submit(task, input, **options))
+        return await self._call(lambda: self._client.submit(task, input, **options))
 
     async def task(self, task_id: str) -> Submission[Any]:
-        return await asyncio.to_thread(self._client.task, task_id)
+        return self._client.task(task_id)
 
-    async def signal(self, task_id: str, name: str, payload: object = None, *, signal_id: str | None = None) -> None:
-        await asyncio.to_thread(self._client.signal, task_id, name, payload, signal_id=signal_id)
+    async def status(self, task_id: str) -> RunInfo:
+        return await self._call(lambda: self._client.status(task_id))
+
+    async def list(self, *, limit: int = 100, **filters: Unpack[RunFilter]) -> builtins.list[RunInfo]:
+        return await self._call(lambda: self._client.list(limit=limit, **filters))
+
+    async def set_schedule(
+        self, name: str, cron: str, task: Task[Any, Any] | str, input: object = None, **options: Unpack[ScheduleOptions]
+    ) -> None:
+        await self._call(lambda: self._client.set_schedule(name, cron, task, input, **options))
+
+    async def change_schedule(self, name: str, action: Literal["pause", "resume", "delete"]) -> None:
+        await self._call(lambda: self._client.change_schedule(name, action))
+
+    async def schedules(self) -> builtins.list[Object]:
+        return await self._call(self._client.schedules)
+
+    async def signal(
+        self,
+        task_id: str,
+        name: str,
+        payload: object = None,
+        *,
+        signal_id: str | None = None,
+        run_id: str | None = None,
+    ) -> None:
+        await self._call(lambda: self._client.signal(task_id, name, payload, signal_id=signal_id, run_id=run_id))
 
     async def cancel(self, task_id: str, reason: str | None = None) -> None:
-        await asyncio.to_thread(self._client.cancel, task_id, reason)
+        await self._call(lambda: self._client.cancel(task_id, reason))
 
     async def retry(self, task_id: str, *, fresh: bool = False) -> Submission[Any]:
-        return await asyncio.to_thread(self._client.retry, task_id, fresh=fresh)
+        return await self._call(lambda: self._client.retry(task_id, fresh=fresh))
 
     async def events(self, *, task_id: str | None = None, group: str | None = None) -> AsyncIterator[Event]:
         polled = self._client._poll_events(task_id, group, 0)

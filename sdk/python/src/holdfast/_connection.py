@@ -1,0 +1,116 @@
+"""The Kafka handles of one client in one process."""
+
+import ctypes
+import logging
+import math
+import os
+import threading
+import time
+import weakref
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+
+from ._poller import Poller
+from ._reader import Offsets, Reader
+from ._values import Object
+from .errors import HoldfastError
+
+_REQUEST_SECONDS = 30
+_QUIET_SECONDS = 60
+_reported: dict[int, float] = {}
+_connections: weakref.WeakSet["Connection"] = weakref.WeakSet()
+
+
+def _report(error: KafkaError) -> None:
+    """Log each kind of error once a minute; librdkafka repeats it at every reconnection."""
+    if time.monotonic() - _reported.get(error.code(), -math.inf) > _QUIET_SECONDS:
+        _reported[error.code()] = time.monotonic()
+        logging.getLogger("holdfast").warning("Kafka: %s", error.str())
+
+
+def _abandon_inherited() -> None:
+    # Destroying a handle joins its threads, which a forked child does not have.
+    for connection in _connections:
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(connection))
+
+
+os.register_at_fork(after_in_child=_abandon_inherited)
+
+
+def _consumer(kafka: Object, properties: Object) -> Consumer:
+    defaults = {
+        "group.id": "holdfast-client",
+        "auto.offset.reset": "earliest",
+        "fetch.wait.max.ms": 100,
+        "queued.max.messages.kbytes": 16384,
+        "max.poll.interval.ms": 86_400_000,  # the caller of events() works between polls
+    }
+    return Consumer(defaults | kafka | {"enable.auto.commit": False, "isolation.level": "read_committed"} | properties)
+
+
+class Connection:
+    """Thread-safe. Each handle is opened on first use."""
+
+    def __init__(self, kafka: Object, results: str) -> None:
+        self._kafka = kafka = {"log_level": 7 if "debug" in kafka else 0, "error_cb": _report, **kafka}
+        self._results = results
+        self._lock, self._offsets_lock = threading.Lock(), threading.Lock()
+        self._producer: Producer | None = None
+        self._lookup: Consumer | None = None
+        self._offsets: tuple[float, Offsets] = -math.inf, {}
+        self.reader = Reader(results, lambda: _consumer(kafka, {"enable.partition.eof": True}))
+        self.poller: Poller | None = None
+        _connections.add(self)
+
+    def close(self) -> None:
+        self.reader.close()
+        with self._offsets_lock:
+            if self._lookup is not None:
+                self._lookup.close()
+            self._lookup = None
+
+    def consumer(self, properties: Object) -> Consumer:
+        return _consumer(self._kafka, properties)
+
+    def producer(self) -> Producer:
+        with self._lock:
+            if self._producer is None:
+                defaults = {
+                    "message.timeout.ms": _REQUEST_SECONDS * 1000,
+                    "linger.ms": 0,
+                    "allow.auto.create.topics": False,
+                }
+                fixed = {"enable.idempotence": True, "partitioner": "murmur2_random"}
+                self._producer = Producer(defaults | self._kafka | fixed)
+            return self._producer
+
+    def partition_count(self, timeout: float = _REQUEST_SECONDS) -> int:
+        producer = self.producer()
+        try:
+            topic = producer.list_topics(self._results, timeout).topics[self._results]
+        finally:
+            producer.poll(0)  # reports why a broker cannot be reached
+        if topic.error:
+            raise HoldfastError(f"topic {self._results}: {topic.error.str()}; check topic_prefix and the ACLs")
+        return len(topic.partitions)
+
+    def end_offsets(self, max_age: float) -> Offsets:
+        """Return end offsets of the results topic that are at most `max_age` seconds old."""
+        asked = time.monotonic()
+        if not self._offsets_lock.acquire(timeout=_REQUEST_SECONDS):
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        try:
+            if asked - self._offsets[0] >= max_age:
+                began = time.monotonic()
+                count = self.partition_count()
+                if self._lookup is None:
+                    self._lookup = self.consumer({})
+                # One request each: the embedded broker garbles an answer about several partitions.
+                ends = {}
+                for p in range(count):
+                    left = max(0.001, began + _REQUEST_SECONDS - time.monotonic())
+                    ends[p] = self._lookup.get_watermark_offsets(TopicPartition(self._results, p), left)[1]
+                self._offsets = began, ends
+            return self._offsets[1]
+        finally:
+            self._offsets_lock.release()

@@ -1,0 +1,196 @@
+"""One thread and one consumer that read the results topic for all waits of a client."""
+
+import contextlib
+import json
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future, InvalidStateError
+from dataclasses import dataclass, field
+
+import msgpack  # type: ignore[import-untyped]
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
+
+from . import events
+from .errors import HoldfastError
+from .events import Event
+
+Offsets = dict[int, int]
+"""By partition. A missing partition is read from its beginning."""
+REFRESH_SECONDS = 5
+_IDLE_SECONDS = 10
+_ENDS = (events.RunSucceeded, events.RunFailed, events.RunCancelled, events.SubmissionRejected)
+
+
+def decode(message: Message) -> Event:
+    if message.error():
+        raise KafkaException(message.error())
+    value = message.value() or b""
+    try:
+        return events.parse(json.loads(value) if value.startswith(b"{") else msgpack.unpackb(value))
+    except (ValueError, TypeError, KeyError) as error:
+        raise HoldfastError(f"the record at {message.partition()}:{message.offset()} is not a result event") from error
+
+
+def is_group_denied(message: Message) -> bool:
+    """librdkafka looks for a group coordinator even if the consumer never joins, and reads without one."""
+    error = message.error()
+    return error is not None and error.code() == KafkaError.GROUP_AUTHORIZATION_FAILED
+
+
+def settle(future: Future[Event], outcome: Event | Exception) -> None:
+    with contextlib.suppress(InvalidStateError):  # cancelled, or answered from the other source
+        if isinstance(outcome, Exception):
+            future.set_exception(outcome)
+        else:
+            future.set_result(outcome)
+
+
+@dataclass(eq=False)
+class Wait:
+    """Resolves `future` with the event that ends the task's most recent run, or that rejects the request."""
+
+    tenant_id: str
+    task_id: str
+    request_id: str | None
+    start: Offsets
+    future: Future[Event] = field(default_factory=Future)
+    duplicate: bool = False
+    latest: dict[int, Event] = field(default_factory=dict)
+
+    def see(self, message: Message, partition: int, offset: int) -> None:
+        if offset < self.start.get(partition, 0):
+            return
+        self.start[partition] = offset + 1
+        event = decode(message)
+        if event.tenant_id != self.tenant_id:
+            return
+        if isinstance(event, events.SubmissionDuplicate):
+            self.duplicate = True
+        elif event.type.startswith("run.") or self._is_refusal(event):
+            self.latest[partition] = event
+
+    def _is_refusal(self, event: Event) -> bool:
+        if not isinstance(event, events.SubmissionRejected) or self.request_id is None:
+            return False
+        request_id = event.failure.get("request_id")
+        return bool(request_id == self.request_id or (request_id is None and not self.latest))
+
+
+class Reader:
+    """Thread-safe. Waits that arrive during a pass over the topic share the next pass.
+
+    Every partition is read, because adding partitions moves a task's later events. The thread ends when idle.
+    """
+
+    def __init__(self, topic: str, consumer: Callable[[], Consumer]) -> None:
+        self._topic, self._open = topic, consumer
+        self._lock = threading.Lock()
+        self._new: list[Wait] = []
+        self._thread: threading.Thread | None = None
+        self._closing = False
+        # The rest belongs to the thread.
+        self._waits: dict[bytes, list[Wait]] = {}
+        self._changed: set[Wait] = set()
+        self._cursor: Offsets = {}
+        self._scanning: set[int] = set()  # partitions whose end this pass has not reached
+        self._behind: set[int] = set()
+
+    def add(self, wait: Wait) -> None:
+        with self._lock:
+            self._new.append(wait)
+            if self._thread is None:
+                self._thread = threading.Thread(target=self._run, name="holdfast-results", daemon=True)
+                self._thread.start()
+
+    def close(self) -> None:
+        self._closing = True
+        if thread := self._thread:
+            thread.join(REFRESH_SECONDS * 2)
+
+    def _run(self) -> None:
+        consumer = None
+        try:
+            consumer = self._open()
+            self._follow(consumer)
+        except Exception as error:
+            with self._lock:
+                for wait in [*self._new, *(wait for waits in self._waits.values() for wait in waits)]:
+                    settle(wait.future, error)
+                self._new, self._waits, self._changed, self._thread = [], {}, set(), None
+        finally:
+            if consumer is not None:
+                consumer.close()
+
+    def _follow(self, consumer: Consumer) -> None:
+        count, refreshed, busy = 0, 0.0, time.monotonic()
+        while not self._closing:
+            now, known = time.monotonic(), count
+            if not count or now - refreshed > REFRESH_SECONDS:
+                count, refreshed = max(count, self._partition_count(consumer)), now
+            self._waits = {
+                key: left for key, waits in self._waits.items() if (left := [w for w in waits if not w.future.done()])
+            }
+            with self._lock:
+                self._new = [wait for wait in self._new if not wait.future.done()]
+                if self._waits or self._new:
+                    busy = now
+                elif now - busy > _IDLE_SECONDS:
+                    self._thread = None
+                    return
+                new = self._new if count and not (self._waits and self._scanning) else []
+                if new:
+                    self._new = []
+            if new or (count > known and self._waits):
+                self._begin_pass(consumer, count, new)
+            for message in consumer.consume(2000, 0.01):
+                self._take(message)
+            if not self._scanning:
+                self._decide()
+        raise HoldfastError("the client was closed during the wait")
+
+    def _partition_count(self, consumer: Consumer) -> int:
+        try:
+            topic = consumer.list_topics(self._topic, REFRESH_SECONDS).topics[self._topic]
+        except KafkaException:
+            return 0  # an outage only prolongs the waits
+        if topic.error and topic.error.code() != KafkaError.LEADER_NOT_AVAILABLE:
+            raise HoldfastError(f"topic {self._topic}: {topic.error.str()}; check topic_prefix and the ACLs")
+        return len(topic.partitions)
+
+    def _begin_pass(self, consumer: Consumer, count: int, new: list[Wait]) -> None:
+        starts = [wait.start for wait in new] + ([self._cursor] if self._waits else [])
+        for wait in new:
+            self._waits.setdefault(wait.task_id.encode(), []).append(wait)
+        self._cursor = {p: min(start.get(p, OFFSET_BEGINNING) for start in starts) for p in range(count)}
+        self._scanning = set(self._cursor)
+        consumer.assign([TopicPartition(self._topic, p, offset) for p, offset in self._cursor.items()])
+
+    def _take(self, message: Message) -> None:
+        partition, offset = message.partition() or 0, message.offset() or 0
+        if error := message.error():
+            if error.code() == KafkaError._PARTITION_EOF:
+                self._scanning.discard(partition)
+                self._behind.discard(partition)
+            elif not is_group_denied(message):
+                raise KafkaException(error)
+            return
+        self._cursor[partition] = offset + 1
+        self._behind.add(partition)
+        for wait in self._waits.get(message.key() or b"", ()):
+            self._changed.add(wait)
+            try:
+                wait.see(message, partition, offset)
+            except HoldfastError as problem:
+                settle(wait.future, problem)
+
+    def _decide(self) -> None:
+        # An end counts only at the end of its partition, because a retry may follow it.
+        for wait in [wait for wait in self._changed if self._behind.isdisjoint(wait.latest)]:
+            self._changed.remove(wait)
+            latest = max(wait.latest.values(), key=lambda event: event.time, default=None)
+            if isinstance(latest, _ENDS):
+                settle(wait.future, latest)
+            elif latest is None and wait.duplicate and wait.request_id and not wait.future.done():
+                self._waits[wait.task_id.encode()].remove(wait)
+                self.add(Wait(wait.tenant_id, wait.task_id, None, {}, wait.future))  # it may have ended long ago

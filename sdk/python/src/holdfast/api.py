@@ -1,0 +1,131 @@
+"""The client's requests to the HTTP API of `holdfast serve`."""
+
+import http.client
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass, fields
+from datetime import datetime
+from typing import Any, Literal, TypedDict
+from urllib.parse import quote, urlencode, urlsplit
+
+from ._values import Object, encode
+from .errors import HoldfastError
+
+Status = Literal["pending", "running", "succeeded", "failed", "cancelled"]
+_TIMEOUT_SECONDS = 15
+_WITHHELD = ('"[masked]"', '"sealed with ', '"not shown: ')  # what the API puts in place of a value
+
+
+class ApiError(HoldfastError):
+    """The HTTP API refused a request. `status` is None if it did not answer."""
+
+    def __init__(self, detail: str, status: int | None = None) -> None:
+        super().__init__(detail)
+        self.status = status
+
+
+class TaskNotFound(HoldfastError):
+    """The task does not exist, was rejected or purged, or its submission is still in Kafka."""
+
+
+class ResultGone(HoldfastError):
+    """The task has ended, but the API withholds its result and Kafka no longer has it."""
+
+
+@dataclass(frozen=True)
+class RunInfo:
+    """A run, without its payloads."""
+
+    task_id: str
+    run_id: str
+    handler: str
+    status: Status
+    labels: dict[str, str]
+    created_at: datetime
+    ended_at: datetime | None
+
+
+class RunFilter(TypedDict, total=False):
+    status: Status
+    handler: str
+    label: list[str]
+    """KEY=VALUE, or KEY for any value."""
+    since: str
+    """An RFC 3339 time, or an age such as "2h"."""
+    until: str
+
+
+class ScheduleOptions(TypedDict, total=False):
+    time_zone: str
+    missed: Literal["latest", "all", "skip"]
+    overlap: Literal["allow", "skip", "queue"]
+    priority: int
+    max_attempts: int
+
+
+class Api:
+    """Thread-safe: each request has its own connection. Redirects are not followed, so the token goes nowhere else."""
+
+    def __init__(self, url: str, token: str | None, tenant_id: str) -> None:
+        self._url, self._token, self._tenant_id = urlsplit(url), token, tenant_id
+        if self._url.scheme not in ("http", "https") or not self._url.hostname:
+            raise ValueError(f"api {url!r} must be an http or https URL")
+
+    def request(self, *path: str, body: Object | None = None, query: Object | None = None) -> Any:
+        target = "/".join([self._url.path.rstrip("/"), "api/v1", *(quote(part, safe="") for part in path)])
+        if path != ("session",):
+            target += "?" + urlencode({"tenant": self._tenant_id, **(query or {})}, doseq=True)
+        headers = {"Authorization": f"Bearer {self._token}"} if self._token else {}
+        data = None if body is None else encode("the request", body).encode()
+        if data:
+            headers["Content-Type"] = "application/json"
+        kind = http.client.HTTPSConnection if self._url.scheme == "https" else http.client.HTTPConnection
+        connection = kind(self._url.netloc, timeout=_TIMEOUT_SECONDS)
+        try:
+            connection.request("POST" if data else "GET", target, data, headers)
+            response = connection.getresponse()
+            answer = json.loads(response.read())
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            raise ApiError(f"no usable answer from the API at {self._url.netloc}: {error}") from error
+        finally:
+            connection.close()
+        if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
+            raise ApiError(str(answer.get("detail", response.reason)), response.status)
+        return answer
+
+    def runs(self, query: Object) -> Iterator[RunInfo]:
+        while True:
+            page = self.request("runs", query=query)
+            for item in page["items"]:
+                times = {name: item[name] and datetime.fromisoformat(item[name]) for name in ("created_at", "ended_at")}
+                values: Object = {f.name: item[f.name] for f in fields(RunInfo)}
+                values.update(times, labels=item["labels"] or {})
+                yield RunInfo(**values)
+            if page["next_cursor"] is None:
+                return
+            query = query | {"cursor": page["next_cursor"]}
+
+    def latest(self, task_id: str) -> RunInfo:
+        """Raises TaskNotFound with the server's explanation."""
+        if run := next(self.runs({"task": task_id, "limit": 1}), None):
+            return run
+        try:
+            self.request("tasks", task_id)
+        except ApiError as error:
+            if error.status != http.HTTPStatus.NOT_FOUND:
+                raise
+            raise TaskNotFound(str(error)) from None
+        if run := next(self.runs({"task": task_id, "limit": 1}), None):  # stored between the two requests
+            return run
+        raise TaskNotFound(f"there is no task {task_id}")
+
+    def ending(self, run: RunInfo) -> Object | None:
+        """Return the ended run as a result event, or None if its payload is not certain to be the original."""
+        task = self.request("tasks", run.task_id)
+        stored = next((item for item in task["runs"] if item["run_id"] == run.run_id), None)
+        if stored is None or self.request("session")["role"] != "operator":
+            return None
+        name = "output" if run.status == "succeeded" else "failure"
+        if any(mark in json.dumps(stored[name]) for mark in _WITHHELD):
+            return None
+        return {"type": f"run.{run.status}", "time": stored["updated_at"], "run_id": run.run_id, name: stored[name]}
