@@ -13,6 +13,28 @@ static struct span sealed_run(const struct seal *seal, struct span value, struct
                : seal_value(seal, value, seal_run_place(run, what, arena), arena);
 }
 
+/* Rejections are stored in plaintext, and those for invalid JSON name the keys that lead to the
+ * fault. Only the dead-letter record keeps that path. */
+static struct span without_input_keys(struct span reject, struct arena *arena)
+{
+    const struct json_value *v;
+    struct json_error error;
+    if (span_is_null(reject) || !json_parse(reject, NULL, arena, &v, &error))
+        return reject;
+    struct span reason = json_text(json_get(v, "reason")), place = json_text(json_get(v, "place"));
+    const char *deeper = place.n > 1 ? memchr(place.p + 1, '/', place.n - 1) : NULL;
+    if (deeper == NULL ||
+        !(span_eq_text(reason, "bad_number") || span_eq_text(reason, "bad_text") ||
+          span_eq_text(reason, "duplicate_key") || span_eq_text(reason, "too_deep")))
+        return reject;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "reason", reason);
+    json_put_text(b, o, "place", (struct span){place.p, (size_t)(deeper - place.p)});
+    json_put_text(b, o, "detail", SPAN_LIT("a value cannot be stored; see holdfast dlq list"));
+    return json_build(b, o);
+}
+
 struct fence_submit_item *sealed_submit(const struct seal *seal,
                                         const struct fence_submit_item *items, size_t n,
                                         struct arena *arena)
@@ -22,6 +44,8 @@ struct fence_submit_item *sealed_submit(const struct seal *seal,
         made[i] = items[i];
         /* a retry has the input of the first run */
         made[i].input.text = sealed_run(seal, items[i].input.text, items[i].run_id, "input", arena);
+        if (seal_is_on(seal))
+            made[i].reject.text = without_input_keys(items[i].reject.text, arena);
     }
     return made;
 }

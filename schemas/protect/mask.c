@@ -139,10 +139,24 @@ static struct json_node *mask_body(const struct config *cfg, const struct config
         !parse(json_text(body), arena, &said))
         return json_new_text(b, span_of(withheld));
     said = mask_tool_value(cfg, tool, said, arena);
+    if (tool != NULL && tool->kind == TOOL_WORKER) { /* pointers cannot reach into an exception */
+        const char *texts[] = {"/detail", "/traceback", "/cause"};
+        said = hide_all(&(struct config_masks){.pointers = texts, .n = COUNT_OF(texts)}, "", said,
+                        arena);
+    }
     for (size_t i = 0; i < cfg->n_tools; i++)
         if ((tool == NULL || tool == &cfg->tools[i]) && cfg->tools[i].query_found[0] != '\0')
             said = hide_tools(cfg, tool, cfg->tools[i].query_found, said, arena);
     return json_new_text(b, json_write(said, arena));
+}
+
+/* An SDK tool reported an exception: "detail" and "body" are its text. Responses of other tools
+ * have a status or an exit code, and a detail that holdfast wrote. */
+static bool quotes_exception(const struct json_value *evidence)
+{
+    return json_get(evidence, "body") != NULL && json_get(evidence, "status") == NULL &&
+           json_get(evidence, "exit") == NULL &&
+           span_eq_text(json_text(json_get(evidence, "fault")), "none");
 }
 
 static const struct json_value *evidence_value(const struct config *cfg,
@@ -157,7 +171,9 @@ static const struct json_value *evidence_value(const struct config *cfg,
     for (struct json_iter it = json_iter(evidence); json_next(&it);) {
         bool is_body = span_eq_text(it.key, "body") && !json_is(it.value, JSON_NULL);
         struct json_node *child;
-        if (is_body) {
+        if (span_eq_text(it.key, "detail") && quotes_exception(evidence)) {
+            child = json_new_text(b, span_of(withheld));
+        } else if (is_body) {
             child = mask_body(cfg, tool, b, it.value, arena);
         } else if (span_eq_text(it.key, "completion")) {
             const struct json_value *said = hide_tools(cfg, tool, "/result", it.value, arena);
@@ -205,7 +221,7 @@ struct span mask_for_log(struct span evidence, struct arena *arena)
         bool is_ours = false;
         for (size_t i = 0; i < COUNT_OF(ours); i++)
             is_ours |= span_eq_text(it.key, ours[i]);
-        if (is_ours)
+        if (is_ours && !(span_eq_text(it.key, "detail") && quotes_exception(v)))
             json_put(b, made, it.key, json_new_copy(b, it.value));
     }
     return json_build(b, made);

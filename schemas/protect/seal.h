@@ -72,14 +72,14 @@ struct seal_scope {
 enum seal_act {
     SEAL_ACT_OPEN,   /* the first that cannot be opened ends it */
     SEAL_ACT_SHOW,   /* for people: what cannot be opened becomes a text that says so */
-    SEAL_ACT_SEAL,   /* seals what is not sealed */
+    SEAL_ACT_SEAL,   /* seals the evidence of one attempt */
     SEAL_ACT_RESEAL, /* seals what is not sealed with the key in force */
 };
 
 /* The document with the values of these members opened, or sealed: result (of an operation),
  * checkpoint, output, failure (of a run), payload (of a signal), record (of a request), and body,
- * completion, seen (of evidence); and the whole, if it is sealed, as a step's own event. It does
- * not look inside such a value. Not SEAL_OPENED: *ret_why; *ret is set only on SEAL_OPENED. */
+ * completion, seen, detail, headers (of evidence); and the whole, if it is sealed, as a step's own
+ * event. It does not look inside such a value. Not SEAL_OPENED: *ret_why; *ret is set only on SEAL_OPENED. */
 MUST_CHECK enum seal_result seal_document(const struct seal *seal, enum seal_act act,
                                           struct span json, const struct seal_scope *scope,
                                           struct arena *arena, struct span *ret,

@@ -171,9 +171,28 @@ static struct json_node *walk(struct walk *w, const struct seal_scope *around,
     return object;
 }
 
+/* "detail" also names plain objects elsewhere, so it is a value only directly inside evidence. */
+static struct json_node *evidence_node(struct walk *w, const struct seal_scope *scope,
+                                       const struct json_value *evidence)
+{
+    if (!json_is(evidence, JSON_OBJECT))
+        return walk(w, scope, evidence);
+    struct span place = seal_operation_place(scope->operation, "evidence", w->arena);
+    struct json_node *object = json_new_object(w->b);
+    for (struct json_iter it = json_iter(evidence); json_next(&it);) {
+        bool is_value = span_eq_text(it.key, "detail") || span_eq_text(it.key, "headers");
+        json_put(w->b, object, it.key,
+                 is_value ? value_node(w, it.value, place)
+                          : member_node(w, scope, it.key, it.value));
+    }
+    return object;
+}
+
 static struct json_node *member_node(struct walk *w, const struct seal_scope *scope,
                                      struct span member, const struct json_value *v)
 {
+    if (span_eq_text(member, "evidence"))
+        return evidence_node(w, scope, v);
     for (size_t i = 0; i < COUNT_OF(values); i++)
         if (span_eq(member, values[i].member))
             return value_node(w, v, place_of(w, scope, i));
@@ -203,8 +222,9 @@ enum seal_result seal_document(const struct seal *seal, enum seal_act act, struc
     }
     w.b = json_builder_new(arena);
     bool whole = !span_is_null(seal_key_of(v));
-    struct json_node *root =
-        whole ? value_node(&w, v, run_place(&w, scope, "event")) : walk(&w, scope, v);
+    struct json_node *root = whole                  ? value_node(&w, v, run_place(&w, scope, "event"))
+                             : act == SEAL_ACT_SEAL ? evidence_node(&w, scope, v)
+                                                    : walk(&w, scope, v);
     if (w.result != SEAL_OPENED) {
         *ret_why = w.why;
         return w.result;

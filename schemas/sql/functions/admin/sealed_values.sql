@@ -54,7 +54,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF p_part = 'evidence' THEN
         RETURN (p_value -> 'result' IS NOT NULL AND p_value -> 'result' <> 'null' AND NOT (p_value -> 'result') ? '$sealed')
-            OR EXISTS (SELECT FROM unnest('{body,completion,seen}'::text[]) AS m(name)
+            OR EXISTS (SELECT FROM unnest('{body,completion,seen,detail,headers}'::text[]) AS m(name)
                        WHERE jsonb_typeof(p_value -> 'evidence') = 'object' AND (p_value -> 'evidence') ? m.name
                          AND NOT (p_value -> 'evidence' -> m.name) ? '$sealed');
     END IF;

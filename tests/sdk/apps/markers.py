@@ -1,0 +1,59 @@
+"""Sends a marker through every path by which an application's data is stored; see test_encryption.py."""
+
+import contextlib
+
+import holdfast
+
+app = holdfast.App()
+
+
+@app.tool()
+def echo(op, text: str) -> str:
+    return "MARK-tool-result"
+
+
+@app.tool()
+def rejects(op) -> None:
+    raise holdfast.Rejected("MARK-tool-rejection")
+
+
+@app.tool()
+def declines(op) -> None:
+    raise holdfast.NotSent("MARK-tool-not-sent")
+
+
+@app.tool()
+def raises(op) -> None:
+    raise ValueError("MARK-tool-exception")
+
+
+def broken_step():
+    raise ValueError("MARK-step-exception")
+
+
+@app.task
+async def child(ctx, request: dict):
+    if request.get("fail"):
+        raise ValueError("MARK-child-exception")
+    return "MARK-child-output"
+
+
+@app.task
+async def finishes(ctx, request: dict):
+    await ctx.step("step", lambda: "MARK-step-result")
+    await ctx.call("echo", echo, "MARK-tool-argument")
+    await ctx.child("good", child, {"text": "MARK-child-input"})
+    ctx.emit("progress", {"text": "MARK-event"})
+    with contextlib.suppress(holdfast.StepFailed):
+        await ctx.step("broken", broken_step, retry=holdfast.Retry(attempts=1))
+    with contextlib.suppress(holdfast.CallFailed):
+        await ctx.call("rejects", rejects)
+    with contextlib.suppress(holdfast.ChildFailed):
+        await ctx.child("bad", child, {"fail": True})
+    await ctx.signal("go")
+    return "MARK-output"
+
+
+@app.task
+async def stuck(ctx, request: dict):
+    await ctx.all(ctx.call("raises", raises), ctx.call("declines", declines))

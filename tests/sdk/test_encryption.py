@@ -1,0 +1,151 @@
+"""Searches a database dump and the pod's log for markers in every kind of user data.
+
+test_sealed.py covers checkpoints, status queries and the storage format.
+"""
+
+import contextlib
+import json
+import re
+import urllib.request
+
+import pytest
+
+from tests.integration.test_sealed import Sealed
+from tests.lib.stack import free_port, wait_until
+from tests.lib.web_api import WebApi, reply
+from tests.sdk.cluster import APPS, PATIENCE, python_worker
+
+OPTIONS = """
+[admin]
+listen = 127.0.0.1:{port}
+token = a-token-for-the-tests
+[relay]
+enabled = false
+[worker.app]
+command = {worker}
+[handler.crashes]
+kind = command
+command = echo MARK-stdout; echo MARK-stderr >&2; exit 1
+[handler.gives_up]
+command = while read -r line; do echo '{{"decision": "fail", "failure": {{"reason": "MARK-failure-reason"}}}}'; done
+[tool.accepts]
+url = {api}/accepts/{{path}}
+allow_private = true
+timeout_ms = 25s
+[tool.refuses]
+url = {api}/refuses
+allow_private = true
+timeout_ms = 25s
+"""
+APP = APPS / "markers.py"
+PROGRAM_OUTPUT = {"worker.output", "handler.stderr", "handler.stdout"}
+DOCUMENTED_PLAINTEXT = {"PLAIN-label", "PLAIN-cancel-reason", "PLAIN-operator-reason", "PLAIN-remote-id"}
+
+
+def markers(text, kind="MARK"):
+    return set(re.findall(kind + r"-[a-z-]*[a-z]", text))
+
+
+with open(__file__, encoding="utf-8") as source:
+    MARKERS = markers(source.read() + APP.read_text())
+
+
+class Site(Sealed):
+    def configure(self, name, keys, dsn=None, more=""):
+        return self.config(name, keys, keys[-1] if keys else "", dsn, self.options + more)
+
+    def operation(self, step):
+        query = (
+            "SELECT o.* FROM @schema@.tool_operations o JOIN @schema@.operation_evidence e USING (operation_id) "
+            "WHERE o.step_id = %s AND e.detail ? 'evidence'"
+        )
+        return wait_until(lambda: self.db.sql(query, step), PATIENCE, f"an attempt of {step} is recorded")[0]
+
+    def store_markers(self, keys):
+        self.full_pod(self.configure("pod", keys))
+        operator = self.configure("operator", keys, self.boss_dsn)
+        steps = [{"id": tool, "tool": tool, "request": {"path": "MARK-url"}} for tool in ("accepts", "refuses")]
+        for task, record in {
+            "finishes": {"input": {"text": "MARK-input"}, "labels": {"a": "PLAIN-label"}},
+            "stuck": {},
+            "crashes": {},
+            "gives_up": {},
+            "accepts": {"handler": "plan", "input": {"steps": steps[:1]}},
+            "refuses": {"handler": "plan", "input": {"steps": steps[1:]}},
+            "rejected": {"handler": "plan", "input": {"MARK-rejected-key": "\0"}},
+        }.items():
+            self.produce("tasks", task, {"task_id": task, "handler": task, "max_attempts": 1} | record)
+        self.tell("finishes", "MARK-signal")
+        self.tell("absent", "MARK-early-signal")
+
+        accepted = self.operation("accepts")
+        completion = {"operation_id": accepted.operation_id, "run_id": str(accepted.run_id), "verdict": "succeeded"}
+        completion |= {"request_digest": accepted.request_digest, "result": "MARK-completion"}
+        headers = {"Authorization": "Bearer a-token-for-the-tests"}
+        url = f"http://127.0.0.1:{self.port}/v1/completions"
+        urllib.request.urlopen(urllib.request.Request(url, json.dumps(completion).encode(), headers), timeout=60).close()
+
+        self.operation("declines")
+        raised = self.operation("raises")
+        words = f"--succeeded --revision {raised.revision} --reason PLAIN-operator-reason --evidence MARK-seen"
+        self.command(operator, "op", "resolve", raised.operation_id, *words.split(), "--result", '"MARK-resolved"')
+        self.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": "PLAIN-cancel-reason"})
+        schedule = ("--cron", "0 0 29 2 *", "--handler", "child", "--input", '{"text": "MARK-schedule"}')
+        self.command(operator, "schedule", "set", "rare", *schedule)
+        for status, tasks in ("succeeded", "finishes accepts"), ("failed", "crashes gives_up refuses"):
+            for task in tasks.split():
+                self.await_run(task, status, PATIENCE)
+        self.await_run("stuck", "cancelled", PATIENCE)
+        self.end_pods()
+        self.raised, self.accepted = raised.operation_id, accepted.operation_id
+
+    def own_log(self):
+        return "\n".join(x for x in self.logs().splitlines() if json.loads(x)["event"] not in PROGRAM_OUTPUT)
+
+    def shown(self, config):
+        return markers("".join(self.command(config, "op", "show", o) for o in (self.raised, self.accepted)))
+
+
+@pytest.fixture
+def site(build, postgres, kafka, tmp_path, python_site):
+    with WebApi() as api, contextlib.closing(Site(build, postgres, kafka, tmp_path)) as made:
+        api.scripts["accepts"] = [reply({"id": "PLAIN-remote-id", "a": "MARK-body"}, 202, Location="/MARK-header")]
+        api.scripts["refuses"] = [reply({"error": "MARK-refusal"}, 400)]
+        made.port = free_port()
+        made.options = OPTIONS.format(port=made.port, worker=python_worker(python_site, APP), api=api.url)
+        made.key("k1")
+        made.key("k2")
+        yield made
+
+
+def test_no_payload_is_stored_or_logged_in_plaintext(site):
+    site.store_markers(["k1"])
+    dump = site.dump()
+    assert markers(dump) == markers(site.own_log()) == set()
+    assert markers(dump, "PLAIN") == DOCUMENTED_PLAINTEXT
+
+    site.command(site.configure("both", ["k1", "k2"], site.boss_dsn), "rekey")
+    assert {row.part for row in site.db.sql("SELECT * FROM @iface@.sealed_keys() WHERE key = 'k1'")} <= {"waiting"}
+    operator = site.configure("new", ["k2"], site.boss_dsn)
+    assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
+    assert "MARK-tool-exception" in site.command(operator, "show", "stuck")
+    masked = site.configure("masked", ["k2"], site.boss_dsn, "[privacy]\nmask = /card\n")
+    assert "MARK-tool-exception" not in site.shown(masked)
+
+
+@pytest.mark.full
+def test_rekey_and_erase_reach_what_was_stored_in_plaintext(site):
+    site.store_markers([])
+    assert markers(site.dump()) == MARKERS
+    assert markers(site.own_log()) == set()
+    # Neither command changes unpublished events, waiting requests or stored rejections.
+    site.db.sql("DELETE FROM @schema@.outbox_events")
+    site.db.sql("DELETE FROM @schema@.requests WHERE task_id IN ('absent', 'rejected')")
+    operator = site.configure("operator", ["k1"], site.boss_dsn)
+    assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
+    site.command(operator, "rekey", "--plain")
+    assert markers(site.dump()) == set()
+    assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
+    for task in "stuck", "accepts":
+        site.command(operator, "erase", task, "--reason", "requested")
+    assert site.shown(operator) == set()
