@@ -26,6 +26,8 @@ NAMED(tool, oauth_token_url, TEXT, "", 0, 0, "", 0,
 NAMED(tool, oauth_client_id, TEXT, "", 0, 0, "", 0, "OAuth2 client ID")
 NAMED(tool, oauth_scope, TEXT, "", 0, 0, "", 0, "OAuth2 scopes, separated by spaces")
 NAMED(tool, oauth_audience, TEXT, "", 0, 0, "", 0, "The audience parameter of the token request, if the provider needs one")
+NAMED(tool, oauth_resource, TEXT, "", 0, 0, "", 0,
+      "The resource parameter of the token request (RFC 8707). Empty: url for kind = mcp, otherwise none. none: not sent")
 NAMED(tool, oauth_auth, CHOICE, "basic", 0, 0, "basic|body", 0, "Send the client ID and secret with HTTP Basic authentication or in the form body")
 
 NAMED(tool, capability, CHOICE, "none", 0, 0, "none|idempotency_key|deterministic_id|query|safe_to_repeat", DECLARED | SHOWN,
@@ -90,6 +92,13 @@ NAMED(tool, not_acted_statuses, STATUSES, "429", 100, 599, "", DECLARED,
       "Statuses that mean the call was not executed, so it is retried. 5xx also needs not_acted_header")
 NAMED(tool, not_acted_header, TEXT, "", 0, 0, "", DECLARED,
       "Header that shows a 5xx in not_acted_statuses came from the service and not from a gateway")
+NAMED(tool, retry_header, TEXT, "", 0, 0, "", 0,
+      "kind = http: header in which the service says true or false to retrying an error, such as Stripe-Should-Retry")
+NAMED(tool, error_code, TEXT, "/error/code", 0, 0, "", 0, "JSON pointer to the code that final_errors is compared with")
+NAMED(tool, final_errors, TEXT, "", 0, 0, "", 0,
+      "kind = http: comma-separated error codes that make any 4xx response a definite refusal")
+NAMED(tool, rate_limit_attempts, INT, "0", 0, 1000000, "", 0,
+      "A rate-limited call fails once this many of its attempts were not executed. 0: it waits without limit")
 NAMED(tool, final_exits, STATUSES, "64,65", 1, 255, "", DECLARED, "kind = exec: exit codes that are a definite refusal")
 NAMED(tool, not_acted_exits, STATUSES, "75", 1, 255, "", DECLARED,
       "kind = exec: exit codes that mean the call was not executed. Other non-zero codes are an unknown outcome")

@@ -218,6 +218,7 @@ struct config_tool {
     const char *oauth_client_id;
     const char *oauth_scope;
     const char *oauth_audience;
+    const char *oauth_resource;
     enum config_oauth_auth oauth_auth;
 
     enum config_capability capability;
@@ -261,6 +262,10 @@ struct config_tool {
     struct config_statuses final_statuses;
     struct config_statuses not_acted_statuses;
     const char *not_acted_header;
+    const char *retry_header;
+    const char *error_code;
+    const char *final_errors;
+    int64_t rate_limit_attempts;
     struct config_statuses final_exits;
     struct config_statuses not_acted_exits;
     int64_t max_in_flight;

@@ -114,8 +114,10 @@ static void check_request(const struct tool_check *c)
         wrong(c, "url", "a {parameter} may be in the path or query of url, not in its host or port");
     if (t->kind != TOOL_HTTP && t->encoding != REQUEST_AUTO)
         wrong(c, "encoding", "encoding is for kind = http");
-    if (t->method == METHOD_GET && t->encoding != REQUEST_QUERY)
-        wrong(c, "method", "GET has no body: it needs kind = http and encoding = query");
+    if (t->method == METHOD_GET && t->encoding != REQUEST_QUERY && t->encoding != REQUEST_FORM)
+        wrong(c, "method", "GET has no body: it needs kind = http and encoding = query or form");
+    if (t->kind != TOOL_HTTP && (t->final_errors[0] || t->retry_header[0]))
+        wrong(c, "kind", "final_errors and retry_header are for kind = http");
     if (t->kind != TOOL_HTTP && t->kind != TOOL_EXEC && t->response != RESPONSE_AUTO)
         wrong(c, "response", "response is for kind = http or exec");
     if (t->mcp_revision == REVISION_2024_11_05 && t->url[0] != '\0')
@@ -150,7 +152,7 @@ static void check_access(const struct tool_check *c)
     if ((t->proxy[0] || t->cert_file[0]) && !t->url[0] && !t->query_url[0])
         wrong(c, "proxy", "proxy and cert_file are for a tool with a url");
     if (!t->oauth_token_url[0] && !t->oauth_client_id[0] && !t->oauth_scope[0] &&
-        !t->oauth_audience[0])
+        !t->oauth_audience[0] && !t->oauth_resource[0])
         return;
     if (!is_web(t->oauth_token_url) || !t->oauth_client_id[0] || !t->url[0])
         wrong(c, "oauth_token_url",
@@ -208,6 +210,7 @@ static void check_query_pointers(const struct tool_check *c)
                     {"tag", t->tag},
                     {"owner", t->owner},
                     {"spec", t->spec},
+                    {"error_code", t->error_code},
                     {"spec_is", t->spec_is}};
     for (size_t i = 0; i < COUNT_OF(pointers); i++)
         if (!is_pointer(pointers[i].pointer))

@@ -107,10 +107,11 @@ static void add_fields(struct form *f, const struct json_value *parent, bool nes
     }
 }
 
-static struct span form_of(const struct json_value *fields, bool query, struct arena *arena)
+static struct span form_of(const struct config_tool *tool, const struct json_value *fields,
+                           size_t max_bytes, struct arena *arena)
 {
     struct form f = {
-        .max_bytes = query ? MAX_URL_BYTES : MAX_FORM_BYTES, .repeat_keys = query, .arena = arena};
+        .max_bytes = max_bytes, .repeat_keys = tool->encoding == REQUEST_QUERY, .arena = arena};
     add_fields(&f, fields, false);
     struct span form = arena_dup(arena, text_span(&f.out));
     text_free(&f.out);
@@ -118,9 +119,10 @@ static struct span form_of(const struct json_value *fields, bool query, struct a
     return form;
 }
 
-static const char *add_query(struct text *url, const struct json_value *fields, struct arena *arena)
+static const char *add_query(const struct config_tool *tool, struct text *url,
+                             const struct json_value *fields, struct arena *arena)
 {
-    struct span query = form_of(fields, true, arena);
+    struct span query = form_of(tool, fields, MAX_URL_BYTES, arena);
     const char *added = arena_printf(arena, "&%.*s", SPAN_ARG(query));
     const char *fixed = strchr(text_span(url).p, '?');
     for (const char *at = fixed; at != NULL; at = strchr(at + 1, '&')) {
@@ -151,10 +153,10 @@ const char *http_encode(const struct config_tool *tool, struct span request, str
         return problem;
     fields = unused_fields(tool->url, fields, arena);
     ret->body = SPAN_LIT("");
-    if (tool->encoding == REQUEST_QUERY)
-        problem = add_query(&url, fields, arena);
+    if (tool->encoding == REQUEST_QUERY || tool->method == METHOD_GET)
+        problem = add_query(tool, &url, fields, arena);
     else if (tool->encoding == REQUEST_FORM)
-        ret->body = form_of(fields, false, arena);
+        ret->body = form_of(tool, fields, MAX_FORM_BYTES, arena);
     else if (tool->method != METHOD_DELETE || json_count(fields) > 0)
         ret->body = json_write(fields, arena);
     if (url.n > MAX_URL_BYTES)

@@ -85,6 +85,20 @@ static bool did_not_act(const struct http_answer *answer, const struct config_to
            (answer->status < 500 || has_mark(answer, tool->not_acted_header));
 }
 
+static bool advises(const struct http_answer *answer, const struct config_tool *tool,
+                    const char *advice)
+{
+    return tool->retry_header[0] != '\0' &&
+           span_eq_text(http_answer_header(answer, tool->retry_header), advice);
+}
+
+// Advice not to retry a 5xx does not say that the service did nothing.
+static bool is_refusal(const struct http_answer *answer, const struct config_tool *tool)
+{
+    return config_status_in(&tool->final_statuses, answer->status) ||
+           (answer->status / 100 == 4 && advises(answer, tool, "false"));
+}
+
 // Marked by the remote as its first answer to this key, given once more.
 static bool is_replayed(const struct http_answer *answer, const struct config_tool *tool)
 {
@@ -97,7 +111,7 @@ static void judge_replayed(struct dispatch *d, const struct http_answer *answer,
                            const struct config_tool *tool, const struct json_value *body)
 {
     d->evidence = evidence_with(d->evidence, "reading", SPAN_LIT("replayed"), d->arena);
-    if (config_status_in(&tool->final_statuses, answer->status)) {
+    if (is_refusal(answer, tool)) {
         d->verdict = VERDICT_FAILED_FINAL;
         d->for_key = true;
         d->result = refusal(answer, body, d->arena);
@@ -137,6 +151,17 @@ static bool judge_key(struct dispatch *d, const struct http_answer *answer,
     return false;
 }
 
+static bool has_final_error(const struct config_tool *tool, int status,
+                            const struct json_value *body, struct arena *arena)
+{
+    if (status / 100 != 4 || tool->final_errors[0] == '\0') {
+        return false;
+    }
+    const struct json_value *code = json_pointer(body, span_of(tool->error_code), NULL);
+    return judge_is_listed(tool->final_errors,
+                           json_is(code, JSON_NUMBER) ? json_write(code, arena) : json_text(code));
+}
+
 void http_judge(struct dispatch *d, const struct http_answer *answer)
 {
     d->evidence = evidence_of_answer(answer, d->arena);
@@ -159,16 +184,25 @@ void http_judge(struct dispatch *d, const struct http_answer *answer)
     if (!json_parse(answer->body, NULL, d->arena, &body, &error)) {
         body = NULL;
     }
+    bool final_error = has_final_error(tool, status, body, d->arena);
+    bool repeatable = tool->capability == CAPABILITY_IDEMPOTENCY_KEY ||
+                      tool->capability == CAPABILITY_SAFE_TO_REPEAT;
     if (status / 100 == 2) {
         d->remote_id = judge_remote_id(body, d->claim.declaration.text, &d->evidence, d->arena);
         judge_in_progress(d, answer);
+    } else if (final_error) {
+        d->verdict = VERDICT_FAILED_FINAL;
+        d->for_key = is_replayed(answer, tool);
+        d->result = refusal(answer, body, d->arena);
     } else if (did_not_act(answer, tool) ||
                (judge_is_turned_away(tool, status, http_retry_after_ms(answer)) &&
                 !is_replayed(answer, tool))) {
         judge_not_sent(d, http_retry_after_ms(answer));
     } else if (judge_key(d, answer, tool, body)) {
         return;
-    } else if (config_status_in(&tool->final_statuses, status)) {
+    } else if (repeatable && advises(answer, tool, "true")) {
+        judge_unknown(d, http_retry_after_ms(answer));
+    } else if (is_refusal(answer, tool)) {
         d->verdict = VERDICT_FAILED_FINAL;
         d->result = refusal(answer, body, d->arena);
     } else {

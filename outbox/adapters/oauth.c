@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -52,14 +53,28 @@ static int64_t lifetime_us(const struct json_value *expires_in, struct arena *ar
 }
 
 // Only standard error codes are repeated: other parts of the response may echo the secret.
-static void note_failure(struct token *t, const struct http_answer *answer, struct span error)
+static const char *error_code(struct span error)
 {
     static const char *const codes[] = {"invalid_request",     "invalid_client",
                                         "invalid_grant",       "invalid_scope",
-                                        "unauthorized_client", "unsupported_grant_type"};
-    const char *code = "no access_token";
+                                        "unauthorized_client", "unsupported_grant_type",
+                                        "invalid_target"};
     for (size_t i = 0; i < COUNT_OF(codes); i++)
-        code = span_eq_text(error, codes[i]) ? codes[i] : code;
+        if (span_eq_text(error, codes[i]))
+            return codes[i];
+    return "no access_token";
+}
+
+// Some providers omit token_type. Another type, such as DPoP, needs more than sending the token.
+static bool is_usable_type(const struct token *t, struct span type)
+{
+    const char *name = arena_dup_text(t->request, type);
+    return type.n == 0 || strcasecmp(name, "bearer") == 0 ||
+           strcasecmp(name, t->tool->credential_prefix) == 0;
+}
+
+static void note_failure(struct token *t, const struct http_answer *answer, const char *code)
+{
     if (answer->fault != HTTP_FAULT_NONE)
         (void)snprintf(t->why, sizeof t->why, "oauth_token_url: %s", answer->detail);
     else
@@ -82,7 +97,11 @@ static void on_response(void *opaque, const struct http_answer *answer)
         body = NULL;
     struct span value = json_text(json_get(body, "access_token"));
     LOCK_SCOPE(&t->oauth->lock);
-    if (answer->status / 100 == 2 && value.n > 0) {
+    if (answer->status / 100 != 2 || value.n == 0) {
+        note_failure(t, answer, error_code(json_text(json_get(body, "error"))));
+    } else if (!is_usable_type(t, json_text(json_get(body, "token_type")))) {
+        note_failure(t, answer, "token_type is neither Bearer nor the tool's credential_prefix");
+    } else {
         int64_t lifetime = lifetime_us(json_get(body, "expires_in"), t->request);
         text_reset(&t->value);
         text_add_span(&t->value, value);
@@ -90,8 +109,6 @@ static void on_response(void *opaque, const struct http_answer *answer)
         t->expires_us = t->received_us + lifetime;
         t->renew_us = t->expires_us - lifetime / 4;
         t->failures = 0;
-    } else {
-        note_failure(t, answer, json_text(json_get(body, "error")));
     }
     arena_drop(&t->request);
     condition_broadcast(&t->oauth->fetched);
@@ -114,6 +131,16 @@ static const char *basic_authorization(const char *id, const char *secret, struc
     return arena_printf(arena, "Basic %s", to_base64(text_span(&pair), arena).p);
 }
 
+// MCP requires the server's address, and RFC 8707 forbids a fragment in it.
+static const char *resource_of(const struct config_tool *tool, struct arena *arena)
+{
+    if (strcmp(tool->oauth_resource, "none") == 0)
+        return "";
+    if (tool->oauth_resource[0] != '\0' || tool->kind != TOOL_MCP)
+        return tool->oauth_resource;
+    return arena_dup_text(arena, (struct span){tool->url, strcspn(tool->url, "?#")});
+}
+
 static void fetch(struct token *t)
 {
     const struct config_tool *tool = t->tool;
@@ -127,6 +154,7 @@ static void fetch(struct token *t)
     text_add_str(&form, "grant_type=client_credentials");
     add_field(&form, "scope", tool->oauth_scope);
     add_field(&form, "audience", tool->oauth_audience);
+    add_field(&form, "resource", resource_of(tool, t->request));
     if (tool->oauth_auth == OAUTH_BASIC && secret[0] != '\0') {
         headers[headers_n++] = (struct http_header){
             "Authorization", basic_authorization(tool->oauth_client_id, secret, t->request)};

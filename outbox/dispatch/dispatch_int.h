@@ -104,6 +104,8 @@ int64_t http_retry_after_ms(const struct http_answer *answer);
 // judge.c: the pieces that every adapter's judge is made of.
 void judge_not_sent(struct dispatch *d, int64_t at_least_ms);
 void judge_unknown(struct dispatch *d, int64_t at_least_ms);
+// Whether a comma-separated list contains the word.
+bool judge_is_listed(const char *list, struct span word);
 // Whether a status is a rejected credential or an exceeded quota: the call was not executed.
 bool judge_is_turned_away(const struct config_tool *tool, int status, int64_t retry_after_ms);
 // result.c: the call reported success. Succeeds with `output` read as the tool's `response` says,

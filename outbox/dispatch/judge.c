@@ -12,6 +12,19 @@ bool judge_is_repeated(const struct dispatch *d)
     return d->claim.attempt - d->claim.attempts_not_sent > 1;
 }
 
+bool judge_is_listed(const char *list, struct span word)
+{
+    while (*list != '\0') {
+        list += strspn(list, ", ");
+        struct span one = {.p = list, .n = strcspn(list, ", ")};
+        if (one.n > 0 && span_eq(one, word)) {
+            return true;
+        }
+        list += one.n;
+    }
+    return false;
+}
+
 bool judge_is_turned_away(const struct config_tool *tool, int status, int64_t retry_after_ms)
 {
     bool refusal = config_status_in(&tool->final_statuses, status);

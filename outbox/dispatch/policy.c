@@ -7,6 +7,7 @@
 #include "base/metric.h"
 
 enum { MAX_HOLD_MS = 300000 }; // tool_hold() accepts no more
+enum { HOLDS_PER_CALL = 3 };
 
 struct attempt {
     const struct json_value *evidence;
@@ -88,6 +89,25 @@ static void hold_tool(struct dispatch *d, struct fence *lane, bool unauthorized)
               LOG_INT("hold_ms", hold.hold_ms), LOG_OUTCOME(outcome));
 }
 
+// Some services answer 429 to a request that they will never accept, such as an oversized one.
+// Such a call soon backs off alone; under a real limit, newer calls keep holding the tool.
+static void after_rate_limit(struct dispatch *d, const struct attempt *a, struct fence *lane)
+{
+    int32_t rejected = d->claim.attempts_not_sent + 1;
+    int64_t limit = d->declared->rate_limit_attempts;
+    if (rejected <= HOLDS_PER_CALL)
+        hold_tool(d, lane, false);
+    else
+        explain(d, a,
+                arena_printf(d->arena,
+                             "status %lld, and %d attempts were not executed; if the service never "
+                             "accepts this call, set final_errors or rate_limit_attempts",
+                             (long long)a->status, rejected));
+    // If an earlier attempt may have acted, the outcome is unknown and not a failure.
+    if (limit > 0 && rejected >= limit && (is_repeatable(d) || !judge_is_repeated(d)))
+        give_up(d, "rate_limited", d->claim.attempt, a->status);
+}
+
 static void after_not_sent(struct dispatch *d, const struct attempt *a, struct fence *lane)
 {
     if (a->status == 401)
@@ -95,7 +115,7 @@ static void after_not_sent(struct dispatch *d, const struct attempt *a, struct f
     if (a->status == 401 || span_eq_text(a->fault, "unauthorized"))
         hold_tool(d, lane, true);
     else if (a->status == 429 || (a->status == 403 && d->retry_after_ms > 0))
-        hold_tool(d, lane, false);
+        after_rate_limit(d, a, lane);
 }
 
 static void after_oversized(struct dispatch *d, const struct attempt *a)

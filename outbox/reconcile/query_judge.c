@@ -97,28 +97,15 @@ static const char *compare(const struct question *q, const struct json_value *fo
     return want != NULL && contains(have, want, q->arena) ? NULL : "spec";
 }
 
-static bool is_listed(const char *list, struct span word)
-{
-    while (*list != '\0') {
-        list += strspn(list, ", ");
-        struct span one = {.p = list, .n = strcspn(list, ", ")};
-        if (one.n > 0 && span_eq(one, word)) {
-            return true;
-        }
-        list += one.n;
-    }
-    return false;
-}
-
 static void read_state(struct question *q, const struct json_value *found)
 {
     const struct config_tool *tool = q->declared;
     struct span state = json_text(json_pointer(found, span_of(tool->state), NULL));
     if (span_is_null(state)) {
         q->finding = FOUND_NOTHING;
-    } else if (is_listed(tool->state_succeeded, state)) {
+    } else if (judge_is_listed(tool->state_succeeded, state)) {
         q->finding = FOUND_SUCCEEDED;
-    } else if (is_listed(tool->state_failed, state)) {
+    } else if (judge_is_listed(tool->state_failed, state)) {
         q->finding = FOUND_FAILED;
     } else {
         q->finding = FOUND_PENDING;

@@ -34,6 +34,9 @@ TOOLS = {
     "slow": SAFE + "\ntimeout_ms = 5m",
     "keyed": "capability = idempotency_key\nretention_ms = 7d",
     "limited": "",
+    "oversized": "",
+    "bounded": "rate_limit_attempts = 2",
+    "dpop": OAUTH + "dpop-token\noauth_resource = urn:shop",
     "rotated": "credential_file = @folder/credential",
     "oauth": OAUTH + "token",
     "expiring": OAUTH + "short\noauth_auth = body",
@@ -91,11 +94,12 @@ def site(build, postgres, kafka, tmp_path_factory, certificates):  # noqa: F811
     context.verify_mode, context.verify_flags = ssl.CERT_REQUIRED, ssl.VERIFY_DEFAULT
     with WebApi() as api, WebApi(context) as tls, contextlib.closing(Site(build, postgres, kafka, folder)) as made:
         made.api, made.tls = api, tls
-        api.scripts["token"] = [reply({"access_token": "first", "expires_in": 3600})]
+        api.scripts["token"] = [reply({"access_token": "first", "token_type": "bearer", "expires_in": 3600})]
         api.scripts["short"] = [
             reply({"error": "invalid_client"}, 401),
             reply({"access_token": "a", "expires_in": "2"}),
         ]
+        api.scripts["dpop-token"] = [reply({"access_token": "bound", "token_type": "DPoP"})]
         text = ""
         for name, options in TOOLS.items():
             text += f"[tool.{name}]\n{options}\n"
@@ -246,6 +250,48 @@ def test_a_rate_limit_holds_the_whole_tool(site, status):
     site.await_status(waiting, "succeeded")
 
 
+def test_a_call_that_is_always_rate_limited_stops_holding_its_tool(site):
+    site.api.scripts["oversized"] = [lambda request: reply({}, 429 if b"big" in request.body else 200)]
+    stuck = site.begin("oversized", size="big")
+    wait_until(lambda: site.db.operation(stuck).attempts_not_sent >= 6, 60, "six rejections")
+    assert len(re.findall('dispatch.tool_held.*"oversized"', site.logs())) == 3
+    assert "rate_limit_attempts" in site.explanation(stuck)
+    site.call("oversized", size="small")
+    age = "SELECT (t ->> 'queued_oldest_seconds')::float FROM @iface@.stats(), jsonb_array_elements(tools) t"
+    wait_until(lambda: site.db.one(age + " WHERE t ->> 'tool' = 'oversized'") > 0, 60, "the call counts as queued")
+    site.api.scripts["oversized"] = [reply({})]
+    site.await_status(stuck, "succeeded")
+
+
+def test_permanent_rate_limits_fail_the_call(site):
+    site.api.scripts["bounded"] = [reply({}, 429)]
+    assert site.call("bounded", "failed_final").result == {"error": "rate_limited", "attempts": 2, "status": 429}
+    no_credit = {"error": {"code": "insufficient_quota"}}
+    site.api.scripts["v1"] = [reply({"error": {"code": "rate_limit_exceeded"}}, 429), reply(no_credit, 429)]
+    failed = site.call("complete", "failed_final")
+    assert (failed.attempts, failed.result) == (2, {"status": 429, "body": no_credit})
+
+
+def test_the_payment_example_follows_the_retry_header(site):
+    site.api.scripts["v1"] = [reply({}, 424, Stripe_Should_Retry="false")]
+    assert site.call("create_payment", "failed_final").attempts == 1
+    site.api.scripts["v1"] = [
+        reply({}, 424, Stripe_Should_Retry="true"),
+        reply({}, 400, Stripe_Should_Retry="true"),
+        reply({}, 500, Stripe_Should_Retry="false"),
+        reply({"id": "pi_1"}),
+    ]
+    assert site.call("create_payment").attempts == 4
+    site.call("get_payment", id="pi_1", expand=["customer"])
+    assert unquote(site.api.seen["v1"][-1].path) == "/v1/payment_intents/pi_1?expand[0]=customer"
+
+
+def test_a_token_of_another_type_is_not_sent(site):
+    assert "token_type" in site.explanation(site.begin("dpop"))
+    assert site.api.seen["dpop"] == []
+    assert dict(parse_qsl(site.api.seen["dpop-token"][0].body.decode()))["resource"] == "urn:shop"
+
+
 def accept_only(token):
     return [lambda request: reply({}, 200 if request.headers["Authorization"] == f"Bearer {token}" else 401)]
 
@@ -269,7 +315,8 @@ def test_oauth_tokens_are_cached_and_replaced_when_revoked(site):
     site.api.scripts["oauth"] = accept_only("second")
     site.call("oauth")
     assert [r.headers["Authorization"] for r in site.api.seen["oauth"]] == ["Bearer first"] * 3 + ["Bearer second"]
-    request = site.api.seen["token"][0]
+    request, for_mcp = sorted(site.api.seen["token"][:2], key=lambda r: r.body)
+    assert dict(parse_qsl(for_mcp.body.decode()))["resource"] == f"{site.api.url}/mcp"
     assert request.headers["Authorization"] == "Basic " + base64.b64encode(b"shop:s3cret%2B").decode()
     assert request.body == b"grant_type=client_credentials&scope=a%20b"
     assert "status 200" in site.cli("tool", "check", "oauth")
@@ -311,11 +358,12 @@ def pay(site):
         "create_payment", amount=2000, currency="eur", capture_method="manual", metadata={"order": "A-7"}
     )
     site.call("capture_payment", id=created.remote_id, amount_to_capture=1500)
-    assert site.call("get_payment", id=created.remote_id).result["id"] == created.remote_id
+    assert site.call("get_payment", id=created.remote_id, expand=["customer"]).result["id"] == created.remote_id
     return created.result
 
 
 def test_the_examples(site):
+    site.api.seen["v1"].clear()
     site.api.scripts["v1"] = [reply({}, 502), reply({"id": "pi_1"})]
     pay(site)
     first, second, capture, _ = site.api.seen["v1"]
