@@ -20,6 +20,7 @@ struct otlp_exporter {
     pthread_t thread;
     _Atomic int64_t give_up_us; // monotonic; CLOCK_FOREVER until shutdown
     bool failing;               // an outage is logged once
+    bool rejecting;             // so is a series of partial successes
 };
 
 struct response {
@@ -27,6 +28,7 @@ struct response {
     const char *fault;
     bool retry;
     int64_t retry_after_ms;
+    size_t rejected; // spans
 };
 
 static bool out_of_time(struct otlp_exporter *e)
@@ -45,6 +47,7 @@ static void on_response(void *opaque, const struct http_answer *answer)
         .fault = status == 0 ? http_fault_word(answer->fault) : NULL,
         .retry = status == 0 || status == 429 || (status >= 502 && status <= 504),
         .retry_after_ms = seconds < RETRY_MAX_MS / 1000 ? (int64_t)seconds * 1000 : RETRY_MAX_MS,
+        .rejected = status / 100 == 2 ? otlp_rejected_spans(answer->body) : 0,
     };
 }
 
@@ -76,7 +79,7 @@ static struct response post(struct otlp_exporter *e, struct span body)
     return response;
 }
 
-static bool deliver(struct otlp_exporter *e, struct span body)
+static bool deliver(struct otlp_exporter *e, struct span body, size_t *ret_rejected)
 {
     for (int attempt = 1; !out_of_time(e); attempt++) {
         struct response r = post(e, body);
@@ -87,6 +90,7 @@ static bool deliver(struct otlp_exporter *e, struct span body)
         else if (!failed && e->failing)
             log_event(LOG_INFO, "trace.export_recovered");
         e->failing = failed;
+        *ret_rejected = r.rejected;
         if (!r.retry || attempt == ATTEMPTS)
             return !failed;
         int64_t wait_ms = r.retry_after_ms + clock_backoff_ms(attempt - 1, RETRY_MS, RETRY_MAX_MS);
@@ -124,8 +128,15 @@ static void *export_batches(void *opaque)
         if (n == 0)
             return NULL;
         otlp_encode_request(&body, e->settings->resource, text_span(&batch));
-        bool delivered = deliver(e, text_span(&body));
-        metric_add(METRIC_SPANS, LABELS(delivered ? "exported" : "failed"), n);
+        size_t rejected = 0;
+        bool delivered = deliver(e, text_span(&body), &rejected);
+        rejected = rejected < n ? rejected : n;
+        metric_add(METRIC_SPANS, LABELS(delivered ? "exported" : "failed"), n - rejected);
+        if (rejected > 0)
+            metric_add(METRIC_SPANS, LABELS("rejected"), rejected);
+        if (rejected > 0 && !e->rejecting)
+            log_event(LOG_WARN, "trace.spans_rejected", LOG_INT("count", rejected));
+        e->rejecting = rejected > 0;
     }
 }
 

@@ -33,6 +33,8 @@ void otlp_encode_span(struct text *out, const struct trace_span *span, struct tr
                       uint64_t parent_id);
 // Appends an ExportTraceServiceRequest that contains the concatenated, encoded `spans`.
 void otlp_encode_request(struct text *out, struct otlp_pairs resource, struct span spans);
+// How many spans a successful response reports as rejected; 0 if it is unreadable.
+size_t otlp_rejected_spans(struct span response);
 
 struct otlp_exporter;
 // Borrows `settings` until the exporter stops. Returns NULL without a thread or descriptors.

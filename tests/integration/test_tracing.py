@@ -16,11 +16,15 @@ from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
-from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
+    ExportTraceServiceRequest,
+    ExportTraceServiceResponse,
+)
 
 from tests.integration.outbox_stack import CONFIG, STALL_TOLERANT, FullPods
 from tests.integration.test_together import section
 from tests.lib.stack import DEPS, HOST, ROOT, free_port, wait_until
+from tests.lib.web_api import WebApi, reply
 
 TRACE, PARENT = "1234567890abcdef" * 2, "fedcba0987654321"
 ECHO = """\
@@ -244,6 +248,16 @@ def test_batches_are_retried_and_unsampled_runs_are_left_out(cluster, sink):
         sink.trace("sampled", 4)
     assert (len(sink.of("sampled")), sink.of("unsampled")) == (4, [])
     assert sink.headers["/custom"]["Authorization"] == "Bearer abc"
+
+
+def test_spans_rejected_by_a_partial_success_are_not_exported(cluster):
+    partial = ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "too old"})
+    with WebApi() as api, cluster.traced_pod(EXPORTER_OTLP_ENDPOINT=api.url, BSP_MAX_EXPORT_BATCH_SIZE=1):
+        api.scripts["v1"] = [reply(partial.SerializeToString()), reply(b"")]
+        cluster.submit("partial", "echo")
+        counts = {("exported", "3"), ("rejected", "1")}
+        pattern = r'holdfast_spans_total\{outcome="(\w+)"\} (\d+)'
+        wait_until(lambda: set(re.findall(pattern, cluster.metrics())) == counts, 60, "four spans are counted")
 
 
 @pytest.mark.full

@@ -101,6 +101,26 @@ static void samplers(void **state UNUSED)
     assert_int_equal(count_sampled("parentbased_traceidratio", NULL), 64);
 }
 
+static void damaged_responses_are_read_within_their_bounds(void **state UNUSED)
+{
+    // An unknown fixed32 field, then partial_success {error_message: "no", rejected_spans: 300}.
+    static const char response[] = "\x15....\x0a\x07\x12\x02no\x08\xac\x02";
+    const size_t size = sizeof response - 1;
+    assert_int_equal(otlp_rejected_spans((struct span){response, size}), 300);
+    unsigned seed = 1;
+    for (int round = 0; round < 20000; round++) {
+        size_t n = 1 + (size_t)rand_r(&seed) % (size - 1);
+        char *cut = malloc(n);
+        assert_non_null(cut);
+        memcpy(cut, response, n);
+        assert_int_equal(otlp_rejected_spans((struct span){cut, n}), 0);
+        for (int i = 0; i < 3; i++)
+            cut[(size_t)rand_r(&seed) % n] = (char)rand_r(&seed);
+        assert_true(otlp_rejected_spans((struct span){cut, n}) <= INT64_MAX);
+        free(cut);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -108,6 +128,7 @@ int main(void)
         cmocka_unit_test(invalid_values_are_ignored),
         cmocka_unit_test(random_header_lists_yield_single_lines),
         cmocka_unit_test(samplers),
+        cmocka_unit_test(damaged_responses_are_read_within_their_bounds),
     };
     log_set_level(LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
