@@ -103,6 +103,24 @@ static bool parse_bytes(struct span bytes, struct span content_type, struct aren
     return refuse_json(ret_reject, &error);
 }
 
+/* Names the schema registry framing of a value that could not be parsed; NULL if there is none. */
+static const char *registry_framing(const struct raw_record *record)
+{
+    enum { GUID_BYTES = 16, GLUE_VERSION = 3, GLUE_PLAIN = 0, GLUE_ZLIB = 5 };
+    static const char *const headers[] = {"__value_schema_id", "apicurio.value.globalId",
+                                          "apicurio.value.contentId"};
+    struct span v = record->value;
+    if (v.n > 1 + GUID_BYTES && v.p[0] == 1)
+        return "Schema Registry framing with a schema GUID";
+    if (v.n > 2 + GUID_BYTES && v.p[0] == GLUE_VERSION &&
+        (v.p[1] == GLUE_PLAIN || v.p[1] == GLUE_ZLIB))
+        return "AWS Glue Schema Registry framing";
+    for (size_t i = 0; i < COUNT_OF(headers) && !span_starts_with(v, SPAN_LIT("{\"")); i++)
+        if (!span_is_null(record_header(record, headers[i])))
+            return "Avro or Protobuf with the schema ID in a header";
+    return NULL;
+}
+
 bool envelope_parse_string(const struct json_value **v, struct arena *arena,
                            struct reject *ret_reject)
 {
@@ -174,6 +192,9 @@ bool envelope_open(const struct raw_record *record, size_t max_bytes, struct are
             message_shown(span_of(coding), arena));
     bool ok = parse_bytes(record->value, record_header(record, "content-type"), arena, &ret->value,
                           ret_reject);
+    const char *framing = ok || ret->value != NULL ? NULL : registry_framing(record);
+    if (framing != NULL)
+        return refuse_format(ret_reject, arena, framing);
     for (int i = 0; ok && i < MAX_ENVELOPES; i++) {
         if (json_is(ret->value, JSON_STRING))
             ok = envelope_parse_string(&ret->value, arena, ret_reject);

@@ -265,6 +265,11 @@ def test_zero_values_and_scalars_equal_the_normal_form(shop):
 def test_unsupported_formats_are_named(shop):
     assert "Avro or Protobuf" in shop.rejection(b"\0\0\0\0\7\4t1\10echo")
     assert "Protobuf is not" in shop.rejection(b"\n\2t1", headers={"content-type": "application/x-protobuf"})
+    guid = bytes(range(16))
+    assert "schema GUID" in shop.rejection(b"\1" + guid + b'{"task_id": "t1"}')
+    assert "AWS Glue" in shop.rejection(b"\3\5" + guid + b"x\x9c")
+    for avro in b"\4t1\10echo", b"\x82\1\4t1":  # the second starts like MessagePack
+        assert "ID in a header" in shop.rejection(avro, headers={"__value_schema_id": b"\1" + guid})
 
 
 @pytest.mark.parametrize(
