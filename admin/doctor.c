@@ -6,6 +6,8 @@
 #include "admin/admin_int.h"
 #include "admin/durability.h"
 #include "admin/pod_config.h"
+#include "admin/programs.h"
+#include "admin/query_int.h"
 #include "admin/retention.h"
 #include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
@@ -38,6 +40,7 @@ struct doctor {
     const char *kafka_error; // why the kafka.* options were refused
     int32_t shards;          // 0: the database did not say
     int64_t request_keep_ms;
+    bool undeclared_pooler;
 };
 
 // `fix` NULL: nothing to do.
@@ -65,6 +68,15 @@ static void must(struct doctor *d, bool holds, enum verdict otherwise, const cha
                  const char *says_ok, const char *says_wrong, const char *fix)
 {
     found(d, holds ? VERDICT_OK : otherwise, check, fix, "%s", holds ? says_ok : says_wrong);
+}
+
+static const char pooler_fix[] =
+    "set postgres.pooler = true, unless the pooler keeps one server connection for each session";
+
+// A transaction pooler mixes up prepared statements, which looks like a wrong schema.
+static const char *call_fix(const struct doctor *d, const char *otherwise)
+{
+    return d->undeclared_pooler ? pooler_fix : otherwise;
 }
 
 // What hurts only outside development.
@@ -184,8 +196,8 @@ static void check_direct_writers(struct doctor *d, struct db *db)
     struct direct_writers_row *row;
     size_t n;
     if (db_call(db, &direct_writers, NULL, NULL, d->arena, &row, &n) != OUTCOME_OK || n != 1) {
-        found(d, VERDICT_WARN, check, "holdfast migrate", "cannot list the roles: %s",
-              db_error(db)->message);
+        found(d, VERDICT_WARN, check, call_fix(d, "holdfast migrate"),
+              "cannot list the roles: %s", db_error(db)->message);
         return;
     }
     if (row->others.n > 0)
@@ -240,7 +252,7 @@ static void check_keys(struct doctor *d, struct db *db)
     int64_t missing = 0, sealed = 0;
     const char *name = "";
     if (db_call(db, &sealed_keys, NULL, NULL, d->arena, &rows, &n) != OUTCOME_OK) {
-        found(d, VERDICT_WARN, "encryption", "holdfast rekey --count",
+        found(d, VERDICT_WARN, "encryption", call_fix(d, "holdfast rekey --count"),
               "cannot count encrypted rows: %s", db_error(db)->message);
         return;
     }
@@ -271,12 +283,64 @@ static void check_retention(struct doctor *d)
     struct admin_reply policy = admin_retention(d->admin);
     const char *keep = json_text(json_get(policy.value, "keep")).p;
     if (policy.error != NULL)
-        found(d, VERDICT_WARN, "retention", policy.fix, "cannot read the policy: %s", policy.error);
+        found(d, VERDICT_WARN, "retention", call_fix(d, policy.fix),
+              "cannot read the policy: %s", policy.error);
     else if (keep == NULL)
         found(d, VERDICT_WARN, "retention", "holdfast retention set 30d; see docs/RETENTION.md",
               "off: the database grows unless you run holdfast purge");
     else
         found(d, VERDICT_OK, "retention", NULL, "finished runs are deleted after %s", keep);
+}
+
+static bool is_reported(const struct json_value *pods, struct span handler)
+{
+    for (struct json_iter pod = json_iter(pods); json_next(&pod);)
+        for (struct json_iter h = json_iter(json_get(pod.value, "handlers")); json_next(&h);)
+            if (span_eq(json_text(json_get(h.value, "name")), handler))
+                return true;
+    return false;
+}
+
+static void check_slots(struct doctor *d)
+{
+    struct admin_reply status = admin_query(d->admin, &query_status, NULL);
+    if (status.error != NULL)
+        return; // the other checks report what is wrong with the database
+    for (struct json_iter h = json_iter(json_get(status.value, "handlers")); json_next(&h);) {
+        struct span name = json_text(json_get(h.value, "name"));
+        const char *check = arena_printf(d->arena, "handler %.*s", SPAN_ARG(name));
+        double ready = json_number(json_get(h.value, "ready"));
+        if (json_number(json_get(h.value, "slots")) > 0)
+            continue;
+        if (is_reported(json_get(status.value, "pods"), name))
+            found(d, VERDICT_FAIL, check,
+                  "see worker.ended and handler.cannot_start in the pods' logs",
+                  "its program is not running, or not reachable, on any pod");
+        else if (ready > 0 && json_number(json_get(h.value, "pods")) == 0)
+            found(d, VERDICT_WARN, check, "start a pod that has this handler",
+                  "%.0f runs are ready, but no pod has the handler", ready);
+    }
+}
+
+static void check_program(struct doctor *d, const char *section, const char *name,
+                          const char *command)
+{
+    const char *missing = program_missing(command, d->arena);
+    if (missing != NULL)
+        found(d, VERDICT_FAIL, arena_printf(d->arena, "%s.%s.command", section, name),
+              "install the program or correct the command; run doctor where the pods run",
+              "%s does not exist or is not executable", missing);
+}
+
+static void check_programs(struct doctor *d)
+{
+    const struct config *cfg = d->cfg;
+    for (size_t i = 0; i < cfg->n_workers; i++)
+        check_program(d, "worker", cfg->workers[i].name, cfg->workers[i].command);
+    for (size_t i = 0; i < cfg->n_handlers; i++)
+        check_program(d, "handler", cfg->handlers[i].name, cfg->handlers[i].command);
+    for (size_t i = 0; i < cfg->n_tools; i++)
+        check_program(d, "tool", cfg->tools[i].name, cfg->tools[i].command);
 }
 
 static void check_postgres(struct doctor *d)
@@ -295,6 +359,9 @@ static void check_postgres(struct doctor *d)
     }
     found(d, VERDICT_OK, "postgres.connect", NULL, "connected, version %d",
           db_identity(db)->version / 10000);
+    d->undeclared_pooler = db_identity(db)->pooled && !d->cfg->postgres.pooler;
+    if (d->undeclared_pooler)
+        found(d, VERDICT_WARN, "postgres.pooler", pooler_fix, "connected through a pooler");
     if (!db_identity(db)->in_recovery && db_check_wal_functions(db) != OUTCOME_OK)
         found(d, VERDICT_WARN, "postgres.wal_functions",
               "allow this login and the owner role to execute them", "%s", db_error(db)->message);
@@ -305,8 +372,8 @@ static void check_postgres(struct doctor *d)
     outcome = db_call(db, &read_server, NULL, NULL, d->arena, &row, &n);
     if (outcome != OUTCOME_OK || n != 1) {
         found(d, VERDICT_FAIL, "postgres.functions",
-              "holdfast migrate, and grant one of the roles to this login", "%s: %s",
-              outcome_sentence(outcome), db_error(db)->message);
+              call_fix(d, "holdfast migrate, and grant one of the roles to this login"),
+              "%s: %s", outcome_sentence(outcome), db_error(db)->message);
         return;
     }
     d->shards = row->shards;
@@ -320,6 +387,7 @@ static void check_postgres(struct doctor *d)
     must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
          "finish the deploy, or give every pod the same settings (docs/ROLLOUT.md)");
     check_retention(d);
+    check_slots(d);
 }
 
 // One key nobody else uses: whether it was won says whether Redis answers.
@@ -432,15 +500,27 @@ static void check_position(struct doctor *d, struct broker *broker, const char *
               (long long)position.lag);
 }
 
+static bool check_group(struct doctor *d, struct broker *broker, const char *group,
+                        const char *topic)
+{
+    bool denied = broker_group_is_denied(broker, group, topic, KAFKA_MS);
+    if (denied)
+        found(d, VERDICT_FAIL, arena_printf(d->arena, "group %s", group),
+              "grant READ on the group to the login of the pods",
+              "Kafka denies this login the consumer group, so a pod cannot read %s", topic);
+    return !denied;
+}
+
 static void check_positions(struct doctor *d, struct broker *broker, const char *completions)
 {
     const char *topics[INGEST_TOPICS_MAX];
     size_t n = ingest_topics(d->cfg, topics, d->arena);
-    for (size_t i = 0; i < n; i++)
+    bool allowed = check_group(d, broker, d->cfg->ingest.group, topics[0]);
+    for (size_t i = 0; allowed && i < n; i++)
         check_position(d, broker, d->cfg->ingest.group, topics[i]);
-    if (d->cfg->dispatch.completions)
-        check_position(d, broker, arena_printf(d->arena, "%s-completions", d->cfg->dispatch.group),
-                       completions);
+    const char *group = arena_printf(d->arena, "%s-completions", d->cfg->dispatch.group);
+    if (d->cfg->dispatch.completions && check_group(d, broker, group, completions))
+        check_position(d, broker, group, completions);
 }
 
 static void check_topics(struct doctor *d, struct broker *broker)
@@ -510,6 +590,7 @@ struct admin_reply admin_doctor(struct admin *a)
         .cfg = a->cfg, .admin = a, .arena = a->arena, .b = json_builder_new(a->arena)};
     d.checks = json_new_array(d.b);
     check_postgres(&d);
+    check_programs(&d);
     check_redis(&d);
     check_kafka(&d);
     struct json_node *root = json_new_object(d.b);

@@ -46,7 +46,7 @@ enum broker_result broker_fail(struct broker_error *ret_error, enum broker_resul
         va_start(arguments, format);
         (void)vsnprintf(ret_error->text, sizeof ret_error->text, format, arguments);
         va_end(arguments);
-        ret_error->hidden = ret_error->for_a_person = false;
+        ret_error->hidden = ret_error->for_a_person = ret_error->has_fix = false;
     }
     return result;
 }

@@ -44,6 +44,7 @@ struct broker_error {
     int64_t hidden_from; /* the first offset that nobody can read: where that transaction began */
     bool for_a_person;   /* of a transaction or a read-back: a right or a topic is missing; the same
                             succeeds once somebody has mended that */
+    bool has_fix;        /* the text names the option to change */
 };
 
 /* ---- Connection: properties and identity ---- */
@@ -356,6 +357,12 @@ MUST_CHECK enum broker_result broker_group_position(struct broker *broker, const
                                                     const char *topic, int timeout_ms,
                                                     struct broker_group_position *ret,
                                                     struct broker_error *ret_error);
+/* Whether Kafka denies this login the READ privilege on a group, which joining and committing need.
+ * Changes no offset. False also without an answer within timeout_ms. Thread: any. */
+bool broker_group_is_denied(struct broker *broker, const char *group, const char *topic,
+                            int timeout_ms);
+/* Whether Kafka currently denies a monitored consumer its group. Thread: any. */
+bool broker_has_denied_consumer(const struct broker *broker);
 
 /* ---- Topics ---- */
 

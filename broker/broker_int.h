@@ -35,6 +35,7 @@ struct broker {
     struct broker_hooks hooks;
     _Atomic uint64_t counts[COUNT_KINDS];
     _Atomic size_t waiting; /* partitions, of all consumers */
+    _Atomic int denied;     /* monitored consumers that may not join their group */
     struct lock lock;       /* cluster_id */
     char cluster_id[128];
     atomic_bool has_abandoned_client; /* it points here, so the broker is never freed */
@@ -46,6 +47,7 @@ enum { TROUBLE_SIZE = 512 };
 struct broker_client {
     struct broker *broker;
     _Atomic bool failed;  /* a fatal error was reported */
+    atomic_bool denied;   /* a consumer that may not join its group */
     char *trouble;        /* TROUBLE_SIZE bytes for what was reported last. NULL: nobody asks */
     atomic_bool released; /* logs nothing more: the log hook's owner may be gone */
     struct broker_client *next_abandoned;

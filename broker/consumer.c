@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/ending.h"
 #include "base/memory.h"
+#include "base/metric.h"
 #include "broker/broker_int.h"
 #include "broker/monitor_int.h"
 #include "broker/offsets_int.h"
@@ -24,6 +25,8 @@
 struct broker_consumer {
     struct broker_client client;
     rd_kafka_t *rk;
+    char *group;
+    bool monitored;
     struct broker_offsets *offsets;
     struct broker_consumer_callbacks callbacks;
     int64_t revoke_wait_us, commit_interval_us;
@@ -43,6 +46,17 @@ struct broker_consumer {
 static struct broker_consumer *consumer_of(void *opaque)
 {
     return opaque; /* the client is the first member */
+}
+
+/* Thread: the one that polls. */
+static void set_denied(struct broker_consumer *c, bool denied)
+{
+    metric_set(METRIC_KAFKA_GROUP_DENIED, LABELS(c->group), denied);
+    if (atomic_exchange(&c->client.denied, denied) == denied || !c->monitored)
+        return;
+    atomic_fetch_add(&c->client.broker->denied, denied ? 1 : -1);
+    if (denied)
+        metric_forget(METRIC_KAFKA_LAG); /* unknown, which is not 0 */
 }
 
 /* ---- Commits ---- */
@@ -214,6 +228,7 @@ static void on_rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err,
     broker_add(c->client.broker, COUNT_REBALANCES);
     if (err == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS) {
         c->assigned = true;
+        set_denied(c, false);
         take_over(c, list);
     } else if (err == RD_KAFKA_RESP_ERR__REVOKE_PARTITIONS) {
         revoke(c, list);
@@ -339,6 +354,8 @@ enum broker_result broker_consumer_open(struct broker *broker,
         free(c);
         return result;
     }
+    c->group = memory_copy_text(options->group);
+    c->monitored = options->monitored;
     c->offsets = broker_offsets_new(count_done, broker);
     lock_init(&c->pause_lock);
     lock_init(&c->commit_lock);
@@ -448,6 +465,8 @@ void broker_consumer_close(struct broker_consumer *consumer)
         broker_client_release(&consumer->client, consumer->rk, closed && can_destroy(consumer));
     broker_offsets_unref(consumer->offsets);
     broker_monitor_free(consumer->monitor);
+    set_denied(consumer, false);
+    free(consumer->group);
     lock_destroy(&consumer->commit_lock);
     lock_destroy(&consumer->pause_lock);
     if (destroyed)
@@ -484,6 +503,13 @@ static void report(struct broker_consumer *c, const rd_kafka_message_t *message)
 
     if (message->err == RD_KAFKA_RESP_ERR__FATAL)
         atomic_store(&c->client.failed, true);
+    if (message->err == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED) {
+        set_denied(c, true);
+        /* A member might recover without an assignment, which is what ends the denial. */
+        if (c->assigned)
+            atomic_store(&c->client.failed, true);
+    }
+    metric_add(METRIC_KAFKA_ERRORS, LABELS(rd_kafka_err2name(message->err)), 1);
     if (hooks->error)
         hooks->error(hooks->opaque, rd_kafka_message_errstr(message),
                      message->err == RD_KAFKA_RESP_ERR__FATAL);

@@ -217,7 +217,7 @@ static void measure_lag(struct broker_monitor *m)
         broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END, broker_wait_ms(LAG_TIMEOUT_MS)))
         return;
     LOCK_SCOPE(&m->lock);
-    for (size_t i = 0; i < m->topic_count; i++) {
+    for (size_t i = 0; i < m->topic_count && !atomic_load(&m->client->denied); i++) {
         const struct topic *t = &m->topics[i];
         int64_t lag = 0;
         for (int32_t p = 0; p < t->count; p++) {

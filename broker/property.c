@@ -221,6 +221,10 @@ enum broker_result broker_properties_apply(rd_kafka_conf_t *conf,
         }
     }
     set_ours(conf, consumer ? consumer_fixed : producer_fixed);
+    /* librdkafka plans to change this default. Older versions do not know the property. */
+    if (consumer)
+        CHECK(rd_kafka_conf_set(conf, "group.protocol", "classic", NULL, 0) !=
+              RD_KAFKA_CONF_INVALID);
     enum broker_result result = refuse_foreign(properties, n, scope, ret_error);
     struct broker_error ignored, problem;
     if (result == BROKER_OK && !try_client(rd_kafka_conf_dup(conf), scope, &ignored, &problem))

@@ -200,19 +200,22 @@ static const char *put_configured(struct settings *s, const char *role, char *it
     return put(s, name, value) ? NULL : "exceeds the limit of 64 settings";
 }
 
+/* Settings that a topic can do without, and that managed services restrict. */
+enum { WITH_COMPACTION_TUNING = 1, WITH_MIN_INSYNC = 2 };
+
 static rd_kafka_NewTopic_t *new_topic(const struct broker *broker, const struct broker_topic *topic,
-                                      int replication, bool tuned, char *text, size_t size)
+                                      int replication, unsigned extras, char *text, size_t size)
 {
     struct settings s = {0};
     if (topic->compact_only)
         put(&s, "cleanup.policy", "compact");
-    if (tuned) {
+    if (extras & WITH_COMPACTION_TUNING) {
         put(&s, "segment.bytes", SEGMENT_BYTES);
         put(&s, "min.cleanable.dirty.ratio", DIRTY_RATIO);
     }
     /* else Kafka refuses all from a pod whose clock is an hour ahead */
     put(&s, "message.timestamp.type", "LogAppendTime");
-    if (replication >= ENOUGH_REPLICAS)
+    if (extras & WITH_MIN_INSYNC)
         put(&s, "min.insync.replicas", "2");
     char *list CLEANUP(memory_drop) = memory_copy_text(broker->topic_settings);
     for (char *rest = list; rest;) {
@@ -232,12 +235,12 @@ static rd_kafka_NewTopic_t *new_topic(const struct broker *broker, const struct 
 }
 
 static enum broker_result create(struct admin *a, const struct broker_topic *topic, int replication,
-                                 bool tuned, struct broker_topic_state *state,
+                                 unsigned extras, struct broker_topic_state *state,
                                  struct broker_error *ret_error)
 {
     char text[300];
     rd_kafka_NewTopic_t *fresh =
-        new_topic(a->client.broker, topic, replication, tuned, text, sizeof text);
+        new_topic(a->client.broker, topic, replication, extras, text, sizeof text);
     rd_kafka_event_t *event;
 
     if (!fresh)
@@ -254,11 +257,13 @@ static enum broker_result create(struct admin *a, const struct broker_topic *top
         rd_kafka_CreateTopics_result_topics(rd_kafka_event_CreateTopics_result(event), &count);
     rd_kafka_resp_err_t err =
         count ? rd_kafka_topic_result_error(made[0]) : RD_KAFKA_RESP_ERR__FAIL;
-    if (tuned &&
-        (err == RD_KAFKA_RESP_ERR_POLICY_VIOLATION || err == RD_KAFKA_RESP_ERR_INVALID_CONFIG)) {
-        /* Managed services restrict the compaction tuning, which only saves disk space. */
+    bool by_policy =
+        err == RD_KAFKA_RESP_ERR_POLICY_VIOLATION || err == RD_KAFKA_RESP_ERR_INVALID_CONFIG;
+    if (extras != 0 && by_policy) {
+        /* The tuning goes first: it only saves disk space. A broker that refuses
+         * min.insync.replicas applies its own value, which doctor and the pods check. */
         rd_kafka_event_destroy(event);
-        return create(a, topic, replication, false, state, ret_error);
+        return create(a, topic, replication, extras & (extras - 1), state, ret_error);
     }
     if (err && err != RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS) /* another pod was first: fine */
         result = broker_fail(
@@ -266,7 +271,10 @@ static enum broker_result create(struct admin *a, const struct broker_topic *top
             count ? rd_kafka_topic_result_error_string(made[0]) : "no answer",
             err == RD_KAFKA_RESP_ERR_INVALID_REPLICATION_FACTOR
                 ? " (set topics.replication_factor; 1 is enough for development)"
-                : "");
+            : by_policy ? " (change it in topics.settings; NAME= omits a setting)"
+                        : "");
+    if (ret_error != NULL && result != BROKER_OK)
+        ret_error->has_fix = by_policy || err == RD_KAFKA_RESP_ERR_INVALID_REPLICATION_FACTOR;
     state->created = !err;
     rd_kafka_event_destroy(event);
     return result;
@@ -423,9 +431,10 @@ enum broker_result broker_topics_apply(struct broker *broker, const struct broke
     if (result == BROKER_OK)
         result = look(&a, topics, n, states, ret_error);
     for (size_t i = 0; i < n && result == BROKER_OK; i++) {
+        unsigned extras = (topics[i].compact_only ? WITH_COMPACTION_TUNING : 0) |
+                          (replication >= ENOUGH_REPLICAS ? WITH_MIN_INSYNC : 0);
         if (!states[i].exists)
-            result =
-                create(&a, &topics[i], replication, topics[i].compact_only, &states[i], ret_error);
+            result = create(&a, &topics[i], replication, extras, &states[i], ret_error);
         else if (states[i].partitions < topics[i].partitions && !topics[i].partitions_are_order)
             result = grow(&a, &topics[i], ret_error);
     }

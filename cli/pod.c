@@ -102,6 +102,10 @@ static bool pod_ready(void *opaque, struct text *why)
     } else {
         ready = pod->pool == NULL || pool_ready(pod->pool, why);
         ready = workers_ready(pod->workers, why) && ready;
+        if (broker_has_denied_consumer(pod->broker)) {
+            text_add_str(why, "Kafka denies this pod its consumer group: holdfast doctor\n");
+            ready = false;
+        }
         struct outbox_health health = {.ledger_connected = true, .relay_connected = true};
         if (pod->outbox != NULL)
             outbox_health(pod->outbox, &health);

@@ -92,6 +92,7 @@ static const enum metric_id gauges[] = {
     METRIC_OPERATIONS_UNKNOWN,
     METRIC_TOOL_OPERATION_UNKNOWN_OLDEST_AGE,
     METRIC_OPERATIONS_CONTRADICTED,
+    METRIC_TOOL_OLDEST_QUEUED,
     METRIC_HANDLER_READY,
     METRIC_HANDLER_OLDEST_WAIT,
 };
@@ -123,6 +124,8 @@ static void set_tools(struct span tools, struct arena *arena)
                    json_number(json_get(it.value, "unknown_oldest_seconds")));
         metric_set(METRIC_OPERATIONS_CONTRADICTED, labels,
                    json_number(json_get(it.value, "contradicted")));
+        metric_set(METRIC_TOOL_OLDEST_QUEUED, labels,
+                   json_number(json_get(it.value, "queued_oldest_seconds")));
     }
 }
 

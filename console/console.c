@@ -105,6 +105,8 @@ static void answer_metrics(struct console *console, const struct http_server_req
 {
     if (!may_see(console, request, answer))
         return;
+    struct text why CLEANUP(text_free) = TEXT_EMPTY;
+    metric_set(METRIC_POD_READY, NO_LABELS, console->ready(console->opaque, &why));
     backlog_refresh(console->backlog);
     answer->content_type = METRIC_CONTENT_TYPE;
     metric_write(answer->body);

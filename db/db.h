@@ -164,6 +164,7 @@ struct db_identity {
     uint32_t timeline; /* 0 on a standby */
     int version;       /* 150004 */
     int pid;           /* of the backend; a pooler's is meaningless */
+    bool pooled;       /* the connection ends at a pooler, which reported its own pid */
     bool in_recovery;
     bool read_only;
 };

@@ -212,7 +212,7 @@ static const char identity_sql[] =
     "select r.in_recovery, current_setting('transaction_read_only') = 'on', s.system_identifier,"
     " case when r.in_recovery then 0"
     " else ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint end,"
-    " current_setting('transaction_isolation')"
+    " current_setting('transaction_isolation'), pg_backend_pid()"
     " from pg_control_system() s, (select pg_is_in_recovery() as in_recovery) r";
 
 enum outcome db_query(struct db *db, const char *sql, PGresult **ret)
@@ -285,6 +285,7 @@ static enum outcome read_identity(struct db *db)
         .timeline = (uint32_t)strtoul(PQgetvalue(result, 0, 3), NULL, 10),
         .version = PQserverVersion(db->conn),
         .pid = PQbackendPID(db->conn),
+        .pooled = strtol(PQgetvalue(result, 0, 5), NULL, 10) != PQbackendPID(db->conn),
     };
     if (db->options.any_server)
         return OUTCOME_OK;

@@ -57,6 +57,60 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Completions are malformed or match no operation: check the sender's operation_id, run_id and request_digest"
+  - name: holdfast-health
+    rules:
+      - alert: HoldfastNoPods
+        expr: absent(holdfast_build_info)
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "No pod is running, or none can be scraped"
+      - alert: HoldfastPodNotReady
+        expr: holdfast_pod_ready == 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "Pod {{ $labels.instance }} is not ready: GET /readyz?verbose"
+      - alert: HoldfastGroupDenied
+        expr: max by (group) (holdfast_kafka_group_denied) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Kafka denies pods the consumer group {{ $labels.group }}: grant READ on it"
+      - alert: HoldfastTopicDenied
+        expr: sum by (code) (increase(holdfast_kafka_errors_total{code="TOPIC_AUTHORIZATION_FAILED"}[1h]) > 0 or (holdfast_kafka_errors_total{code="TOPIC_AUTHORIZATION_FAILED"} unless holdfast_kafka_errors_total{code="TOPIC_AUTHORIZATION_FAILED"} offset 1h)) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "Kafka denies pods a topic: see kafka.error in the log"
+      # A handler that cannot start is given slots for a moment at each new try.
+      - alert: HoldfastHandlerWithoutSlots
+        expr: sum by (handler) (min_over_time(holdfast_handler_slots[5m])) == 0
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: "No pod can run {{ $labels.handler }}: see worker.ended and handler.cannot_start in the log"
+      - alert: HoldfastRunsFailing
+        expr: sum by (type) (increase(holdfast_events_published_total{type="run.failed"}[1h]) > 0 or (holdfast_events_published_total{type="run.failed"} unless holdfast_events_published_total{type="run.failed"} offset 1h)) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Runs have failed in the last hour: holdfast list --status failed"
+      - alert: HoldfastResultsDelayed
+        expr: max(holdfast_outbox_oldest_age_seconds) > 300
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "A result has been waiting to be published for more than 5 minutes: see the relay events in the log"
+      - alert: HoldfastCallsWaiting
+        expr: max by (tool) (holdfast_tool_oldest_queued_seconds) > 900
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "A call of {{ $labels.tool }} has been queued or turned away for more than 15 minutes: holdfast status"
+      - alert: HoldfastClockJumped
+        expr: max(max_over_time(holdfast_db_clock_offset_seconds[15m]) - min_over_time(holdfast_db_clock_offset_seconds[15m])) > 5
+        labels: {severity: ticket}
+        annotations:
+          summary: "The clock of the database or of a pod moved by more than 5 seconds: see clock.jumped in the log"
   - name: holdfast-intake
     rules:
       - alert: HoldfastRecordsLost
@@ -64,6 +118,16 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Kafka removed records of {{ $labels.topic }} before they were read: see kafka.records_lost in the log"
+      - alert: HoldfastDeadLetters
+        expr: sum by (reason) (increase(holdfast_dead_letters_total[1h]) > 0 or (holdfast_dead_letters_total unless holdfast_dead_letters_total offset 1h)) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Records were dead-lettered as {{ $labels.reason }}: holdfast dlq list"
+      - alert: HoldfastDuplicatesDiffer
+        expr: sum by (topic) (increase(holdfast_duplicates_differing_total[1h]) > 0 or (holdfast_duplicates_differing_total unless holdfast_duplicates_differing_total offset 1h)) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Records of {{ $labels.topic }} were dropped as duplicates although their content differs: see record.duplicate_differs in the log"
       - alert: HoldfastKafkaLag
         expr: sum by (topic) (holdfast_kafka_consumer_lag) > 100000
         for: 15m

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/metric.h"
 #include "fence/calls/documents.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
@@ -22,7 +23,9 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     struct json_node *report = json_new_object(b), *slots = json_new_object(b);
     for (size_t i = 0; p->cfg->pool.enabled && !stopping && i < p->cfg->n_handlers; i++) {
         const struct config_handler *h = &p->cfg->handlers[i];
-        json_put_integer(b, slots, h->name, (int64_t)handler_kind_of(h)->slots(p, h));
+        size_t n = handler_kind_of(h)->slots(p, h);
+        json_put_integer(b, slots, h->name, (int64_t)n);
+        metric_set(METRIC_HANDLER_SLOTS, LABELS(h->name), (double)n);
     }
     json_put_node(b, report, "slots", slots);
     json_put_text(b, report, "pod", span_of(p->cfg->pod.name));

@@ -86,8 +86,8 @@ static int topics(const struct invocation *inv, bool apply)
                                     (int)cfg->topics.replication_factor, ADMIN_MS, states, &error)
               : broker_topics_check(broker, wanted, COUNT_OF(wanted), ADMIN_MS, states, &error);
     if (result != BROKER_OK) {
-        say_error("check kafka.bootstrap.servers and the user's ACLs: holdfast doctor", "Kafka: %s",
-                  error.text);
+        const char *fix = "check kafka.bootstrap.servers and the user's ACLs: holdfast doctor";
+        say_error(error.has_fix ? NULL : fix, "Kafka: %s", error.text);
         return EXIT_CANNOT_RUN;
     }
     return report(inv, wanted, states, COUNT_OF(wanted));

@@ -199,6 +199,19 @@ static void log_answer(const struct task_record *r, enum outcome o, struct uuid 
                   LOG_OUTCOME(o));
 }
 
+/* Deduplication by task ID drops these by design, but so it does when the IDs are not unique. */
+static void note_differing_duplicate(const struct task_record *r,
+                                     const struct fence_submit_result *row)
+{
+    if (row->outcome != OUTCOME_DUPLICATE ||
+        !span_starts_with(row->detail.text, SPAN_LIT("{\"content_differs\"")))
+        return;
+    metric_add(METRIC_DUPLICATES_DIFFERING, LABELS(r->raw->topic), 1);
+    log_event(LOG_WARN, "record.duplicate_differs", LOG_SPAN("tenant_id", r->message.tenant_id),
+              LOG_SPAN("task_id", r->message.task_id), LOG_TEXT("topic", r->raw->topic),
+              LOG_INT("partition", r->raw->partition), LOG_INT("offset", r->raw->offset));
+}
+
 static enum outcome offer_submits(struct submit *s, struct task_record **records, size_t n)
 {
     struct fence_submit_item *items = arena_array(s->call, n, sizeof(*items));
@@ -217,6 +230,7 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         trace_submission(records[i], rows[i].outcome);
         metric_add(METRIC_SUBMIT, LABELS(outcome_word(rows[i].outcome)), 1);
         log_answer(records[i], rows[i].outcome, rows[i].run_id);
+        note_differing_duplicate(records[i], &rows[i]);
         if (rows[i].due)
             hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, items[i].handler);
         else if (!span_is_null(items[i].concurrency_key))

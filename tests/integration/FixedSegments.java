@@ -2,11 +2,14 @@ import java.util.Map;
 import org.apache.kafka.common.errors.PolicyViolationException;
 import org.apache.kafka.server.policy.CreateTopicPolicy;
 
-/** A broker policy that, like a managed service, forbids choosing the segment size. */
+/** A broker policy that, like a managed service, forbids choosing some topic settings. */
 public class FixedSegments implements CreateTopicPolicy {
     public void validate(RequestMetadata request) {
         if (request.topic().startsWith("managed.") && request.configs().containsKey("segment.bytes")) {
             throw new PolicyViolationException("segment.bytes is fixed");
+        }
+        if (request.topic().startsWith("serverless.") && request.configs().containsKey("min.insync.replicas")) {
+            throw new PolicyViolationException("min.insync.replicas is fixed");
         }
     }
 

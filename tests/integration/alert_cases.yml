@@ -31,6 +31,40 @@ HoldfastCompletionsRefused:
   fires: {'holdfast_completions_total{source="http",outcome="missing"}': 0+1x40}
   quiet: {'holdfast_completions_total{source="http",outcome="settled"}': 0+1x40}
 
+HoldfastNoPods:
+  fires: {'holdfast_build_info{version="1"}': 1x20 stale}
+  quiet: {'holdfast_build_info{pod="a"}': 1x20 stale, 'holdfast_build_info{pod="b"}': _x22 1x18}
+HoldfastPodNotReady:
+  fires: {'holdfast_pod_ready{instance="a"}': 1x20 0x19, 'holdfast_pod_ready{instance="b"}': 1x40}
+  quiet: {'holdfast_pod_ready{instance="a"}': _x36 0x4}
+HoldfastGroupDenied:
+  fires: {'holdfast_kafka_group_denied{group="pods"}': 0x30 1x9}
+  quiet: {'holdfast_kafka_group_denied{group="pods"}': 1x30 0x9}
+HoldfastTopicDenied:
+  fires: {'holdfast_kafka_errors_total{code="TOPIC_AUTHORIZATION_FAILED"}': _x30 1x10}
+  quiet: {'holdfast_kafka_errors_total{code="_TRANSPORT"}': 0+1x40}
+HoldfastHandlerWithoutSlots:
+  fires: {'holdfast_handler_slots{handler="work"}': 4x20 0x3 4 0x2 4 0x3 4 0x2 4 0 4}
+  quiet: {'holdfast_handler_slots{handler="work",pod="a"}': 0x40, 'holdfast_handler_slots{handler="work",pod="b"}': 4x25 0 4x13}
+HoldfastRunsFailing:
+  fires: {'holdfast_events_published_total{type="run.failed"}': _x30 1x10}
+  quiet: {'holdfast_events_published_total{type="run.succeeded"}': 0+9x40}
+HoldfastResultsDelayed:
+  fires: {holdfast_outbox_oldest_age_seconds: 0x25 60+60x14}
+  quiet: {holdfast_outbox_oldest_age_seconds: 0x35 60+60x4}
+HoldfastCallsWaiting:
+  fires: {'holdfast_tool_oldest_queued_seconds{tool="complete"}': 0+60x40}
+  quiet: {'holdfast_tool_oldest_queued_seconds{tool="complete"}': 0+20x40}
+HoldfastClockJumped:
+  fires: {holdfast_db_clock_offset_seconds: 0x34 -3600 0x4}
+  quiet: {'holdfast_db_clock_offset_seconds{pod="a"}': 0+0.01x40, 'holdfast_db_clock_offset_seconds{pod="b"}': 9x40}
+
+HoldfastDeadLetters:
+  fires: {'holdfast_dead_letters_total{reason="not_json"}': _x30 1x10}
+  quiet: {'holdfast_dead_letters_total{reason="not_json"}': 0x40}
+HoldfastDuplicatesDiffer:
+  fires: {'holdfast_duplicates_differing_total{topic="orders"}': _x30 49x10}
+  quiet: {'holdfast_submit_total{outcome="duplicate"}': 0+1x40}
 HoldfastRecordsLost:
   fires: {'holdfast_kafka_records_lost_total{topic="tasks"}': _x30 7x10}
   quiet: {'holdfast_kafka_records_lost_total{topic="tasks"}': 0x40}

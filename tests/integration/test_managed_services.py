@@ -172,6 +172,7 @@ def test_topic_settings_under_a_broker_policy(build, managed):
     ):
         code, output = apply(settings)
         assert code == 2 and message in output, output
+    assert "topics.settings" in output and "ACL" not in output
     code, output = apply("retention.ms=900000000, results:retention.ms=-1, intents:retention.ms=")
     assert code == 0, output
     client = admin.AdminClient({"bootstrap.servers": managed.bootstrap})
@@ -185,6 +186,13 @@ def test_topic_settings_under_a_broker_policy(build, managed):
     ):
         [described] = client.describe_configs([admin.ConfigResource("topic", f"managed.{topic}")]).values()
         assert described.result(60)[name].value == value
+
+
+def test_a_refused_min_insync_replicas_is_left_to_the_broker(build, managed):
+    """One broker cannot hold three replicas, so getting as far as that error shows that the policy was satisfied."""
+    options = {"kafka.bootstrap.servers": managed.bootstrap, "topics.prefix": "serverless."}
+    _, output = holdfast(build, "topics apply --shards 1", options | {"topics.replication_factor": 3})
+    assert "topics.replication_factor" in output and "ACL" not in output, output
 
 
 def test_redis_passwords_in_the_url(build):

@@ -43,6 +43,7 @@ static void a_guarded_property_is_refused_with_its_reason(void **state)
         "ssl.engine.location",
         "auto.offset.reset",
         "group.id",
+        "group.protocol",
         "partition.assignment.strategy",
         "partitioner",
         "sasl.kerberos.kinit.cmd",

@@ -196,7 +196,8 @@ BEGIN
                                                                ELSE d.known_run_id END
                                     WHEN 'invalid' THEN NULL ELSE d.known_run_id END),
            array_agg(CASE d.outcome
-               WHEN 'duplicate' THEN d.known_detail
+               WHEN 'duplicate' THEN CASE WHEN d.first_outcome IS NULL THEN @schema@.duplicate_detail(d.dedup_run_id, p_digest[d.n])
+                                          ELSE d.known_detail END
                WHEN 'request_conflict'
                    THEN jsonb_build_object('detail', 'this request_id was already used with different content; use a new ID')
                WHEN 'invalid' THEN coalesce(p_reject[d.n], jsonb_build_object('reason', 'invalid', 'detail', v_bad[d.n]))

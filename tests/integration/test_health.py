@@ -1,0 +1,170 @@
+"""What readiness, the metrics and doctor report about a pod that cannot work, and about dropped duplicates."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import pytest
+from confluent_kafka import admin
+
+from tests.integration.outbox_stack import CONFIG, FullPods
+from tests.integration.test_database_server import Pooler
+from tests.lib.stack import HOST, ROOT, Kafka, free_port, wait_until
+from tests.sdk.cluster import python_worker
+
+APP = """
+import os, holdfast
+assert not os.path.exists(__file__ + ".broken")
+app = holdfast.App()
+
+@app.task
+async def greet(ctx):
+    return 1
+"""
+
+
+class Site(FullPods):
+    def configure(self, options=""):
+        self.port, self.config = free_port(), Path(self.folder, "pod.conf")
+        text = CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
+        self.config.write_text(f"{text}[admin]\nlisten = {HOST}:{self.port}\n{options}")
+        return self.config
+
+    def get(self, path):
+        try:
+            response = urllib.request.urlopen(f"http://{HOST}:{self.port}{path}", timeout=30)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.read().decode()
+
+    def await_metric(self, line):
+        wait_until(lambda: line in self.get("/metrics").splitlines(), 60, line, every=0.2)
+
+    def doctor(self, *options):
+        command = [Path(self.build, "cli/holdfast"), "doctor", "--json", "-c", self.config, *options]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120)
+        return {check["check"]: check for check in json.loads(done.stdout)["checks"] if check["result"] != "ok"}
+
+
+@pytest.fixture
+def site(build, postgres, kafka, tmp_path):
+    with contextlib.closing(Site(build, postgres, kafka, tmp_path)) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def kafka():
+    settings = {
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    with Kafka(settings=settings) as server:
+        yield server
+
+
+@contextlib.contextmanager
+def denied(site, kind, name, operation):
+    resource = (kind, name, "literal", "User:ANONYMOUS", "*")
+    rules = [admin.AclBinding(*resource, "all", "allow"), admin.AclBinding(*resource, operation, "deny")]
+    for made in site.admin.create_acls(rules).values():
+        made.result(60)
+    ours = admin.AclBindingFilter(*resource, "any", "any")
+    wait_until(lambda: len(site.admin.describe_acls(ours).result(60)) == 2, 60, "the broker has the ACLs")
+    yield
+    site.admin.delete_acls([ours])[ours].result(60)
+
+
+@pytest.mark.parametrize(
+    "operation,running",
+    [("read", False), *(pytest.param(*c, marks=pytest.mark.full) for c in (("all", False), ("all", True)))],
+)
+def test_a_pod_that_is_denied_its_group(site, operation, running):
+    group = site.prefix + "pods"
+    config = site.configure()
+    if running:
+        site.full_pod(config)
+        site.submit("before", "plan", steps=[])
+        site.await_run("before", "succeeded")
+    with denied(site, "group", group, operation):
+        if not running:
+            site.full_pod(config)
+        site.submit("waits", "plan", steps=[])
+        site.await_metric(f'holdfast_kafka_group_denied{{group="{group}"}} 1')
+        assert site.doctor()[f"group {group}"]["result"] == "fail"
+        site.await_metric("holdfast_pod_ready 0")
+        assert "consumer group" in site.get("/readyz?verbose")
+        assert "holdfast_kafka_consumer_lag{" not in site.get("/metrics")
+    site.await_run("waits", "succeeded")
+    site.await_metric("holdfast_pod_ready 1")
+    assert f"group {group}" not in site.doctor()
+
+
+@pytest.mark.full
+def test_a_denied_topic_is_counted(site):
+    with denied(site, "topic", site.topic("tasks"), "read"):
+        site.full_pod(site.configure())
+        series = 'holdfast_kafka_errors_total{code="TOPIC_AUTHORIZATION_FAILED"}'
+        wait_until(lambda: series in site.get("/metrics"), 60, series, every=0.2)
+    site.submit("later", "plan", steps=[])
+    site.await_run("later", "succeeded")
+
+
+@pytest.mark.full
+def test_an_application_that_no_longer_starts(site, tmp_path):
+    (tmp_path / "app.py").write_text(APP)
+    site.full_pod(site.configure(f"[worker.app]\ncommand = {python_worker(ROOT + '/sdk/python/src', tmp_path / 'app.py')}\n"))
+    site.await_metric("holdfast_pod_ready 1")
+    (tmp_path / "app.py.broken").touch()
+    started = [json.loads(line) for line in site.logs().splitlines() if '"worker.started"' in line]
+    os.kill(started[0]["pid"], signal.SIGKILL)
+    site.await_metric('holdfast_handler_slots{handler="greet"} 0')
+    site.await_metric("holdfast_pod_ready 0")
+    assert wait_until(lambda: site.doctor().get("handler greet"), 60, "doctor notices")["result"] == "fail"
+    (tmp_path / "app.py.broken").unlink()
+    site.await_metric("holdfast_pod_ready 1")
+
+
+def test_doctor_finds_commands_that_do_not_exist(site):
+    site.configure(
+        "[worker.app]\ncommand = A=1 exec no-such-python app.py\n[tool.t]\nkind = exec\ncommand = /no/such/tool\n"
+        "[handler.builtin]\ncommand = cd /tmp && ./run\n[handler.found]\ncommand = cat\n[handler.expanded]\ncommand = $HOME/run\n"
+    )
+    findings = {name: check for name, check in site.doctor().items() if name.endswith(".command")}
+    assert {name: (check["result"], check["says"].split()[0]) for name, check in findings.items()} == {
+        "worker.app.command": ("fail", "no-such-python"),
+        "tool.t.command": ("fail", "/no/such/tool"),
+    }
+
+
+def test_doctor_names_the_pooler_option(site, postgres, monkeypatch):
+    site.configure()
+    assert "postgres.pooler" not in site.doctor()
+    monkeypatch.setattr(postgres, "database", site.db.one("SELECT current_database()"))
+    with Pooler(postgres) as pooler:
+        dsn = ("--set", f"postgres.dsn=postgresql://postgres@{HOST}:{pooler.port}/{postgres.database}")
+        site.doctor(*dsn)  # leaves its prepared statements on the pooler's one connection
+        findings = site.doctor(*dsn)
+        for name in "postgres.pooler", "postgres.functions":
+            assert "postgres.pooler = true" in findings[name]["fix"]
+        assert [check for check in findings.values() if "migrate" in check["fix"]] == []
+        assert not {"postgres.pooler", "postgres.functions"} & set(site.doctor(*dsn, "--set", "postgres.pooler=true"))
+
+
+def test_duplicates_with_other_content_are_counted_and_logged(site):
+    """Like a Debezium snapshot, whose rows share one CloudEvent ID."""
+    topic = site.topic("rows")
+    site.admin.create_topics([admin.NewTopic(topic, 1, 1)])[topic].result(60)
+    for row in 1, 1, 2, 3:
+        site.produce("rows", "k", {"specversion": "1.0", "id": "lsn:7", "source": "/db", "type": "r", "data": {"id": row}})
+    source = f"[source.rows]\ntopic = {topic}\nhandler = row\ntask_id = header:ce_id\n"
+    site.full_pod(site.configure(source + "[handler.row]\nkind = command\ncommand = echo {}\n"))
+    site.await_metric('holdfast_submit_total{outcome="duplicate"} 3')
+    site.await_metric(f'holdfast_duplicates_differing_total{{topic="{topic}"}} 2')
+    logged = [json.loads(line) for line in site.logs().splitlines() if "record.duplicate_differs" in line]
+    assert [(line["task_id"], line["offset"]) for line in logged] == [("lsn:7", 2), ("lsn:7", 3)]
