@@ -196,8 +196,8 @@ static void check_direct_writers(struct doctor *d, struct db *db)
     struct direct_writers_row *row;
     size_t n;
     if (db_call(db, &direct_writers, NULL, NULL, d->arena, &row, &n) != OUTCOME_OK || n != 1) {
-        found(d, VERDICT_WARN, check, call_fix(d, "holdfast migrate"),
-              "cannot list the roles: %s", db_error(db)->message);
+        found(d, VERDICT_WARN, check, call_fix(d, "holdfast migrate"), "cannot list the roles: %s",
+              db_error(db)->message);
         return;
     }
     if (row->others.n > 0)
@@ -283,8 +283,8 @@ static void check_retention(struct doctor *d)
     struct admin_reply policy = admin_retention(d->admin);
     const char *keep = json_text(json_get(policy.value, "keep")).p;
     if (policy.error != NULL)
-        found(d, VERDICT_WARN, "retention", call_fix(d, policy.fix),
-              "cannot read the policy: %s", policy.error);
+        found(d, VERDICT_WARN, "retention", call_fix(d, policy.fix), "cannot read the policy: %s",
+              policy.error);
     else if (keep == NULL)
         found(d, VERDICT_WARN, "retention", "holdfast retention set 30d; see docs/RETENTION.md",
               "off: the database grows unless you run holdfast purge");
@@ -372,8 +372,8 @@ static void check_postgres(struct doctor *d)
     outcome = db_call(db, &read_server, NULL, NULL, d->arena, &row, &n);
     if (outcome != OUTCOME_OK || n != 1) {
         found(d, VERDICT_FAIL, "postgres.functions",
-              call_fix(d, "holdfast migrate, and grant one of the roles to this login"),
-              "%s: %s", outcome_sentence(outcome), db_error(db)->message);
+              call_fix(d, "holdfast migrate, and grant one of the roles to this login"), "%s: %s",
+              outcome_sentence(outcome), db_error(db)->message);
         return;
     }
     d->shards = row->shards;

@@ -6,9 +6,10 @@
 
 static bool is_shell_word(const char *word, struct arena *arena)
 {
-    static const char words[] = " . : alias case cd command echo eval exit export false for hash if "
-                                "kill printf pwd read set test trap true ulimit umask unset until "
-                                "wait while ";
+    static const char words[] =
+        " . : alias case cd command echo eval exit export false for hash if "
+        "kill printf pwd read set test trap true ulimit umask unset until "
+        "wait while ";
     return strstr(words, arena_printf(arena, " %s ", word)) != NULL;
 }
 

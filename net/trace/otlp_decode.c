@@ -31,8 +31,8 @@ static bool take_field(struct span *in, struct field *ret)
     if (wire == WIRE_VARINT)
         return take_varint(in, &ret->integer);
     uint64_t n = wire == WIRE_FIXED64 ? 8 : 4;
-    bool known = wire == WIRE_FIXED64 || wire == WIRE_FIXED32 ||
-                 (wire == WIRE_BYTES && take_varint(in, &n));
+    bool known =
+        wire == WIRE_FIXED64 || wire == WIRE_FIXED32 || (wire == WIRE_BYTES && take_varint(in, &n));
     if (!known || n > in->n)
         return false;
     ret->bytes = (struct span){in->p, n};

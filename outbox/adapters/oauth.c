@@ -55,10 +55,9 @@ static int64_t lifetime_us(const struct json_value *expires_in, struct arena *ar
 // Only standard error codes are repeated: other parts of the response may echo the secret.
 static const char *error_code(struct span error)
 {
-    static const char *const codes[] = {"invalid_request",     "invalid_client",
-                                        "invalid_grant",       "invalid_scope",
-                                        "unauthorized_client", "unsupported_grant_type",
-                                        "invalid_target"};
+    static const char *const codes[] = {
+        "invalid_request",     "invalid_client",         "invalid_grant", "invalid_scope",
+        "unauthorized_client", "unsupported_grant_type", "invalid_target"};
     for (size_t i = 0; i < COUNT_OF(codes); i++)
         if (span_eq_text(error, codes[i]))
             return codes[i];

@@ -118,7 +118,9 @@ def test_a_denied_topic_is_counted(site):
 @pytest.mark.full
 def test_an_application_that_no_longer_starts(site, tmp_path):
     (tmp_path / "app.py").write_text(APP)
-    site.full_pod(site.configure(f"[worker.app]\ncommand = {python_worker(ROOT + '/sdk/python/src', tmp_path / 'app.py')}\n"))
+    site.full_pod(
+        site.configure(f"[worker.app]\ncommand = {python_worker(ROOT + '/sdk/python/src', tmp_path / 'app.py')}\n")
+    )
     site.await_metric("holdfast_pod_ready 1")
     (tmp_path / "app.py.broken").touch()
     started = [json.loads(line) for line in site.logs().splitlines() if '"worker.started"' in line]
@@ -161,7 +163,9 @@ def test_duplicates_with_other_content_are_counted_and_logged(site):
     topic = site.topic("rows")
     site.admin.create_topics([admin.NewTopic(topic, 1, 1)])[topic].result(60)
     for row in 1, 1, 2, 3:
-        site.produce("rows", "k", {"specversion": "1.0", "id": "lsn:7", "source": "/db", "type": "r", "data": {"id": row}})
+        site.produce(
+            "rows", "k", {"specversion": "1.0", "id": "lsn:7", "source": "/db", "type": "r", "data": {"id": row}}
+        )
     source = f"[source.rows]\ntopic = {topic}\nhandler = row\ntask_id = header:ce_id\n"
     site.full_pod(site.configure(source + "[handler.row]\nkind = command\ncommand = echo {}\n"))
     site.await_metric('holdfast_submit_total{outcome="duplicate"} 3')

@@ -83,7 +83,9 @@ class Site(Sealed):
         completion |= {"request_digest": accepted.request_digest, "result": "MARK-completion"}
         headers = {"Authorization": "Bearer a-token-for-the-tests"}
         url = f"http://127.0.0.1:{self.port}/v1/completions"
-        urllib.request.urlopen(urllib.request.Request(url, json.dumps(completion).encode(), headers), timeout=60).close()
+        urllib.request.urlopen(
+            urllib.request.Request(url, json.dumps(completion).encode(), headers), timeout=60
+        ).close()
 
         self.operation("declines")
         raised = self.operation("raises")
