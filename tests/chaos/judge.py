@@ -7,6 +7,7 @@ import os
 import subprocess
 from datetime import datetime
 
+import bulk
 import workflows
 from acts import Acts
 
@@ -115,7 +116,7 @@ class Judge:
         return self.violations
 
     async def by_sql(self):
-        for what, sql in (QUERIES | workflows.QUERIES).items():
+        for what, sql in (QUERIES | workflows.QUERIES | bulk.QUERIES).items():
             found = await self.world.sql(sql)
             if found:
                 self.wrong(f"{what} ({len(found)})", str([tuple(map(str, row)) for row in found[:3]]))
@@ -124,7 +125,8 @@ class Judge:
         """Every record that Kafka accepted was answered once, and every submission that was accepted is one run."""
         load = self.world.load
         answers = {key: (verb, outcome, str(run)) for key, verb, outcome, run in await self.world.sql(
-            "select substr(request_key, 3), verb, outcome, run_id from holdfast.requests where request_key like 'r:%'")}
+            "select substr(request_key, 3), verb, outcome, run_id from holdfast.requests where request_key like 'r:%'"
+            f" and requested_by is distinct from '{bulk.OPERATOR}'")}
         accepted = {(verb, request) for verb, request, _ in load.accepted}
         first = [request for verb, request in accepted if verb == "submit"]
         lost = [r for r in first if r not in answers]

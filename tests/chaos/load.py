@@ -6,9 +6,11 @@ import json
 import threading
 import time
 
+from bulk import BATCHES
+
 MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("exec", 4), ("exec_call", 2), ("fail", 1),
        ("duplicate", 3), ("conflict", 1), ("cancel", 4), ("retry", 1), ("poison", 0.5),
-       ("sdk", 2), ("family", 0.7), ("abandon", 0.7),
+       ("sdk", 2), ("family", 0.7), ("abandon", 0.7), ("batch", 1.5),
        ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5))
@@ -227,6 +229,15 @@ class Load:
         self.steps(task, {"children": [{"input": {"drop": tool, "listen": True}, "concurrency_key": task + tool}
                                        for tool in ("closed", "paused", "paused")]})
         self.at(self.rng.uniform(0.1, 4), self.control, "cancel", f"c-{self.sent}", task)
+
+    def batch(self, _):
+        """Labelled for the bulk operator, and queued behind a shared key. Some fail at first, and some have a deadline."""
+        n = self.sent
+        members = {"labels": {"batch": str(n % BATCHES)}, "concurrency_key": f"batch{n % 7}"}
+        if self.rng.random() < 0.4:
+            members["deadline"] = self.stamp(self.rng.uniform(0.3, 5))[1]
+        self.steps(f"batch-{n}", {"saves": 2, "work_ms": 400, "call": {"tool": "safe", "request": {"n": n}},
+                                  "fail_first": self.rng.random() < 0.5}, **members)
 
     # ---- calls that do not come to their end ----
 

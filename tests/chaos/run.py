@@ -27,6 +27,8 @@ sys.path[:0] = [os.path.join(ROOT, "tests", "lib"), os.path.join(ROOT, "tests", 
 sys.path.append(ROOT)
 import accounts  # noqa: E402
 import acts     # noqa: E402
+import bulk     # noqa: E402
+import encryption  # noqa: E402
 import judge    # noqa: E402
 import meter    # noqa: E402
 import steps    # noqa: E402
@@ -126,6 +128,7 @@ async def play(options, world):
     world.say(f"calm: {calm:.0f} runs end a second")
 
     world.others.start()
+    world.operator.start()
     await world.sql(workflows.START_SCHEDULE)
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
@@ -133,6 +136,7 @@ async def play(options, world):
     world.load.stop()
     world.say("quiet: faults are healed, nothing is submitted")
     await nemesis.heal()
+    await world.in_thread(world.operator.stop)
     await world.sql(workflows.STOP_SCHEDULE)
     await world.in_thread(world.load.flush, 120)
     world.say("healed: everything must drain")
@@ -151,6 +155,7 @@ async def play(options, world):
         watcher.cancel()
     world.say("all is over: it is judged")
     world.effects.update((await world.in_thread(world.remote.ledger))["by_key"])
+    world.trouble += await world.in_thread(encryption.decrypt_tables, world.stack.pg.dsn)
     violations = await judge.Judge(world).all() + await steps.strays(world) + world.trouble
     violations += [f"while the database answered errors: {text}" for found in world.costs
                    for text in meter.too_much(found, calm_cpu)]
@@ -158,7 +163,7 @@ async def play(options, world):
     if not world.costs:
         hollow.append("no pod was measured while the database answered errors")
     seen = await steps.reached(world)
-    for name, sql in (judge.SEEN | acts.SEEN | workflows.SEEN).items():
+    for name, sql in (judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN).items():
         seen[name] = (await world.sql(sql))[0][0]
     hollow += [f"never seen: {name}" for name, times in seen.items() if not times]
     if rate < calm / 2:

@@ -31,6 +31,7 @@ QUERIES = {
         select * from (
             select k.key, s.at as started, lag(e.at) over (partition by k.key order by k.position) as ended
             from holdfast.keyed_runs k join holdfast.run_history s on s.run_id = k.run_id and s.kind = 'started'
+             and s.owner is not null -- not a run whose deadline passed in the queue
             join holdfast.run_history e on e.run_id = k.run_id and e.kind in ('succeeded', 'failed', 'cancelled')) x
         where started < ended""",
     "a scheduled time that was skipped or fired twice": """

@@ -13,7 +13,9 @@ import time
 
 import psycopg
 
+import encryption
 import stack
+from bulk import Operator
 from load import Load
 from mutants import FUNCTIONS, MUTANTS
 from network import Network, Packets, Shut, before_others
@@ -112,6 +114,9 @@ class World:
         self.threads = concurrent.futures.ThreadPoolExecutor(16)
         self.logs, self.trouble = [], []
         self.pods, self.extras, self.load, self.reader, self.others = [], 0, None, None, Others(self)
+        self.operator = Operator(self)
+        with open(os.path.join(directory, "key"), "w", encoding="utf-8") as out:
+            out.write(encryption.KEY)
         self.effects = collections.Counter()   # how often the remote executed what, by its key
         self.porcupine_answer, self.events_read = {}, 0
         self.begin, self.stood_still = time.monotonic(), 0.0
@@ -172,6 +177,8 @@ class World:
                       "consumer.session.timeout.ms": "6000", "consumer.heartbeat.interval.ms": "1000",
                       "reconnect.backoff.max.ms": "1000"},
             "topics": {"prefix": PREFIX, "partitions": "8", "replication_factor": "1"},
+            "key.k1": {"file": os.path.join(self.dir, "key")},
+            "encryption": {"write_key": "k1"},
             "pod": {"development": "true"},
             "lease": {"ttl_ms": str(TTL_MS), "heartbeat_ms": "400", "heartbeat_timeout_ms": "500"},
             "pool": {"grace_ms": str(GRACE_MS), "workers": "2"},

@@ -1,0 +1,56 @@
+"""An operator who cancels and retries labelled runs in bulk, with the real commands, while faults happen."""
+
+import contextlib
+import itertools
+import subprocess
+import threading
+
+OPERATOR = "bulk-operator"
+BATCHES = 3
+ACTIONS = (("cancel",), ("retry", "--status", "failed"), ("retry", "--status", "cancelled"))
+
+
+def accepted(verb, outcome):
+    return f"from holdfast.requests q where requested_by = '{OPERATOR}' and verb = '{verb}' and outcome = '{outcome}'"
+
+
+QUERIES = {
+    "a bulk action on a run outside its filter": f"""
+        select task_id from holdfast.requests where requested_by = '{OPERATOR}' and not task_id ^@ 'batch-'""",
+    "a bulk retry of a run that had succeeded": f"""
+        select q.task_id {accepted("retry", "created")} and exists (
+            select from holdfast.agent_runs n join holdfast.agent_runs p on p.run_id = n.prev_run_id
+            where n.run_id = q.run_id and p.status = 'succeeded')""",
+}
+SEEN = {
+    "bulk cancel": "select count(*) " + accepted("cancel", "cancelled"),
+    "bulk retry": "select count(*) " + accepted("retry", "created"),
+    "keyed run with a deadline": """
+        select count(*) from holdfast.agent_runs join holdfast.keyed_runs using (run_id) where deadline is not null""",
+}
+
+
+class Operator:
+    def __init__(self, world):
+        self.world, self.stopping = world, threading.Event()
+        self.thread = threading.Thread(target=self._run, daemon=True)
+
+    def start(self):
+        self.thread.start()
+
+    def stop(self):
+        self.stopping.set()
+        self.thread.join()
+
+    def _run(self):
+        world = self.world
+        common = ["--limit", "5", "--reason", "chaos", "--by", OPERATOR, "--config", world.config(False)]
+        common += ["--set", f"postgres.dsn={world.stack.pg.dsn}"]
+        for batch, action in itertools.cycle(itertools.product(range(BATCHES), ACTIONS)):
+            if self.stopping.wait(0.5):
+                return
+            command = [world.binary, "bulk", *action, "--label", f"batch={batch}", *common]
+            with contextlib.suppress(subprocess.TimeoutExpired):  # a fault may refuse or stall the command
+                done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+                if done.returncode not in (0, 1, 2):
+                    world.trouble.append(f"bulk {action[0]} ended with {done.returncode}: {done.stderr[-300:]}")
