@@ -132,14 +132,14 @@ static bool may_say_it_anywhere(const struct config *cfg, const struct config_to
  * value at query_found. */
 static struct json_node *mask_body(const struct config *cfg, const struct config_tool *tool,
                                    struct json_builder *b, const struct json_value *body,
-                                   struct arena *arena)
+                                   bool hides_exception, struct arena *arena)
 {
     const struct json_value *said = NULL;
     if (!json_is(body, JSON_STRING) || may_say_it_anywhere(cfg, tool) ||
         !parse(json_text(body), arena, &said))
         return json_new_text(b, span_of(withheld));
     said = mask_tool_value(cfg, tool, said, arena);
-    if (tool != NULL && tool->kind == TOOL_WORKER) { /* pointers cannot reach into an exception */
+    if (hides_exception) { /* pointers cannot reach into an exception */
         const char *texts[] = {"/detail", "/traceback", "/cause"};
         said = hide_all(&(struct config_masks){.pointers = texts, .n = COUNT_OF(texts)}, "", said,
                         arena);
@@ -168,13 +168,16 @@ static const struct json_value *evidence_value(const struct config *cfg,
     struct json_node *made = json_new_object(b);
     if (!json_is(evidence, JSON_OBJECT) || !mask_is_on(cfg, tool))
         return evidence;
+    /* Only a pod knows the tools that an SDK declares. The masks of other tools are not theirs. */
+    bool hides_exception =
+        quotes_exception(evidence) && (tool != NULL || cfg->privacy.masks.n > 0);
     for (struct json_iter it = json_iter(evidence); json_next(&it);) {
         bool is_body = span_eq_text(it.key, "body") && !json_is(it.value, JSON_NULL);
         struct json_node *child;
-        if (span_eq_text(it.key, "detail") && quotes_exception(evidence)) {
+        if (span_eq_text(it.key, "detail") && hides_exception) {
             child = json_new_text(b, span_of(withheld));
         } else if (is_body) {
-            child = mask_body(cfg, tool, b, it.value, arena);
+            child = mask_body(cfg, tool, b, it.value, hides_exception, arena);
         } else if (span_eq_text(it.key, "completion")) {
             const struct json_value *said = hide_tools(cfg, tool, "/result", it.value, arena);
             child = json_new_copy(b, said);

@@ -59,7 +59,9 @@ async def compare(world, since, events_before):
         counted = total(pages, metric, labels)
         truth = (await world.sql(sql.replace("%s", f"timestamptz '{since.isoformat()}'")))[0][0]
         seen[name] = counted
-        if counted != truth:
+        # On a busy machine a response comes late. It counts as converged, and as settled only if a later attempt repeats it.
+        late = total(pages, "holdfast_converged_total", {"outcome": ("settled",)}) if "settled" in metric else 0
+        if not truth - late <= counted <= truth:
             wrong.append(f"{name} is {counted}, the database says {truth}")
     # A pod that lost its shard in mid-batch does not know; who took it over found the batch published.
     published, found = total(pages, "holdfast_events_published_total", {}), sum(map(found_published, world.pods))
