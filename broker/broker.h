@@ -235,6 +235,9 @@ MUST_CHECK enum broker_result broker_produce(struct broker_producer *producer,
                                              struct broker_error *ret_error);
 /* Serves delivery callbacks. Thread: any. */
 void broker_producer_poll(struct broker_producer *producer, int timeout_ms);
+/* Calls `watcher` on a thread of librdkafka when a poll would have callbacks to run. It must not
+ * block or use the producer. NULL removes it. Thread: any. */
+void broker_producer_watch(struct broker_producer *producer, void (*watcher)(void *), void *opaque);
 /* BROKER_OK: nothing is in flight any more (each callback was called); RETRY: some still are. */
 MUST_CHECK enum broker_result broker_flush(struct broker_producer *producer, int timeout_ms);
 

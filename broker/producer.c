@@ -16,6 +16,8 @@ struct live {
     struct broker_client client; /* first: its opaque */
     rd_kafka_t *rk;
     _Atomic int holders;
+    void (*watcher)(void *);
+    void *watcher_opaque;
 };
 
 struct broker_producer {
@@ -23,6 +25,8 @@ struct broker_producer {
     struct lock lock; /* over the two below */
     struct live *live;
     int64_t again_us; /* when a failed client may be replaced */
+    void (*watcher)(void *);
+    void *watcher_opaque;
 };
 
 struct delivery {
@@ -138,6 +142,25 @@ static enum broker_result live_open(struct broker *broker, struct live **ret,
     return BROKER_OK;
 }
 
+static void on_queued(rd_kafka_t *rk, void *opaque)
+{
+    (void)rk;
+    struct live *live = opaque;
+    live->watcher(live->watcher_opaque);
+}
+
+/* librdkafka calls the watcher under the queue's lock, so it is never called after its removal. */
+static void set_watcher(struct live *live, void (*watcher)(void *), void *opaque)
+{
+    rd_kafka_queue_t *queue = rd_kafka_queue_get_main(live->rk);
+    rd_kafka_queue_cb_event_enable(queue, NULL, NULL);
+    live->watcher = watcher;
+    live->watcher_opaque = opaque;
+    if (watcher)
+        rd_kafka_queue_cb_event_enable(queue, on_queued, live);
+    rd_kafka_queue_destroy(queue);
+}
+
 /* The callbacks that are owed are called here: what is left is given up. */
 static void let_go(struct live *live)
 {
@@ -159,6 +182,8 @@ static struct live *reopened(struct broker_producer *p)
     p->again_us = clock_deadline_us(AGAIN_US);
     if (live_open(p->broker, &p->live, NULL) != BROKER_OK)
         return NULL;
+    set_watcher(failed, NULL, NULL);
+    set_watcher(p->live, p->watcher, p->watcher_opaque);
     if (p->broker->hooks.log)
         p->broker->hooks.log(p->broker->hooks.opaque, 4, "REOPEN",
                              "a failed producer was reopened");
@@ -225,6 +250,14 @@ enum broker_result broker_produce(struct broker_producer *producer,
                            rd_kafka_err2str(err));
     broker_add(producer->broker, COUNT_PRODUCED);
     return BROKER_OK;
+}
+
+void broker_producer_watch(struct broker_producer *producer, void (*watcher)(void *), void *opaque)
+{
+    LOCK_SCOPE(&producer->lock);
+    producer->watcher = watcher;
+    producer->watcher_opaque = opaque;
+    set_watcher(producer->live, watcher, opaque);
 }
 
 void broker_producer_poll(struct broker_producer *producer, int timeout_ms)

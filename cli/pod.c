@@ -269,6 +269,27 @@ static void intents_committed(void *outbox)
     outbox_notify_intents(outbox);
 }
 
+static int64_t reserve_call(void *outbox, struct span tool)
+{
+    return outbox_reserve_call(outbox, tool);
+}
+
+static void unreserve_call(void *outbox, struct span tool)
+{
+    outbox_unreserve_call(outbox, tool);
+}
+
+static void send_call(void *outbox, struct span owner, const struct ledger_claimed *claim,
+                      int64_t asked_us)
+{
+    outbox_send_call(outbox, owner, claim, asked_us);
+}
+
+static void run_updated(void *pool, const struct fence_update *update)
+{
+    pool_run_updated(pool, update);
+}
+
 static void run_due(void *pool, struct uuid run_id, int64_t epoch)
 {
     pool_run_due(pool, run_id, epoch);
@@ -308,7 +329,9 @@ static bool start_rooms(struct pod *pod)
     if (pod->cfg->pool.enabled || pod->cfg->ingest.enabled || pod->cfg->sweep.enabled)
         outcome = pool_start(pod->cfg, pod->broker, pod->workers,
                              outbox != NULL
-                                 ? &(struct pool_told){outbox, events_committed, intents_committed}
+                                 ? &(struct pool_told){outbox, events_committed, intents_committed,
+                                                       outbox_dispatcher(outbox), reserve_call,
+                                                       unreserve_call, send_call}
                                  : NULL,
                              &pool);
     if (outcome != OUTCOME_OK) {
@@ -322,7 +345,7 @@ static bool start_rooms(struct pod *pod)
     pod->waiting = NULL;
     lock_drop(&pod->lock);
     if (outbox != NULL && pod->cfg->pool.enabled)
-        outbox_on_run_due(outbox, run_due, pool);
+        outbox_on_run_due(outbox, run_due, run_updated, pool);
     if (outbox != NULL)
         console_accept(pod->console, on_completion, outbox);
     return true;
@@ -343,7 +366,7 @@ static void stop_rooms(struct pod *pod)
     ending_begin(pod->cfg->pool.grace_ms * CLOCK_MS);
     int64_t deadline = clock_deadline_us(pod->cfg->pool.grace_ms * CLOCK_MS);
     if (outbox != NULL)
-        outbox_on_run_due(outbox, NULL, NULL);
+        outbox_on_run_due(outbox, NULL, NULL, NULL);
     pool_stop(pool, pod->cfg->pool.grace_ms);
     int64_t left_ms = (deadline - clock_mono_us()) / CLOCK_MS;
     console_accept(pod->console, NULL, NULL);

@@ -59,6 +59,8 @@ OPTION(pool, max_context_bytes, INT, "268435456", 1, 1000000000000, "bytes", 0,
 OPTION(pool, grace_ms, INT, "10000", 0, 3600000, "ms", 0,
        "Time that steps have to finish after SIGTERM, before their runs are released")
 OPTION(pool, lease_on_submit, BOOL, "true", 0, 0, "", 0, "Start a new task in the transaction that stores it, if its handler has a free slot and no queue")
+OPTION(pool, live_ms, INT, "1000", 0, 60000, "ms", 0,
+       "Time for which a waiting run keeps its lease before it parks. 0: it parks at once, and its calls are claimed separately")
 OPTION(pool, batch, INT, "256", 1, 1000, "", 0, "Maximum number of runs in one commit, acquire or renew statement")
 
 OPTION(ingest, enabled, BOOL, "true", 0, 0, "", 0, "Consume the tasks topic on this pod")

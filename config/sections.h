@@ -55,6 +55,7 @@ struct config_pool {
     int64_t queue;
     int64_t max_running;
     bool lease_on_submit;
+    int64_t live_ms;
     int64_t max_context_bytes;
     int64_t grace_ms;
     int64_t batch;

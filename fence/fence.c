@@ -527,7 +527,7 @@ enum outcome fence_commit(struct fence *f, const struct fence_commit_batch *batc
         [COMMIT_CONSUMED] = {batch->consumed, batch->consumed_n},
     };
     void *rows;
-    enum outcome o = call_items(f, &call_commit, NULL, groups, batch->item_n, arena, &rows);
+    enum outcome o = call_items(f, &call_commit, batch, groups, batch->item_n, arena, &rows);
     if (o == OUTCOME_OK) {
         *ret_results = rows;
         if (batch->item_n > 0)

@@ -243,6 +243,7 @@ struct fence_acquired {
     struct uuid first_run_id;
     struct uuid_opt prev_run_id;
     struct span traceparent, tracestate;
+    struct db_time as_of;       /* every result and signal up to this time is included */
     struct db_int lock_wait_us; /* fence_acquire: what the rows of the leases took to lock */
     enum seal_result sealed;    /* not SEAL_OPENED: something of it is still sealed, sealed_why */
     struct span sealed_why;
@@ -300,6 +301,7 @@ struct fence_release_result {
     enum outcome outcome;
     int64_t current_epoch;
     struct db_int lock_wait_us;
+    bool due; /* the run is ready; a live run whose wait is not over parks instead */
 };
 /* graceful: the attempt is given back (it does not count against max_attempts). */
 MUST_CHECK enum outcome fence_release(struct fence *f, const struct fence_lease *leases, size_t n,
@@ -324,6 +326,7 @@ struct fence_commit_item {
     struct db_time wait_until;
     struct db_int wait_ms;  /* in place of wait_until: from the write on, by the database's clock */
     struct db_int retry_ms; /* not NULL: the attempt failed; due again after this time */
+    bool stay;              /* keep the lease during the wait, if the database allows it */
 };
 /* The lists below name their item by its 1-based place in the batch. */
 struct fence_intent {
@@ -337,6 +340,8 @@ struct fence_intent {
     struct span external_key;
     bool after_settled;
     struct span compensates;
+    int64_t claim_ms; /* claim it for this long if it may be sent now; 0: do not */
+    bool sent;        /* for the caller: it was claimed and passed to the dispatcher */
 };
 struct fence_wait {
     int32_t item;
@@ -368,6 +373,7 @@ struct fence_commit_batch {
     size_t detached_n;
     const struct fence_consumed *consumed;
     size_t consumed_n;
+    struct span dispatcher; /* a claim's owner is dispatcher/commit_id */
 };
 struct fence_commit_result {
     int32_t item;
@@ -381,6 +387,11 @@ struct fence_commit_result {
     struct db_texts adopted; /* operations answered from an earlier run: not to be sent */
     bool followups;          /* the batch queued work for fence_followups() */
     struct db_int lock_wait_us;
+    struct span code;        /* refines the outcome; see commit_step.sql */
+    bool live;               /* the run waits and has kept its lease */
+    struct db_texts claimed; /* operations that the caller must send */
+    struct db_time claimed_at;
+    int64_t timeline;
 };
 /* At most one item per run. */
 MUST_CHECK enum outcome fence_commit(struct fence *f, const struct fence_commit_batch *batch,

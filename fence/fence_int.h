@@ -85,6 +85,7 @@ sealed_commit(const struct seal *seal, const struct fence_commit_batch *batch, s
 void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, size_t n,
                           struct arena *arena);
 void sealed_open_history(const struct seal *seal, struct fence_acquired *row, struct arena *arena);
+void sealed_open_update(const struct seal *seal, struct fence_acquired *row, struct arena *arena);
 void sealed_open_committed(const struct seal *seal, const struct fence_commit_batch *batch,
                            struct fence_commit_result *rows, struct arena *arena);
 void sealed_open_missing(const struct seal *seal, struct fence_sweep *row, struct arena *arena);

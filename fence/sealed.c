@@ -195,6 +195,12 @@ void sealed_open_history(const struct seal *seal, struct fence_acquired *row, st
            open_list(seal, row, &row->earlier, arena));
 }
 
+void sealed_open_update(const struct seal *seal, struct fence_acquired *row, struct arena *arena)
+{
+    (void)(open_list(seal, row, &row->operations, arena) &&
+           open_list(seal, row, &row->signals, arena));
+}
+
 void sealed_open_committed(const struct seal *seal, const struct fence_commit_batch *batch,
                            struct fence_commit_result *rows, struct arena *arena)
 {

@@ -58,6 +58,12 @@ static void begin_alarms(const struct config *config)
     metric_add(METRIC_UNDO, LABELS("remote_cancel", "refused"), 0);
 }
 
+// The dispatch thread serves the acknowledgements of claims, because it sends those calls next.
+static void wake_dispatcher(void *http)
+{
+    http_client_wake(http);
+}
+
 static bool start_dispatcher(struct outbox *outbox)
 {
     const struct config_dispatch *config = &outbox->config->dispatch;
@@ -78,6 +84,7 @@ static bool start_dispatcher(struct outbox *outbox)
     }
     begin_alarms(outbox->config);
     outbox->dispatching = true;
+    broker_producer_watch(outbox->producer, wake_dispatcher, outbox->http);
     outbox_thread(&outbox->settle_thread, "settle", settle_thread, outbox);
     outbox_thread(&outbox->dispatch_thread, "dispatch", dispatch_thread, outbox);
     outbox_thread(&outbox->claim_thread, "claim", claim_thread, outbox);
@@ -100,6 +107,8 @@ static void outbox_free(struct outbox *outbox)
     broker_producer_close(outbox->producer);
     dead_sender_close(&outbox->letters);
     lock_destroy(&outbox->wake_lock);
+    lock_destroy(&outbox->room_lock);
+    lock_destroy(&outbox->acks_lock);
     free(outbox);
 }
 
@@ -121,6 +130,8 @@ enum outcome outbox_start(const struct config *config, struct broker *broker, bo
     outbox->broker = broker;
     outbox->workers = workers;
     lock_init(&outbox->wake_lock);
+    lock_init(&outbox->room_lock);
+    lock_init(&outbox->acks_lock);
     name_things(outbox);
     if (embedded_broker && config->relay.enabled && config->relay.mode == RELAY_EXACTLY_ONCE) {
         return refuse(outbox, ret_reason,
@@ -189,6 +200,7 @@ static void stop_dispatcher(struct outbox *outbox, int64_t grace_ms)
     http_client_wake(outbox->http);
     thread_join(outbox->dispatch_thread);
     thread_join(outbox->settle_thread);
+    broker_producer_watch(outbox->producer, NULL, NULL);
 }
 
 void outbox_stop(struct outbox *outbox, int64_t grace_ms)

@@ -24,6 +24,7 @@
 #include "base/span.h"
 #include "base/text.h"
 #include "base/uuid.h"
+#include "fence/calls/ledger.h"
 
 struct config;
 struct broker;
@@ -61,11 +62,29 @@ MUST_CHECK enum outcome outbox_start(const struct config *config, struct broker 
 void outbox_notify_events(struct outbox *outbox);
 void outbox_notify_intents(struct outbox *outbox);
 
+// For calls that are claimed in the commit that registers them. These do not block, and may be used
+// by any thread until outbox_stop() is called.
+
+// The prefix of such a claim's owner.
+struct span outbox_dispatcher(const struct outbox *outbox);
+// Reserves capacity for one call. Returns the duration of its claim in milliseconds, or 0 if this
+// pod cannot send it now.
+int64_t outbox_reserve_call(struct outbox *outbox, struct span tool_name);
+// Ends a reservation, after outbox_send_call() if the call was claimed.
+void outbox_unreserve_call(struct outbox *outbox, struct span tool_name);
+// Copies the claim and sends the call. `asked_us` is a monotonic time before the claim was made.
+void outbox_send_call(struct outbox *outbox, struct span owner, const struct ledger_claimed *claim,
+                      int64_t asked_us);
+
+// Receives the updates of runs that this process holds. Borrows `update`.
+typedef void outbox_run_updated(void *opaque, const struct fence_update *update);
+
 // Reports runs that a tool's result made ready to `run_due` instead of Kafka; NULL switches back.
 // The callback runs on outbox threads and must not block. The previous one is not running when this
 // returns. `epoch` is that of the run's next lease. Thread: any.
 typedef void outbox_run_due(void *opaque, struct uuid run_id, int64_t epoch);
-void outbox_on_run_due(struct outbox *outbox, outbox_run_due *run_due, void *opaque);
+void outbox_on_run_due(struct outbox *outbox, outbox_run_due *run_due,
+                       outbox_run_updated *run_updated, void *opaque);
 
 // A remote's later word about an operation (schemas/messages/completion.h), as it came by HTTP.
 // Answers what the ledger made of it (settled, evidence_only, contradiction, digest_mismatch,

@@ -16,6 +16,7 @@
 #include "net/http_client.h"
 #include "outbox/outbox.h"
 
+struct claim_ack;
 struct dispatch;
 struct programs;
 struct mcp;
@@ -56,6 +57,11 @@ struct outbox {
     struct reconciler *reconciler; // lives on its thread
     pthread_t claim_thread, dispatch_thread, settle_thread, reconcile_thread;
     atomic_int_fast64_t in_flight; // claimed and not recorded yet
+    struct lock room_lock;         // makes checking and reserving capacity one step
+    atomic_int_fast64_t reserved;  // for claims that have been asked for
+    atomic_bool backlog;           // the last look was cut off by its limit
+    struct lock acks_lock;
+    struct claim_ack *acks;        // claims that wait for Kafka's acknowledgement
     atomic_bool stop_claiming;
     atomic_bool stop_dispatching;
     _Atomic int64_t grace_until_us; // dispatch waits for answers until then
@@ -73,6 +79,7 @@ struct outbox {
     struct lock wake_lock;           // keeps the targets below alive during a wake-up
     struct broker_consumer *intents; // the claim thread waits in it; NULL while closed
     outbox_run_due *run_due;
+    outbox_run_updated *run_updated;
     void *run_due_opaque;
 };
 
@@ -93,6 +100,9 @@ void outbox_thread(pthread_t *ret_thread, const char *name, void *(*fn)(void *),
 
 // Whether the failover gate refused a claim or a read, or let one pass; logged when that changes.
 void outbox_note_gate(struct outbox *outbox, bool closed);
+
+// Passes the update of a held run to this pod's pool, unless that is stopping.
+void outbox_send_update(struct outbox *outbox, const struct fence_update *update);
 
 // "this run is due", to this pod's pool or else to Kafka: best effort, the sweep is behind it.
 struct uuid;

@@ -11,11 +11,21 @@ void outbox_thread(pthread_t *ret_thread, const char *name, void *(*fn)(void *),
     CHECK(thread_start(ret_thread, name, fn, argument));
 }
 
-void outbox_on_run_due(struct outbox *outbox, outbox_run_due *run_due, void *opaque)
+void outbox_on_run_due(struct outbox *outbox, outbox_run_due *run_due,
+                       outbox_run_updated *run_updated, void *opaque)
 {
     LOCK_SCOPE(&outbox->wake_lock);
     outbox->run_due = run_due;
+    outbox->run_updated = run_updated;
     outbox->run_due_opaque = opaque;
+}
+
+void outbox_send_update(struct outbox *outbox, const struct fence_update *update)
+{
+    LOCK_SCOPE(&outbox->wake_lock);
+    if (outbox->run_updated != NULL) {
+        outbox->run_updated(outbox->run_due_opaque, update);
+    }
 }
 
 static bool wake_locally(struct outbox *outbox, struct uuid run_id, int64_t epoch)

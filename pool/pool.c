@@ -52,6 +52,16 @@ void pool_run_due(struct pool *p, struct uuid run_id, int64_t epoch)
         hint_others(p, run_id, epoch);
 }
 
+void pool_run_updated(struct pool *p, const struct fence_update *update)
+{
+    live_hand_over(p->live, update);
+}
+
+int64_t pool_database_now_us(const struct pool *p)
+{
+    return clock_wall_us() + atomic_load(&p->clock_offset_us);
+}
+
 void pool_tell_events(const struct pool *p)
 {
     if (p->told.events != NULL)
@@ -108,6 +118,7 @@ static void make_shared(struct pool *p)
     p->left = left_new();
     p->histories = history_cache_new();
     p->sessions = sessions_new(max_running);
+    p->live = live_new(p);
     /* Half: below it a full intake opens again, whatever becomes of the letters. */
     p->dead = dead_new(p->dead_topic, p->producer, (size_t)cfg->ingest.max_bytes / 2);
     p->workers = memory_new((size_t)cfg->pool.workers + 1, sizeof(*p->workers));
@@ -222,6 +233,7 @@ static void stop_taking(struct pool *p)
     hints_nudge(p->hints);
     handlers_nudge(p);
     join(p->acquire, &p->acquire_runs);
+    live_drain(p->live);
 }
 
 /* Handlers may finish; then they are told to stop; then the database is not waited for any longer.
@@ -256,6 +268,7 @@ static void free_shared(struct pool *p)
     left_free(p->left);
     history_cache_free(p->histories);
     sessions_free(p->sessions);
+    live_free(p->live);
     queue_free(p->records);
     queue_free(p->steps);
     condition_destroy(&p->wake_sleepers);

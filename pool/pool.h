@@ -23,6 +23,7 @@
 #include "base/uuid.h"
 #include "broker/broker.h"
 #include "config/config.h"
+#include "fence/calls/ledger.h"
 
 struct pool;
 struct workers;
@@ -33,6 +34,12 @@ struct pool_told {
     void *opaque;
     void (*events)(void *opaque);  /* event rows were committed */
     void (*intents)(void *opaque); /* operations that are to be sent were committed */
+    /* For claiming calls in their commit; all or none. See outbox_reserve_call(). */
+    struct span dispatcher;
+    int64_t (*reserve)(void *opaque, struct span tool);
+    void (*unreserve)(void *opaque, struct span tool);
+    void (*send)(void *opaque, struct span owner, const struct ledger_claimed *claim,
+                 int64_t asked_us);
 };
 
 /* Starts all threads and returns at once; connections are made by the threads. `told` (NULL:
@@ -55,6 +62,10 @@ bool pool_ready(struct pool *p, struct text *why);
 /* The run is ready for its lease `epoch`. This pod takes it if it can, and otherwise tells other
  * pods through Kafka. Does not block. Thread: any, until pool_stop() is called. */
 void pool_run_due(struct pool *p, struct uuid run_id, int64_t epoch);
+
+/* A result was recorded for a run that this pod holds. Borrows `update` and does not block.
+ * Thread: any, until pool_stop() is called. */
+void pool_run_updated(struct pool *p, const struct fence_update *update);
 
 struct pool_counts {
     int64_t running;  /* runs whose lease this pod holds */

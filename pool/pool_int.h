@@ -17,6 +17,7 @@
 #include "pool/run/capacity_int.h"
 #include "pool/run/hints_int.h"
 #include "pool/run/left_int.h"
+#include "pool/run/live_int.h"
 
 enum { COMMIT_LANES = 2 };
 
@@ -39,6 +40,7 @@ struct pool {
     struct left_runs *left;
     struct history_cache *histories;
     struct sessions *sessions;
+    struct live *live;
     struct commit_lane *commits[COMMIT_LANES];
     struct capacity *capacity;
     struct exec *exec;
@@ -58,6 +60,7 @@ struct pool {
     atomic_bool heart_away;
     _Atomic size_t granted_leases; /* by capacity_grant(), and not yet revoked */
     atomic_bool followups_announced;
+    atomic_bool notices_expected, notices_announced;
     atomic_bool heart_soon; /* somebody noticed that a lease has run out by the local clock */
     _Atomic int64_t clock_offset_us; /* the database's clock minus ours, as last looked at */
 
@@ -85,6 +88,12 @@ static inline bool pool_has_memory(const struct pool *p)
 
 /* Bytes left under pool.max_context_bytes; negative if it is exceeded. Thread: any. */
 int64_t pool_free_bytes(const struct pool *p);
+
+/* At pool.max_running or pool.max_context_bytes. Thread: any. */
+bool pool_is_full(const struct pool *p);
+
+/* An estimate of the database's clock, in Unix microseconds. Thread: any. */
+int64_t pool_database_now_us(const struct pool *p);
 
 /* False while a run leased now could not be renewed or committed. Thread: any. */
 static inline bool pool_can_record(const struct pool *p)

@@ -34,6 +34,11 @@ void worker_send(struct worker_call *call, const char *verb, struct span body)
         calls_write(call->process, call->id, verb, body);
 }
 
+int worker_protocol(const struct worker_call *call)
+{
+    return call->process->worker->protocol;
+}
+
 void worker_finish(struct worker_call *call)
 {
     struct worker_process *p = call->process;

@@ -125,8 +125,10 @@ static void spawn(struct worker_process *p, int64_t now_us)
     const struct config_worker *config = p->worker->config;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     size_t n = 0;
-    const char **environment = environment_inherited(config->env, 1, arena, &n);
+    const char **environment = environment_inherited(config->env, 2, arena, &n);
     environment[n] = arena_printf(arena, "HOLDFAST_WORKER_PROTOCOL=%d", WORKER_PROTOCOL);
+    environment[n + 1] =
+        arena_printf(arena, "HOLDFAST_WORKER_PROTOCOL_MAX=%d", WORKER_PROTOCOL_MAX);
     /* The protocol moves to descriptors 3 and 4, which leaves standard output to the user. */
     const char *const argv[] = {
         "/bin/sh", "-c", arena_printf(arena, "exec 3<&0 4>&1 </dev/null >&2\n%s", config->command),
@@ -148,8 +150,10 @@ static void spawn(struct worker_process *p, int64_t now_us)
 static void greet(struct worker_process *p, struct span hello)
 {
     struct worker *worker = p->worker;
-    if (worker->hello.n == 0)
+    if (worker->hello.n == 0) {
         text_add_span(&worker->hello, hello);
+        worker->protocol = worker_hello_protocol(hello);
+    }
     if (!span_eq(hello, text_span(&worker->hello))) {
         fail(p, "changed its task or tool declarations; restart the pod to apply them");
         return;

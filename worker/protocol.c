@@ -26,6 +26,17 @@ bool worker_parse_message(struct span line, struct worker_message *ret)
     return ret->verb.n > 0 && ret->body.n > 0;
 }
 
+int worker_hello_protocol(struct span hello)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *value;
+    struct json_error error;
+    int64_t protocol = 0;
+    bool stated = json_parse(hello, NULL, arena, &value, &error) &&
+                  json_integer(json_get(value, "protocol"), &protocol);
+    return stated && protocol == WORKER_PROTOCOL_MAX ? WORKER_PROTOCOL_MAX : WORKER_PROTOCOL;
+}
+
 struct declarations {
     struct arena *arena;
     const char *worker;
@@ -65,7 +76,8 @@ static const char *add_hello(struct declarations *d, struct span text)
     int64_t protocol = 0;
     if (!json_parse(text, NULL, d->arena, &hello, &error))
         return error.detail.p;
-    if (!json_integer(json_get(hello, "protocol"), &protocol) || protocol != WORKER_PROTOCOL)
+    if (!json_integer(json_get(hello, "protocol"), &protocol) || protocol < WORKER_PROTOCOL ||
+        protocol > WORKER_PROTOCOL_MAX)
         return "unsupported protocol version; use the SDK of this holdfast release";
     if (!add_sections(d, "handler", json_get(hello, "tasks")) ||
         !add_sections(d, "tool", json_get(hello, "tools")))

@@ -73,6 +73,8 @@ void workers_abort(struct workers *all, const struct worker_call_ops *ops);
 void worker_submit(struct workers *all, struct worker_call *call);
 /* `body` is JSON without a newline. Does nothing before begin() or after worker_finish(). */
 void worker_send(struct worker_call *call, const char *verb, struct span body);
+/* The protocol version of the call's process. Valid from begin() until worker_finish(). */
+int worker_protocol(const struct worker_call *call);
 /* Stops callbacks for this call. May be repeated. */
 void worker_finish(struct worker_call *call);
 

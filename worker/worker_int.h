@@ -8,7 +8,7 @@
 #include "base/line_stream.h"
 #include "worker/worker.h"
 
-enum { WORKER_PROTOCOL = 1, CALL_BUCKETS = 1024 };
+enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 2, CALL_BUCKETS = 1024 };
 enum process_fd { FD_MESSAGES, FD_INPUT, FD_OUTPUT, FD_EXIT, PROCESS_FDS };
 
 struct call_list {
@@ -20,6 +20,7 @@ struct worker {
     const struct config_worker *config;
     struct worker_process *processes; /* config->processes, then the isolation process */
     struct text hello;                /* the first one; later processes must repeat it */
+    int protocol;                     /* of `hello` */
     struct text failure;              /* why a process ended before the first hello */
 };
 
@@ -68,5 +69,8 @@ MUST_CHECK bool worker_parse_message(struct span line, struct worker_message *re
 /* Returns `cfg` extended by the hello of each of its workers, or NULL with lines in `errors`. */
 MUST_CHECK struct config *worker_apply_hellos(const struct config *cfg,
                                               const struct worker *workers, struct text *errors);
+
+/* The protocol that a hello asks for. worker_apply_hellos() refuses unsupported ones. */
+int worker_hello_protocol(struct span hello);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <string.h>
 #include "fence/calls/idle.h"
+#include "fence/calls/presence.h"
 
 // Copies the only row of a call to ret. For a row of one column, ret may be that column's type.
 static enum outcome single_row(struct fence *lane, const struct db_call *call, const void *in,
@@ -79,6 +80,9 @@ enum outcome ledger_claim(struct fence *lane, enum ledger_kind kind,
 #define RECORD_CLAIM                                                                               \
     RECORD("operation_ids", operation_id), RECORD("owners", owner), RECORD("revisions", revision), \
         RECORD("attempts", attempt)
+struct record_in {
+    struct uuid token;
+};
 static const struct db_param result_params[] = {
     RECORD_CLAIM,
     RECORD("digests", digest),
@@ -87,6 +91,7 @@ static const struct db_param result_params[] = {
     RECORD("results", result),
     RECORD("evidence", evidence),
     RECORD("kept", kept),
+    DB_SCALAR(struct record_in, token),
 };
 static const struct db_param not_sent_params[] = {
     RECORD_CLAIM,
@@ -105,8 +110,17 @@ static const struct db_column recorded_columns[] = {
     RECORDED(item), RECORDED(outcome), RECORDED(run_id),
     RECORDED(woke), RECORDED(epoch),   RECORDED(status),
 };
+#define UPDATE(member) DB_COLUMN_AS(#member, struct ledger_recorded, update.row.member)
+static const struct db_column result_columns[] = {
+    RECORDED(item),      RECORDED(outcome),  RECORDED(run_id),
+    RECORDED(woke),      RECORDED(epoch),    RECORDED(status),
+    RECORDED(held),      UPDATE(revision),   UPDATE(tenant_id),
+    UPDATE(woke_reason), UPDATE(operations), UPDATE(history_deferred),
+    UPDATE(signals),     UPDATE(as_of),
+    DB_COLUMN_AS("may_stay", struct ledger_recorded, update.may_stay),
+};
 static const struct db_call record_calls[LEDGER_VERBS] = {
-    [LEDGER_RESULT] = DB_CALL("record_result", result_params, recorded_columns, 0),
+    [LEDGER_RESULT] = DB_CALL("record_result", result_params, result_columns, 0),
     [LEDGER_NOT_SENT] = DB_CALL("record_not_sent", not_sent_params, recorded_columns, 0),
     [LEDGER_UNKNOWN] = DB_CALL("record_unknown", unknown_params, recorded_columns, 0),
 };
@@ -122,7 +136,18 @@ enum outcome ledger_record(struct fence *lane, enum ledger_verb verb,
                     &sealed[i].evidence.text, arena);
     }
     const struct db_group group = {.items = sealed, .n = n};
-    return fence_call(lane, &record_calls[verb], NULL, &group, arena, ret_rows, ret_n);
+    const struct record_in in = {presence_token()};
+    enum outcome outcome = fence_call(lane, &record_calls[verb], &in, &group, arena, ret_rows, ret_n);
+    for (size_t i = 0; outcome == OUTCOME_OK && i < *ret_n; i++) {
+        struct ledger_recorded *row = &(*ret_rows)[i];
+        if (row->held) {
+            row->update.row.outcome = OUTCOME_OK;
+            row->update.row.run_id = row->run_id;
+            row->update.row.epoch = row->epoch;
+            fence_open_update(lane, &row->update, arena);
+        }
+    }
+    return outcome;
 }
 
 // ---- events ----

@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/outcome.h"
 #include "fence/calls/failover.h"
+#include "fence/calls/live.h"
 #include "fence/fence.h"
 
 // ---- claims ----
@@ -81,6 +82,8 @@ struct ledger_recorded {
     bool woke; // the run became ready by this: a hint is due
     int64_t epoch;
     struct span status; // of the operation now
+    bool held;          // LEDGER_RESULT: this process holds the run, and must apply `update`
+    struct fence_update update;
 };
 
 enum ledger_verb { LEDGER_RESULT, LEDGER_NOT_SENT, LEDGER_UNKNOWN };

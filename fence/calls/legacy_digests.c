@@ -85,6 +85,7 @@ enum outcome legacy_match_intents(struct fence *f, struct fence_commit_batch *ba
     for (size_t i = 0; i < n; i++) {
         intents[list[i].index].digest = list[i].digest;
         intents[list[i].index].body.text = list[i].body;
+        intents[list[i].index].claim_ms = 0; /* the caller would send its own form of the request */
     }
     batch->intents = intents;
     return o;

@@ -21,7 +21,7 @@ static const struct db_param claim_params[] = {
         ACQUIRED(checkpoint), ACQUIRED(input), ACQUIRED(woke_reason), ACQUIRED(operations),        \
         ACQUIRED(signals), ACQUIRED(earlier), ACQUIRED(deadline), ACQUIRED(first_run_id),          \
         ACQUIRED(prev_run_id), ACQUIRED(traceparent), ACQUIRED(tracestate),  \
-        ACQUIRED(history_deferred)
+        ACQUIRED(history_deferred), ACQUIRED(as_of)
 static const struct db_column acquire_columns[] = {ACQUIRED_COLUMNS, ACQUIRED(lock_wait_us)};
 static const struct db_column claim_columns[] = {ACQUIRED_COLUMNS};
 const struct db_call call_acquire = DB_CALL("acquire", acquire_params, acquire_columns, 0);
@@ -55,6 +55,7 @@ static const struct db_column release_columns[] = {
     RELEASED(outcome),
     RELEASED(current_epoch),
     RELEASED(lock_wait_us),
+    RELEASED(due),
 };
 const struct db_call call_release = DB_CALL("release", release_params, release_columns, 0);
 
@@ -109,6 +110,9 @@ static const struct db_param commit_params[] = {
     DETACH("operation_id", operation_id),
     CONSUME("item", item),
     CONSUME("signal_id", signal_id),
+    COMMIT("stay", stay),
+    INTENT("claim_ms", claim_ms),
+    DB_SCALAR(struct fence_commit_batch, dispatcher),
 };
 #define COMMITTED(member) DB_COLUMN(struct fence_commit_result, member)
 static const struct db_column commit_columns[] = {
@@ -116,8 +120,10 @@ static const struct db_column commit_columns[] = {
     COMMITTED(current_epoch), COMMITTED(current_owner), COMMITTED(checkpoint),
     COMMITTED(due),           COMMITTED(woke_reason),   COMMITTED(detail),
     COMMITTED(adopted),       COMMITTED(lock_wait_us),  COMMITTED(followups),
+    COMMITTED(code),          COMMITTED(live),          COMMITTED(claimed),
+    COMMITTED(claimed_at),    COMMITTED(timeline),
 };
-const struct db_call call_commit = DB_CALL("commit", commit_params, commit_columns, 0);
+const struct db_call call_commit = DB_CALL("commit_step", commit_params, commit_columns, 0);
 
 /* ---- services ---- */
 

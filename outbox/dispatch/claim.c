@@ -22,8 +22,8 @@ enum {
 
 int64_t claim_room(const struct outbox *outbox)
 {
-    int64_t room =
-        outbox->config->dispatch.max_in_flight - (int64_t)atomic_load(&outbox->in_flight);
+    int64_t room = outbox->config->dispatch.max_in_flight - (int64_t)atomic_load(&outbox->reserved);
+    room -= (int64_t)atomic_load(&outbox->in_flight);
     return room > 0 && atomic_load(&outbox->can_record) ? room : 0;
 }
 
@@ -84,17 +84,16 @@ static enum outcome ask_until_answered(struct claimer *c, enum ledger_kind kind,
     }
 }
 
-static void set_out(struct claimer *c, struct span owner, const struct ledger_claimed *row,
-                    int64_t claimed_us)
+void claim_set_out(struct outbox *outbox, struct span owner, const struct ledger_claimed *row,
+                   int64_t claimed_us)
 {
-    struct outbox *outbox = c->outbox;
     struct tool *tool = tools_find(outbox, row->tool_name);
     struct dispatch *d = dispatch_new(outbox, tool, owner, row, claimed_us);
     if (tool == NULL) { // named by a hint, and declared here when it was named: cannot be
         dispatch_not_sent(d, "no_such_tool", "this pod does not declare the tool");
     } else if (outbox->config->failover.mode == FAILOVER_ASYNC &&
                span_eq_text(d->claim.capability, "none")) {
-        claim_ack_ask(&c->acks, d);
+        claim_ack_ask(d);
     } else {
         dispatch_enqueue(d);
     }
@@ -130,7 +129,7 @@ bool claim_ask(struct claimer *c, enum ledger_kind kind, struct ledger_claim *cl
     }
     for (size_t i = 0; i < *ret_n; i++) {
         if ((*ret_rows)[i].outcome == OUTCOME_CLAIMED) {
-            set_out(c, claim->owner, &(*ret_rows)[i], asked_us);
+            claim_set_out(c->outbox, claim->owner, &(*ret_rows)[i], asked_us);
         }
     }
     return true;
@@ -138,26 +137,31 @@ bool claim_ask(struct claimer *c, enum ledger_kind kind, struct ledger_claim *cl
 
 // ---- looking without a hint ----
 
-// How many rows of this look were claims. -1: not answered.
-static int64_t look(struct claimer *c, enum ledger_kind kind, const struct span *tools, size_t n,
-                    int64_t limit)
+// Claims up to `limit` calls. True: capacity ran out, so the ledger may have more.
+static bool look(struct claimer *c, enum ledger_kind kind, struct tool *const *tools, size_t n,
+                 int64_t limit)
 {
+    limit = claim_reserve(c->outbox, tools, n, limit);
+    struct span *names = arena_array(c->arena, n, sizeof *names);
+    for (size_t i = 0; i < n; i++) {
+        names[i] = span_of(tools[i]->config->name);
+    }
     struct ledger_claim claim = {
         .limit = (int32_t)limit,
-        .ttl_ms = config_tool_claim_ms(c->outbox->config, tools_find(c->outbox, tools[0])->config),
-        .tools = {.v = tools, .n = n},
+        .ttl_ms = config_tool_claim_ms(c->outbox->config, tools[0]->config),
+        .tools = {.v = names, .n = n},
         .operation_ids = DB_TEXTS_NULL,
     };
     struct ledger_claimed *rows = NULL;
     size_t rows_n = 0;
-    if (!claim_ask(c, kind, &claim, &rows, &rows_n)) {
-        return -1;
-    }
     int64_t claimed = 0;
-    for (size_t i = 0; i < rows_n; i++) {
-        claimed += rows[i].outcome == OUTCOME_CLAIMED ? 1 : 0;
+    if (limit > 0 && claim_ask(c, kind, &claim, &rows, &rows_n)) {
+        for (size_t i = 0; i < rows_n; i++) {
+            claimed += rows[i].outcome == OUTCOME_CLAIMED ? 1 : 0;
+        }
     }
-    return claimed;
+    claim_unreserve(c->outbox, tools, n, limit);
+    return claimed >= limit;
 }
 
 static int64_t least(int64_t a, int64_t b)
@@ -172,24 +176,23 @@ static bool look_for(struct claimer *c, enum ledger_kind kind, bool all)
 {
     struct outbox *outbox = c->outbox;
     const int64_t batch = outbox->config->dispatch.batch;
-    struct span *wide = arena_array(c->arena, outbox->tools_n + 1, sizeof *wide);
+    struct tool **wide = arena_array(c->arena, outbox->tools_n + 1, sizeof *wide);
     size_t wide_n = 0;
     for (size_t i = 0; i < outbox->tools_n; i++) {
         struct tool *tool = &outbox->tools[i];
-        struct span name = span_of(tool->config->name);
         if (!all && !tool->more[kind]) {
             continue;
         }
         int64_t own = tool_room(tool), room = least(least(own, batch), claim_room(outbox));
         if (own >= batch && !claim_is_extended(outbox, tool)) {
-            wide[wide_n++] = name;
+            wide[wide_n++] = tool;
             tool->more[kind] = false;
         } else {
-            tool->more[kind] = room == 0 || look(c, kind, &name, 1, room) >= room;
+            // Until a backlog is known, half of the room stays free for claims made in commits.
+            tool->more[kind] = look(c, kind, &tool, 1, tool->more[kind] ? room : (room + 1) / 2);
         }
     }
-    int64_t limit = least(batch, claim_room(outbox));
-    return wide_n > 0 && (limit == 0 || look(c, kind, wide, wide_n, limit) >= limit);
+    return wide_n > 0 && look(c, kind, wide, wide_n, batch);
 }
 
 // Some tool was full when the ledger had more for it, and is not any more; *ret_full: or still is.
@@ -214,11 +217,11 @@ static void look_if_due(struct claimer *c)
     bool told = atomic_exchange(&outbox->look_for_intents, false);
     int64_t worth = least(config->batch, config->max_in_flight / 4 + 1);
     bool swept = now >= c->sweep_us;
-    bool all = swept || told || (c->more && claim_room(outbox) >= worth);
+    bool all = swept || told || (c->outbox->backlog && claim_room(outbox) >= worth);
     if (!(any_waits(outbox, &c->full) || all) || claim_room(outbox) == 0) {
         return;
     }
-    bool routine = !told && !c->more && !c->full && atomic_load(&outbox->ledger_connected) &&
+    bool routine = !told && !c->outbox->backlog && !c->full && atomic_load(&outbox->ledger_connected) &&
                    !atomic_load(&outbox->gate_closed);
     if (routine && fence_operations_idle(c->lane, c->arena)) {
         c->sweep_us = now + config->interval_ms * CLOCK_MS;
@@ -227,7 +230,7 @@ static void look_if_due(struct claimer *c)
     // First what is to be sent again: new ones, however many, do not put it off.
     bool more = look_for(c, LEDGER_AGAIN, swept);
     more = look_for(c, LEDGER_FIRST, all) || more;
-    c->more = more || (!all && c->more);
+    c->outbox->backlog = more || (!all && c->outbox->backlog);
     if (!swept) {
         return;
     }
@@ -246,8 +249,7 @@ static bool open_lane(struct claimer *c)
 
 static int poll_ms(const struct claimer *c)
 {
-    // Kafka's acknowledgement of a claim is only seen when the producer is polled.
-    if (c->more || c->full || c->acks.first != NULL) {
+    if (c->outbox->backlog || c->full) {
         return POLL_FULL_MS;
     }
     int64_t ms = least(clock_poll_ms(c->sweep_us), POLL_IDLE_MS);
@@ -266,11 +268,11 @@ void *claim_thread(void *argument)
         claim_hints(&c, poll_ms(&c));
         look_if_due(&c);
         broker_producer_poll(outbox->producer, 0);
-        claim_ack_sweep(&c.acks, false);
+        claim_ack_sweep(outbox, false);
     }
     (void)!broker_flush(outbox->producer, LAST_TRIES_MS); // letters, whose records are done then
     claim_hints_end(&c);
-    claim_ack_sweep(&c.acks, true);
+    claim_ack_sweep(outbox, true);
     fence_close(c.lane);
     arena_free(c.arena);
     return NULL;

@@ -12,7 +12,7 @@
 // Held by the claim thread and by the delivery callback; the first of them to take it decides, the
 // last one frees.
 struct claim_ack {
-    struct claim_ack *next; // claim thread only
+    struct claim_ack *next; // under acks_lock
     struct dispatch *d;
     int64_t give_up_us;
     atomic_bool taken;
@@ -46,7 +46,7 @@ static void on_delivered(void *opaque, enum broker_result result, int32_t partit
     let_go(ack);
 }
 
-void claim_ack_ask(struct claim_acks *acks, struct dispatch *d)
+void claim_ack_ask(struct dispatch *d)
 {
     struct outbox *outbox = d->outbox;
     const struct intent intent = {
@@ -74,14 +74,16 @@ void claim_ack_ask(struct claim_acks *acks, struct dispatch *d)
         dispatch_not_sent(d, "claim_not_acknowledged", error.text);
         return;
     }
-    ack->next = acks->first;
-    acks->first = ack;
+    LOCK_SCOPE(&outbox->acks_lock);
+    ack->next = outbox->acks;
+    outbox->acks = ack;
 }
 
-void claim_ack_sweep(struct claim_acks *acks, bool give_up_all)
+void claim_ack_sweep(struct outbox *outbox, bool give_up_all)
 {
+    LOCK_SCOPE(&outbox->acks_lock);
     int64_t now = clock_mono_us();
-    for (struct claim_ack **at = &acks->first; *at != NULL;) {
+    for (struct claim_ack **at = &outbox->acks; *at != NULL;) {
         struct claim_ack *ack = *at;
         bool over = give_up_all || now >= ack->give_up_us;
         if (over && take(ack)) {

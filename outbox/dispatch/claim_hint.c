@@ -55,6 +55,16 @@ static void dead_letter(struct claimer *c, struct broker_record **record, enum d
     }
 }
 
+static bool is_claimed(const struct broker_record *record)
+{
+    for (size_t i = 0; i < record->header_count; i++) {
+        if (span_eq_text(record->headers[i].name, INTENT_CLAIMED_HEADER)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Reads what a record says; false: it is done with here.
 static bool read_hint(struct claimer *c, struct broker_record **record, struct hint *ret)
 {
@@ -66,7 +76,7 @@ static bool read_hint(struct claimer *c, struct broker_record **record, struct h
         dead_letter(c, record, dead_reason_of(reason), error.detail);
         return false;
     }
-    if (ret->intent.kind != INTENT_REGISTERED) {
+    if (ret->intent.kind != INTENT_REGISTERED || is_claimed(*record)) {
         return false;
     }
     struct tool *tool = tools_find(c->outbox, ret->intent.tool_name);
@@ -75,8 +85,8 @@ static bool read_hint(struct claimer *c, struct broker_record **record, struct h
     }
     ret->tool = tool;
     // What is to be sent again goes first.
-    bool room = tool->hinted++ < tool_room(tool) && !tool->more[LEDGER_AGAIN] &&
-                atomic_load(&c->outbox->can_record) && !claim_is_extended(c->outbox, tool);
+    bool room = !tool->more[LEDGER_AGAIN] && !claim_is_extended(c->outbox, tool) &&
+                claim_reserve(c->outbox, &tool, 1, 1) == 1;
     tool->more[LEDGER_FIRST] = tool->more[LEDGER_FIRST] || !room;
     return room;
 }
@@ -120,7 +130,9 @@ static void answer_hints(struct claimer *c, const struct hint *hints, size_t n,
             if (span_eq(hints[h].intent.operation_id, rows[i].operation_id)) {
                 compare(c, &hints[h], &rows[i]);
                 // It may be queued behind a higher priority: claim in order instead.
-                hints[h].tool->more[LEDGER_FIRST] |= rows[i].outcome == OUTCOME_NOT_READY;
+                if (rows[i].outcome == OUTCOME_NOT_READY) {
+                    hints[h].tool->more[LEDGER_FIRST] = true;
+                }
             }
         }
     }
@@ -194,14 +206,14 @@ void claim_hints(struct claimer *c, int timeout_ms)
     metric_add(METRIC_RECORDS, LABELS(c->outbox->intents_topic), n);
     struct hint *hints = arena_array(c->arena, n, sizeof *hints);
     size_t hints_n = 0;
-    for (size_t i = 0; i < c->outbox->tools_n; i++) {
-        c->outbox->tools[i].hinted = 0;
-    }
     for (size_t i = 0; i < n; i++) {
         hints_n += read_hint(c, &records[i], &hints[hints_n]) ? 1 : 0;
     }
     if (hints_n > 0) {
         claim_named(c, hints, hints_n);
+    }
+    for (size_t i = 0; i < hints_n; i++) {
+        claim_unreserve(c->outbox, &hints[i].tool, 1, 1);
     }
     for (size_t i = 0; i < n; i++) {
         if (records[i] != NULL) {

@@ -4,16 +4,11 @@
 
 #include "outbox/dispatch/dispatch_int.h"
 
-// Claims that wait for Kafka's acknowledgement. Thread: claim.
-struct claim_ack;
-struct claim_acks {
-    struct claim_ack *first;
-};
 // Sends the claim to the intents topic; the operation goes to dispatch when Kafka has it, to settle
 // when not.
-void claim_ack_ask(struct claim_acks *acks, struct dispatch *d);
+void claim_ack_ask(struct dispatch *d);
 // Forgets what was answered; gives up what waits past its claim, or everything.
-void claim_ack_sweep(struct claim_acks *acks, bool give_up_all);
+void claim_ack_sweep(struct outbox *outbox, bool give_up_all);
 
 struct claimer {
     struct outbox *outbox;
@@ -23,10 +18,8 @@ struct claimer {
     bool paused;
     int64_t consumer_again_us; // when opening it may be tried again
     int64_t sweep_us;          // next look without a hint
-    bool more;                 // the last look was cut off by its limit
-    bool full;                 // so was one by the room of some tool
+    bool full;                 // a look was cut off by the room of some tool
     enum outcome told;         // why claims fail, as last logged; OK: they do not
-    struct claim_acks acks;
 };
 
 // claim_hint.c: intents from Kafka. Reads them, claims what they name, dead-letters what names
@@ -38,6 +31,13 @@ void claim_hints_end(struct claimer *c);
 // answered.
 MUST_CHECK bool claim_ask(struct claimer *c, enum ledger_kind kind, struct ledger_claim *claim,
                           struct ledger_claimed **ret_rows, size_t *ret_n);
+// Passes a claimed operation on to be sent. Thread: any.
+void claim_set_out(struct outbox *outbox, struct span owner, const struct ledger_claimed *row,
+                   int64_t claimed_us);
+// Reserves capacity for up to `wanted` calls to any of the tools, and returns how many. The caller
+// ends the reservation after it has set out what it claimed. Thread: any.
+int64_t claim_reserve(struct outbox *outbox, struct tool *const *tools, size_t n, int64_t wanted);
+void claim_unreserve(struct outbox *outbox, struct tool *const *tools, size_t n, int64_t granted);
 int64_t claim_room(const struct outbox *outbox);
 // Whether the tool needs a longer claim than others, and so cannot share a call with them.
 bool claim_is_extended(const struct outbox *outbox, const struct tool *tool);

@@ -53,7 +53,9 @@ int64_t tool_room(const struct tool *tool)
         !workers_available(tool->workers, tool->config->worker)) {
         return 0;
     }
-    int64_t room = tool->config->max_in_flight - (int64_t)atomic_load(&tool->in_flight);
+    // A claim counts as in flight before its reservation ends, so that is read first.
+    int64_t room = tool->config->max_in_flight - (int64_t)atomic_load(&tool->reserved);
+    room -= (int64_t)atomic_load(&tool->in_flight);
     return room > 0 && !oauth_pending(tool->oauth, tool->config) ? room : 0;
 }
 

@@ -17,9 +17,9 @@ struct tool {
     const struct config_tool *config;
     const struct workers *workers;
     atomic_int_fast64_t in_flight;
+    atomic_int_fast64_t reserved; // see claim_reserve()
     int64_t questions; // in flight. Thread: reconcile
-    int64_t hinted;    // by records of this round. Thread: claim, also of:
-    bool more[2];      // by enum ledger_kind: the ledger may have more than there was room for
+    atomic_bool more[2]; // by enum ledger_kind: the ledger may have more than there was room for
     struct oauth *oauth;
 
     // The latest hold after a 401 or 429, on the monotonic clock. Thread: settle

@@ -21,6 +21,7 @@ static void start_claimed(struct outbox *outbox)
             }
         }
         http_client_poll(outbox->http, 0);
+        broker_producer_poll(outbox->producer, 0); // that poll may have taken its wake-up
     }
 }
 
@@ -58,6 +59,7 @@ void *dispatch_thread(void *argument)
 {
     struct outbox *outbox = argument;
     while (!atomic_load(&outbox->stop_dispatching)) {
+        broker_producer_poll(outbox->producer, 0);
         start_claimed(outbox);
         http_client_poll(outbox->http, CLOCK_SECOND); // http_client_wake ends it: work, or stop
     }

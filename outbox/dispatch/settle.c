@@ -210,6 +210,9 @@ static enum outcome call(struct settler *s, enum ledger_verb verb, struct dispat
                 note_recorded(items[at], &rows[i]);
                 items[at]->is_late = verb == LEDGER_RESULT && rows[i].outcome == OUTCOME_LATE;
             }
+            if (rows[i].held) {
+                outbox_send_update(s->outbox, &rows[i].update);
+            }
             if (rows[i].woke &&
                 !told_before(rows, &rows[i])) { // due at the epoch after the last one
                 outbox_send_wakeup(s->outbox, rows[i].run_id, rows[i].epoch + 1, s->call);

@@ -323,8 +323,7 @@ static bool decide_continue(struct reading *r)
 
 static bool decide_reload(struct reading *r)
 {
-    const struct history *history = r->session->history;
-    if (history == NULL || history->since_epoch == 0)
+    if (session_since_epoch(r->session) == 0)
         return refuse(r, "\"reload\" needs a context with \"since_epoch\"; this one is complete");
     r->d->word = "reload";
     r->d->reload = true;

@@ -22,6 +22,9 @@ static void put_times(struct json_builder *b, struct json_node *o, const struct 
     char text[RFC3339_SIZE];
     /* by the database's clock, as last seen */
     int64_t now_us = clock_wall_us() + (p != NULL ? atomic_load(&p->clock_offset_us) : 0);
+    now_us = now_us < s->as_of_us ? s->as_of_us : now_us;
+    rfc3339_format(s->as_of_us, text);
+    json_put_text(b, o, "as_of", span_of(text));
     rfc3339_format(now_us, text);
     json_put_text(b, o, "now", span_of(text));
     if (s->deadline.is_null)
@@ -48,15 +51,16 @@ void context_write(const struct session *s, struct text *t)
     json_put_integer(b, c, "attempt", s->attempt);
     json_put_integer(b, c, "failures", s->failures);
     json_put_bool(b, c, "takeover", s->takeover);
-    put_json(b, c, "input", s->input, "{}");
+    if (!s->live.changes_only || s->live.echo)
+        put_json(b, c, "input", s->input, "{}");
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
     put_json(b, c, "operations", s->operations, "[]");
     put_json(b, c, "signals", s->signals, "[]");
-    put_json(b, c, "earlier", s->earlier, "[]");
+    put_json(b, c, "earlier", s->live.changes_only ? SPAN_NULL : s->earlier, "[]");
     if (!span_is_null(s->journal))
         json_put_raw(b, c, "journal", s->journal);
-    if (s->history != NULL && s->history->since_epoch != 0)
-        json_put_integer(b, c, "since_epoch", s->history->since_epoch);
+    if (session_since_epoch(s) != 0)
+        json_put_integer(b, c, "since_epoch", session_since_epoch(s));
     /* This step will consume the signal, so it must not be told of a timeout: the signal may have
      * arrived just after one, or the timer may be the back-off of a failed attempt. */
     if (!span_is_null(signals_awaited(s, arena)))

@@ -139,6 +139,15 @@ static const struct json_value *parse(struct span json, struct arena *arena)
     return json.n > 0 && json_parse(json, NULL, arena, &v, &error) ? v : NULL;
 }
 
+static void collect_results(struct secrets *secrets, const struct config *cfg,
+                            const struct json_value *operations)
+{
+    for (struct json_iter it = json_iter(operations); json_next(&it);) {
+        const struct json_value *result = json_get(it.value, "result");
+        collect(secrets, result, mask_tool_value(cfg, NULL, result, secrets->arena));
+    }
+}
+
 static void find_secrets(const struct session *s, struct secrets *secrets)
 {
     const struct config *cfg = ((const struct pool *)s->pool)->cfg;
@@ -152,10 +161,10 @@ static void find_secrets(const struct session *s, struct secrets *secrets)
         const struct json_value *payload = json_get(it.value, "payload");
         collect(secrets, payload, mask_run_value(cfg, s->handler, payload, arena));
     }
-    for (struct json_iter it = json_iter(parse(s->operations, arena)); json_next(&it);) {
-        const struct json_value *result = json_get(it.value, "result");
-        collect(secrets, result, mask_tool_value(cfg, NULL, result, arena));
-    }
+    collect_results(secrets, cfg, parse(s->operations, arena));
+    const char *lists = arena_printf(arena, "[%.*s]", SPAN_ARG(text_span(&s->live.earlier)));
+    for (struct json_iter it = json_iter(parse(span_of(lists), arena)); json_next(&it);)
+        collect_results(secrets, cfg, it.value);
 }
 
 static struct span excerpt(const struct secrets *secrets, struct span text)

@@ -23,6 +23,7 @@ enum outcome handlers_open(struct pool *p)
 
 void handlers_nudge(struct pool *p)
 {
+    live_nudge(p->live);
     for (size_t i = 0; i < COUNT_OF(kinds); i++)
         if (kinds[i]->nudge != NULL)
             kinds[i]->nudge(p);

@@ -6,6 +6,8 @@
 #include "base/memory.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/run/resume_int.h"
+#include "schemas/codec/rfc3339.h"
 #include "worker/worker.h"
 
 enum { SUSPECTS_MAX = 4096, ISOLATION_SPLIT = 4 };
@@ -31,7 +33,15 @@ struct step {
     int64_t deadline_us;
     enum save_state save;
     bool abandoned; /* the call ended while the commit lane had the session */
+    bool finished;
+    atomic_int references; /* the call, and each delivery that has been posted */
 };
+
+static void unreference(struct step *step)
+{
+    if (atomic_fetch_sub(&step->references, 1) == 1)
+        free(step);
+}
 
 static struct suspect *find_suspect(const struct step *step)
 {
@@ -70,6 +80,8 @@ static void finish(struct step *step, enum session_phase phase)
     if (phase != SESSION_ANSWERED)
         worker_send(&step->call, "stop", SPAN_LIT("{}"));
     worker_finish(&step->call);
+    live_leave(step->pool->live, s);
+    step->finished = true;
     if (step->save == SAVE_COMMITTING) {
         step->abandoned = true;
         return;
@@ -78,7 +90,7 @@ static void finish(struct step *step, enum session_phase phase)
     s->child = NULL;
     s->handler_us = clock_mono_us() - s->step_started_us + 1;
     step_push(step->pool, s);
-    free(step);
+    unreference(step);
 }
 
 static void fail(struct step *step, const char *reason, struct span detail)
@@ -124,7 +136,9 @@ static void saved(void *argument)
         save_refused(step, r);
         return;
     }
-    session_advance(s, r->new_revision, r->decision.checkpoint.text);
+    resume_note_write(s, r);
+    if (r->adopted.n > 0)
+        live_refresh(step->pool->live, s);
     if (r->decision.intent_n + r->decision.event_n > 0)
         step_hints(step->pool, s, r);
     arena_drop(&s->step); /* most of a lease's memory, and the next message may be minutes away */
@@ -167,6 +181,62 @@ static void try_save(struct step *step)
     step_commit(step->pool, s, &d, committed);
 }
 
+struct delivery {
+    struct step *step;
+    struct arena *arena;
+    struct span operations, signals;
+    int64_t as_of_us;
+};
+
+static void deliver(void *argument)
+{
+    const struct delivery *d = argument;
+    struct step *step = d->step;
+    if (!step->finished) {
+        char as_of[RFC3339_SIZE];
+        rfc3339_format(d->as_of_us, as_of);
+        /* A decision may consume only signals that the session knows. */
+        session_replace(step->session, &step->session->signals, d->signals);
+        session_note_operations(step->session, d->operations);
+        step->session->live.bytes += d->operations.n;
+        worker_send(&step->call, "deliver",
+                    span_of(arena_printf(d->arena,
+                                         "{\"operations\":%s,\"signals\":%s,\"as_of\":\"%s\"}",
+                                         d->operations.n > 0 ? d->operations.p : "[]",
+                                         d->signals.n > 0 ? d->signals.p : "[]", as_of)));
+    }
+    unreference(step);
+    arena_free(d->arena);
+}
+
+/* Thread: acquire. */
+static void on_update(void *opaque, const struct fence_acquired *update)
+{
+    struct step *step = opaque;
+    struct arena *arena = arena_new();
+    struct delivery *d = arena_alloc(arena, sizeof(*d));
+    *d = (struct delivery){step, arena, arena_dup(arena, update->operations.text),
+                           arena_dup(arena, update->signals.text), update->as_of.us};
+    atomic_fetch_add(&step->references, 1);
+    workers_post(step->pool->sdk_workers, deliver, d);
+}
+
+static void set_timer(struct step *step, struct span body)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *message;
+    struct json_error error;
+    int64_t at_ms = 0;
+    if (!json_parse(body, NULL, arena, &message, &error) ||
+        !json_integer(json_get(message, "at"), &at_ms)) {
+        fail(step, "output_refused", SPAN_LIT("\"timer\" needs \"at\" in Unix milliseconds"));
+        return;
+    }
+    at_ms = at_ms < 0 ? 0 : at_ms;
+    live_set_timer(step->pool->live, step->session,
+                   at_ms < INT64_MAX / CLOCK_MS / 2 ? at_ms * CLOCK_MS : INT64_MAX);
+}
+
 static void on_begin(struct worker_call *call)
 {
     struct step *step = (struct step *)call;
@@ -175,6 +245,9 @@ static void on_begin(struct worker_call *call)
         finish(step, SESSION_START);
         return;
     }
+    step->session->live.echo = worker_protocol(call) < 2;
+    if (!step->session->live.echo)
+        live_listen(step->pool->live, step->session, on_update, step);
     context_write(step->session, &line);
     restart_timeout(step);
     worker_send(call, "start", (struct span){line.p, line.n - 1});
@@ -183,6 +256,10 @@ static void on_begin(struct worker_call *call)
 static void on_message(struct worker_call *call, struct span verb, struct span body)
 {
     struct step *step = (struct step *)call;
+    if (span_eq_text(verb, "timer") && worker_protocol(call) >= 2) {
+        set_timer(step, body);
+        return;
+    }
     bool decided = span_eq_text(verb, "decide");
     if (step->save != SAVE_NONE || (!decided && !span_eq_text(verb, "save"))) {
         fail(step, "output_refused", SPAN_LIT("expected one \"save\" or \"decide\" message"));
@@ -239,6 +316,7 @@ static void start_step(struct pool *p, struct session *s)
         .pool = p,
         .session = s,
         .deadline_us = CLOCK_FOREVER,
+        .references = 1,
     };
     s->child = step;
     workers_post(p->sdk_workers, submit, step);

@@ -273,6 +273,8 @@ static enum outcome offer_signals(struct submit *s, struct task_record **records
         log_answer(records[i], answer, rows[i].run_id);
         if (rows[i].woke)
             hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
+        else
+            (void)live_notice(s->pool->live, rows[i].run_id);
         finish_record(s, records[i], answer, rows[i].first_outcome);
     }
     return o;

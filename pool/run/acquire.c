@@ -14,6 +14,7 @@
 #include "pool/handlers/handler_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
+#include "pool/run/notices_int.h"
 
 /* How often an idle pod looks at what is ready; hints and the sweep make it look at once. */
 #define CLAIM_IDLE_US (500 * CLOCK_MS)
@@ -35,6 +36,7 @@ struct acquire {
     int64_t claim_us; /* when to look at what is ready */
     bool found_none;  /* at the last look */
     struct followups followups;
+    struct notices notices;
     int64_t forward_until_us;
     size_t forwarded;            /* wake-ups sent in the window that ends then */
     bool gate_closed, gate_told; /* at the last look; told: in the log */
@@ -94,6 +96,7 @@ static void begin(struct pool *p, const struct term *term, const struct fence_ac
     }
     if (sessions_add(p->sessions, s, p->steps))
         handlers_nudge(p); /* the older term's handler should hear it */
+    notices_expect(p);
     STOP_POINT("acquire.held");
     step_start(p, s);
 }
@@ -375,7 +378,11 @@ static void look(struct acquire *a, struct hint *hints)
             a->claim_us = 0;
     }
     bool claim_first = room > 0 && a->claim_us < a->followups.next_us;
-    int64_t wait_us = (claim_first ? a->claim_us : a->followups.next_us) - clock_mono_us();
+    int64_t until_us = claim_first ? a->claim_us : a->followups.next_us;
+    int64_t notices_us = notices_poll(&a->notices, p, a->arena);
+    int64_t live_us = live_serve(p->live, a->arena);
+    until_us = notices_us < until_us ? notices_us : until_us;
+    int64_t wait_us = (live_us < until_us ? live_us : until_us) - clock_mono_us();
     if (connecting && wait_us > CONNECTING_US)
         wait_us = CONNECTING_US;
     bool nudged;

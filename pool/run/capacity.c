@@ -301,6 +301,24 @@ void capacity_reserve(struct capacity *c, struct session *s)
     }
 }
 
+bool capacity_resume(struct capacity *c, struct session *s)
+{
+    const struct config *cfg = c->pool->cfg;
+    struct handler_load *load = load_of(c, s->config);
+    LOCK_SCOPE(&c->lock);
+    struct free_capacity spare = free_capacity(c, load);
+    int64_t offered = c->offering ? cfg->pool.batch : 0;
+    bool ample = spare.slots > 0 && spare.slots + load->reserved >= cfg->pool.max_running;
+    /* A handler with short steps has a queue, and the reservation holds back further claims. */
+    if (!ample && spare.slots <= offered && spare.prefetch_limit == 0)
+        return false;
+    s->attempt = 1;
+    s->prefetched = spare.slots == 0;
+    s->reserved = true;
+    load->reserved++;
+    return true;
+}
+
 static void measure(struct handler_load *load, const struct session *s)
 {
     int64_t longest_us = max_wait_us(load->config);

@@ -57,6 +57,10 @@ bool capacity_wants_claim(struct capacity *c);
 /* Counts a leased run against its handler. The caller owns the session. */
 void capacity_reserve(struct capacity *c, struct session *s);
 
+/* Reserves capacity for a live run whose wait is over. False: none is free, or an offer that is
+ * under way may take it. */
+MUST_CHECK bool capacity_resume(struct capacity *c, struct session *s);
+
 /* Frees the session's reservation, if it still has one, and wakes the acquire thread if needed. */
 void capacity_release(struct capacity *c, struct session *s);
 

@@ -42,6 +42,15 @@ static struct span keep(struct commit_request *r, struct span s)
     return arena_dup(r->arena, s);
 }
 
+static struct db_texts keep_all(struct commit_request *r, struct db_texts texts)
+{
+    struct span *copies = texts.n > 0 ? arena_array(r->arena, texts.n, sizeof(*copies)) : NULL;
+    for (size_t i = 0; i < texts.n; i++)
+        copies[i] = keep(r, texts.v[i]);
+    texts.v = copies;
+    return texts;
+}
+
 static void keep_answer(struct commit_request *r, const struct fence_commit_result *row)
 {
     r->outcome = row->outcome;
@@ -53,19 +62,18 @@ static void keep_answer(struct commit_request *r, const struct fence_commit_resu
     r->stored.text = keep(r, row->checkpoint.text);
     r->due = row->due;
     r->followups = row->followups;
-    r->adopted = row->adopted;
-    if (row->adopted.n > 0) {
-        struct span *adopted = arena_array(r->arena, row->adopted.n, sizeof(*adopted));
-        for (size_t i = 0; i < row->adopted.n; i++)
-            adopted[i] = keep(r, row->adopted.v[i]);
-        r->adopted.v = adopted;
-    }
+    r->code = keep(r, row->code);
+    r->live = row->live;
+    r->adopted = keep_all(r, row->adopted);
+    r->claimed = keep_all(r, row->claimed);
+    r->claimed_at = row->claimed_at;
+    r->timeline = row->timeline;
 }
 
 /* The lease is gone after this: its key in Redis may go. */
 static bool ends_lease(const struct commit_request *r)
 {
-    return outcome_class(r->outcome) == CLASS_DONE &&
+    return outcome_class(r->outcome) == CLASS_DONE && !r->live &&
            (r->give_back || decision_ends_lease(&r->decision));
 }
 
@@ -81,7 +89,8 @@ static void answer(struct commit_lane *lane, struct commit_request **requests, s
     prefilter_drop(lane->prefilter, keys, key_n);
     lane->expected = queue_len(lane->queue);
     for (size_t i = 0; i < n; i++)
-        lane->expected += requests[i]->outcome == OUTCOME_OK && !ends_lease(requests[i]);
+        lane->expected += requests[i]->outcome == OUTCOME_OK &&
+                          !decision_ends_lease(&requests[i]->decision);
     for (size_t i = 0; i < n; i++) {
         enum metric_id metric = requests[i]->give_back ? METRIC_RELEASE : METRIC_COMMIT;
         metric_add(metric, LABELS(outcome_word(requests[i]->outcome)), 1);
@@ -130,7 +139,7 @@ static enum outcome release_once(struct commit_lane *lane, struct commit_request
     for (size_t i = 0; o == OUTCOME_OK && i < n; i++) {
         requests[i]->outcome = rows[i].outcome;
         requests[i]->current_epoch = rows[i].current_epoch;
-        requests[i]->due = rows[i].outcome == OUTCOME_RELEASED;
+        requests[i]->due = rows[i].due;
     }
     return o;
 }

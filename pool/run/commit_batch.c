@@ -156,13 +156,15 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .wait_until = d->wait_until,
         .wait_ms = d->wait_ms,
         .retry_ms = d->retry_ms,
+        .stay = d->stay,
     };
 }
 
 void commit_build(struct commit_request *const *requests, size_t n, struct arena *arena,
                   struct fence_commit_batch *ret)
 {
-    struct fence_commit_batch batch = {.item_n = n};
+    struct fence_commit_batch batch = {.item_n = n,
+                                       .dispatcher = n > 0 ? requests[0]->dispatcher : SPAN_NULL};
     for (size_t i = 0; i < n; i++) {
         const struct decision *d = &requests[i]->decision;
         batch.intent_n += d->intent_n;

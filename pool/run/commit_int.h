@@ -22,6 +22,9 @@ struct commit_request {
     struct arena *arena; /* for the texts of the answer */
     void (*done)(struct commit_request *request);
     void *opaque;
+    void (*then)(struct commit_request *request); /* for `done` */
+    struct span dispatcher;                       /* of the claims that the intents ask for */
+    int64_t asked_us;                             /* monotonic; their term counts from here */
 
     /* set by commit_prepare */
     bool was_aside; /* see struct commit_lane */
@@ -33,22 +36,24 @@ struct commit_request {
     /* the answer */
     enum outcome outcome;
     int64_t new_revision, current_epoch;
-    struct span current_owner, detail, woke_reason;
+    struct span current_owner, detail, code, woke_reason;
     struct json_span stored; /* checkpoint, on revision_conflict */
     bool due;
     bool followups;
-    struct db_texts adopted;
+    bool live;
+    struct db_texts adopted, claimed;
+    struct db_time claimed_at;
+    int64_t timeline;
 };
 
 /* Gives the write its identity: a commit_id and the digest of its content. Before the push, once.
  */
 void commit_prepare(struct commit_request *request);
 
-/* A retry changed the request of a step that succeeded; another attempt would be refused too. The
- * detail identifies this case (commit_intents.sql), as 0.1.0 pods would reject a new outcome. */
+/* A retry changed the request of a step that succeeded; another attempt would be refused too. */
 static inline bool commit_changed_request(const struct commit_request *r)
 {
-    return r->outcome == OUTCOME_INTENT_CONFLICT && span_starts_with(r->detail, SPAN_LIT("step "));
+    return span_eq_text(r->code, "changed_request");
 }
 
 struct commit_lane;

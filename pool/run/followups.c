@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fence/calls/followups.h"
+#include "pool/run/notices_int.h"
 
 #define IDLE_US (500 * CLOCK_MS)
 #define RETRY_US (10 * CLOCK_MS)
@@ -45,8 +46,10 @@ bool followups_poll(struct followups *state, struct pool *p, struct arena *arena
         warn(state, batch.unreadable);
     state->pause_us = next_pause_us(state->pause_us, &batch);
     state->next_us = clock_deadline_us(state->pause_us);
-    if (batch.applied > 0)
+    if (batch.applied > 0) {
         pool_tell_events(p);
+        notices_announce(p);
+    }
     for (size_t i = 0; i < batch.due.n && i < HINTS_MAX; i++)
         hint_others(p, batch.due.v[i], 0);
     return batch.due.n > 0;

@@ -80,6 +80,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
         row->task_id,
         row->handler,
         traceparent,
+        row->traceparent,
         row->tracestate,
         row->input.text,
         row->operations.text,
@@ -100,6 +101,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->task = pack(&p, row->task_id);
     s->handler = pack(&p, row->handler);
     s->traceparent = pack(&p, traceparent);
+    s->run_traceparent = pack(&p, row->traceparent);
     s->tracestate = pack(&p, row->tracestate);
     s->input = pack(&p, row->input.text);
     s->operations = pack(&p, row->operations.text);
@@ -114,6 +116,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->prev_run_id = row->prev_run_id;
     s->epoch = row->epoch;
     s->revision = row->revision;
+    s->as_of_us = row->as_of.us;
     s->deadline = row->deadline;
     s->attempt = row->attempt > 0 ? row->attempt : 1;
     s->failures = row->failures;
@@ -130,25 +133,56 @@ void session_free(struct session *s)
         return;
     arena_free(s->step);
     history_free(s->history);
-    free(s->checkpoint_own);
+    for (size_t i = 0; i < COUNT_OF(s->replaced); i++)
+        free(s->replaced[i].own);
+    text_free(&s->live.written);
+    text_free(&s->live.earlier);
     free(s);
+}
+
+static void account(struct session *s, size_t added, size_t removed)
+{
+    s->bytes = s->bytes - removed + added;
+    if (s->registry != NULL && added != removed) {
+        LOCK_SCOPE(&s->registry->lock);
+        set_bytes(s->registry, s->registry->bytes - removed + added);
+    }
+}
+
+void session_replace(struct session *s, struct span *field, struct span value)
+{
+    struct session_text *text = s->replaced;
+    while (text->field != NULL && text->field != field)
+        CHECK(++text < s->replaced + COUNT_OF(s->replaced));
+    account(s, value.n, text->own != NULL ? field->n : 0);
+    char *own = span_is_null(value) ? NULL : memory_copy_bytes(value.p, value.n);
+    free(text->own);
+    *text = (struct session_text){field, own};
+    *field = (struct span){own, value.n};
+}
+
+void session_note_operations(struct session *s, struct span operations)
+{
+    if (span_is_null(operations) || s->config == NULL || s->config->kind != HANDLER_WORKER)
+        return;
+    if (s->live.earlier.n > 0)
+        text_add_char(&s->live.earlier, ',');
+    text_add_span(&s->live.earlier, operations);
+    account(s, operations.n, 0);
+}
+
+int64_t session_since_epoch(const struct session *s)
+{
+    if (s->live.changes_only)
+        return s->epoch;
+    return s->history != NULL ? s->history->since_epoch : 0;
 }
 
 void session_advance(struct session *s, int64_t revision, struct span checkpoint)
 {
     s->revision = revision;
-    if (span_is_null(checkpoint))
-        return;
-    size_t replaced = s->checkpoint_own != NULL ? s->checkpoint.n : 0;
-    s->bytes = s->bytes - replaced + checkpoint.n;
-    if (s->registry != NULL) {
-        LOCK_SCOPE(&s->registry->lock);
-        set_bytes(s->registry, s->registry->bytes - replaced + checkpoint.n);
-    }
-    char *own = memory_copy_bytes(checkpoint.p, checkpoint.n);
-    free(s->checkpoint_own);
-    s->checkpoint_own = own;
-    s->checkpoint = (struct span){own, checkpoint.n};
+    if (!span_is_null(checkpoint))
+        session_replace(s, &s->checkpoint, checkpoint);
 }
 
 struct arena *session_step(struct session *s)
@@ -286,6 +320,30 @@ bool sessions_holds(struct sessions *all, struct uuid run_id, int64_t epoch)
         if (uuid_eq(s->run_id, run_id) && s->epoch >= epoch)
             return true;
     return false;
+}
+
+size_t sessions_visit(struct sessions *all, const struct uuid *run_id,
+                      void (*fn)(struct session *, void *), void *argument)
+{
+    LOCK_SCOPE(&all->lock);
+    size_t n = 0;
+    struct session *s = run_id != NULL ? *slot_of(all, run_id) : all->first;
+    for (; s != NULL; s = run_id != NULL ? s->slot_next : s->after)
+        if (run_id == NULL || uuid_eq(s->run_id, *run_id)) {
+            fn(s, argument);
+            n++;
+        }
+    return n;
+}
+
+int64_t sessions_cancel(struct sessions *all, struct uuid run_id, struct queue *wake)
+{
+    LOCK_SCOPE(&all->lock);
+    int64_t epoch = 0;
+    for (struct session *s = *slot_of(all, &run_id); s != NULL; s = s->slot_next)
+        if (uuid_eq(s->run_id, run_id) && raise_stop(s, SESSION_CANCELLED, wake))
+            epoch = s->epoch;
+    return epoch;
 }
 
 size_t sessions_in_doubt(struct sessions *all)

@@ -14,6 +14,7 @@
 
 #include "base/queue.h"
 #include "pool/run/history_int.h"
+#include "pool/run/live_state_int.h"
 
 enum session_phase {
     SESSION_START,    /* the next step may begin */
@@ -41,9 +42,11 @@ struct session {
     struct uuid_opt prev_run_id;
     int64_t epoch;
     struct span owner, tenant, task, handler, trace_id, traceparent, tracestate;
+    struct span run_traceparent; /* as submitted; `traceparent` is that of the step */
     /* JSON but for the last; NULL: none. Of the acquisition, for one step: a decision that is
      * committed makes them old */
     struct span input, operations, signals, earlier, journal, woke_reason;
+    int64_t as_of_us; /* database time up to which the results and signals are complete */
     struct db_time deadline;
     int32_t attempt, failures;
     bool takeover, prefiltered;
@@ -55,7 +58,10 @@ struct session {
     enum session_phase phase;
     int64_t revision;
     struct span checkpoint;
-    char *checkpoint_own; /* where it lives once it has changed */
+    struct session_text { /* the fields that session_replace() has changed, and their memory */
+        struct span *field;
+        char *own;
+    } replaced[6];
     struct arena *step;   /* of the step under way; NULL: none */
     struct span answer;   /* in `step` */
     int64_t step_started_us;
@@ -69,6 +75,8 @@ struct session {
     bool saving;            /* its intermediate checkpoint is at the commit lane */
     struct session *queued; /* in lists of whoever holds it */
 
+    struct live_state live;
+
     /* shared */
     atomic_int stop;                /* enum session_stop */
     atomic_bool leaving;            /* the write under way gives the lease back */
@@ -76,7 +84,7 @@ struct session {
 
     /* the registry's */
     struct sessions *registry; /* NULL until it is added */
-    size_t bytes;              /* of the acquired context and checkpoint_own */
+    size_t bytes;              /* of the acquired context and `replaced` */
     bool shelved;
     struct session *slot_next, *before, *after;
 };
@@ -87,6 +95,12 @@ MUST_CHECK struct session *session_new(const struct fence_acquired *row, struct 
 void session_free(struct session *s);
 /* The state after an applied write. */
 void session_advance(struct session *s, int64_t revision, struct span checkpoint);
+/* Copies `value` into a text field of the session, such as &s->signals. */
+void session_replace(struct session *s, struct span *field, struct span value);
+/* Remembers a JSON array of operations that the handler has seen, for failure_redact(). */
+void session_note_operations(struct session *s, struct span operations);
+/* The epoch whose context the current one continues; 0 if it is complete. */
+int64_t session_since_epoch(const struct session *s);
 /* A fresh arena for a step; the last one's is gone. */
 struct arena *session_step(struct session *s);
 
@@ -111,6 +125,12 @@ size_t sessions_count(struct sessions *all);
 size_t sessions_bytes(struct sessions *all);
 /* Is this term of the run, or a later one, held here already? */
 bool sessions_holds(struct sessions *all, struct uuid run_id, int64_t epoch);
+/* Calls `fn` under the registry's lock for the sessions of a run, or of all runs if `run_id` is
+ * NULL. Returns their number. */
+size_t sessions_visit(struct sessions *all, const struct uuid *run_id,
+                      void (*fn)(struct session *, void *), void *argument);
+/* Stops the run's sessions as cancelled. Returns the epoch of one that was not yet, or 0. */
+int64_t sessions_cancel(struct sessions *all, struct uuid run_id, struct queue *wake);
 size_t sessions_in_doubt(struct sessions *all);
 /* False: no longer in doubt, go on with it. True: it lies on the shelf until heart knows more; no
  * longer yours. */

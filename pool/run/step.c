@@ -9,7 +9,9 @@
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/run/calls_int.h"
 #include "pool/run/followups_int.h"
+#include "pool/run/resume_int.h"
 #include "pool/spans_int.h"
 #include "schemas/messages/intent.h"
 
@@ -24,7 +26,7 @@ int64_t pool_free_bytes(const struct pool *p)
     return p->cfg->pool.max_context_bytes - (int64_t)sessions_bytes(p->sessions);
 }
 
-static bool is_full(const struct pool *p)
+bool pool_is_full(const struct pool *p)
 {
     return sessions_count(p->sessions) >= (size_t)p->cfg->pool.max_running ||
            pool_free_bytes(p) <= 0;
@@ -33,7 +35,8 @@ static bool is_full(const struct pool *p)
 void step_end(struct pool *p, struct session *s)
 {
     trace_step(s, NULL);
-    bool was_full = is_full(p);
+    live_leave(p->live, s);
+    bool was_full = pool_is_full(p);
     bool limited = capacity_is_limited(s->config);
     capacity_release(p->capacity, s);
     sessions_end(p->sessions, s);
@@ -69,7 +72,7 @@ void hint_run(struct pool *p, struct uuid run_id, int64_t epoch, struct span han
     for (size_t i = 0; i < p->cfg->n_handlers && !span_is_null(handler); i++)
         if (span_eq(handler, span_of(p->cfg->handlers[i].name)))
             hint.handler = &p->cfg->handlers[i];
-    bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) && !is_full(p);
+    bool room = p->cfg->pool.enabled && !atomic_load(&p->stopping) && !pool_is_full(p);
     if (room && capacity_is_limited(hint.handler))
         hints_nudge(p->hints);
     else if (!room || !hints_add(p->hints, hint))
@@ -87,10 +90,12 @@ static bool is_adopted(const struct commit_request *r, struct span operation_id)
 void step_hints(struct pool *p, const struct session *s, const struct commit_request *r)
 {
     bool to_send = false;
-    pool_tell_events(p);
+    if (r->decision.event_n > 0 || !r->live)
+        pool_tell_events(p);
     for (size_t i = 0; i < r->decision.intent_n; i++) {
         const struct fence_intent *from = &r->decision.intents[i];
-        if (is_adopted(r, from->operation_id) || span_eq_text(from->tool, INTENT_CHILD_TOOL))
+        if (from->sent || is_adopted(r, from->operation_id) ||
+            span_eq_text(from->tool, INTENT_CHILD_TOOL))
             continue;
         struct intent intent = {
             .kind = INTENT_REGISTERED,
@@ -141,12 +146,12 @@ static void returned(struct commit_request *r)
 {
     struct session *s = r->opaque;
     struct pool *p = s->pool;
-    if (r->outcome == OUTCOME_RELEASED && left_has(p->left, s->run_id))
-        hint_others(p, s->run_id, s->epoch + 1);
-    else if (r->outcome == OUTCOME_RELEASED)
-        hint_run(p, s->run_id, s->epoch + 1, s->handler);
-    else
+    if (r->outcome != OUTCOME_RELEASED)
         step_refused(s, r);
+    else if (r->due && left_has(p->left, s->run_id))
+        hint_others(p, s->run_id, s->epoch + 1);
+    else if (r->due)
+        hint_run(p, s->run_id, s->epoch + 1, s->handler);
     step_end(p, s);
 }
 
@@ -167,6 +172,13 @@ void step_release(struct pool *p, struct session *s)
     commit_push(lane_of(p, s), &s->commit);
 }
 
+static void written(struct commit_request *r)
+{
+    struct session *s = r->opaque;
+    calls_send(s->pool, s, r);
+    r->then(r);
+}
+
 void step_commit(struct pool *p, struct session *s, const struct decision *d,
                  void (*done)(struct commit_request *))
 {
@@ -179,9 +191,11 @@ void step_commit(struct pool *p, struct session *s, const struct decision *d,
         .decision = *d,
         .prefiltered = s->prefiltered,
         .arena = s->step,
-        .done = done,
+        .done = written,
+        .then = done,
         .opaque = s,
     };
+    calls_reserve(p, &s->commit);
     commit_prepare(&s->commit);
     commit_push(lane_of(p, s), &s->commit);
 }
@@ -244,8 +258,17 @@ static void applied(struct pool *p, struct session *s, struct commit_request *r)
                   LOG_SPAN("owner", s->owner), LOG_INT("epoch", s->epoch),
                   LOG_INT("revision", r->new_revision), LOG_TEXT("decision", r->decision.word),
                   LOG_SPAN("trace_id", s->trace_id));
+    if (!r->live) {
+        resume_keep_history(p, s);
+        step_hints(p, s, r);
+        step_end(p, s);
+        return;
+    }
     step_hints(p, s, r);
-    step_end(p, s);
+    atomic_store(&s->leaving, false);
+    capacity_release(p->capacity, s);
+    resume_note_write(s, r);
+    live_wait(p->live, s, r);
 }
 
 /* What the outcome of a protected write means for its session. Thread: commit. */
@@ -295,11 +318,12 @@ void step_decide(struct pool *p, struct session *s, const struct decision *d)
         step_release(p, s);
         return;
     }
-    if (d->keep && span_is_null(d->finish)) {
-        history_keep(p->histories, s->history);
-        s->history = NULL;
-    }
-    step_commit(p, s, d, answered);
+    struct decision write = *d;
+    write.stay = live_wanted(p->live, s, d);
+    s->live.keep = d->keep && span_is_null(d->finish);
+    if (!write.stay)
+        resume_keep_history(p, s);
+    step_commit(p, s, &write, answered);
 }
 
 static void start_handler(struct pool *p, struct session *s)

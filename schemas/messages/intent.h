@@ -12,6 +12,9 @@
  * Encoders return texts in the arena; decoders refuse unknown fields and say why. Threads: any.
  */
 
+/* A header on a registered intent that its own pod has already claimed. */
+#define INTENT_CLAIMED_HEADER "holdfast-claimed"
+
 /* holdfast.intents, key run_id. */
 enum intent_kind {
     INTENT_REGISTERED, /* an operation was registered: dispatch it */

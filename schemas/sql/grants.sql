@@ -12,7 +12,7 @@ DECLARE
         "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w", "commit": "w",
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",
 
-        "step_history": "w",
+        "step_history": "w", "commit_step": "w", "run_updates": "w", "take_notices": "w",
         "schedule_list": "wov",
         "schedule_control": "o",
         "schedule_set": "o",

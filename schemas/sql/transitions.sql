@@ -26,6 +26,7 @@ DELETE FROM @schema@.operation_transition;
 INSERT INTO @schema@.operation_transition (from_status, verb, to_status, authority) VALUES
     ('',            'commit',           'prepared',     'holder'),
     ('',            'commit',           'succeeded',    'holder'),     -- adopted from an earlier run of the chain
+    ('',            'commit',           'dispatching',  'claim'),      -- registered and claimed together
     ('',            'compensate',       'prepared',     'control'),
     ('',            'audit',            'unknown',      'operator'),   -- an effect that Kafka knows and a lost history registered
     ('prepared',    'claim_operations', 'dispatching',  'claim'),

@@ -9,7 +9,7 @@ LEFT JOIN @schema@.worker_leases l ON l.run_id = r.run_id
 LEFT JOIN @schema@.ready y ON y.run_id = r.run_id
 LEFT JOIN @schema@.timers m ON m.run_id = r.run_id
 CROSS JOIN LATERAL (SELECT l.owner IS NOT NULL AS held, y.run_id IS NOT NULL AS ready,
-                           r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS parked) x
+                           r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AND l.owner IS NULL AS parked) x
 WHERE r.status IN ('pending', 'running')
   AND (x.held::integer + x.ready::integer + x.parked::integer <> 1
        OR (m.run_id IS NOT NULL) <> (x.parked AND least(r.wait_until, r.deadline) IS NOT NULL)

@@ -14,7 +14,7 @@ BEGIN
         RETURN;
     END IF;
     UPDATE @schema@.tool_operations o
-    SET status = 'cancelled', revision = o.revision + 1, updated_at = p_t
+    SET status = 'cancelled', revision = o.revision + 1, updated_at = p_t, settled_at = p_t
     WHERE o.operation_id = ANY (p_operation_ids);
 
     PERFORM @schema@.emit_operations(p_t, p_operation_ids, array_fill('operation.cancelled'::text, v_n),

@@ -20,6 +20,7 @@
 --   digest_mismatch the answer speaks of another request; kept as evidence
 --   missing         no such operation, or (status not NULL) no such claim was ever given out
 -- woke: the run became ready by this call (or, asked again, is ready): send the hint. epoch: of the run's lease.
+-- held: the process of p_token holds the run and gets no notice. Instead, one row of the run has the columns of live_state().
 -- Errors: 22023, 25001, 54000 (too long or too large).
 -- Locks: runs, operations (in key order), then ready, timers by wake_runs().
 -- Tables: control, agent_runs, worker_leases, tool_operations, operation_evidence, ready, timers, signals,
@@ -27,8 +28,10 @@
 DROP FUNCTION IF EXISTS @iface@.record_result(text[], text[], bigint[], integer[], text[], text[], text[], jsonb[], jsonb[]);
 CREATE OR REPLACE FUNCTION @iface@.record_result(
     p_operation_ids text[], p_owners text[], p_revisions bigint[], p_attempts integer[], p_digests text[],
-    p_verdicts text[], p_remote_ids text[], p_results jsonb[], p_evidence jsonb[], p_kept jsonb[] DEFAULT NULL)
-RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigint, status text)
+    p_verdicts text[], p_remote_ids text[], p_results jsonb[], p_evidence jsonb[], p_kept jsonb[] DEFAULT NULL, p_token uuid DEFAULT NULL)
+RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigint, status text,
+    held boolean, revision bigint, tenant_id text, woke_reason text, may_stay boolean, history_deferred boolean, operations jsonb,
+    signals jsonb, as_of timestamptz)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -49,6 +52,7 @@ DECLARE
     v_types    text[];
     v_runs     uuid[];
     v_woken    uuid[];
+    v_caller   text := @schema@.process_of(p_token::text);
 BEGIN
     v_for_key := ARRAY(SELECT coalesce(u.verdict = 'failed_for_key', false)
                          FROM unnest(p_verdicts) WITH ORDINALITY AS u(verdict, ord) ORDER BY u.ord);
@@ -106,12 +110,12 @@ BEGIN
     IF v_applied IS NOT NULL THEN
         UPDATE @schema@.tool_operations o
            SET status = i.verdict, remote_id = coalesce(i.remote_id, o.remote_id), result = i.result, dispatch_until = NULL,
-               revision = o.revision + 1, updated_at = t
+               revision = o.revision + 1, updated_at = t, settled_at = t
           FROM unnest(p_operation_ids, p_verdicts, p_remote_ids, p_results, v_outcomes)
                i (operation_id, verdict, remote_id, result, outcome)
          WHERE o.operation_id = i.operation_id AND i.outcome = 'apply';
         PERFORM @schema@.emit_operations(t, v_applied, v_types, NULL);
-        v_woken := @schema@.wake_runs(v_runs, t);
+        v_woken := @schema@.wake_runs(v_runs, t, v_caller);
     END IF;
     IF 'doubt' = ANY (v_outcomes) THEN
         IF v_lost THEN
@@ -134,11 +138,13 @@ BEGIN
                                              array_fill('{"why": "lost_history"}'::jsonb, ARRAY[cardinality(v_doubt)]));
         END IF;
     END IF;
-    PERFORM @schema@.publish_contradictions(t, array_agg(i.operation_id ORDER BY i.ord), array_agg(i.attempt ORDER BY i.ord),
-                array_agg(i.verdict ORDER BY i.ord), array_agg(i.remote_id ORDER BY i.ord))
-       FROM unnest(p_operation_ids, p_attempts, p_verdicts, p_remote_ids, v_outcomes) WITH ORDINALITY
-            AS i(operation_id, attempt, verdict, remote_id, outcome, ord)
-      WHERE i.outcome = 'contradiction';
+    IF 'contradiction' = ANY (v_outcomes) THEN
+        PERFORM @schema@.publish_contradictions(t, array_agg(i.operation_id ORDER BY i.ord), array_agg(i.attempt ORDER BY i.ord),
+                    array_agg(i.verdict ORDER BY i.ord), array_agg(i.remote_id ORDER BY i.ord))
+           FROM unnest(p_operation_ids, p_attempts, p_verdicts, p_remote_ids, v_outcomes) WITH ORDINALITY
+                AS i(operation_id, attempt, verdict, remote_id, outcome, ord)
+          WHERE i.outcome = 'contradiction';
+    END IF;
 
     INSERT INTO @schema@.operation_evidence (at, operation_id, attempt, dispatch_owner, dispatch_revision, epoch, kind,
                                              detail)
@@ -155,19 +161,28 @@ BEGIN
       LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
      WHERE i.outcome NOT IN ('recorded', 'evidence_only')
      ORDER BY i.ord;
-    PERFORM @schema@.refuse_operations(t, 'record_result', p_operation_ids, p_owners, v_outcomes);
+    IF 'apply' <> ANY (v_outcomes) THEN
+        PERFORM @schema@.refuse_operations(t, 'record_result', p_operation_ids, p_owners, v_outcomes);
+    END IF;
 
     RETURN QUERY
-    SELECT i.ord::integer, CASE i.outcome WHEN 'apply' THEN 'recorded' WHEN 'doubt' THEN 'evidence_only' ELSE i.outcome END,
-           o.run_id,
-           CASE i.outcome WHEN 'apply' THEN o.run_id = ANY (v_woken)
-                WHEN 'recorded' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id OFFSET 0)
-                ELSE false END,
-           l.epoch, o.status
-      FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY i (operation_id, outcome, ord)
-      LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
-      LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id
-     ORDER BY i.ord;
+    WITH recorded AS (
+        SELECT i.ord::integer AS item,
+               CASE i.outcome WHEN 'apply' THEN 'recorded' WHEN 'doubt' THEN 'evidence_only' ELSE i.outcome END AS outcome,
+               o.run_id,
+               CASE i.outcome WHEN 'apply' THEN o.run_id = ANY (v_woken)
+                    WHEN 'recorded' THEN EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = o.run_id OFFSET 0)
+                    ELSE false END AS woke,
+               l.epoch, o.status, i.outcome IN ('apply', 'recorded') AND @schema@.process_of(l.owner) = v_caller AS held
+          FROM unnest(p_operation_ids, v_outcomes) WITH ORDINALITY i (operation_id, outcome, ord)
+          LEFT JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
+          LEFT JOIN @schema@.worker_leases l ON l.run_id = o.run_id)
+    SELECT k.item, k.outcome, k.run_id, k.woke, k.epoch, k.status, s.run_id IS NOT NULL, s.revision, s.tenant_id, s.woke_reason,
+           s.may_stay, s.history_deferred, s.operations, s.signals, t
+      FROM (SELECT x.*, row_number() OVER (PARTITION BY x.run_id, x.held ORDER BY x.item) AS nth FROM recorded x) k
+      LEFT JOIN @schema@.live_state(ARRAY(SELECT h.run_id FROM recorded h WHERE h.held), t) s
+             ON s.run_id = k.run_id AND k.held AND k.nth = 1
+     ORDER BY k.item;
 END
 $$;
 

@@ -17,7 +17,7 @@ BEGIN
     UPDATE @schema@.tool_operations o
        SET status = i.verdict, remote_id = coalesce(i.remote_id, o.remote_id), result = i.result, dispatch_until = NULL,
            query_owner = NULL, query_since = NULL, query_until = NULL, not_before = NULL,
-           revision = o.revision + 1, updated_at = p_t
+           revision = o.revision + 1, updated_at = p_t, settled_at = p_t
       FROM unnest(p_operation_ids, p_verdicts, p_remote_ids, p_results) AS i(operation_id, verdict, remote_id, result)
      WHERE o.operation_id = i.operation_id;
     PERFORM @schema@.emit_operations(p_t, p_operation_ids, (

@@ -13,6 +13,7 @@
 -- Outcomes: acquired, busy (held; or the answer is full: context_limits()), missing, terminal, not_ready (parked),
 --           token_used (asked again: not held any more), attempts_exhausted, deadline_exceeded, context_too_large (these
 --           three end the run), gate_closed.
+-- as_of: the context has every result and signal that was recorded up to this time.
 -- lock_wait_us: what the rows of the leases took to lock, the same in every row; NULL when nothing new was asked for.
 -- Errors: 22023, 25001; 55P03 when a row stays locked.
 -- Locks: token (advisory), gate (shared), leases, runs, operations of runs that it ends. Waits for rows: a take-over
@@ -26,7 +27,7 @@ RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision b
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
     deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text,
-    history_deferred boolean, lock_wait_us bigint)
+    history_deferred boolean, as_of timestamptz, lock_wait_us bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'

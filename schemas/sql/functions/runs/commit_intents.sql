@@ -3,34 +3,59 @@
 -- One row an intent, in the order given:
 --   verdict    new, same (registered before, exactly so), invalid, intent_conflict, effect_in_doubt
 --              intent_conflict also covers a retry that changes the request of a step that succeeded (changed_effect)
---   detail     why not
 --   replaces   lower versions of the step that were not sent: cancelled with this registration. While a history may have
 --              been lost they may have been sent in it, too (in doubt): the caller's cancel_operations() says so
 --   after      the lower version that may have been sent and is not settled: this one waits for it (after_settled)
 --   adopted    the operation of an earlier run of the submission that had this very effect
 --   key        its external_key (shared_key)
+-- o_problems: p_problems with the first refused intent of each item (commit_problems.sql).
+-- o_ordinary: every intent is the valid first version of a new step in a run that is no retry.
 -- Tables: agent_runs, tool_operations.
 DROP FUNCTION IF EXISTS @schema@.commit_intents;
-CREATE OR REPLACE FUNCTION @schema@.commit_intents(p_run_ids uuid[], p_item integer[], p_operation_id text[],
+CREATE OR REPLACE FUNCTION @schema@.commit_intents(p_problems jsonb[], p_run_ids uuid[], p_item integer[], p_operation_id text[],
     p_step text[], p_version integer[], p_tool text[], p_digest text[], p_body jsonb[], p_capability text[],
     p_declaration jsonb[], p_external_key text[], p_after_settled boolean[], p_compensates text[], p_max_bytes integer,
-    OUT o_verdict text[], OUT o_detail text[], OUT o_replaces text[], OUT o_after text[], OUT o_adopted text[],
-    OUT o_key text[])
+    OUT o_problems jsonb[], OUT o_ordinary boolean, OUT o_verdict text[], OUT o_replaces text[], OUT o_after text[],
+    OUT o_adopted text[], OUT o_key text[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_n     integer := cardinality(p_item);
     v_times jsonb;
     v_lost  boolean := false;
+    v_detail  text[];
+    v_changed boolean[];
 BEGIN
-    IF EXISTS (SELECT FROM unnest(p_version) AS u(version) WHERE u.version > 1) THEN
+    o_problems := p_problems;
+    o_ordinary := true;
+    IF v_n = 0 THEN
+        RETURN;
+    END IF;
+    IF 1 < ANY (p_version) THEN
         v_lost := @schema@.history_in_doubt();
     END IF;
     -- How often each step appears in one commit; two intents for a step are a mistake, whichever versions they name.
-    SELECT jsonb_object_agg(d.item || '/' || d.step, d.times) FILTER (WHERE d.times > 1) INTO v_times
-    FROM (SELECT i.item, i.step, count(*) AS times FROM unnest(p_item, p_step) AS i(item, step)
-          WHERE i.step IS NOT NULL GROUP BY 1, 2) d;
+    IF v_n > 1 THEN
+        SELECT jsonb_object_agg(d.item || '/' || d.step, d.times) FILTER (WHERE d.times > 1) INTO v_times
+        FROM (SELECT i.item, i.step, count(*) AS times FROM unnest(p_item, p_step) AS i(item, step)
+              WHERE i.step IS NOT NULL GROUP BY 1, 2) d;
+    END IF;
 
-    SELECT array_agg(d.verdict ORDER BY d.ord),
+    -- This query starts much faster than the complete one.
+    o_ordinary := v_times IS NULL AND NOT EXISTS (
+        SELECT FROM generate_series(1, v_n) n LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[p_item[n]]
+        WHERE p_version[n] <> 1 OR p_compensates[n] IS NOT NULL OR r.prev_run_id IS NOT NULL
+           OR @schema@.intent_problem(r.tenant_id, r.run_id, r.first_run_id, p_operation_id[n], p_step[n], p_version[n], p_tool[n],
+                  p_digest[n], pg_column_size(p_body[n]), p_capability[n], pg_column_size(p_declaration[n]), p_external_key[n],
+                  p_max_bytes) IS NOT NULL
+           OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND o.step_id = p_step[n] OFFSET 0)
+           OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id[n] OFFSET 0));
+    IF o_ordinary THEN
+        o_verdict := array_fill('new'::text, ARRAY[v_n]);
+        o_key := p_external_key;
+        RETURN;
+    END IF;
+
+    SELECT array_agg(d.verdict ORDER BY d.ord), array_agg(d.changed IS NOT NULL ORDER BY d.ord),
            array_agg(CASE d.verdict
                WHEN 'invalid' THEN 'intent ' || coalesce(d.operation_id, d.ord::text) || ': ' || d.why
                WHEN 'intent_conflict' THEN CASE WHEN d.changed IS NULL
@@ -43,7 +68,7 @@ BEGIN
            array_agg(CASE WHEN d.verdict = 'new' AND d.adopted IS NULL AND d.after_settled THEN d.in_doubt END ORDER BY d.ord),
            array_agg(CASE WHEN d.verdict = 'new' THEN d.adopted END ORDER BY d.ord),
            array_agg(CASE WHEN d.verdict = 'new' THEN d.key END ORDER BY d.ord)
-    INTO o_verdict, o_detail, o_after, o_adopted, o_key
+    INTO o_verdict, v_changed, v_detail, o_after, o_adopted, o_key
     FROM (SELECT k.ord, k.operation_id, k.after_settled, w.why, p.in_doubt, a.adopted, m.changed,
                  -- By the snapshot that found nothing to adopt: what succeeds meanwhile is met under its key.
                  CASE WHEN a.adopted IS NULL AND r.prev_run_id IS NOT NULL AND k.external_key <> k.operation_id
@@ -74,22 +99,9 @@ BEGIN
                              WHERE r.prev_run_id IS NOT NULL AND NOT r.fresh AND e.operation_id IS NULL) a ON true
           LEFT JOIN LATERAL (SELECT @schema@.changed_effect(r.run_id, r.first_run_id, k.step, k.version, k.tool, k.digest) AS changed
                              WHERE r.prev_run_id IS NOT NULL AND a.adopted IS NULL AND NOT r.fresh) m ON true
-          CROSS JOIN LATERAL (SELECT CASE
-              WHEN k.operation_id IS NULL OR k.step IS NULL OR k.version IS NULL OR k.tool IS NULL OR k.digest IS NULL
-                   OR k.body IS NULL OR k.external_key IS NULL THEN 'a required field is missing'
-              WHEN '' IN (k.step, k.tool, k.digest) THEN 'a required field is empty'
-              WHEN k.version < 1 THEN 'effect_version must be positive'
-              WHEN length(k.operation_id) > 200 THEN 'operation_id exceeds 200 characters'
-              WHEN k.operation_id <> r.tenant_id || '/' || r.run_id || '/' || k.step || '/' || k.version
-                  THEN 'operation_id must be tenant/run/step/effect_version'
-              -- Another key could meet the effect of another intent, and the remote's answer to that would count for this one.
-              WHEN k.external_key NOT IN (k.operation_id,
-                       r.tenant_id || '/' || r.first_run_id || '/' || k.step || '/' || k.version)
-                  THEN 'external_key must be the operation_id, or that of the submission''s first run'
-              WHEN k.capability NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none', 'safe_to_repeat') THEN 'unknown capability'
-              WHEN pg_column_size(k.body) > p_max_bytes THEN 'the request is larger than ' || p_max_bytes || ' bytes'
-              WHEN pg_column_size(k.declaration) > p_max_bytes THEN 'the declaration is larger than ' || p_max_bytes || ' bytes'
-              WHEN @schema@.too_long('name', k.tool) IS NOT NULL THEN 'the tool''s ' || @schema@.too_long('name', k.tool)
+          CROSS JOIN LATERAL (SELECT coalesce(
+              @schema@.intent_problem(r.tenant_id, r.run_id, r.first_run_id, k.operation_id, k.step, k.version, k.tool, k.digest,
+                  pg_column_size(k.body), k.capability, pg_column_size(k.declaration), k.external_key, p_max_bytes), CASE
               WHEN v_times ? (k.item || '/' || k.step) THEN 'the step is planned twice in one commit'
               WHEN e.operation_id IS NULL AND p.newest > k.version THEN 'the higher effect_version ' || p.newest || ' is already registered'
               WHEN k.compensates IS NOT NULL AND NOT EXISTS (
@@ -97,7 +109,12 @@ BEGIN
                   CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) c
                   WHERE o.operation_id = k.compensates AND c.first_run_id = r.first_run_id OFFSET 0)
                   THEN 'compensates must name an operation of this submission'
-              END AS why OFFSET 0) w OFFSET 0) d;
+              END) AS why OFFSET 0) w OFFSET 0) d;
+    FOR n IN 1 .. v_n LOOP
+        CONTINUE WHEN o_verdict[n] IN ('new', 'same') OR o_problems[p_item[n]] IS NOT NULL;
+        o_problems[p_item[n]] := jsonb_build_object('outcome', o_verdict[n], 'detail', v_detail[n], 'code',
+                                     CASE WHEN o_verdict[n] = 'intent_conflict' AND v_changed[n] THEN 'changed_request' END);
+    END LOOP;
 
     SELECT array_agg(DISTINCT o.operation_id) INTO o_replaces
     FROM generate_series(1, v_n) AS g(n)
@@ -106,6 +123,31 @@ BEGIN
                         WHERE x.run_id = p_run_ids[p_item[g.n]] AND x.step_id = p_step[g.n] OFFSET 0) o
     WHERE o_verdict[g.n] = 'new' AND o.effect_version < p_version[g.n]
       AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent));
+END $$;
+
+-- intent_problem: why an intent is invalid whatever the ledger holds; NULL if it is valid.
+CREATE OR REPLACE FUNCTION @schema@.intent_problem(p_tenant text, p_run_id uuid, p_first_run_id uuid, p_operation_id text, p_step text,
+    p_version integer, p_tool text, p_digest text, p_body_bytes integer, p_capability text, p_declaration_bytes integer,
+    p_external_key text, p_max_bytes integer) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE
+        WHEN p_operation_id IS NULL OR p_step IS NULL OR p_version IS NULL OR p_tool IS NULL OR p_digest IS NULL
+             OR p_body_bytes IS NULL OR p_external_key IS NULL THEN 'a required field is missing'
+        WHEN '' IN (p_step, p_tool, p_digest) THEN 'a required field is empty'
+        WHEN p_version < 1 THEN 'effect_version must be positive'
+        WHEN length(p_operation_id) > 200 THEN 'operation_id exceeds 200 characters'
+        WHEN p_operation_id <> p_tenant || '/' || p_run_id || '/' || p_step || '/' || p_version
+            THEN 'operation_id must be tenant/run/step/effect_version'
+        -- Another key could meet the effect of another intent, and the remote's answer to that would count for this one.
+        WHEN p_external_key NOT IN (p_operation_id,
+                 p_tenant || '/' || p_first_run_id || '/' || p_step || '/' || p_version)
+            THEN 'external_key must be the operation_id, or that of the submission''s first run'
+        WHEN p_capability NOT IN ('idempotency_key', 'deterministic_id', 'query', 'none', 'safe_to_repeat') THEN 'unknown capability'
+        WHEN p_body_bytes > p_max_bytes THEN 'the request is larger than ' || p_max_bytes || ' bytes'
+        WHEN p_declaration_bytes > p_max_bytes THEN 'the declaration is larger than ' || p_max_bytes || ' bytes'
+        WHEN @schema@.too_long('name', p_tool) IS NOT NULL THEN 'the tool''s ' || @schema@.too_long('name', p_tool)
+    END;
 END $$;
 
 -- adoptable(…) → operation_id: the effect of an earlier run of the same submission that answers this intent: the same

@@ -6,7 +6,7 @@
 CREATE OR REPLACE FUNCTION @schema@.context_limits(p_run_ids uuid[], p_defer boolean DEFAULT false) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_max    constant bigint := 48 * 1024 * 1024;
+    v_max    constant bigint := @schema@.max_context_bytes();
     v_total  bigint := 0;
     v_limits text[] := '{}';
     x        record;
@@ -41,6 +41,18 @@ BEGIN
         v_limits := v_limits || NULL::text;
     END LOOP;
     RETURN v_limits || array_fill('busy'::text, ARRAY[cardinality(p_run_ids) - cardinality(v_limits)]);
+END $$;
+
+CREATE OR REPLACE FUNCTION @schema@.max_context_bytes() RETURNS bigint
+LANGUAGE sql IMMUTABLE
+RETURN 48 * 1024 * 1024;
+
+-- signal_bytes: the size of the payloads that pending_signals() would return.
+CREATE OR REPLACE FUNCTION @schema@.signal_bytes(p_run_id uuid, p_tenant text, p_task text) RETURNS bigint
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT coalesce(sum(@schema@.body_bytes(s.payload)), 0) FROM @schema@.signals s
+            WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.consumed_by IS NULL AND coalesce(s.run_id, p_run_id) = p_run_id);
 END $$;
 
 -- body_bytes(p_body) → bytes of a stored body as it is read; what is stored may be compressed.

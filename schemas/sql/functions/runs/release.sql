@@ -5,10 +5,11 @@
 --   p_graceful  the attempt does not count
 --
 -- Outcomes: released (also when this epoch had given it back before), not_holder.
+-- A live run whose wait is not over parks. due: the run is ready.
 -- Errors: 22023, 25001; 55P03 when a row stays locked.
 -- Locks: leases, runs. Tables: control, worker_leases, agent_runs, ready, refusals.
 CREATE OR REPLACE FUNCTION @iface@.release(p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_graceful boolean)
-RETURNS TABLE (item integer, outcome text, current_epoch bigint, lock_wait_us bigint)
+RETURNS TABLE (item integer, outcome text, current_epoch bigint, lock_wait_us bigint, due boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -26,6 +27,7 @@ DECLARE
     v_epochs   bigint[];
     v_release  uuid[];
     v_ready    uuid[];
+    v_parked   uuid[];
     v_wait     bigint;
     t          timestamptz;
 BEGIN
@@ -43,9 +45,10 @@ BEGIN
     SELECT array_agg(d.outcome), array_agg(d.epoch),
            array_agg(d.run_id) FILTER (WHERE d.outcome = 'released' AND d.owner IS NOT NULL),
            array_agg(d.run_id)
-               FILTER (WHERE d.outcome = 'released' AND d.owner IS NOT NULL AND d.status IN ('pending', 'running'))
-    INTO v_outcomes, v_epochs, v_release, v_ready
-    FROM (SELECT i.ord, i.run_id, l.epoch, l.owner, r.status,
+               FILTER (WHERE d.outcome = 'released' AND d.owner IS NOT NULL AND NOT d.waits AND d.status IN ('pending', 'running')),
+           array_agg(d.run_id) FILTER (WHERE d.outcome = 'released' AND d.owner IS NOT NULL AND d.waits)
+    INTO v_outcomes, v_epochs, v_release, v_ready, v_parked
+    FROM (SELECT i.ord, i.run_id, l.epoch, l.owner, r.status, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits,
                  CASE WHEN l.owner = p_owners[i.ord] AND l.epoch = p_epochs[i.ord] AND l.expires_at > t THEN 'released'
                       WHEN l.epoch = p_epochs[i.ord] AND l.owner IS NULL AND NOT l.ran_out THEN 'released' -- asked again
                       ELSE 'not_holder' END AS outcome
@@ -61,6 +64,9 @@ BEGIN
     SELECT r.run_id, r.tenant_id, r.handler, r.priority, CASE WHEN r.attempts = 0 THEN r.created_at ELSE t END
     FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready)
     ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
+    IF v_parked IS NOT NULL THEN
+        PERFORM @schema@.park_runs(v_parked, t);
+    END IF;
     IF p_graceful THEN
         UPDATE @schema@.agent_runs r SET attempts = 0, updated_at = t WHERE r.run_id = ANY (v_ready);
     END IF;
@@ -69,5 +75,7 @@ BEGIN
                                 array_agg('not_holder'::text), array_agg(p_owners[o.n]), array_agg(v_epochs[o.n]))
         FROM generate_series(1, v_n) AS o(n) WHERE v_outcomes[o.n] = 'not_holder' AND v_epochs[o.n] IS NOT NULL;
     END IF;
-    RETURN QUERY SELECT o.n, v_outcomes[o.n], v_epochs[o.n], v_wait FROM generate_series(1, v_n) AS o(n);
+    RETURN QUERY SELECT o.n, v_outcomes[o.n], v_epochs[o.n], v_wait,
+                        EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = p_run_ids[o.n] OFFSET 0)
+                 FROM generate_series(1, v_n) AS o(n);
 END $$;

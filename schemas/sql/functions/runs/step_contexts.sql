@@ -5,9 +5,12 @@ CREATE OR REPLACE FUNCTION @schema@.step_contexts(p_items integer[], p_run_ids u
 RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, task_id text,
     handler text, attempt integer, failures integer, takeover boolean, takeover_ms bigint, started boolean,
     checkpoint jsonb, input jsonb, woke_reason text, operations jsonb, signals jsonb, earlier jsonb,
-    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text, history_deferred boolean)
+    deadline timestamptz, first_run_id uuid, prev_run_id uuid, traceparent text, tracestate text, history_deferred boolean,
+    as_of timestamptz)
 LANGUAGE plpgsql VOLATILE AS $$
 #variable_conflict use_column
+DECLARE
+    v_as_of timestamptz := clock_timestamp(); -- after the locks and before the snapshot, so nothing older is missing
 BEGIN
     RETURN QUERY
     SELECT u.item, u.outcome, u.run_id, l.epoch, r.revision, r.tenant_id, r.task_id,
@@ -16,26 +19,34 @@ BEGIN
            r.checkpoint, d.input, r.woke_reason,
            (SELECT jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version)
             FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND NOT x.deferred),
-           (SELECT jsonb_agg(jsonb_build_object('signal_id', s.signal_id, 'name', s.name, 'payload', s.payload,
-                                                'at', s.created_at)
-                             || CASE WHEN s.name = ANY (string_to_array(coalesce(r.wait_signal, r.awaited_signal), ' ')) AND s.nth = 1
-                                     THEN jsonb '{"awaited": true}' ELSE '{}' END ORDER BY s.created_at, s.signal_id)
-            FROM (SELECT s.*, row_number() OVER (PARTITION BY s.name ORDER BY s.created_at, s.signal_id) AS nth
-                  FROM @schema@.signals s
-                  WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL
-                    AND coalesce(s.run_id, r.run_id) = r.run_id) s),
+           CASE WHEN EXISTS (SELECT FROM @schema@.signals s
+                             WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL OFFSET 0)
+                THEN @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, coalesce(r.wait_signal, r.awaited_signal)) END,
            CASE WHEN r.prev_run_id IS NULL THEN NULL
                 -- The IDs are needed to decrypt a resumed checkpoint.
                 WHEN x.deferred THEN (SELECT jsonb_agg(jsonb_build_object('run_id', h.run_id))
                                       FROM @schema@.chain_of(r.first_run_id) AS h(run_id))
                 ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
-           r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate, x.deferred
+           r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate, x.deferred, v_as_of
     FROM unnest(p_items, p_run_ids, p_outcomes, p_takeovers, p_takeover_ms, p_started)
          AS u(item, run_id, outcome, takeover, takeover_ms, started)
     LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id
     LEFT JOIN @schema@.agent_runs r ON r.run_id = u.run_id AND u.outcome = 'acquired'
     LEFT JOIN @schema@.run_data d ON d.run_id = u.run_id AND u.outcome = 'acquired'
     CROSS JOIN LATERAL (SELECT p_defer AND @schema@.defers_history(r.revision, r.first_run_id, r.prev_run_id) OFFSET 0) AS x(deferred);
+END $$;
+
+-- pending_signals: a run's unconsumed signals, as a step context shows them. p_awaited: the names that it waited for.
+CREATE OR REPLACE FUNCTION @schema@.pending_signals(p_run_id uuid, p_tenant text, p_task text, p_awaited text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_agg(jsonb_build_object('signal_id', s.signal_id, 'name', s.name, 'payload', s.payload, 'at', s.created_at)
+                             || CASE WHEN s.name = ANY (string_to_array(p_awaited, ' ')) AND s.nth = 1
+                                     THEN jsonb '{"awaited": true}' ELSE '{}' END ORDER BY s.created_at, s.signal_id)
+            FROM (SELECT s.*, row_number() OVER (PARTITION BY s.name ORDER BY s.created_at, s.signal_id) AS nth
+                  FROM @schema@.signals s
+                  WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.consumed_by IS NULL
+                    AND coalesce(s.run_id, p_run_id) = p_run_id) s);
 END $$;
 
 -- The other runs of a retry chain, as a step context shows them.
@@ -62,7 +73,8 @@ SELECT jsonb_build_object(
     'operation_id', o.operation_id, 'step_id', o.step_id, 'effect_version', o.effect_version,
     'tool_name', o.tool_name, 'request_digest', o.request_digest, 'status', o.status,
     'unsent', o.status = 'unknown' AND o.attempts = o.attempts_not_sent,
-    'remote_id', o.remote_id, 'result', o.result, 'adopted_from', o.adopted_from, 'detached', o.detached)
+    'remote_id', o.remote_id, 'result', o.result, 'adopted_from', o.adopted_from, 'detached', o.detached,
+    'settled_at', CASE WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN coalesce(o.settled_at, o.updated_at) END)
 $$;
 
 -- said_of_effect(o) → {"effect": "gone" | "stands"}, where a person has said that of an effect that succeeded, under whichever

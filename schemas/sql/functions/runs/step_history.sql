@@ -54,7 +54,7 @@ AS $$
 DECLARE
     v_n     integer := @schema@.batch_check('step_history',
                            ARRAY[cardinality(p_run_ids), cardinality(p_revisions), cardinality(p_since)]);
-    v_max   constant bigint := 48 * 1024 * 1024; -- as in context_limits()
+    v_max   constant bigint := @schema@.max_context_bytes();
     v_total bigint := 0;
     v_ids   text[];
     r       record;

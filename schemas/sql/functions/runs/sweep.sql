@@ -124,6 +124,7 @@ BEGIN
     DELETE FROM @schema@.claims o WHERE o.token = ANY (ARRAY(
         SELECT k.token FROM @schema@.claims k WHERE k.made_at < t - c.token_keep_ms * interval '1 millisecond' LIMIT p_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_pruned = ROW_COUNT;
+    PERFORM @schema@.prune_notices(t, p_limit);
 
     RETURN QUERY SELECT 'ok', coalesce(cardinality(v_ready), 0) + coalesce(cardinality(v_fail), 0),
         coalesce(cardinality(v_woken), 0), cardinality(v_expired), coalesce(cardinality(v_fail), 0), coalesce(v_claims, 0), v_missing,
@@ -138,7 +139,15 @@ CREATE OR REPLACE FUNCTION @schema@.sweep_leases(t timestamptz, p_run_ids uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_clear uuid[];
+    v_live  uuid[];
 BEGIN
+    -- No step of a waiting run was interrupted, so it parks and its next lease is no takeover.
+    WITH waiting AS (
+        UPDATE @schema@.worker_leases l SET owner = NULL, updated_at = t
+        WHERE l.run_id = ANY (p_run_ids) AND l.owner IS NOT NULL AND l.expires_at <= t
+          AND (SELECT r.wait_mode IS NOT NULL AND r.woke_reason IS NULL FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
+        RETURNING l.run_id)
+    SELECT array_agg(w.run_id) INTO v_live FROM waiting w;
     SELECT array_agg(l.run_id ORDER BY l.run_id) FILTER (WHERE r.status NOT IN ('pending', 'running')),
            array_agg(l.run_id ORDER BY l.run_id) FILTER (WHERE r.status IN ('pending', 'running') AND r.attempts < r.max_attempts),
            array_agg(l.run_id ORDER BY l.run_id) FILTER (WHERE r.status IN ('pending', 'running') AND r.attempts >= r.max_attempts)
@@ -152,6 +161,7 @@ BEGIN
     INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
     SELECT r.run_id, r.tenant_id, r.handler, r.priority, r.created_at FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_ready)
     ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
+    o_ready := nullif(o_ready || @schema@.park_runs(v_live, t), '{}');
     IF o_failed IS NOT NULL THEN
         o_failed := @schema@.endable_runs(o_failed);
         PERFORM @schema@.fail_runs(t, o_failed, array_fill('attempts_exhausted'::text, ARRAY[cardinality(o_failed)]));

@@ -5,19 +5,22 @@
 --   operations  all / any of the named ones are settled
 --   signal      one of the names (separated by spaces) has come for the task (or this run) and nobody has consumed it
 --   timeout     wait_until was reached        deadline  the run's deadline was reached
-CREATE OR REPLACE FUNCTION @schema@.wake_runs(p_run_ids uuid[], p_t timestamptz) RETURNS uuid[]
+-- A run whose lease has an owner does not become ready. Its holder gets a notice if the run woke or is executing a step, unless
+-- the holder is the process p_caller.
+CREATE OR REPLACE FUNCTION @schema@.wake_runs(p_run_ids uuid[], p_t timestamptz, p_caller text DEFAULT NULL) RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ids     uuid[];
     v_reasons text[];
+    v_ready   uuid[];
+    x         record;
 BEGIN
     IF coalesce(cardinality(p_run_ids), 0) = 0 THEN
         RETURN '{}';
     END IF;
 
-    SELECT array_agg(d.run_id ORDER BY d.run_id), array_agg(d.reason ORDER BY d.run_id)
-    INTO v_ids, v_reasons
-    FROM (SELECT r.run_id, CASE
+    FOR x IN
+          SELECT r.run_id, l.owner, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits, CASE
               WHEN r.wait_mode = 'all' AND cardinality(r.wait_operations) > 0 AND NOT EXISTS (
                   SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
                   LEFT JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
@@ -33,20 +36,30 @@ BEGIN
               WHEN r.wait_until <= p_t THEN 'timeout'
               WHEN r.deadline <= p_t THEN 'deadline'
           END AS reason
-          FROM @schema@.agent_runs r
-          WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('pending', 'running')
-            AND r.wait_mode IS NOT NULL AND r.woke_reason IS NULL
-          OFFSET 0) d
-    WHERE d.reason IS NOT NULL;
+          FROM @schema@.agent_runs r LEFT JOIN @schema@.worker_leases l ON l.run_id = r.run_id
+          WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('pending', 'running') ORDER BY r.run_id
+    LOOP
+        IF x.waits THEN
+            CONTINUE WHEN x.reason IS NULL;
+            v_ids := v_ids || x.run_id;
+            v_reasons := v_reasons || x.reason;
+            v_ready := CASE WHEN x.owner IS NULL THEN v_ready || x.run_id ELSE v_ready END;
+        END IF;
+        IF x.owner IS NOT NULL AND @schema@.process_of(x.owner) IS DISTINCT FROM p_caller THEN
+            INSERT INTO @schema@.run_notices (process_id, run_id, at) VALUES (@schema@.process_of(x.owner), x.run_id, p_t);
+        END IF;
+    END LOOP;
 
-    IF v_ids IS NULL THEN
+    IF v_ids IS NOT NULL THEN
+        UPDATE @schema@.agent_runs r SET woke_reason = u.reason, updated_at = p_t
+        FROM unnest(v_ids, v_reasons) AS u(run_id, reason) WHERE r.run_id = u.run_id;
+    END IF;
+    IF v_ready IS NULL THEN
         RETURN '{}';
     END IF;
-    UPDATE @schema@.agent_runs r SET woke_reason = u.reason, updated_at = p_t
-    FROM unnest(v_ids, v_reasons) AS u(run_id, reason) WHERE r.run_id = u.run_id;
     INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
-    SELECT r.run_id, r.tenant_id, r.handler, r.priority, p_t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ids) ORDER BY r.run_id
+    SELECT r.run_id, r.tenant_id, r.handler, r.priority, p_t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready) ORDER BY r.run_id
     ON CONFLICT (run_id) DO NOTHING;
-    DELETE FROM @schema@.timers m WHERE m.run_id = ANY (v_ids);
-    RETURN v_ids;
+    DELETE FROM @schema@.timers m WHERE m.run_id = ANY (v_ready);
+    RETURN v_ready;
 END $$;

@@ -1,0 +1,65 @@
+#include "pool/run/calls_int.h"
+
+#include "base/clock.h"
+#include "base/stop_point.h"
+
+void calls_reserve(struct pool *p, struct commit_request *r)
+{
+    const struct decision *d = &r->decision;
+    bool may_claim = p->told.reserve != NULL && p->cfg->pool.live_ms > 0 &&
+                     span_is_null(d->finish) && !atomic_load(&p->stopping);
+    r->dispatcher = p->told.dispatcher;
+    r->asked_us = clock_mono_us();
+    for (size_t i = 0; i < d->intent_n; i++)
+        d->intents[i].claim_ms = may_claim ? p->told.reserve(p->told.opaque, d->intents[i].tool) : 0;
+}
+
+static void send_call(struct pool *p, const struct session *s, const struct commit_request *r,
+                      const struct fence_intent *intent)
+{
+    char id[UUID_TEXT_SIZE];
+    const char *owner =
+        arena_printf(r->arena, "%.*s/%s", SPAN_ARG(r->dispatcher), uuid_format(r->commit_id, id));
+    const struct ledger_claimed claim = {
+        .outcome = OUTCOME_CLAIMED,
+        .operation_id = intent->operation_id,
+        .run_id = s->run_id,
+        .tenant_id = s->tenant,
+        .task_id = s->task,
+        .step_id = intent->step,
+        .effect_version = intent->version,
+        .tool_name = intent->tool,
+        .request_digest = intent->digest,
+        .request_body = intent->body,
+        .external_key = intent->operation_id,
+        .capability = intent->capability,
+        .declaration = intent->declaration,
+        .revision = 1,
+        .attempt = 1,
+        .epoch = s->epoch,
+        .dispatch_until = DB_TIME(r->claimed_at.us + intent->claim_ms * CLOCK_MS),
+        .ttl_ms = intent->claim_ms,
+        .traceparent = s->run_traceparent,
+        .tracestate = s->tracestate,
+        .timeline = r->timeline,
+    };
+    p->told.send(p->told.opaque, span_of(owner), &claim, r->asked_us);
+}
+
+void calls_send(struct pool *p, const struct session *s, const struct commit_request *r)
+{
+    if (r->claimed.n > 0)
+        STOP_POINT("dispatch.after_claim");
+    size_t next = 0; /* the claimed operations are in the order of the intents */
+    for (size_t i = 0; i < r->decision.intent_n; i++) {
+        struct fence_intent *intent = &r->decision.intents[i];
+        if (intent->claim_ms == 0)
+            continue;
+        bool claimed = next < r->claimed.n && span_eq(r->claimed.v[next], intent->operation_id);
+        if (claimed)
+            send_call(p, s, r, intent);
+        next += claimed;
+        intent->sent = claimed;
+        p->told.unreserve(p->told.opaque, intent->tool);
+    }
+}

@@ -1,0 +1,12 @@
+/* Claims tool calls in the commit that registers them, and passes them to this pod's dispatcher. */
+#ifndef HOLDFAST_POOL_RUN_CALLS_INT_H
+#define HOLDFAST_POOL_RUN_CALLS_INT_H
+
+#include "pool/pool_int.h"
+
+/* Reserves dispatcher capacity for the request's intents, and marks those to be claimed. */
+void calls_reserve(struct pool *p, struct commit_request *r);
+/* Sends what the commit claimed and frees the reservations. Required whatever its outcome. */
+void calls_send(struct pool *p, const struct session *s, const struct commit_request *r);
+
+#endif

@@ -1,0 +1,396 @@
+#include "pool/run/live_int.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "pool/pool_int.h"
+#include "pool/run/resume_int.h"
+
+#define SCAN_US (50 * CLOCK_MS)
+#define AGAIN_US (5 * CLOCK_MS)
+enum {
+    /* An acquisition enforces the limit on a run's history, so a growing run must meet one. */
+    MAX_LEASE_BYTES = 16 << 20,
+    /* An SDK with more open calls lists only this many, and relies on complete contexts. */
+    MAX_WAITED = 1000,
+    /* A full pod parks its waiting runs after this fraction of pool.live_ms. */
+    FULL_DIVISOR = 4,
+};
+
+/* Lock order: the session registry, then this module. */
+struct live {
+    struct pool *pool;
+    struct lock lock;
+    struct session *first; /* waiting sessions, and listeners that are stale or have a timer */
+    int64_t next_us;       /* of the next scan */
+    uint64_t serial;
+    bool draining;
+    bool failing; /* already logged. Thread: acquire */
+};
+
+struct live *live_new(struct pool *p)
+{
+    struct live *l = memory_new(1, sizeof(*l));
+    l->pool = p;
+    l->next_us = CLOCK_FOREVER;
+    lock_init(&l->lock);
+    return l;
+}
+
+void live_free(struct live *l)
+{
+    lock_destroy(&l->lock);
+    free(l);
+}
+
+/* ---- the list; the caller holds the lock ---- */
+
+static void scan_by(struct live *l, int64_t at_us)
+{
+    if (at_us >= l->next_us)
+        return;
+    l->next_us = at_us;
+    hints_wake(l->pool->hints);
+}
+
+static void watch(struct live *l, struct session *s)
+{
+    struct live_state *state = &s->live;
+    if (!state->watched) {
+        state->watched = true;
+        state->previous = NULL;
+        state->next = l->first;
+        if (l->first != NULL)
+            l->first->live.previous = s;
+        l->first = s;
+    }
+    scan_by(l, state->stale ? 0 : state->due_us);
+    if (l->next_us == CLOCK_FOREVER)
+        scan_by(l, clock_deadline_us(SCAN_US));
+}
+
+static void unwatch(struct live *l, struct session *s)
+{
+    struct live_state *state = &s->live;
+    if (!state->watched)
+        return;
+    state->watched = false;
+    *(state->previous != NULL ? &state->previous->live.next : &l->first) = state->next;
+    if (state->next != NULL)
+        state->next->live.previous = state->previous;
+}
+
+static void set_mode(struct live *l, struct session *s, enum live_mode mode)
+{
+    unwatch(l, s);
+    s->live.mode = mode;
+    s->live.serial = ++l->serial;
+    s->live.due_at_us = INT64_MAX;
+    s->live.due_us = CLOCK_FOREVER;
+}
+
+static void set_due(struct session *s, int64_t at_us, int64_t database_now_us)
+{
+    s->live.due_at_us = at_us;
+    s->live.due_us = at_us == INT64_MAX         ? CLOCK_FOREVER
+                     : at_us <= database_now_us ? 0
+                                                : clock_deadline_us(at_us - database_now_us);
+}
+
+static void mark_stale(struct live *l, struct session *s)
+{
+    s->live.stale = true;
+    if (s->live.mode != LIVE_BUSY)
+        watch(l, s);
+}
+
+/* ---- beginning to wait or to listen ---- */
+
+static int64_t wait_end_us(const struct decision *d, int64_t database_now_us)
+{
+    if (!d->wait_ms.is_null)
+        return database_now_us + d->wait_ms.v * CLOCK_MS;
+    return d->wait_until.is_null ? INT64_MAX : d->wait_until.us;
+}
+
+bool live_wanted(struct live *l, struct session *s, const struct decision *d)
+{
+    struct pool *p = l->pool;
+    int64_t live_us = p->cfg->pool.live_ms * CLOCK_MS;
+    if (live_us == 0 || span_is_null(d->wait_mode) || d->wait_n >= MAX_WAITED ||
+        atomic_load(&p->stopping) || session_stopped(s) != SESSION_GOES ||
+        capacity_is_limited(s->config) || s->live.bytes > MAX_LEASE_BYTES ||
+        !resume_is_possible(s, d))
+        return false;
+    int64_t now_us = pool_database_now_us(p);
+    if (d->wait_n == 0 && span_is_null(d->wait_signal) && wait_end_us(d, now_us) > now_us + live_us)
+        return false;
+    /* A signal or a time is seldom as near as a result, so those waits yield their place first. */
+    if (d->wait_n == 0 && 2 * sessions_count(p->sessions) > (size_t)p->cfg->pool.max_running)
+        return false;
+    LOCK_SCOPE(&l->lock);
+    s->live.stale = false; /* the commit sees everything that has been recorded so far */
+    return true;
+}
+
+void live_wait(struct live *l, struct session *s, const struct commit_request *r)
+{
+    int64_t now_us = pool_database_now_us(l->pool);
+    int64_t end_us = wait_end_us(&r->decision, now_us);
+    if (!s->deadline.is_null && s->deadline.us < end_us)
+        end_us = s->deadline.us;
+    bool woken = !span_is_null(r->woke_reason);
+    arena_drop(&s->step); /* frees what `r` points to */
+    {
+        LOCK_SCOPE(&l->lock);
+        if (!l->draining) {
+            set_mode(l, s, LIVE_WAITING);
+            set_due(s, end_us, now_us);
+            s->live.since_us = clock_mono_us();
+            s->live.stale |= woken;
+            watch(l, s);
+            return;
+        }
+    }
+    resume_park(l->pool, s);
+}
+
+void live_listen(struct live *l, struct session *s, live_listener *listener, void *opaque)
+{
+    LOCK_SCOPE(&l->lock);
+    set_mode(l, s, LIVE_LISTENING);
+    s->live.listener = listener;
+    s->live.opaque = opaque;
+    s->live.seen_at_us = s->as_of_us;
+    if (s->live.stale)
+        watch(l, s);
+}
+
+void live_set_timer(struct live *l, struct session *s, int64_t at_us)
+{
+    LOCK_SCOPE(&l->lock);
+    set_due(s, at_us, pool_database_now_us(l->pool));
+    watch(l, s);
+}
+
+void live_refresh(struct live *l, struct session *s)
+{
+    LOCK_SCOPE(&l->lock);
+    mark_stale(l, s);
+}
+
+void live_leave(struct live *l, struct session *s)
+{
+    LOCK_SCOPE(&l->lock);
+    set_mode(l, s, LIVE_BUSY);
+}
+
+/* ---- notices ---- */
+
+static void notice_session(struct session *s, void *live)
+{
+    live_refresh(live, s);
+}
+
+bool live_notice(struct live *l, struct uuid run_id)
+{
+    return sessions_visit(l->pool->sessions, &run_id, notice_session, l) > 0;
+}
+
+void live_notice_all(struct live *l)
+{
+    (void)sessions_visit(l->pool->sessions, NULL, notice_session, l);
+}
+
+void live_nudge(struct live *l)
+{
+    LOCK_SCOPE(&l->lock);
+    if (l->first != NULL)
+        scan_by(l, 0);
+}
+
+/* ---- applying an update ---- */
+
+struct delivery {
+    struct live *live;
+    const struct fence_update *update;
+    uint64_t serial;       /* of the request; 0 for an update that came with a result */
+    struct session *taken; /* a waiting session that the caller now owns */
+};
+
+static void update_listener(struct session *s, const struct fence_update *update)
+{
+    struct live_state *state = &s->live;
+    int64_t as_of_us = update->row.as_of.us;
+    state->listener(state->opaque, &update->row);
+    state->seen_at_us = as_of_us;
+    state->seen_from = update->next_from;
+    set_due(s, state->due_at_us <= as_of_us ? INT64_MAX : state->due_at_us, as_of_us);
+}
+
+static void deliver(struct session *s, void *argument)
+{
+    struct delivery *d = argument;
+    struct live *l = d->live;
+    const struct fence_acquired *row = &d->update->row;
+    struct live_state *state = &s->live;
+    LOCK_SCOPE(&l->lock);
+    if (s->epoch != row->epoch)
+        return;
+    bool requested = d->serial != 0;
+    if (requested ? d->serial != state->serial : state->mode != LIVE_WAITING) {
+        mark_stale(l, s);
+    } else if (row->outcome == OUTCOME_BUSY) {
+        state->due_us = clock_deadline_us(AGAIN_US);
+        watch(l, s);
+    } else if (state->mode == LIVE_LISTENING) {
+        /* Otherwise the step meets the problem when it next waits. */
+        if (row->outcome == OUTCOME_OK && row->sealed == SEAL_OPENED)
+            update_listener(s, d->update);
+        watch(l, s);
+    } else if (row->outcome != OUTCOME_OK ||
+               (row->revision == s->revision && !span_is_null(row->woke_reason))) {
+        set_mode(l, s, LIVE_BUSY);
+        d->taken = s;
+    } else if (requested && state->due_at_us != INT64_MAX) {
+        int64_t left_us = state->due_at_us - row->as_of.us;
+        state->due_us = clock_deadline_us(left_us > AGAIN_US ? left_us : AGAIN_US);
+        watch(l, s);
+    }
+}
+
+static struct session *apply(struct live *l, const struct fence_update *update, uint64_t serial)
+{
+    struct delivery d = {l, update, serial, NULL};
+    (void)sessions_visit(l->pool->sessions, &update->row.run_id, deliver, &d);
+    return d.taken;
+}
+
+void live_hand_over(struct live *l, const struct fence_update *update)
+{
+    struct session *s = apply(l, update, 0);
+    if (s == NULL || resume_at_once(l->pool, s, update))
+        return;
+    {
+        LOCK_SCOPE(&l->lock);
+        if (!l->draining) {
+            set_mode(l, s, LIVE_WAITING);
+            mark_stale(l, s);
+            return;
+        }
+    }
+    resume_park(l->pool, s);
+}
+
+/* ---- the scan ---- */
+
+struct scan {
+    struct fence_update_request *requests;
+    uint64_t *serials;
+    size_t n;
+    struct session *leaving; /* linked by `queued` */
+};
+
+static void request_update(struct scan *scan, struct session *s, struct arena *arena)
+{
+    struct live_state *state = &s->live;
+    state->stale = false;
+    state->due_us = CLOCK_FOREVER;
+    scan->serials[scan->n] = state->serial;
+    scan->requests[scan->n++] = (struct fence_update_request){
+        .lease = {s->run_id, arena_dup(arena, s->owner), s->epoch},
+        .since = {state->seen_at_us, state->mode == LIVE_WAITING},
+        .from = state->seen_from,
+    };
+}
+
+static struct scan scan_sessions(struct live *l, int64_t limit_us, struct arena *arena)
+{
+    size_t batch = (size_t)l->pool->cfg->pool.batch;
+    struct scan scan = {.requests = arena_array(arena, batch, sizeof(*scan.requests)),
+                        .serials = arena_array(arena, batch, sizeof(*scan.serials))};
+    LOCK_SCOPE(&l->lock);
+    int64_t now_us = clock_mono_us();
+    int64_t next_us = now_us + SCAN_US;
+    for (struct session *s = l->first, *next; s != NULL; s = next) {
+        struct live_state *state = &s->live;
+        next = state->next;
+        if (state->mode == LIVE_WAITING &&
+            (now_us - state->since_us >= limit_us || session_stopped(s) > SESSION_DOUBT)) {
+            set_mode(l, s, LIVE_BUSY);
+            s->queued = scan.leaving;
+            scan.leaving = s;
+            continue;
+        }
+        if ((state->stale || state->due_us <= now_us) && scan.n < batch && limit_us > 0)
+            request_update(&scan, s, arena);
+        int64_t due_us = state->stale ? now_us : state->due_us;
+        next_us = due_us < next_us ? due_us : next_us;
+        if (state->mode == LIVE_LISTENING && due_us == CLOCK_FOREVER)
+            unwatch(l, s);
+    }
+    l->next_us = l->first != NULL ? next_us : CLOCK_FOREVER;
+    return scan;
+}
+
+static void park_all(struct pool *p, struct session *list)
+{
+    for (struct session *next; list != NULL; list = next) {
+        next = list->queued;
+        list->queued = NULL;
+        resume_park(p, list);
+    }
+}
+
+static void read_updates(struct live *l, const struct scan *scan, struct arena *arena)
+{
+    struct pool *p = l->pool;
+    struct fence_update *updates = NULL;
+    enum outcome o = fence_run_updates(p->acquire_fence, scan->requests, scan->n, arena, &updates);
+    if (o != OUTCOME_OK && !l->failing)
+        log_event(LOG_WARN, "live.update_failed", LOG_OUTCOME(o),
+                  LOG_TEXT("detail", fence_error(p->acquire_fence)));
+    l->failing = o != OUTCOME_OK;
+    for (size_t i = 0; i < scan->n; i++) {
+        const struct fence_lease *lease = &scan->requests[i].lease;
+        struct fence_update busy = {
+            .row = {.outcome = OUTCOME_BUSY, .run_id = lease->run_id, .epoch = lease->epoch}};
+        struct fence_update *update = o == OUTCOME_OK ? &updates[i] : &busy;
+        struct session *s = apply(l, update, scan->serials[i]);
+        if (s != NULL)
+            resume_or_park(p, s, update, arena);
+    }
+    if (o != OUTCOME_OK)
+        (void)!fence_again(p->acquire_fence, SCAN_US);
+}
+
+static int64_t next_scan_us(struct live *l)
+{
+    LOCK_SCOPE(&l->lock);
+    return l->next_us;
+}
+
+int64_t live_serve(struct live *l, struct arena *arena)
+{
+    struct pool *p = l->pool;
+    if (clock_mono_us() >= next_scan_us(l)) {
+        int64_t limit_us = p->cfg->pool.live_ms * CLOCK_MS / (pool_is_full(p) ? FULL_DIVISOR : 1);
+        struct scan scan = scan_sessions(l, limit_us + 1, arena);
+        park_all(p, scan.leaving);
+        if (scan.n > 0)
+            read_updates(l, &scan, arena);
+    }
+    return next_scan_us(l);
+}
+
+void live_drain(struct live *l)
+{
+    {
+        LOCK_SCOPE(&l->lock);
+        l->draining = true;
+    }
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    park_all(l->pool, scan_sessions(l, 0, arena).leaving);
+}

@@ -1,0 +1,138 @@
+#include "pool/run/resume_int.h"
+
+#include <inttypes.h>
+
+#include "base/metric.h"
+#include "base/stop_point.h"
+#include "pool/pool_int.h"
+
+/* Other handlers identify a kept history by its epoch alone, and may keep one in each of several
+ * processes. Two contexts in one epoch would make that ambiguous. */
+static bool keeps_one_copy(const struct session *s)
+{
+    return s->config->kind == HANDLER_PLAN || s->config->kind == HANDLER_WORKER;
+}
+
+bool resume_is_possible(const struct session *s, const struct decision *d)
+{
+    return s->config != NULL && (keeps_one_copy(s) || !d->keep || s->history == NULL);
+}
+
+void resume_keep_history(struct pool *p, struct session *s)
+{
+    if (!s->live.keep || (s->live.resumed && !keeps_one_copy(s)))
+        return;
+    history_keep(p->histories, s->history);
+    s->history = NULL;
+}
+
+void resume_note_write(struct session *s, const struct commit_request *r)
+{
+    struct span entries = r->decision.journal.text;
+    session_advance(s, r->new_revision, r->decision.checkpoint.text);
+    s->live.bytes += entries.n;
+    if (!s->live.echo || span_is_null(entries))
+        return;
+    char run_id[UUID_TEXT_SIZE];
+    struct text *rows = &s->live.written;
+    text_addf(rows, "%s{\"run_id\":\"%s\",\"revision\":%" PRId64 ",\"entries\":",
+              rows->n > 0 ? "," : "", uuid_format(s->run_id, run_id), s->revision);
+    text_add_span(rows, entries);
+    text_add_char(rows, '}');
+}
+
+void resume_park(struct pool *p, struct session *s)
+{
+    if (session_stopped(s) >= SESSION_CANCELLED) {
+        step_end(p, s);
+        return;
+    }
+    metric_add(METRIC_LIVE_WAITS, LABELS("parked"), 1);
+    resume_keep_history(p, s);
+    step_release(p, s);
+}
+
+static bool accepts_changes(const struct session *s)
+{
+    return s->live.keep && keeps_one_copy(s) &&
+           (s->config->kind == HANDLER_WORKER || s->history != NULL);
+}
+
+static void replace_context(struct session *s, const struct fence_acquired *row, bool loaded)
+{
+    struct live_state *live = &s->live;
+    struct text journal CLEANUP(text_free) = TEXT_EMPTY;
+    live->changes_only = row->history_deferred && !loaded;
+    if (live->changes_only) {
+        session_note_operations(s, s->operations);
+        text_addf(&journal, "[%.*s]", SPAN_ARG(text_span(&live->written)));
+    }
+    session_replace(s, &s->operations, row->operations.text);
+    session_replace(s, &s->signals, row->signals.text);
+    session_replace(s, &s->woke_reason, row->woke_reason);
+    session_replace(s, &s->journal, live->written.n > 0 && live->changes_only ? text_span(&journal)
+                                                                              : row->journal.text);
+    if (loaded)
+        session_replace(s, &s->earlier, row->earlier.text);
+    text_reset(&live->written);
+    live->bytes += row->operations.text.n;
+    s->as_of_us = row->as_of.us;
+}
+
+/* The session has its reservation. It now looks as if it had just been leased. */
+static void resume(struct pool *p, struct session *s, const struct fence_acquired *row, bool loaded)
+{
+    replace_context(s, row, loaded);
+    s->live.resumed = true;
+    s->live.keep = false;
+    s->phase = SESSION_START;
+    s->failures = 0;
+    s->takeover = false;
+    s->traced = false;
+    s->handler_us = 0;
+    s->step_started_us = 0;
+    metric_add(METRIC_LIVE_WAITS, LABELS("resumed"), 1);
+    STOP_POINT("live.resumed");
+    step_start(p, s);
+}
+
+static bool must_park(const struct fence_update *update)
+{
+    return update->row.outcome != OUTCOME_OK || !update->may_stay ||
+           update->row.sealed != SEAL_OPENED;
+}
+
+bool resume_at_once(struct pool *p, struct session *s, const struct fence_update *update)
+{
+    if (must_park(update)) {
+        resume_park(p, s);
+        return true;
+    }
+    if ((update->row.history_deferred && !accepts_changes(s)) || !capacity_resume(p->capacity, s))
+        return false;
+    resume(p, s, &update->row, false);
+    return true;
+}
+
+void resume_or_park(struct pool *p, struct session *s, struct fence_update *update,
+                    struct arena *arena)
+{
+    struct fence_acquired *row = &update->row;
+    if (row->outcome == OUTCOME_TERMINAL || row->outcome == OUTCOME_LOST) {
+        step_end(p, s);
+        return;
+    }
+    if (resume_at_once(p, s, update))
+        return;
+    if (!row->history_deferred || accepts_changes(s) || !capacity_resume(p->capacity, s)) {
+        resume_park(p, s);
+        return;
+    }
+    history_free(s->history);
+    s->history = *history_load(p->histories, p->acquire_fence, row, 1, pool_free_bytes(p), arena);
+    s->live.keep = false;
+    if (s->history->outcome == OUTCOME_OK && row->sealed == SEAL_OPENED)
+        resume(p, s, row, true);
+    else
+        resume_park(p, s);
+}

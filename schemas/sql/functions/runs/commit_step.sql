@@ -1,0 +1,318 @@
+-- commit_step: the protected write. Each item is one run's checkpoint with optional intents, a wait, events, an ending or a
+-- release. An item is applied entirely or not at all.                                                 interface; worker
+--
+--   p_run_ids, p_owners, p_epochs, p_revisions   the lease, and the revision that the write expects
+--   p_commit_ids, p_digests   identify the write and its content; the same when it is repeated
+--   p_checkpoints             NULL: unchanged
+--   p_journals                appended to the run's journal; NULL: nothing
+--   p_finish, p_outputs       NULL, succeeded or failed; the output or failure
+--   p_release                 releases the lease; without a wait the run is ready at once
+--   p_wait_mode, p_wait_signal, p_wait_until, p_wait_ms
+--                             the run waits for all or any of the operations in p_w_*, or with mode none only for the signal
+--                             or the time. The first part that is met wakes it.
+--   p_stay                    a waiting run keeps its lease if may_stay_live() allows it; otherwise it parks
+--   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
+--   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
+--   p_s_*  consumed signals. Each row names its item by its 1-based position in the batch.
+--   p_i_claim_ms, p_dispatcher  if positive, claim the intent for this long if it may be sent now. The claim's owner is
+--                             p_dispatcher/commit_id.
+--
+-- Outcomes, in order of precedence:
+--   ok                also for a commit_id that this epoch or the previous one has applied
+--   invalid           see detail; or the commit_id was used with different content
+--   superseded        the epoch precedes the previous one
+--   lease_lost        unknown run, other owner or epoch, or expired
+--   not_running       the run has ended
+--   revision_conflict checkpoint has the stored state
+--   intent_conflict, effect_in_doubt, open_operations, event_too_large
+-- code: changed_request for an intent_conflict in which a retry changes the request of a call that succeeded.
+-- adopted: intents that an earlier run of the submission has answered; they are not sent.
+-- claimed, claimed_at, timeline: the intents that the caller now has to send, and when and on which timeline they were claimed.
+-- current_owner: the pod of the lease's owner, without its token.
+-- due: the run is ready. live: it waits and has kept its lease. woke_reason: in both cases, why its wait is over.
+-- lock_wait_us, followups: the time taken to lock the leases, and whether followups_due() has new work; the same in every row.
+-- Errors: 22023, 25001; 55P03 when a row stays locked.
+-- Locks: gate (shared, only to claim), leases, runs, operations, signals, tool_limits (SKIP LOCKED); ready, timers.
+CREATE OR REPLACE FUNCTION @iface@.commit_step(
+    p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_revisions bigint[], p_commit_ids uuid[], p_digests text[],
+    p_checkpoints jsonb[], p_finish text[], p_outputs jsonb[], p_release boolean[],
+    p_wait_mode text[], p_wait_signal text[], p_wait_until timestamptz[], p_retry_ms bigint[],
+    p_i_item integer[], p_i_operation_id text[], p_i_step text[], p_i_version integer[], p_i_tool text[],
+    p_i_digest text[], p_i_body jsonb[], p_i_capability text[], p_i_declaration jsonb[], p_i_external_key text[],
+    p_i_after_settled boolean[], p_i_compensates text[],
+    p_w_item integer[], p_w_operation_id text[],
+    p_e_item integer[], p_e_type text[], p_e_body jsonb[],
+    p_d_item integer[], p_d_operation_id text[],
+    p_s_item integer[], p_s_signal_id text[],
+    p_wait_ms bigint[] DEFAULT NULL, p_journals jsonb[] DEFAULT NULL,
+    p_stay boolean[] DEFAULT NULL, p_i_claim_ms bigint[] DEFAULT NULL, p_dispatcher text DEFAULT NULL)
+RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
+    due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
+    code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_material = off
+SET jit = off
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_n integer := @schema@.batch_check('commit', ARRAY[cardinality(p_run_ids), cardinality(p_owners),
+        cardinality(p_epochs), cardinality(p_revisions), cardinality(p_commit_ids), cardinality(p_digests),
+        cardinality(p_checkpoints), cardinality(p_finish), cardinality(p_outputs), cardinality(p_release),
+        cardinality(p_wait_mode), cardinality(p_wait_signal), cardinality(p_wait_until), cardinality(p_retry_ms),
+        coalesce(cardinality(p_wait_ms), cardinality(p_run_ids)), coalesce(cardinality(p_journals), cardinality(p_run_ids)),
+        coalesce(cardinality(p_stay), cardinality(p_run_ids))]);
+    v_claims    boolean := (0 < ANY (p_i_claim_ms)) IS TRUE;
+    v_gate_open boolean := false;
+    v_has_open  boolean := false; -- an operation that this batch must judge is unsettled
+    c           record;
+    t           timestamptz;
+    f           record;           -- commit_fence()
+    i           record;           -- commit_intents()
+    -- By item.
+    v_outcome   text[];
+    v_write     boolean[];        -- ok, and not applied before
+    v_problem   jsonb[] := array_fill(NULL::jsonb, ARRAY[v_n]);
+    v_end       text[] := array_fill(NULL::text, ARRAY[v_n]);
+    v_waits     boolean[] := array_fill(false, ARRAY[v_n]);
+    v_live      boolean[] := v_waits;
+    -- Lists of items or of their runs.
+    v_ok        integer[];
+    v_ended     integer[];
+    v_retried   integer[];
+    v_released  uuid[];
+    v_parked    uuid[];
+    v_ready     uuid[];
+    v_listening uuid[];
+    v_claimed   text[];           -- by intent: the owner of its claim
+    v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
+BEGIN
+    IF (cardinality(p_i_item) + cardinality(p_i_operation_id) + cardinality(p_i_step) + cardinality(p_i_version)
+        + cardinality(p_i_tool) + cardinality(p_i_digest) + cardinality(p_i_body) + cardinality(p_i_capability)
+        + cardinality(p_i_declaration) + cardinality(p_i_external_key) + cardinality(p_i_after_settled) + cardinality(p_i_compensates)
+        + cardinality(p_w_item) + cardinality(p_w_operation_id) + coalesce(cardinality(p_i_claim_ms), 0)) IS DISTINCT FROM 0 THEN
+        PERFORM @schema@.check_group('commit', 'intents', ARRAY[cardinality(p_i_item), cardinality(p_i_operation_id),
+                    cardinality(p_i_step), cardinality(p_i_version), cardinality(p_i_tool), cardinality(p_i_digest),
+                    cardinality(p_i_body), cardinality(p_i_capability), cardinality(p_i_declaration), cardinality(p_i_external_key),
+                    cardinality(p_i_after_settled), cardinality(p_i_compensates),
+                    coalesce(cardinality(p_i_claim_ms), cardinality(p_i_item))], p_i_item, v_n),
+                @schema@.check_group('commit', 'waits', ARRAY[cardinality(p_w_item), cardinality(p_w_operation_id)], p_w_item, v_n);
+    END IF;
+    IF (cardinality(p_e_item) + cardinality(p_e_type) + cardinality(p_e_body) + cardinality(p_d_item)
+        + cardinality(p_d_operation_id) + cardinality(p_s_item) + cardinality(p_s_signal_id)) IS DISTINCT FROM 0 THEN
+        PERFORM @schema@.check_group('commit', 'events', ARRAY[cardinality(p_e_item), cardinality(p_e_type), cardinality(p_e_body)],
+                                     p_e_item, v_n),
+                @schema@.check_group('commit', 'detached', ARRAY[cardinality(p_d_item), cardinality(p_d_operation_id)], p_d_item, v_n),
+                @schema@.check_group('commit', 'signals', ARRAY[cardinality(p_s_item), cardinality(p_s_signal_id)], p_s_item, v_n);
+    END IF;
+    IF v_n > 1 THEN
+        IF (SELECT count(DISTINCT x.run_id) <> count(x.run_id) FROM unnest(p_run_ids) AS x(run_id)) THEN
+            RAISE EXCEPTION 'commit: a run is named twice' USING ERRCODE = '22023';
+        END IF;
+    END IF;
+    SELECT k.max_body_bytes, k.max_output_bytes, k.max_event_bytes, k.max_claim_ttl_ms INTO STRICT c FROM @schema@.control k;
+    IF v_claims AND coalesce(length(p_dispatcher), 0) NOT BETWEEN 1 AND 160 THEN
+        RAISE EXCEPTION 'commit: a claim needs a dispatcher of 1 to 160 characters' USING ERRCODE = '22023';
+    END IF;
+
+    -- Lock.
+    IF v_claims OR true = ANY (p_stay) THEN
+        v_gate_open := CASE WHEN v_claims THEN @schema@.gate_open() ELSE @schema@.gate_reason() IS NULL END;
+    END IF;
+    t := clock_timestamp();
+    PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;
+    lock_wait_us := @schema@.lock_wait(t);
+    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;
+    IF num_nonnulls(VARIADIC p_finish) + num_nonnulls(VARIADIC p_retry_ms) + cardinality(p_d_item) > 0 OR 1 < ANY (p_i_version) THEN
+        v_has_open := @schema@.lock_open_operations(p_run_ids, p_finish, p_retry_ms, p_i_item, p_i_version, p_d_item);
+    END IF;
+    IF cardinality(p_s_item) > 0 THEN
+        PERFORM @schema@.lock_signals(p_run_ids, p_s_item, p_s_signal_id);
+    END IF;
+    t := clock_timestamp();
+
+    -- Decide. The fence comes first, and then the first problem of an item counts.
+    f := @schema@.commit_fence(t, p_run_ids, p_owners, p_epochs, p_revisions, p_commit_ids, p_digests);
+    v_outcome := f.o_outcomes;
+    v_write := f.o_writes;
+    FOR n IN 1 .. v_n LOOP
+        v_waits[n] := num_nonnulls(p_wait_mode[n], p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_retry_ms[n]) > 0;
+        IF v_waits[n] OR p_finish[n] NOT IN ('succeeded', 'failed') OR pg_column_size(p_outputs[n]) > c.max_output_bytes
+           OR greatest(pg_column_size(p_checkpoints[n]), pg_column_size(p_journals[n])) > c.max_body_bytes OR n = ANY (p_w_item) THEN
+            v_problem[n] := @schema@.decision_problem(p_finish[n], p_retry_ms[n], p_wait_mode[n], p_wait_signal[n], p_wait_until[n],
+                p_wait_ms[n], n = ANY (p_w_item), pg_column_size(p_checkpoints[n]), pg_column_size(p_journals[n]),
+                pg_column_size(p_outputs[n]), c.max_body_bytes, c.max_output_bytes);
+        END IF;
+    END LOOP;
+    IF cardinality(p_w_item) > 0 AND (v_own_waits AND num_nulls(VARIADIC p_w_operation_id) = 0) IS NOT TRUE THEN
+        v_problem := @schema@.foreign_operations(v_problem, 'waits for', p_run_ids, p_w_item, p_w_operation_id, p_i_item, p_i_operation_id);
+    END IF;
+    IF cardinality(p_d_item) > 0 THEN
+        v_problem := @schema@.foreign_operations(v_problem, 'detaches', p_run_ids, p_d_item, p_d_operation_id, '{}', '{}');
+    END IF;
+    i := @schema@.commit_intents(v_problem, p_run_ids, p_i_item, p_i_operation_id, p_i_step, p_i_version, p_i_tool, p_i_digest,
+        p_i_body, p_i_capability, p_i_declaration, p_i_external_key, p_i_after_settled, p_i_compensates, c.max_body_bytes);
+    v_problem := i.o_problems;
+    IF cardinality(p_e_item) > 0 THEN
+        v_problem := @schema@.event_problems(v_problem, p_e_item, p_e_type, p_e_body, c.max_event_bytes);
+    END IF;
+    IF 'succeeded' = ANY (p_finish) AND (v_has_open OR cardinality(p_i_item) > 0) THEN
+        v_problem := @schema@.open_operation_problems(v_problem, p_run_ids, p_finish, p_i_item, i.o_verdict, i.o_adopted,
+                                                      i.o_replaces, p_d_item, p_d_operation_id);
+    END IF;
+    FOR n IN 1 .. v_n LOOP
+        IF v_write[n] AND v_problem[n] IS NOT NULL THEN
+            v_outcome[n] := v_problem[n] ->> 'outcome';
+            v_write[n] := false;
+            CONTINUE;
+        END IF;
+        v_problem[n] := NULL;
+        CONTINUE WHEN NOT v_write[n];
+        v_ok := v_ok || n;
+        IF p_finish[n] IS NOT NULL OR (p_retry_ms[n] IS NOT NULL AND f.o_last_attempt[n]) THEN
+            v_end[n] := coalesce(p_finish[n], 'failed');
+            v_waits[n] := false;
+            v_ended := v_ended || n;
+        ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.o_may_stay[n] THEN
+            v_live[n] := true;
+            -- A wait for nothing but calls that this commit has just registered cannot be over.
+            IF (v_own_waits AND i.o_ordinary AND num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n]) = 0) IS NOT TRUE THEN
+                v_listening := v_listening || p_run_ids[n];
+            END IF;
+            CONTINUE;
+        ELSIF v_waits[n] THEN
+            v_parked := v_parked || p_run_ids[n];
+            v_retried := CASE WHEN p_retry_ms[n] IS NULL THEN v_retried ELSE v_retried || n END;
+        ELSIF p_release[n] THEN
+            v_ready := v_ready || p_run_ids[n];
+        ELSE
+            CONTINUE;
+        END IF;
+        v_released := v_released || p_run_ids[n];
+    END LOOP;
+
+    -- Write.
+    UPDATE @schema@.agent_runs r
+    SET revision = r.revision + 1,
+        status = coalesce(v_end[k.n], r.status),
+        checkpoint = coalesce(p_checkpoints[k.n], r.checkpoint),
+        attempts = 0,
+        failures = CASE WHEN p_retry_ms[k.n] IS NOT NULL THEN r.failures + 1
+                        WHEN p_finish[k.n] IS NULL AND (p_release[k.n] OR v_waits[k.n]) THEN 0
+                        ELSE r.failures END,
+        wait_mode = CASE WHEN v_waits[k.n] THEN coalesce(p_wait_mode[k.n], 'none') END,
+        wait_operations = CASE WHEN k.n = ANY (p_w_item)
+                               THEN ARRAY(SELECT p_w_operation_id[w] FROM unnest(array_positions(p_w_item, k.n)) w) END,
+        wait_signal = p_wait_signal[k.n],
+        awaited_signal = CASE WHEN v_end[k.n] IS NULL
+                                   AND (p_retry_ms[k.n] IS NOT NULL OR (p_release[k.n] OR v_waits[k.n]) IS NOT TRUE)
+                              THEN coalesce(r.wait_signal, r.awaited_signal) END,
+        wait_until = CASE WHEN v_end[k.n] IS NULL
+                          THEN coalesce(p_wait_until[k.n], t + coalesce(p_retry_ms[k.n], p_wait_ms[k.n]) * interval '1 millisecond') END,
+        woke_reason = NULL,
+        succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND p_epochs[k.n] = 1 AND r.started_by = p_owners[k.n]
+                                 AND t <= r.created_at + @schema@.short_run() THEN t END,
+        commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
+        commit_digest = p_digests[k.n], updated_at = t
+    FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n];
+    IF num_nonnulls(VARIADIC p_journals) > 0 THEN
+        INSERT INTO @schema@.run_journal (run_id, revision, entries)
+        SELECT p_run_ids[k.n], p_revisions[k.n] + 1, p_journals[k.n] FROM unnest(v_ok) AS k(n) WHERE p_journals[k.n] IS NOT NULL;
+    END IF;
+    IF v_released IS NOT NULL THEN
+        UPDATE @schema@.worker_leases l SET owner = NULL, expires_at = t, updated_at = t WHERE l.run_id = ANY (v_released);
+    END IF;
+    followups := false;
+    IF cardinality(p_i_item) > 0 THEN
+        IF v_claims AND v_gate_open THEN
+            v_claimed := @schema@.claim_intents(t, p_dispatcher, p_commit_ids, v_write, v_end, f.o_priorities, p_i_item,
+                p_i_operation_id, p_i_tool, p_i_external_key, p_i_claim_ms, i.o_verdict, i.o_adopted, i.o_after, c.max_claim_ttl_ms);
+        END IF;
+        followups := @schema@.register_intents(t, p_run_ids, p_epochs, p_revisions, p_commit_ids, v_write, f.o_priorities, p_i_item,
+            p_i_operation_id, p_i_step, p_i_version, p_i_tool, p_i_digest, p_i_body, p_i_capability, p_i_declaration,
+            p_i_compensates, i.o_verdict, i.o_replaces, i.o_after, i.o_adopted, i.o_key, v_claimed, p_i_claim_ms);
+    END IF;
+    IF cardinality(p_d_item) > 0 THEN
+        UPDATE @schema@.tool_operations o SET detached = true, updated_at = t
+        FROM unnest(p_d_item, p_d_operation_id) AS u(item, operation_id)
+        WHERE o.operation_id = u.operation_id AND v_write[u.item]
+          AND o.status IN ('dispatching', 'unknown') AND NOT o.detached;
+    END IF;
+    IF cardinality(p_s_item) > 0 THEN
+        PERFORM @schema@.consume_signals(t, p_run_ids, v_write, v_end, p_retry_ms, p_i_item, p_i_step, p_s_item, p_s_signal_id);
+    END IF;
+    IF cardinality(p_e_item) > 0 THEN
+        PERFORM @schema@.emit_step_events(t, p_run_ids, p_epochs, v_write, p_e_item, p_e_type, p_e_body);
+    END IF;
+    IF v_ended IS NOT NULL THEN
+        followups := @schema@.commit_endings(t, v_ended, p_run_ids, p_owners, p_epochs, v_end, p_outputs,
+                                             v_has_open OR cardinality(p_i_item) > 0) OR followups;
+    END IF;
+    IF v_retried IS NOT NULL THEN
+        UPDATE @schema@.run_data d SET failure = p_outputs[k.n] FROM unnest(v_retried) AS k(n) WHERE d.run_id = p_run_ids[k.n];
+    END IF;
+    IF v_parked IS NOT NULL THEN
+        PERFORM @schema@.park_runs(v_parked, t);
+    END IF;
+    IF v_listening IS NOT NULL THEN
+        PERFORM @schema@.wake_runs(v_listening, t, @schema@.process_of(p_owners[array_position(p_run_ids, v_listening[1])]));
+    END IF;
+    IF v_ready IS NOT NULL THEN
+        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
+        SELECT r.run_id, r.tenant_id, r.handler, r.priority, t FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_ready)
+        ORDER BY r.run_id ON CONFLICT (run_id) DO NOTHING;
+    END IF;
+    IF 'ok' <> ANY (v_outcome) THEN
+        PERFORM @schema@.refuse(t, 'commit', array_agg(p_run_ids[g.n]), array_agg(p_epochs[g.n]),
+                                array_agg(v_outcome[g.n]), array_agg(p_owners[g.n]), array_agg(f.o_epochs[g.n]))
+        FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] <> 'ok' AND f.o_epochs[g.n] IS NOT NULL;
+    END IF;
+
+    timeline := CASE WHEN v_claims THEN @schema@.server_timeline() END;
+    FOR n IN 1 .. v_n LOOP
+        item := n;
+        outcome := v_outcome[n];
+        revision := f.o_revisions[n] + v_write[n]::integer;
+        current_epoch := f.o_epochs[n];
+        current_owner := @schema@.pod_of(f.o_owners[n]);
+        detail := coalesce(f.o_details[n], v_problem[n] ->> 'detail');
+        code := v_problem[n] ->> 'code';
+        due := v_write[n] AND p_release[n] IS TRUE AND NOT v_waits[n] AND v_end[n] IS NULL;
+        live := v_live[n];
+        checkpoint := NULL;
+        woke_reason := NULL;
+        adopted := NULL;
+        claimed := NULL;
+        claimed_at := t;
+        IF v_outcome[n] = 'revision_conflict' THEN
+            checkpoint := (SELECT r.checkpoint FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n]);
+        ELSIF v_outcome[n] = 'ok' AND (NOT v_write[n] OR p_run_ids[n] = ANY (v_parked) OR p_run_ids[n] = ANY (v_listening)) THEN
+            SELECT x.due, x.live, CASE WHEN x.due OR x.live THEN x.woke_reason END INTO due, live, woke_reason
+            FROM (SELECT EXISTS (SELECT FROM @schema@.ready y WHERE y.run_id = r.run_id OFFSET 0) AS due, r.woke_reason,
+                         v_live[n] OR (NOT v_write[n] AND r.wait_mode IS NOT NULL AND f.o_holds[n]) AS live
+                  FROM @schema@.agent_runs r WHERE r.run_id = p_run_ids[n] OFFSET 0) x;
+        END IF;
+        IF v_write[n] AND i.o_ordinary THEN
+            FOREACH item IN ARRAY array_positions(p_i_item, n) LOOP
+                claimed := CASE WHEN v_claimed[item] IS NULL THEN claimed ELSE claimed || p_i_operation_id[item] END;
+            END LOOP;
+            item := n;
+        ELSIF v_outcome[n] = 'ok' AND n = ANY (p_i_item) THEN
+            -- Read back, so that a repeated write gets the claims that it still holds.
+            SELECT array_agg(o.operation_id ORDER BY g) FILTER (WHERE o.adopted_from IS NOT NULL),
+                   array_agg(o.operation_id ORDER BY g) FILTER (WHERE o.held), min(o.created_at) FILTER (WHERE o.held)
+            INTO adopted, claimed, claimed_at
+            FROM unnest(array_positions(p_i_item, n)) g
+            CROSS JOIN LATERAL (SELECT x.operation_id, x.adopted_from, x.created_at,
+                                       x.status = 'dispatching' AND x.dispatch_until > t AND v_gate_open
+                                       AND x.dispatch_owner = p_dispatcher || '/' || p_commit_ids[n] AS held
+                                FROM @schema@.tool_operations x WHERE x.operation_id = p_i_operation_id[g] OFFSET 0) o;
+        END IF;
+        RETURN NEXT;
+    END LOOP;
+END $$;

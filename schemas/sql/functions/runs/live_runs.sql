@@ -1,0 +1,168 @@
+-- A live run has a stored wait and still holds its lease. wake_runs() marks it as woken without queueing it, and its holder
+-- continues in the same epoch. When the lease is released or expires, the run parks or becomes ready like any other.
+
+-- may_stay_live: whether a run may wait, and continue afterwards, under its current lease. Internal.
+-- Attempts are counted, and deadlines, pauses and handler limits are applied, when a lease is taken.
+CREATE OR REPLACE FUNCTION @schema@.may_stay_live(p_max_attempts integer, p_deadline timestamptz, p_paused boolean,
+    p_max_concurrency integer, p_rate_per_s double precision, t timestamptz) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN p_max_attempts > 1 AND coalesce(p_deadline > t, true)
+       AND p_paused IS NOT TRUE AND p_max_concurrency IS NULL AND p_rate_per_s IS NULL;
+
+-- park_runs: starts the timers of waiting runs that have just lost their lease, and returns those whose wait is already over.
+-- Internal; the caller holds their locks.
+CREATE OR REPLACE FUNCTION @schema@.park_runs(p_run_ids uuid[], t timestamptz) RETURNS uuid[]
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.timers (run_id, at)
+    SELECT r.run_id, least(r.wait_until, r.deadline) FROM @schema@.agent_runs r
+    WHERE r.run_id = ANY (p_run_ids) AND least(r.wait_until, r.deadline) IS NOT NULL
+    ORDER BY r.run_id
+    ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
+    RETURN @schema@.wake_runs(p_run_ids, t);
+END $$;
+
+-- live_state: what the holder of a run needs to continue it. Internal; the caller holds the run's lock and read t after it, so
+-- nothing that was recorded up to t is missing.
+--   woke_reason  NULL unless the run's wait is over
+--   may_stay     false: the holder must release the run instead of continuing it. Also when the response would exceed 48 MiB.
+--   operations, signals  for a woken run, as in a step context. With history_deferred, only the operations that it waited for.
+CREATE OR REPLACE FUNCTION @schema@.live_state(p_run_ids uuid[], t timestamptz)
+RETURNS TABLE (run_id uuid, revision bigint, tenant_id text, woke_reason text, may_stay boolean, history_deferred boolean,
+    operations jsonb, signals jsonb)
+LANGUAGE plpgsql VOLATILE AS $$
+#variable_conflict use_column
+DECLARE
+    v_gate_open boolean := @schema@.gate_reason() IS NULL;
+    v_bytes     bigint := 0;
+    v_contexts  jsonb[];
+    r           record;
+    o           @schema@.tool_operations;
+BEGIN
+    FOR r IN
+        SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.first_run_id, a.prev_run_id, a.woke_reason, a.wait_operations,
+               coalesce(a.wait_signal, a.awaited_signal) AS awaited,
+               @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
+               a.revision >= 16 OR a.prev_run_id IS NOT NULL
+                   OR EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = a.run_id OFFSET 0) AS deferred,
+               EXISTS (SELECT FROM @schema@.signals s
+                       WHERE s.tenant_id = a.tenant_id AND s.task_id = a.task_id AND s.consumed_by IS NULL OFFSET 0) AS signalled
+        FROM @schema@.agent_runs a LEFT JOIN @schema@.handler_limits m ON m.handler = a.handler WHERE a.run_id = ANY (p_run_ids)
+    LOOP
+        run_id := r.run_id;
+        revision := r.revision;
+        tenant_id := r.tenant_id;
+        woke_reason := r.woke_reason;
+        history_deferred := r.deferred;
+        v_contexts := NULL;
+        signals := NULL;
+        IF r.woke_reason IS NOT NULL THEN
+            FOR o IN SELECT x.* FROM (SELECT * FROM @schema@.tool_operations a WHERE NOT r.deferred AND a.run_id = r.run_id
+                                      UNION ALL
+                                      SELECT * FROM @schema@.tool_operations w
+                                      WHERE r.deferred AND w.operation_id = ANY (r.wait_operations) OFFSET 0) x
+                     ORDER BY x.created_at, x.step_id, x.effect_version
+            LOOP
+                v_bytes := v_bytes + coalesce(@schema@.body_bytes(o.result), 0);
+                EXIT WHEN v_bytes > @schema@.max_context_bytes();
+                v_contexts := v_contexts || @schema@.operation_context(o);
+            END LOOP;
+            IF r.signalled THEN
+                v_bytes := v_bytes + @schema@.signal_bytes(r.run_id, r.tenant_id, r.task_id);
+                IF v_bytes <= @schema@.max_context_bytes() THEN
+                    signals := @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, r.awaited);
+                END IF;
+            END IF;
+        END IF;
+        may_stay := r.may_stay AND v_gate_open AND v_bytes <= @schema@.max_context_bytes();
+        operations := CASE WHEN may_stay THEN to_jsonb(v_contexts) END;
+        RETURN NEXT;
+    END LOOP;
+END $$;
+
+-- run_updates: reads what was recorded for held runs, and ends waits whose time has come.              interface; worker
+--   p_since      NULL for a waiting run. For a run whose step is executing: return the operations settled since then
+--   p_from       with p_since: no operation that was registered before this revision is still of interest
+-- Outcomes: ok; busy (the row is locked or the response is full: ask again); terminal; lost; context_too_large.
+-- as_of: everything recorded up to this time is included. next_from: p_from for the next call. Other columns: live_state().
+-- Errors: 22023, 25001. Locks: runs (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @iface@.run_updates(p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_since timestamptz[],
+    p_from bigint[])
+RETURNS TABLE (item integer, outcome text, run_id uuid, epoch bigint, revision bigint, tenant_id text, woke_reason text,
+    may_stay boolean, history_deferred boolean, operations jsonb, signals jsonb, as_of timestamptz, next_from bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_material = off
+SET jit = off
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_n      integer := @schema@.batch_check('run_updates', ARRAY[cardinality(p_run_ids), cardinality(p_owners),
+                            cardinality(p_epochs), cardinality(p_since), cardinality(p_from)]);
+    v_locked uuid[];
+    v_total  bigint := 0;
+    r        record;
+BEGIN
+    v_locked := ARRAY(SELECT a.run_id FROM @schema@.agent_runs a WHERE a.run_id = ANY (p_run_ids)
+                      ORDER BY a.run_id FOR NO KEY UPDATE SKIP LOCKED);
+    as_of := clock_timestamp();
+    FOR n IN 1 .. v_n LOOP
+        SELECT a.revision, a.tenant_id, a.task_id,
+               CASE WHEN a.status <> 'running' THEN 'terminal'
+                    WHEN (l.owner = p_owners[n] AND l.epoch = p_epochs[n] AND l.expires_at > as_of) IS NOT TRUE THEN 'lost'
+                    WHEN a.run_id <> ALL (v_locked) OR v_total > @schema@.max_context_bytes() THEN 'busy'
+                    ELSE 'ok' END AS outcome
+        INTO r FROM @schema@.agent_runs a JOIN @schema@.worker_leases l ON l.run_id = a.run_id WHERE a.run_id = p_run_ids[n];
+        item := n;
+        outcome := coalesce(r.outcome, 'lost');
+        run_id := p_run_ids[n];
+        epoch := p_epochs[n];
+        revision := r.revision;
+        tenant_id := r.tenant_id;
+        woke_reason := NULL;
+        operations := NULL;
+        signals := NULL;
+        IF outcome = 'ok' AND p_since[n] IS NULL THEN
+            PERFORM @schema@.wake_runs(ARRAY[p_run_ids[n]], as_of, @schema@.process_of(p_owners[n]));
+            SELECT s.woke_reason, s.may_stay, s.history_deferred, s.operations, s.signals
+            INTO woke_reason, may_stay, history_deferred, operations, signals FROM @schema@.live_state(ARRAY[p_run_ids[n]], as_of) s;
+        ELSIF outcome = 'ok' THEN
+            SELECT s.o_outcome, s.o_operations, s.o_signals, coalesce(s.o_from, r.revision + 1) INTO outcome, operations, signals, next_from
+            FROM @schema@.recorded_since(p_run_ids[n], r.tenant_id, r.task_id, least(p_since[n], as_of), p_from[n]) s;
+        END IF;
+        v_total := v_total + coalesce(pg_column_size(operations), 0) + coalesce(pg_column_size(signals), 0);
+        RETURN NEXT;
+    END LOOP;
+END $$;
+
+-- recorded_since: the part of run_updates() for an executing step. o_from: the revision of the oldest unsettled operation. Internal.
+CREATE OR REPLACE FUNCTION @schema@.recorded_since(p_run_id uuid, p_tenant text, p_task text, p_since timestamptz, p_from bigint,
+    OUT o_outcome text, OUT o_operations jsonb, OUT o_signals jsonb, OUT o_from bigint)
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_ids   text[];
+    v_bytes bigint;
+BEGIN
+    -- Only revisions above 16 are indexed.
+    SELECT array_agg(o.operation_id) FILTER (WHERE o.settled_at >= p_since),
+           coalesce(sum(@schema@.body_bytes(o.result)) FILTER (WHERE o.settled_at >= p_since), 0),
+           min(coalesce(o.run_revision, 0)) FILTER (WHERE o.status IN ('prepared', 'dispatching', 'unknown'))
+    INTO v_ids, v_bytes, o_from
+    FROM (SELECT * FROM @schema@.tool_operations x WHERE p_from <= 16 AND x.run_id = p_run_id
+          UNION ALL
+          SELECT * FROM @schema@.tool_operations x
+          WHERE p_from > 16 AND x.run_id = p_run_id AND x.run_revision > 16 AND x.run_revision >= p_from OFFSET 0) o;
+    IF v_bytes + @schema@.signal_bytes(p_run_id, p_tenant, p_task) > @schema@.max_context_bytes() THEN
+        o_outcome := 'context_too_large';
+        RETURN;
+    END IF;
+    o_outcome := 'ok';
+    o_signals := @schema@.pending_signals(p_run_id, p_tenant, p_task, NULL);
+    SELECT jsonb_agg(@schema@.operation_context(o) ORDER BY o.settled_at) INTO o_operations
+    FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids);
+END $$;
