@@ -104,7 +104,7 @@ RECORDS = (
            without("record_result", "                   WHEN NOT c.latest\n                        AND NOT @schema@.claim_existed(o.operation_id, i.owner, i.revision, i.attempt) THEN 'missing'\n"),
            ledger("record_result")),
     Mutant("result_wakes", "wake rule", "a run waits for ever for a result that is there",
-           without("record_result", "        v_woken := @schema@.wake_runs(v_runs, t);\n"), ledger("record_result")),
+           without("record_result", "        v_woken := @schema@.wake_runs(v_runs, t, v_caller);\n"), ledger("record_result")),
     Mutant("replayed_declared", "replayed refusals", "a refusal is taken for the answer to all attempts, and nobody declared that",
            without("record_result", "coalesce(o.declaration -> 'replays_errors' = 'true', false)\n           AND ", ""),
            sql(REPLAYS + "a_replayed_refusal_is_about_every_attempt")),

@@ -16,7 +16,8 @@ ACQUIRE = (
            without("take_runs", "                      WHEN l.owner IS NOT NULL AND l.expires_at > p_t THEN 'busy'\n"),
            sql(LIFE + "acquire_outcomes")),
     Mutant("parked", "one condition (I9)", "a run that waits is taken up by a hint, before what it waits for is there",
-           without("take_runs", "                      WHEN l.owner IS NULL AND y.run_id IS NULL THEN 'not_ready'\n"),
+           without("take_runs", "                      WHEN l.owner IS NULL AND y.run_id IS NULL THEN 'not_ready'\n")
+           + without("take_runs", "WHEN r.wait_mode IS NOT NULL AND r.woke_reason IS NULL THEN 'not_ready'"),
            sql(LIFE + "acquire_outcomes")),
     Mutant("served_handlers", "handlers of a pod", "a pod takes a run whose handler it does not serve",
            without("take_runs", "                      WHEN NOT coalesce(r.handler = ANY (p_handlers), p_handlers IS NULL) THEN 'not_ready'\n"),
@@ -84,33 +85,33 @@ HOLDER = (
            without("release", " AND d.status IN ('pending', 'running'))", ")"),
            sql(LIFE + "release_keeps_the_epoch_and_never_disturbs_a_successor")),
     Mutant("superseded", "epoch", "a write of a term long gone is answered as if it were merely late",
-           without("commit", "              WHEN p_epochs[b.n] < b.prev_commit_epoch THEN 'superseded'\n"),
+           without("commit_fence", "WHEN p_epochs[n] < b.prev_commit_epoch THEN 'superseded'"),
            sql(COMMITS + "the_previous_epoch_is_remembered_and_older_ones_are_superseded")),
     Mutant("commit_digest", "unknown commit", "another content under the same commit_id is taken for applied",
-           without("commit", "              WHEN b.applied IS NOT NULL AND b.applied <> 'same' THEN 'invalid'\n"),
+           without("commit_fence", "b.commit_digest IS DISTINCT FROM p_digests[n]", "false"),
            sql(COMMITS + "the_same_commit_again_is_answered_and_not_applied_again")),
     Mutant("commit_wait", "one condition (I9)", "a run waits for an operation that is not its own, or is none",
-           without("commit", "b.why IS NOT NULL OR v_w_bad ? b.n::text OR v_d_bad", "b.why IS NOT NULL OR v_d_bad"),
+           without("commit_step", "v_problem := @schema@.foreign_operations(v_problem, 'waits", "PERFORM @schema@.foreign_operations(v_problem, 'waits"),
            sql(COMMITS + "invalid_says_what")),
     Mutant("commit_detach", "one run, its operations", "a run detaches the operation of another one",
-           without("commit", " OR v_d_bad ? b.n::text THEN 'invalid'", " THEN 'invalid'"), sql(COMMITS + "invalid_says_what")),
+           without("commit_step", "v_problem := @schema@.foreign_operations(v_problem, 'det", "PERFORM @schema@.foreign_operations(v_problem, 'det"),
+           sql(COMMITS + "invalid_says_what")),
     Mutant("open_operations", "open operations", "a run succeeds over operations that were not sent (hole 2)",
-           without("commit", "              WHEN p_finish[b.n] = 'succeeded' AND (b.open IS NOT NULL OR v_i_open ? b.n::text) "
-                             "THEN 'open_operations'\n"),
+           without("commit_step", "IF 'succeeded' = ANY (p_finish) AND", "IF false AND"),
            sql(COMMITS + "success_with_open_operations", COMMITS + "success_with_an_intent_of_the_same_commit")),
     Mutant("event_too_large", "event size", "an event is stored that Kafka will not take",
-           without("commit", "              WHEN v_e_bad ? b.n::text THEN v_e_bad -> b.n::text ->> 0\n"),
+           without("commit_problems", "octet_length(p_bodies[n]::text) > p_max_bytes", "false"),
            sql(COMMITS + "an_event_too_large_refuses_the_whole_commit")),
     Mutant("system_events", "event names", "a handler says that its run has ended",
-           without("commit", r" OR u.type ~* '^(run|operation|submission)\.'"),
+           without("commit_problems", r" OR p_types[n] ~* '^(run|operation|submission)\.'"),
            sql(HOSTILE + "the_systems_events_are_not_a_handlers_to_make")),
     Mutant("commit_one_run", "one item of a run", "two writes of one run in one batch, judged by one state",
-           without("commit", "IF (SELECT count(DISTINCT x.run_id) <> count(x.run_id) FROM unnest(p_run_ids) AS x(run_id)) THEN",
+           without("commit_step", "IF (SELECT count(DISTINCT x.run_id) <> count(x.run_id) FROM unnest(p_run_ids) AS x(run_id)) THEN",
                    "IF false THEN"), sql(RECORDS + "bugs_of_the_caller_fail_the_whole_call")),
     Mutant("owner_token", "owner", "the token of the holder is told to whoever lost",
-           without("commit", "@schema@.pod_of(v_owner[g.n])", "v_owner[g.n]"), sql(BOUNDS + "an_owner_is_shown_without_its_token")),
+           without("commit_step", "@schema@.pod_of(f.o_owners[n])", "f.o_owners[n]"), sql(BOUNDS + "an_owner_is_shown_without_its_token")),
     Mutant("woke_once", "one wake", "the reason of a wake changes before its run has seen it",
-           without("wake_runs", " AND r.woke_reason IS NULL\n", "\n"), sql(SIGNAL + "the_reason_stays_until_the_next_commit")),
+           without("wake_runs", " AND r.woke_reason IS NULL AS waits", " AS waits"), sql(SIGNAL + "the_reason_stays_until_the_next_commit")),
     Mutant("signal_consumed", "signals", "a signal that was answered wakes its run again",
            without("wake_runs", "                    AND s.consumed_by IS NULL AND", "                    AND"),
            sql(SIGNAL + "consumed_by_the_commit_that_answers_it_and_by_no_other", LIFE + "parking_on_a_signal_and_consuming_it")),
@@ -118,7 +119,7 @@ HOLDER = (
            without("wake_runs", " AND coalesce(s.run_id, r.run_id) = r.run_id OFFSET 0) THEN 'signal'", ") THEN 'signal'"),
            sql(LIFE + "a_signal_for_another_run_wakes_nobody")),
     Mutant("signal_shown", "signals", "a signal for one run is shown to the next one",
-           without("step_contexts", "              AND coalesce(s.run_id, r.run_id) = r.run_id) s),\n", ") s),\n"),
+           without("step_contexts", "AND coalesce(s.run_id, p_run_id) = p_run_id"),
            sql(SIGNAL + "a_signal_for_one_run_is_not_shown_to_the_next")),
 )
 
@@ -139,9 +140,7 @@ INTENTS = (
            without("commit_intents", " AND k.compensates IS DISTINCT FROM p.in_doubt THEN", " AND k.compensates IS NULL THEN"),
            sql(HOSTILE + "a_compensation_excuses_only_the_doubt_it_compensates")),
     Mutant("external_key", "stable operation ID", "an intent is sent under the key of another one, and gets its answer",
-           without("commit_intents", "              WHEN k.external_key NOT IN (k.operation_id,\n"
-                                     "                       r.tenant_id || '/' || r.first_run_id || '/' || k.step || '/' || k.version)\n",
-                   "              WHEN false\n"), sql(HOSTILE + "an_external_key_of_another_intent_is_refused")),
+           without("commit_intents", "WHEN p_external_key NOT IN", "WHEN false AND p_external_key NOT IN"), sql(HOSTILE + "an_external_key_of_another_intent_is_refused")),
     Mutant("planned_twice", "one intent a step", "two versions of one effect are registered side by side",
            without("commit_intents", "WHEN v_times ? (k.item || '/' || k.step) THEN", "WHEN false THEN"),
            sql(COMMITS + "a_step_planned_twice_in_one_commit")),
@@ -304,7 +303,7 @@ CALLERS = (
 )
 
 LEAN = "runs/test_lean.py::test_"
-QUEUED, REFUSED = sql(LEAN + "a_run_that_must_wait_is_not_leased"), sql(LEAN + "a_plain_commit_is_fenced")
+QUEUED = sql(LEAN + "a_run_that_must_wait_is_not_leased")
 SHORT_PATHS = (
     Mutant("submit_gate", "gate at submit", "a new run starts while the gate is closed",
            without("submit", " AND @schema@.gate_open();", ";"), QUEUED),
@@ -316,10 +315,6 @@ SHORT_PATHS = (
            without("leasable", "p_attempt[n] = 0 AND p_max_attempts[n] = 1", "false"), QUEUED),
     Mutant("submit_repeat", "token", "a repeated submission reports an expired lease as held",
            without("submit", " AND l.expires_at > t", ""), sql(LEAN + "a_repeated_call_reports_only_valid_leases")),
-    *(Mutant(f"plain_{name}", name, f"a plain commit is accepted without checking its {name}",
-             without("commit_plain", text, "true"), REFUSED)
-      for name, text in (("owner", "l.owner = p_owners[n]"), ("epoch", "l.epoch = p_epochs[n]"), ("expiry", "l.expires_at > t"),
-                         ("status", "r.status = 'running'"), ("revision", "r.revision = p_revisions[n]"))),
 )
 
 RUN = SHORT_PATHS + ACQUIRE + HOLDER + INTENTS + ADOPTION + REQUESTS_KEPT + CALLERS

@@ -7,15 +7,14 @@ def of(name, guard, harm, edits, letter=None):
 
 
 ANSWERED = without("submit", "              WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END\n")
-FENCE = without("commit", "coalesce(l.owner = p_owners[g.n] AND l.epoch = p_epochs[g.n] AND l.expires_at > t, false) AS holds",
-                "coalesce(l.expires_at > t, false) AS holds")
+FENCE = without("commit_fence", "b.owner = p_owners[n] AND b.epoch = p_epochs[n] AND ")
 LOCKED = "    PERFORM 1 FROM @schema@.{} WHERE {}.run_id = ANY (p_run_ids) ORDER BY {}.run_id FOR NO KEY UPDATE;\n"
 OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\", relay->relay_topic,\n                       (int)number);",
                  "sizeof s->transactional_id, \"%s-%d-%lld\", relay->relay_topic,\n                       (int)number, (long long)clock_mono_us());"),)
 
 SHOWN = (
     of("A_continuous_checkpoints", "revision", "a write leaves no trace that the next one could tell",
-       without("commit", "    SET revision = r.revision + 1,\n", "    SET revision = r.revision,\n")),
+       without("commit_step", "    SET revision = r.revision + 1,\n", "    SET revision = r.revision,\n")),
     of("B_old_owner_resumes", "owner and epoch", "who was taken over writes on", FENCE),
     of("D_race_after_validation", "lock before validate", "a run that its holder is just ending is taken over, and runs again",
        without("acquire", LOCKED.format("worker_leases l", "l", "l")) + without("acquire", LOCKED.format("agent_runs r", "r", "r"))),

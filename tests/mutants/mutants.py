@@ -7,40 +7,40 @@ from guards_failover import FAILOVER
 from guards_ledger import LEDGER
 from guards_pod import POD
 from guards_retention import RETENTION
+from guards_live import LIVE
 from guards_run import RUN
 from guards_scenes import scenes
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
 
-COMMIT = FUNCTIONS + "runs/commit.sql"
+COMMIT, FENCE = FUNCTIONS + "runs/commit_step.sql", FUNCTIONS + "runs/commit_fence.sql"
 LOCK_LEASES = "    PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;\n"
 LOCK_RUNS = "    PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;\n"
 
 LISTED = (
     Mutant("expiry", "expiry", "a session whose lease has run out writes on, while nobody has taken over yet",
-           ((COMMIT, " AND l.expires_at > t, false) AS holds", ", false) AS holds"),),
+           ((FENCE, " AND b.expires_at > t", ""),),
            sql("runs/test_commit.py::test_expired_is_lost_even_without_a_successor")),
     Mutant("expiry_renew", "expiry", "a heartbeat revives a lease that has run out (hole 1)",
            ((FUNCTIONS + "runs/renew.sql", " OR l.expires_at <= t THEN 'lost'", " THEN 'lost'"),),
            sql("runs/test_life.py::test_renew", "test_specs.py::test_spec[hole_01_renew_revives]")),
     Mutant("owner", "owner", "a session of another pod that knows the epoch writes",
-           ((COMMIT, "coalesce(l.owner = p_owners[g.n] AND l.epoch", "coalesce(l.epoch"),),
+           ((FENCE, "b.owner = p_owners[n] AND ", ""),),
            sql("runs/test_commit.py::test_the_owner_is_asked_as_well_as_the_epoch")),
     Mutant("epoch", "epoch", "a session of an earlier term of the same owner writes",
-           ((COMMIT, " AND l.epoch = p_epochs[g.n] AND l.expires_at > t, false) AS holds", " AND l.expires_at > t, false) AS holds"),),
+           ((FENCE, " AND b.epoch = p_epochs[n]", ""),),
            sql("runs/test_life.py::test_the_epoch_decides_even_between_sessions_of_one_name")),
     Mutant("revision", "revision", "of two writes of one state both are kept, and one is lost",
-           ((COMMIT, "              WHEN p_revisions[b.n] <> b.stored_revision THEN 'revision_conflict'\n", ""),),
+           ((FENCE, "WHEN p_revisions[n] <> b.revision THEN 'revision_conflict'", ""),),
            sql("runs/test_commit.py::test_revision_conflict_answers_what_is_stored",
                "runs/test_commit.py::test_exactly_one_of_many_writers_with_one_revision_wins")),
     Mutant("lock_before_validate", "lock before validate", "two writes validate one state side by side",
            ((COMMIT, LOCK_LEASES, ""), (COMMIT, LOCK_RUNS, "")),
            sql("test_specs.py::test_spec[two_writers_one_revision]")),
     Mutant("clock_after_lock", "lock before validate", "a write that waited for its lock is judged by the time before the wait",
-           ((COMMIT, "\n    t := clock_timestamp();\n\n    -- Decide: first", "\n    -- Decide: first"),
-            (COMMIT, "\n    -- Lock.\n", "\n    t := clock_timestamp();\n    -- Lock.\n")),
+           ((COMMIT, "\n    t := clock_timestamp();\n\n    -- Decide.", "\n    -- Decide."),),
            sql("races/test_race_clock.py")),
     Mutant("terminal_run", "terminal run", "a run that was cancelled is written on",
-           ((COMMIT, "              WHEN b.status <> 'running' THEN 'not_running'\n", ""),),
+           ((FENCE, "WHEN b.status <> 'running' THEN 'not_running'", ""),),
            sql("runs/test_commit.py::test_not_running_after_cancel", "test_specs.py::test_spec[cancel_meets_the_finish]")),
     Mutant("terminal_run_acquire", "terminal run", "a run that has ended is taken up again (hole 6)",
            ((FUNCTIONS + "runs/take_runs.sql", "                      WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'\n", ""),),
@@ -68,8 +68,7 @@ LISTED = (
            unit("pool_answer_test")),
     Mutant("stable_operation_id_sql", "stable operation ID", "an intent is registered under an identity of the pod's own making",
            ((FUNCTIONS + "runs/commit_intents.sql",
-             "              WHEN k.operation_id <> r.tenant_id || '/' || r.run_id || '/' || k.step || '/' || k.version\n"
-             "                  THEN 'operation_id must be tenant/run/step/effect_version'\n", ""),),
+             "WHEN p_operation_id <> p_tenant || '/' || p_run_id || '/' || p_step || '/' || p_version", "WHEN false"),),
            sql("runs/test_commit.py::test_an_invalid_intent")),
     Mutant("offset_after_durable", "offset after durable", "a record whose pod dies is never applied",
            (("pool/ingest/submit.c", "        items[i] = submit_item(records[i]);\n    int64_t start_us",
@@ -123,6 +122,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + RUN + LEDGER + FAILOVER + POD + RETENTION
+GUARDS = LISTED + RUN + LIVE + LEDGER + FAILOVER + POD + RETENTION
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

@@ -145,16 +145,20 @@ class Database:
     def release(self, *leases, graceful=False):
         return self.call("release", **arrays(LEASE_ITEM, leases), p_graceful=(graceful, "boolean"))
 
-    def commit(self, *items):
-        """Items of members of COMMIT_ITEM, plus intents, waits, events, detached, signals as lists."""
+    def commit(self, *items, dispatcher=None):
+        """Items of members of COMMIT_ITEM, plus intents, waits, events, detached, signals as lists.
+
+        With a dispatcher this is commit_step(): an item may have `stay`, and an intent `claim_ms`."""
         plain, groups = [], {"i": [], "w": [], "e": [], "d": [], "s": []}
         for number, item in enumerate(items, 1):
             item = dict(item)
             for name, key in (("intents", "i"), ("waits", "w"), ("events", "e"), ("detached", "d"), ("signals", "s")):
                 groups[key] += [(number, part) for part in item.pop(name, [])]
             plain.append({"commit_id": uuid.uuid4(), "digest": "d"} | item)
+        stay = [item.pop("stay", None) for item in plain]
         parameters = arrays(COMMIT_ITEM, plain)
-        intents = [part for _, part in groups["i"]]
+        intents = [dict(part) for _, part in groups["i"]]
+        claim_ms = [part.pop("claim_ms", None) for part in intents]
         parameters |= arrays(COMMIT_INTENT, intents)
         for key in groups:
             parameters[f"p_{key}_item"] = ([number for number, _ in groups[key]], "integer[]")
@@ -163,7 +167,11 @@ class Database:
         parameters["p_s_signal_id"] = ([part for _, part in groups["s"]], "text[]")
         parameters["p_e_type"] = ([part[0] for _, part in groups["e"]], "text[]")
         parameters["p_e_body"] = ([wrap(part[1], "jsonb") for _, part in groups["e"]], "jsonb[]")
-        return self.call("commit", **parameters)
+        if dispatcher is None:
+            return self.call("commit", **parameters)
+        return self.call("commit_step", **parameters, p_dispatcher=(dispatcher, "text"),
+                         p_stay=(stay, "boolean[]"),
+                         p_i_claim_ms=(claim_ms, "bigint[]"))
 
     def dispatch(self, owner, *operation_ids, token=None, ttl_ms=60000, limit=10, tools=None, verb="claim_operations"):
         """Named operations, or whatever is due."""
@@ -171,10 +179,10 @@ class Database:
                          p_ttl_ms=(ttl_ms, "bigint"), p_tools=(tools, "text[]"),
                          p_operation_ids=(list(operation_ids) or None, "text[]"))
 
-    def answer(self, *answers):
+    def answer(self, *answers, token=None):
         """Answers of members of ANSWER_ITEM; remembered with the digest of intent()."""
         full = [{"digest": "sha256:1", "verdict": "succeeded"} | answer for answer in answers]
-        return self.call("record_result", **arrays(ANSWER_ITEM, full))
+        return self.call("record_result", **arrays(ANSWER_ITEM, full), p_token=(token, "uuid"))
 
     def not_answered(self, verb, *answers):
         """verb: record_not_sent or record_unknown."""

@@ -13,13 +13,13 @@ DECLARE
     v_ids     uuid[];
     v_reasons text[];
     v_ready   uuid[];
-    x         record;
+    v_run     record;
 BEGIN
     IF coalesce(cardinality(p_run_ids), 0) = 0 THEN
         RETURN '{}';
     END IF;
 
-    FOR x IN
+    FOR v_run IN
           SELECT r.run_id, l.owner, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits, CASE
               WHEN r.wait_mode = 'all' AND cardinality(r.wait_operations) > 0 AND NOT EXISTS (
                   SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
@@ -39,14 +39,14 @@ BEGIN
           FROM @schema@.agent_runs r LEFT JOIN @schema@.worker_leases l ON l.run_id = r.run_id
           WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('pending', 'running') ORDER BY r.run_id
     LOOP
-        IF x.waits THEN
-            CONTINUE WHEN x.reason IS NULL;
-            v_ids := v_ids || x.run_id;
-            v_reasons := v_reasons || x.reason;
-            v_ready := CASE WHEN x.owner IS NULL THEN v_ready || x.run_id ELSE v_ready END;
+        IF v_run.waits THEN
+            CONTINUE WHEN v_run.reason IS NULL;
+            v_ids := v_ids || v_run.run_id;
+            v_reasons := v_reasons || v_run.reason;
+            v_ready := CASE WHEN v_run.owner IS NULL THEN v_ready || v_run.run_id ELSE v_ready END;
         END IF;
-        IF x.owner IS NOT NULL AND @schema@.process_of(x.owner) IS DISTINCT FROM p_caller THEN
-            INSERT INTO @schema@.run_notices (process_id, run_id, at) VALUES (@schema@.process_of(x.owner), x.run_id, p_t);
+        IF v_run.owner IS NOT NULL AND @schema@.process_of(v_run.owner) IS DISTINCT FROM p_caller THEN
+            INSERT INTO @schema@.run_notices (process_id, run_id, at) VALUES (@schema@.process_of(v_run.owner), v_run.run_id, p_t);
         END IF;
     END LOOP;
 

@@ -1,0 +1,46 @@
+"""Guards of live runs, and of calls that are claimed by their commit."""
+
+from mutant import Mutant, sql, without
+
+
+def live(name, harm, edits, test):
+    return Mutant(f"live_{name}", "live runs", harm, edits, sql(f"effects/test_live.py::test_{test}"))
+
+
+PARKS = "a_live_run_without_its_lease_parks_until_its_wait_is_over"
+LIVE = (
+    live("gate", "a call is claimed while the gate is closed",
+         without("commit_step", "IF v_claims AND v_gate_open THEN", "IF v_claims THEN"),
+         "a_closed_gate_stops_claims_and_live_waits"),
+    live("gate_resume", "a run continues while the gate is closed",
+         without("live_runs", "r.may_stay AND v_gate_open", "r.may_stay"), "a_closed_gate_stops_claims_and_live_waits"),
+    live("stale", "a refused commit leaves a claim",
+         without("register_intents", " AND p_max_claim_ms AND p_write[p_item[n]]", " AND p_max_claim_ms"),
+         "a_stale_commit_claims_nothing"),
+    live("ending", "a run that fails sends its calls",
+         without("register_intents", " AND p_end[p_item[n]] IS NULL"), "a_run_that_fails_claims_nothing"),
+    live("after", "a changed call is sent beside one that is in doubt",
+         without("register_intents", " AND p_after[n] IS NULL"), "a_call_that_waits_for_an_earlier_version_is_not_claimed"),
+    live("limit", "a tool gets more calls than its limit",
+         without("register_intents", "v_spent[k] >= v_left[k] OR "), "claims_keep_the_limits_of_their_tool"),
+    live("tokens", "a claim spends no token",
+         without("register_intents", "IF 0 < ANY (v_left) THEN", "IF false THEN"), "claims_keep_the_limits_of_their_tool"),
+    live("priority", "a call overtakes a higher priority",
+         without("register_intents", " OR v_waiting[k] > p_priorities[p_item[n]]"), "a_claim_does_not_overtake_a_higher_priority"),
+    live("duration", "the gate opens while a lost claim can still send",
+         without("register_intents", "IF v_longest IS NOT NULL THEN", "IF false THEN"), "a_commit_notes_the_duration_of_its_claim"),
+    live("repeat", "a repeated commit returns a claim that has expired",
+         without("commit_step", " AND x.dispatch_until > t"), "a_repeated_commit_returns_only_the_claims_that_it_still_holds"),
+    live("handler_limits", "a waiting run counts against its handler's limit",
+         without("commit_step", " AND f.o_may_stay[n]"), "a_run_parks_if_a_limit_needs_its_next_lease"),
+    live("held", "a held run is also ready",
+         without("wake_runs", "CASE WHEN v_run.owner IS NULL THEN", "CASE WHEN true THEN"), "a_call_takes_two_transactions_in_one_epoch"),
+    live("release", "a released run starts before its wait is over", without("release", " AND NOT d.waits"), PARKS),
+    live("acquire", "an expired run starts before its wait is over",
+         without("take_runs", "WHEN r.wait_mode IS NOT NULL AND r.woke_reason IS NULL THEN 'not_ready'"), PARKS),
+    live("timer", "an expired run loses its timer", without("sweep", "park_runs(v_live, t)", "park_runs(NULL, t)"), PARKS),
+    live("notice", "the holder never hears of a signal",
+         without("wake_runs", "IF v_run.owner IS NOT NULL AND", "IF false AND"), "the_holder_is_told_what_others_record"),
+    live("order", "a timer beats a result that was recorded before it",
+         without("live_runs", "a.run_id <> ALL (v_locked) OR "), "an_update_never_passes_a_result_that_is_being_recorded"),
+)  # fmt: skip
