@@ -7,7 +7,7 @@ correct state, which is judged by SQL, by the remote's ledger and by a read_comm
 
     run.py --binary HOLDFAST [--limit N] [--seed TEXT] [--side-by-side N] [--only TEXT] [--repeat N] [--keep]
 
-A point is named by its kind and its number within the run (pg commit 2: the second commit). A run whose timing moved so
+A point is named by its kind and its number within the run (pg commit_step 2: the second commit). A run whose timing moved so
 that the point did not come is played again, up to twice, the last time at a message of that kind that did come (counted as
 moved). A kind without which there is no run (CORE) that never came is not_reached, which fails the whole; another kind is
 absent: a run need not have it, nothing was cut, and it is no case.
@@ -47,10 +47,10 @@ IDLE_S = 4.0
 BY_CLOCK = {("pg", kind) for kind in (
     "events_read", "relay_position", "sweep", "renew", "service_renew", "service_acquire", "server_facts", "stats", "handler_backlog", "pod_report",
     "claim", "claim_operations", "claim_unknown", "claim_queries", "register", "gate_status", "barrier",
-    "events_waiting", "work_waiting", "presence_check", "followups_due", "retention_sweep")} | {
+    "events_waiting", "work_waiting", "presence_check", "followups_due", "retention_sweep", "take_notices")} | {
     ("kafka", kind) for kind in ("Fetch", "Heartbeat", "Metadata", "ApiVersions", "ListOffsets", "OffsetFetch", "FindCoordinator")}
 # Without these there is no run.
-CORE = {("pg", kind) for kind in ("submit", "commit", "claim_operations", "record_result", "events_read",
+CORE = {("pg", kind) for kind in ("submit", "commit_step", "record_result", "events_read",
                                   "events_delete")} | {
     ("kafka", kind) for kind in ("Fetch", "OffsetCommit tasks", "Produce intents", "EndTxn")} | {
     ("http", "POST /idem/safe")}
@@ -67,6 +67,8 @@ FLOWS = {
         {"id": "ship", "tool": "safe", "request": {"paid": {"$ref": "/steps/pay/result/id"}}}]}},
     "exec": {"handler": "steps", "input": {"saves": 1, "call": {"tool": "safe", "request": {"amount": 5}}}},
 }
+# The same plan on pods that park at once, and claim their calls separately.
+FLOWS["parked"] = FLOWS["plan"]
 
 Point = collections.namedtuple("Point", "flow protocol kind number")
 
@@ -175,7 +177,7 @@ class Case:
             "topics": {"prefix": self.prefix, "partitions": "1", "replication_factor": "1"},
             "pod": {"development": "true"},
             "lease": {"ttl_ms": "2000", "heartbeat_ms": "400", "heartbeat_timeout_ms": "400"},
-            "pool": {"grace_ms": str(GRACE_MS), "workers": "1"},
+            "pool": {"grace_ms": str(GRACE_MS), "workers": "1", "live_ms": "0" if self.flow == "parked" else "1000"},
             "sweep": {"interval_ms": "400", "ttl_ms": "1500"},
             "ingest": {"group": f"{self.name}-pods"},
             "dispatch": {"claim_ttl_ms": "2500", "interval_ms": "400", "retry_ms": "200", "retry_max_ms": "1000",

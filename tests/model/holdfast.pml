@@ -10,7 +10,7 @@
  * Parts, by -D:     LEDGER, GHOST (late copies and second writers), TOKENS (lost answers of claims), FAILOVER, VERSIONS,
  *                   PLAN (a handler with one plan), ONE (with one effect only), AGAIN (which who takes
  *                   over plans again), REVISIONS (of operations are counted), LOST=n (a promotion takes back n transactions),
- *                   HEARD (every commit is answered at once)
+ *                   HEARD (every commit is answered at once), LIVE (waits that keep the lease, claims in the commit)
  * Guards, by -DNO_…: each takes one guard out; spin must then find an error (tests/model/run.py).
  */
 #ifndef WORKERS
@@ -121,6 +121,10 @@ byte j_top;                 /* the judge's: the highest epoch ever given out, in
 #define K_CHECKPOINT 11
 #define LEAVES(k) (k >= K_PARK && k <= K_FAIL)
 #define K_BOTH    10        /* both intents in one commit */
+#define K_STAY    12        /* wait for the operations, and keep the lease */
+#define K_NAP     13        /* wait for a time, and keep the lease */
+#define K_CALL    14        /* register and claim operation 0, then as K_STAY */
+#define WAITS     (db.wait != 0 && !db.woke)
 
 #ifdef GHOST
 /* One late copy of a commit: of an earlier try of the write in doubt, or of a second writer in the same term. */
@@ -167,7 +171,8 @@ inline judge() {
     ONE_MORE
     if
     :: !ENDED ->
-        assert((db.owner != 0) + db.ready + (db.wait != 0 && !db.woke) == 1);
+        assert((db.owner != 0) + db.ready + (WAITS && db.owner == 0) == 1);
+        assert(!(db.ready && WAITS));
         assert(!(db.wait == W_OPS && !db.woke && !OPEN(0) && !OPEN(1)))
     :: else ->
         assert(!db.ready && db.wait == 0);
@@ -259,7 +264,11 @@ inline wake_runs(time_is_up) {
     if
     :: !ENDED && db.wait != 0 && !db.woke &&
        ((db.wait == W_OPS && !OPEN(0) && !OPEN(1)) || (db.wait == W_TIME && time_is_up)) ->
+#ifdef NO_LIVE_WAKE
         db.woke = 1; db.ready = 1
+#else
+        db.woke = 1; db.ready = (db.owner == 0)
+#endif
     :: else
     fi
 }
@@ -303,10 +312,14 @@ inline acquire(s) {
                 if
                 :: db.owner != 0 && !db.lapsed -> out = BUSY
                 :: db.owner == 0 && !db.ready -> out = BUSY
+#ifndef NO_WAIT_CHECK
+                :: WAITS -> out = BUSY
+#endif
                 :: else ->
                     if
                     :: MAXTRIES != 0 && db.tries >= MAXTRIES -> fail_runs(); out = ENDS
                     :: else ->
+                        assert(!WAITS);
                         db.epoch++; db.owner = s; db.lapsed = 0; db.j_holder = s;
                         assert(db.epoch > j_top); j_top = db.epoch;
                         if
@@ -359,7 +372,11 @@ inline release(s) {
         db.epoch = 0;
 #endif
         if
+#ifdef NO_PARK_ON_RELEASE
         :: !ENDED -> db.tries = 0; db.ready = 1
+#else
+        :: !ENDED -> db.tries = 0; db.ready = !WAITS
+#endif
         :: else
         fi
     :: else
@@ -399,7 +416,7 @@ inline register(o, after) {
     || (k == K_DETACH && (db.o_st[0] == PREPARED || UNSENT(0) || db.o_st[1] == PREPARED || UNSENT(1))))
 #endif
 /* A wait for no operation is invalid. */
-#define REFUSES_WAIT(k) (k == K_PARK && db.o_st[0] == ABSENT && db.o_st[1] == ABSENT)
+#define REFUSES_WAIT(k) ((k == K_PARK || k == K_STAY) && db.o_st[0] == ABSENT && db.o_st[1] == ABSENT)
 
 #if defined(NO_HOLDER_CHECK)
 #define HOLDS(s, e) true
@@ -453,6 +470,20 @@ inline commit(s, e, r, id, k, dead) {
 #define REGISTER0 register(0, 0)
 #endif
 
+#ifdef NO_GATE_IN_COMMIT
+#define GATE_IN_COMMIT true
+#else
+#define GATE_IN_COMMIT GATE
+#endif
+/* claim_intents. A dispatcher may stop at any step, which also covers a lost response. */
+inline claim_intent() {
+    if
+    :: db.o_st[0] == ABSENT && GATE_IN_COMMIT && claimed <= CLAIMS ->
+        register(0, 0); claim_take(claimed, 0); d_st[claimed] = D_CLAIMED; claimed++
+    :: else -> register(0, 0)
+    fi
+}
+
 inline commit_write(s, e, r, id, k, dead) {
     assert(db.j_holder == s);                       /* I1 */
     assert(!(db.j_wrote & (1 << r)));               /* I2 */
@@ -470,7 +501,11 @@ inline commit_write(s, e, r, id, k, dead) {
     :: k == K_AFTER1 -> register(1, 1)
     :: k == K_BOTH -> REGISTER0; register(1, 0)
     :: k == K_PARK -> db.wait = W_OPS
-    :: k == K_SLEEP -> db.wait = W_TIME
+    :: k == K_SLEEP || k == K_NAP -> db.wait = W_TIME
+#if defined(LIVE) && defined(LEDGER)
+    :: k == K_STAY -> db.wait = W_OPS; wake_runs(false)
+    :: k == K_CALL -> claim_intent(); db.wait = W_OPS; wake_runs(false)
+#endif
     :: k == K_GIVE || k == K_CHECKPOINT -> skip
     :: k == K_SUCCEED -> set_status(SUCCEEDED)
     :: k == K_DETACH ->
@@ -550,7 +585,7 @@ inline cancel() {
 inline sweep_lease() {
     if
     :: ENDED -> db.owner = 0; db.lapsed = 0
-    :: !ENDED && (MAXTRIES == 0 || db.tries < MAXTRIES) -> db.owner = 0; db.lapsed = 0; db.ready = 1
+    :: !ENDED && (MAXTRIES == 0 || db.tries < MAXTRIES) -> db.owner = 0; db.lapsed = 0; db.ready = !WAITS
     :: else -> fail_runs()
     fi
 }
@@ -700,6 +735,14 @@ inline act(d) {
 /* What a handler may decide. PLAN: the usual life (plan both effects, wait for them, end), for the largest products. */
 inline choose_kind(k, r) {
     if
+#ifdef LIVE
+#ifdef LEDGER
+    :: r < 3 -> k = K_CALL
+    :: r == 2 -> k = K_STAY
+#else
+    :: r < MAXREV -> k = K_NAP
+#endif
+#endif
 #ifdef PLAN
 #ifdef ONE
     :: r < 2 -> k = K_INTENT0
