@@ -82,7 +82,7 @@ async def judge(case):
         claims = o["attempts"]
         if count > claims:
             wrong.append(f"{o['operation_id']} was executed {count} times by {claims} claims")
-    expected = {"plan": 3, "exec": 1}[case.flow]
+    expected = {"plan": 3, "parked": 3, "exec": 1}[case.flow]
     if run["status"] == "succeeded":
         if len(operations) != expected or doubted:
             wrong.append(f"succeeded with operations {[(o['step_id'], o['status']) for o in operations]}")
