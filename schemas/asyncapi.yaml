@@ -24,7 +24,7 @@ channels:
       task: {$ref: '#/components/messages/task'}
   intents:
     address: holdfast.intents
-    description: Internal. Notifications of new operations, and claims for the failover audit.
+    description: Internal. Notifications of new operations, and claims for the failover audit. Dispatchers skip a notification with the header holdfast-claimed.
     messages:
       intent: {$ref: '#/components/messages/intent'}
       claimed: {$ref: '#/components/messages/claimed'}

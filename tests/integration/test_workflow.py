@@ -24,6 +24,7 @@ class Cluster(FullPods):
             f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
             f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
             f"[dispatch]\ngroup = {self.prefix}dispatch\n"
+            "[pool]\nlive_ms = 60000\n"
             "[key.k1]\nenv = KEY1\n[key.k2]\nenv = KEY2\n[encryption]\nwrite_key = k1\n"
             f"[tool.pay]\nkind = http\ncapability = none\nurl = {self.remote().url}/pay\nallow_private = true\n"
             f"timeout_ms = 25000\n{STALL_TOLERANT}"
@@ -153,3 +154,22 @@ def test_records_with_one_key_run_in_submission_order(cluster):
     cluster.cli("submit", "-", stdin="".join(json.dumps({"task_id": f"key{n}"} | fields) + "\n" for n in range(8)))
     times = [at for n in range(8) for at in cluster.output(f"key{n}")["span"]]
     assert times == sorted(times)
+
+
+def test_short_waits_keep_the_epoch_and_get_complete_contexts(cluster):
+    cluster.enqueue("live", "single", do="live")
+    cluster.until("count(*) = 1 FROM @schema@.agent_runs WHERE task_id = 'live' AND wait_signal = 'go'")
+    cluster.cli("signal", "live", "go")
+    calls = [[1, "operations", n, 0] for n in range(1, 21)]
+    later = [[1, "timeout", 20, 1], [1, "operations", 21, 1], [1, "signal", 21, 1]]
+    assert cluster.output("live") == [[1, None, 0, 0], *calls, *later]
+
+
+def test_cancelling_a_live_run_frees_its_place(cluster):
+    cluster.enqueue("unwanted", "single", do="wait")
+    cluster.until("count(*) = 1 FROM @schema@.agent_runs WHERE task_id = 'unwanted' AND wait_mode IS NOT NULL")
+    run_id = str(cluster.run_status("unwanted").run_id)
+    cluster.cli("cancel", "unwanted")
+    wait_until(
+        lambda: any("run.ended" in line and run_id in line for line in cluster.logs().splitlines()), 60, "the notice"
+    )

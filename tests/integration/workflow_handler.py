@@ -48,6 +48,20 @@ def count(context):
     return {"decision": "continue", "keep": True, "journal": [{"n": len(seen), "loaded": len(rows), "x": "s3cret"}]}
 
 
+def live(context):
+    """Twenty calls, a short sleep, a child and a signal, and what each context showed."""
+    seen = context["checkpoint"].get("seen", [])
+    settled = [o["status"] for o in context["operations"]].count("succeeded")
+    seen.append([context["epoch"], context.get("woke_reason"), settled, len(context.get("journal", []))])
+    decisions = [{"decision": "plan", "intents": [{"id": f"c{n}", "tool": "pay"}]} for n in range(20)] + [
+        {"decision": "sleep", "ms": 20, "journal": ["slept"]},
+        {"decision": "plan", "intents": [{"id": "child", "handler": "work"}]},
+        {"decision": "wait_signal", "name": "go"},
+        {"decision": "succeed", "output": seen},
+    ]
+    return decisions[len(seen) - 1] | {"checkpoint": {"seen": seen}}
+
+
 for line in sys.stdin:
     if step := json.loads(line).get("context"):
         print(json.dumps(globals()[step["input"].get("do", "echo")](step)), flush=True)

@@ -41,7 +41,7 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_has
 DECLARE
     v_ids text[] := ARRAY['default/' || p_run || '/e/2', 'default/' || p_run || '/y/1'];
 BEGIN
-    RETURN (SELECT o_replaces FROM holdfast.commit_intents(ARRAY[p_run], '{1,1}', v_ids, '{e,y}', '{2,1}', '{pay,pay}', '{d,d}',
+    RETURN (SELECT o_replaces FROM holdfast.commit_intents('{NULL}', ARRAY[p_run], '{1,1}', v_ids, '{e,y}', '{2,1}', '{pay,pay}', '{d,d}',
         '{"{}","{}"}', '{none,none}', '{"{}","{}"}', v_ids, NULL, NULL, 1000));
 END $$;
 SELECT probe.intents(gen_random_uuid()); -- planned when there was nothing, and kept by the session

@@ -59,6 +59,9 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 # Verbs of the interface that have no race of their own here, and why.
 ELSEWHERE = {
     "step_history": "reads",
+    "commit_step": "is what commit calls",
+    "run_updates": "never waits for a row; effects/test_live.py races it against record_result",
+    "take_notices": "touches only its caller's notices",
     "schedule_list": "reads",
     "schedule_control": "no run's rows",
     "schedule_set": "no run's rows",
