@@ -1,6 +1,7 @@
 """Limits across pods, pausing, and fairness between tenants."""
 
 import collections
+import random
 
 import pytest
 from workflow_calls import claim, commit, declare
@@ -41,6 +42,20 @@ def test_a_rate_limit_refills_up_to_its_burst(db):
         db.sql("UPDATE @schema@.handler_limits SET tokens_at = tokens_at - %s * interval '1 hour'", hours)
         assert len(claim(db)) == expected
     assert limit_of_next(db) == "rate"
+
+
+def test_the_documented_setting_keeps_and_reaches_a_limit_of_100(db):
+    """An hour stands for a second. After an idle time, a busy pod claims every 1 to 50 ms."""
+    declare(db, rate_limit=95, rate_period_ms=3600000, rate_burst=6)
+    submit(db, 250)
+    rng, now, starts = random.Random(8), 0, []
+    while now < 2200:
+        starts += [now] * len(db.claim("pod"))
+        pause = rng.randint(1, 50)
+        db.sql("UPDATE @schema@.handler_limits SET tokens_at = tokens_at - %s * interval '3.6 seconds'", pause)
+        now += pause
+    counts = [sum(first <= at < first + 995 for at in starts) for first in set(starts) if first < 1200]
+    assert 90 <= min(counts) and 95 <= max(counts) <= 100
 
 
 def test_a_pause_survives_registration_and_blocks_no_other_handler(db):
