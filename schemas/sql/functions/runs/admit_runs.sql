@@ -35,6 +35,23 @@ BEGIN
     FROM decided d WHERE d.admitted;
 END $$;
 
+-- claim_window: how many ready runs of a handler a claim examines. admit_runs() prefetches nothing if the first run after the
+-- free slots may start only once, so the rest need not be locked and measured. Internal.
+CREATE OR REPLACE FUNCTION @schema@.claim_window(p_handler text, p_slots bigint, p_prefetch bigint, p_except uuid[]) RETURNS bigint
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF p_prefetch > 0 THEN
+        PERFORM FROM @schema@.agent_runs r
+        WHERE r.run_id = (SELECT y.run_id FROM @schema@.ready y WHERE y.handler = p_handler AND y.run_id <> ALL (p_except)
+                          ORDER BY y.priority DESC, y.tenant_id, y.since, y.run_id OFFSET p_slots LIMIT 1)
+          AND r.max_attempts = 1;
+        IF FOUND THEN
+            RETURN p_slots;
+        END IF;
+    END IF;
+    RETURN p_slots + p_prefetch;
+END $$;
+
 -- check_capacity(p_verb, p_handlers, p_slots, p_prefetch): raises 22023 unless the arrays are absent or parallel. Internal.
 CREATE OR REPLACE FUNCTION @schema@.check_capacity(p_verb text, p_handlers text[], p_slots bigint[], p_prefetch bigint[])
 RETURNS void LANGUAGE plpgsql IMMUTABLE AS $$

@@ -95,7 +95,8 @@ BEGIN
                                      OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                          FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))
                               ORDER BY y.priority DESC, y.tenant_id, y.since, y.run_id
-                              LIMIT least(v_most, p_slots[h.n] + p_prefetch[h.n] + v_most - p_limit, (v_allowed ->> h.handler)::bigint)
+                              LIMIT least(v_most, @schema@.claim_window(h.handler, p_slots[h.n], p_prefetch[h.n], v_except) + v_most - p_limit,
+                                          (v_allowed ->> h.handler)::bigint)
                               FOR NO KEY UPDATE OF l SKIP LOCKED) c
           ORDER BY c.priority DESC, turn, c.since, c.run_id LIMIT v_most) q;
     v_fair := @schema@.fair_share(v_front.ids, v_front.handlers, v_front.priorities, v_front.tenants, v_except, p_suspects);
