@@ -9,6 +9,7 @@ struct answer {
     struct span status;
     struct db_texts operations;
     const char *operations_are; // the member's name and the sentence's beginning
+    struct span warning;
 };
 
 static enum outcome cancel(struct fence *lane, const struct message *m, struct arena *arena,
@@ -18,8 +19,8 @@ static enum outcome cancel(struct fence *lane, const struct message *m, struct a
     struct fence_cancel_result *r;
     enum outcome outcome = fence_cancel(lane, &item, 1, arena, &r);
     if (outcome == OUTCOME_OK)
-        *ret = (struct answer){r->outcome, r->first_outcome, r->run_id,
-                               r->status,  r->detached,      "detached"};
+        *ret = (struct answer){r->outcome,  r->first_outcome, r->run_id, r->status,
+                               r->detached, "detached",       SPAN_NULL};
     return outcome;
 }
 
@@ -30,8 +31,8 @@ static enum outcome retry(struct fence *lane, const struct message *m, struct ar
     struct fence_retry_result *r;
     enum outcome outcome = fence_retry(lane, &item, 1, arena, &r);
     if (outcome == OUTCOME_OK)
-        *ret = (struct answer){r->outcome, r->first_outcome, r->run_id,
-                               SPAN_NULL,  r->unsettled,     "unsettled"};
+        *ret = (struct answer){r->outcome,   r->first_outcome, r->run_id, SPAN_NULL,
+                               r->unsettled, "unsettled",      r->warning};
     return outcome;
 }
 
@@ -60,6 +61,8 @@ static struct admin_reply reply_of(const struct answer *a, struct arena *arena)
     json_put_text(b, o, "first_outcome", a->first_outcome);
     json_put_text(b, o, "run_id", has_run ? span_of(run) : SPAN_NULL);
     json_put_text(b, o, "status", a->status);
+    if (!span_is_null(a->warning))
+        json_put_text(b, o, "warning", a->warning);
     struct json_node *list = json_new_array(b);
     for (size_t i = 0; i < a->operations.n; i++)
         json_push(b, list, json_new_text(b, a->operations.v[i]));

@@ -322,6 +322,27 @@ static void check_slots(struct doctor *d)
     }
 }
 
+static void check_workflows(struct doctor *d, struct db *db)
+{
+    struct problem_row *rows;
+    size_t n;
+    if (db_call(db, &call_problems, NULL, NULL, d->arena, &rows, &n) != OUTCOME_OK)
+        return; // the other checks report what is wrong with the database
+    for (const struct problem_row *row = rows; row < rows + n; row++) {
+        if (!span_eq_text(row->kind, "schedule"))
+            found(d, VERDICT_FAIL, arena_printf(d->arena, "follow-up %.*s", SPAN_ARG(row->kind)),
+                  "remove the cause, or cancel the run; it is tried again every 5 seconds",
+                  "%lld failing, such as %.*s: %.*s", (long long)row->count, SPAN_ARG(row->name),
+                  SPAN_ARG(row->error));
+        else if (!span_is_null(row->error))
+            found(d, VERDICT_FAIL,
+                  arena_printf(d->arena, "schedule %.*s/%.*s", SPAN_ARG(row->tenant_id),
+                               SPAN_ARG(row->name)),
+                  "correct it with holdfast schedule set", "cannot fire: %.*s",
+                  SPAN_ARG(row->error));
+    }
+}
+
 static void check_program(struct doctor *d, const char *section, const char *name,
                           const char *command)
 {
@@ -386,6 +407,7 @@ static void check_postgres(struct doctor *d)
     const char *differing = pod_config_problem(db, d->arena);
     must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
          "finish the deploy, or give every pod the same settings (docs/ROLLOUT.md)");
+    check_workflows(d, db);
     check_retention(d);
     check_slots(d);
 }

@@ -17,6 +17,8 @@ struct answer {
     const struct stats_row *stats; /* NULL: not known */
     struct handler_row *handlers;
     size_t handler_count;
+    struct problem_row *problems;
+    size_t problem_count;
     struct fence_gate gate;
     bool gate_known;
 };
@@ -36,7 +38,8 @@ struct backlog {
 
 enum outcome console_check(struct fence *lane)
 {
-    return fence_check(lane, (const struct db_call *const[]){&call_stats, &call_handlers}, 2);
+    const struct db_call *const calls[] = {&call_stats, &call_handlers, &call_problems};
+    return fence_check(lane, calls, COUNT_OF(calls));
 }
 
 /* ---- asking: the thread ---- */
@@ -52,6 +55,9 @@ static void ask(struct fence *lane, struct answer *ret)
     if (fence_call(lane, &call_handlers, NULL, NULL, ret->arena, &ret->handlers,
                    &ret->handler_count) != OUTCOME_OK)
         ret->handler_count = 0;
+    if (fence_call(lane, &call_problems, NULL, NULL, ret->arena, &ret->problems,
+                   &ret->problem_count) != OUTCOME_OK)
+        ret->problem_count = 0;
     ret->gate_known = fence_gate_status(lane, ret->arena, &ret->gate) == OUTCOME_OK;
 }
 
@@ -95,6 +101,9 @@ static const enum metric_id gauges[] = {
     METRIC_TOOL_OLDEST_QUEUED,
     METRIC_HANDLER_READY,
     METRIC_HANDLER_OLDEST_WAIT,
+    METRIC_SCHEDULE_FAILING,
+    METRIC_SCHEDULE_SKIPPED,
+    METRIC_FOLLOWUPS_FAILING,
 };
 
 /* What is not known is left out: 0 would be a lie. */
@@ -129,6 +138,21 @@ static void set_tools(struct span tools, struct arena *arena)
     }
 }
 
+static void set_problem(const struct problem_row *row, struct arena *arena)
+{
+    if (!span_eq_text(row->kind, "schedule")) {
+        metric_set(METRIC_FOLLOWUPS_FAILING, LABELS(arena_dup_text(arena, row->kind)),
+                   (double)row->count);
+        return;
+    }
+    struct metric_labels labels =
+        LABELS(arena_dup_text(arena, row->tenant_id), arena_dup_text(arena, row->name));
+    if (!span_is_null(row->error))
+        metric_set(METRIC_SCHEDULE_FAILING, labels, 1);
+    if (row->count > 0)
+        metric_set(METRIC_SCHEDULE_SKIPPED, labels, (double)row->count);
+}
+
 static void set_gauges(const struct answer *answer)
 {
     const struct stats_row *row = answer->stats;
@@ -149,6 +173,8 @@ static void set_gauges(const struct answer *answer)
         metric_set(METRIC_HANDLER_READY, labels, (double)h->ready);
         metric_set(METRIC_HANDLER_OLDEST_WAIT, labels, h->oldest_seconds);
     }
+    for (size_t i = 0; i < answer->problem_count; i++)
+        set_problem(&answer->problems[i], arena);
     if (answer->gate_known)
         metric_set(METRIC_GATE_OPEN, NO_LABELS, answer->gate.open ? 1 : 0);
 }

@@ -106,6 +106,17 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A call of {{ $labels.tool }} has been queued or turned away for more than 15 minutes: holdfast status"
+      - alert: HoldfastScheduleFailing
+        expr: max by (tenant, schedule) (holdfast_schedule_failing) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The schedule {{ $labels.tenant }}/{{ $labels.schedule }} cannot fire: holdfast doctor"
+      - alert: HoldfastFollowupsFailing
+        expr: max by (kind) (holdfast_followups_failing) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "A child task or concurrency key is stuck in {{ $labels.kind }}: holdfast doctor"
       - alert: HoldfastClockJumped
         expr: max(max_over_time(holdfast_db_clock_offset_seconds[15m]) - min_over_time(holdfast_db_clock_offset_seconds[15m])) > 5
         labels: {severity: ticket}

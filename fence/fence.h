@@ -213,6 +213,7 @@ struct fence_retry_result {
     int64_t epoch;
     struct db_texts
         unsettled; /* what stands in the way, when the outcome is unsettled_operations */
+    struct span warning; /* null: none */
 };
 /* new_run_id: of the run it may make. */
 MUST_CHECK struct fence_retry_item fence_retry_item_of(const struct message *m,
@@ -259,6 +260,7 @@ struct fence_session {
     int32_t suspects;
     const struct uuid *except; /* fence_claim: runs that are left to others */
     size_t except_n;
+    int64_t task_wait_ms; /* fence_submit_leased: for a task's lock; 0: the default of 5 s */
 };
 /* As fence_submit(), and leases new runs to the session's owner for its ttl_ms (see submit.sql). */
 MUST_CHECK enum outcome fence_submit_leased(struct fence *f, const struct fence_session *s,

@@ -46,6 +46,8 @@ static void print_answer(const struct admin_reply *r)
     const char *list = json_get(r->value, "detached") != NULL ? "detached" : "unsettled";
     for (struct json_iter it = json_iter(json_get(r->value, list)); json_next(&it);)
         printf("  %s: %.*s\n", list, SPAN_ARG(json_text(it.value)));
+    if (*field_text(r->value, "warning") != '\0')
+        printf("  warning: %s\n", field_text(r->value, "warning"));
     if (r->outcome == OUTCOME_NOT_ALLOWED)
         puts("  the run's input was erased; submit a new task instead");
     if (r->outcome == OUTCOME_UNSETTLED_OPERATIONS)

@@ -34,9 +34,9 @@ export function runActions(task, run) {
         unsettled && checkbox("Retry despite unsettled operations", "allow_unsettled", "Their effects may happen twice."),
       ],
       async run(values, { requestId }) {
-        const { run_id } = await post(`${url}/retry`, { ...withMode(values), request_id: requestId });
+        const { run_id, warning } = await post(`${url}/retry`, { ...withMode(values), request_id: requestId });
         location.hash = taskUrl({ ...task, run_id });
-        return "Created a new run.";
+        return warning ? `Created a new run, but ${warning}.` : "Created a new run.";
       },
     }));
   }

@@ -14,7 +14,7 @@ type Page<T> = { items: T[]; next_cursor: string | null };
 type Session = { name: string; role: "viewer" | "operator"; authenticated: boolean; version: string };
 type Pausable = { name: string; paused: boolean; paused_by: string | null; pause_reason: string | null };
 type TaskReference = { tenant_id: string; task_id: string; run_id?: string };
-type Result = { outcome: string; run_id?: string; task_id?: string };
+type Result = { outcome: string; run_id?: string; task_id?: string; warning?: string };
 type BulkResult = Page<TaskReference> & { matched: number; applied: number; refused: number };
 
 interface Status {

@@ -85,7 +85,14 @@ static const struct db_column handler_columns[] = {
 };
 const struct db_call call_handlers = DB_CALL_BARE("handler_backlog", handler_columns, DB_READ);
 
+static const struct db_column problem_columns[] = {
+    DB_COLUMN(struct problem_row, kind),  DB_COLUMN(struct problem_row, tenant_id),
+    DB_COLUMN(struct problem_row, name),  DB_COLUMN(struct problem_row, error),
+    DB_COLUMN(struct problem_row, count),
+};
+const struct db_call call_problems = DB_CALL_BARE("workflow_problems", problem_columns, DB_READ);
+
 const struct db_call *const op_calls[] = {&op_story,   &op_resolve,   &op_cancel,     &op_raise,
                                           &read_story, &call_stats,   &call_handlers, &op_list,
-                                          &op_undos,   &op_close_undo};
+                                          &op_undos,   &op_close_undo, &call_problems};
 const size_t op_call_n = COUNT_OF(op_calls);

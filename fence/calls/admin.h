@@ -87,6 +87,10 @@ struct handler_row {
     int64_t ready;
     double oldest_seconds;
 };
-extern const struct db_call call_stats, call_handlers;
+struct problem_row { /* see workflow/problems.sql */
+    struct span kind, tenant_id, name, error;
+    int64_t count;
+};
+extern const struct db_call call_stats, call_handlers, call_problems;
 
 #endif

@@ -30,6 +30,7 @@ static const struct db_param submit_params[] = {
     DB_SCALAR(struct fence_session, owner),
     DB_SCALAR(struct fence_session, ttl_ms),
     SUBMIT(attempt),
+    DB_SCALAR(struct fence_session, task_wait_ms),
 };
 #define SUBMITTED(member) DB_COLUMN(struct fence_submit_result, member)
 static const struct db_column submit_columns[] = {
@@ -111,6 +112,6 @@ static const struct db_param retry_params[] = {
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {
     RETRIED(item), RETRIED(outcome), RETRIED(first_outcome), RETRIED(run_id),
-    RETRIED(due),  RETRIED(epoch),   RETRIED(unsettled),
+    RETRIED(due),  RETRIED(epoch),   RETRIED(unsettled),     RETRIED(warning),
 };
 const struct db_call call_retry = DB_CALL("retry", retry_params, retry_columns, 0);

@@ -292,6 +292,9 @@ static enum outcome offer_retries(struct submit *s, struct task_record **records
     for (size_t i = 0; i < n; i++) {
         enum outcome answer = rows[i].outcome;
         metric_add(METRIC_CONTROL, LABELS("retry", outcome_word(answer)), 1);
+        if (!span_is_null(rows[i].warning))
+            log_event(LOG_WARN, "retry.warning", LOG_UUID("run_id", rows[i].run_id),
+                      LOG_SPAN("detail", rows[i].warning));
         log_answer(records[i], answer, rows[i].run_id);
         if (rows[i].due)
             hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);

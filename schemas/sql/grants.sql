@@ -14,6 +14,7 @@ DECLARE
 
         "step_history": "w", "commit_step": "w", "run_updates": "w", "take_notices": "w",
         "schedule_list": "wov",
+        "workflow_problems": "wov",
         "schedule_control": "o",
         "schedule_set": "o",
         "enqueue": "o",

@@ -45,7 +45,7 @@ IDLE_KINDS = 3      # of what a pod says also without work: so many of each are 
 IDLE_S = 4.0
 # What a pod says by its own clock, whether or not it did so while the idle pod was listened to.
 BY_CLOCK = {("pg", kind) for kind in (
-    "events_read", "relay_position", "sweep", "renew", "service_renew", "service_acquire", "server_facts", "stats", "handler_backlog", "pod_report",
+    "events_read", "relay_position", "sweep", "renew", "service_renew", "service_acquire", "server_facts", "stats", "handler_backlog", "workflow_problems", "pod_report",
     "claim", "claim_operations", "claim_unknown", "claim_queries", "register", "gate_status", "barrier",
     "events_waiting", "work_waiting", "presence_check", "followups_due", "retention_sweep", "take_notices")} | {
     ("kafka", kind) for kind in ("Fetch", "Heartbeat", "Metadata", "ApiVersions", "ListOffsets", "OffsetFetch", "FindCoordinator")}

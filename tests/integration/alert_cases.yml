@@ -55,6 +55,12 @@ HoldfastResultsDelayed:
 HoldfastCallsWaiting:
   fires: {'holdfast_tool_oldest_queued_seconds{tool="complete"}': 0+60x40}
   quiet: {'holdfast_tool_oldest_queued_seconds{tool="complete"}': 0+20x40}
+HoldfastScheduleFailing:
+  fires: {'holdfast_schedule_failing{tenant="default",schedule="report"}': _x38 1x2}
+  quiet: {'holdfast_schedule_failing{tenant="default",schedule="report"}': 1x20 stale}
+HoldfastFollowupsFailing:
+  fires: {'holdfast_followups_failing{kind="start_child"}': _x30 1x10}
+  quiet: {'holdfast_followups_failing{kind="start_child"}': _x38 1x2}
 HoldfastClockJumped:
   fires: {holdfast_db_clock_offset_seconds: 0x34 -3600 0x4}
   quiet: {'holdfast_db_clock_offset_seconds{pod="a"}': 0+0.01x40, 'holdfast_db_clock_offset_seconds{pod="b"}': 9x40}

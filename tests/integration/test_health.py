@@ -172,3 +172,54 @@ def test_duplicates_with_other_content_are_counted_and_logged(site):
     site.await_metric(f'holdfast_duplicates_differing_total{{topic="{topic}"}} 2')
     logged = [json.loads(line) for line in site.logs().splitlines() if "record.duplicate_differs" in line]
     assert [(line["task_id"], line["offset"]) for line in logged] == [("lsn:7", 2), ("lsn:7", 3)]
+
+
+def test_schedules_and_followups_that_fail_are_named(site):
+    site.full_pod(site.configure())
+    site.await_metric("holdfast_pod_ready 1")
+    for name in "gone", "slow":
+        site.db.sql("SELECT @iface@.schedule_set('default', %s, '@yearly', 'plan')", name)
+    site.db.sql("UPDATE @schema@.schedules SET skipped = 7 WHERE name = 'slow'")
+    site.db.sql("UPDATE @schema@.schedules SET time_zone = 'Gone/Zone', next_at = now() WHERE name = 'gone'")
+    site.db.sql("ALTER TABLE @schema@.keyed_runs ADD CHECK (key <> 'bad' OR state = 'waiting')")
+    for key in "bad", "good":
+        site.produce("tasks", key, {"task_id": key, "handler": "plan", "input": {"steps": []}, "concurrency_key": key})
+    site.await_run("good", "succeeded")
+    site.await_metric('holdfast_schedule_failing{tenant="default",schedule="gone"} 1')
+    site.await_metric('holdfast_schedule_skipped_firings{tenant="default",schedule="slow"} 7')
+    site.await_metric('holdfast_followups_failing{kind="admit_key"} 1')
+    findings = site.doctor()
+    assert "Gone/Zone" in findings["schedule default/gone"]["says"] and "schedule default/slow" not in findings
+    assert "bad" in findings["follow-up admit_key"]["says"]
+    site.db.sql("SELECT @iface@.schedule_set('default', 'gone', '@yearly', 'plan')")
+    wait_until(lambda: "holdfast_schedule_failing{" not in site.get("/metrics"), 60, "the series is gone", every=0.2)
+
+
+def test_an_open_enqueue_defers_only_its_own_record(site):
+    site.full_pod(site.configure())
+    site.await_metric("holdfast_pod_ready 1")
+    # With the default wait, the pod would not get past the first record while the transaction is open.
+    site.db.sql("ALTER FUNCTION @iface@.submit SET lock_timeout = 0")
+    with contextlib.closing(site.db.another()) as application:
+        application.begin()
+        application.sql("SELECT @iface@.enqueue('plan', task_id => 'held')")
+        for task in "held", "next":
+            site.produce("tasks", "one partition", {"task_id": task, "handler": "plan", "input": {"steps": []}})
+        site.await_run("next", "succeeded")
+        application.end("ROLLBACK")
+    site.await_run("held", "succeeded")
+
+
+def test_retrying_a_child_alone_warns(site):
+    intents = '{"decision": "plan", "intents": [{"id": "c", "handler": "child", "input": {}}]}'
+    handlers = f"[handler.parent]\ncommand = read -r line; echo '{intents}'; sleep 60\n"
+    site.full_pod(site.configure(handlers + "[handler.child]\nkind = command\ncommand = exit 1\n"))
+    site.submit("parent", "parent")
+    query = "SELECT task_id FROM @schema@.agent_runs WHERE handler = 'child'"
+    child = wait_until(lambda: site.db.sql(query), 60, "the child exists")[0].task_id
+    site.db.cancel(task=child)
+    command = [Path(site.build, "cli/holdfast"), "retry", child, "-c", site.config]
+    done = subprocess.run(
+        [*command, "--set", f"postgres.dsn={site.db.dsn}"], capture_output=True, text=True, timeout=60
+    )
+    assert done.returncode == 0 and "warning: the parent run" in done.stdout, done

@@ -80,7 +80,7 @@ ELSEWHERE = {
     "record_query": "gives back a query's claim, which only its holder has", "legacy_digests": "reads",
     "relay_position": "reads", "server_facts": "reads", "service_acquire": "ledger/test_races.py: a shard's takeover",
     "service_release": "ledger/services.sql", "service_renew": "ledger/services.sql", "stats": "reads", "backlog": "reads",
-    "handler_backlog": "reads",
+    "handler_backlog": "reads", "workflow_problems": "reads",
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
     "events_waiting": "reads", "work_waiting": "reads",
     "relay_checked": "ledger/relay.sql: no run's rows", "relay_share": "ledger/relay.sql: no run's rows",

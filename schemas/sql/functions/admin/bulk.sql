@@ -38,10 +38,7 @@ BEGIN
     IF p_query ? 'task' OR @schema@.as_uuid(p_query ->> 'search') IS NOT NULL THEN
         RETURN false;
     ELSIF p_query ->> 'bulk' = 'retry' THEN
-        RETURN EXISTS (SELECT FROM @schema@.child_runs c
-                        WHERE c.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
-                          AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
-                                 FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id));
+        RETURN @schema@.child_retry_warning(p_run_id) IS NOT NULL;
     END IF;
     LOOP
         SELECT r.* INTO p FROM @schema@.agent_runs r WHERE r.run_id = (

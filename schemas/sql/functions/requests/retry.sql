@@ -12,6 +12,7 @@
 -- Outcomes: created, task_active, unsettled_operations (named: of the run that is retried; and of all runs of the submission the
 --           effects that are being undone, or whose undoing failed), run_mismatch, missing; duplicate (first_outcome),
 --           request_conflict; too_old; invalid; not_allowed (the run's payloads were erased).
+-- warning: set for a child task, whose parent does not receive the new run's result.
 -- The new run has the old one's handler, input, priority, labels and limits; a deadline that has passed is dropped.
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
 -- Locks: tasks; requests by insert in key order. A run that has ended does not change and is not locked.
@@ -23,7 +24,7 @@ CREATE OR REPLACE FUNCTION @iface@.retry(
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
     p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
-    again text[])
+    again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -73,7 +74,7 @@ BEGIN
                WHEN 'created' THEN jsonb_strip_nulls(jsonb_build_object(
                    'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n],
                    'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
-                   'allow_unsettled', to_jsonb(d.doubt),
+                   'allow_unsettled', to_jsonb(d.doubt), 'warning', @schema@.child_retry_warning(d.run_id),
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN jsonb_build_object('operations', to_jsonb(d.doubt))
                WHEN 'duplicate' THEN d.known_detail END)
@@ -141,7 +142,8 @@ BEGIN
            CASE WHEN v_detail[g.n] ? 'operations'
                 THEN ARRAY(SELECT jsonb_array_elements_text(v_detail[g.n] -> 'operations')) END,
            CASE WHEN v_detail[g.n] ? 'again'
-                THEN ARRAY(SELECT jsonb_array_elements_text(v_detail[g.n] -> 'again')) END
+                THEN ARRAY(SELECT jsonb_array_elements_text(v_detail[g.n] -> 'again')) END,
+           v_detail[g.n] ->> 'warning'
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.ready y ON y.run_id = v_run[g.n] AND v_outcome[g.n] IN ('created', 'duplicate')
     LEFT JOIN @schema@.worker_leases l ON l.run_id = v_run[g.n];

@@ -13,6 +13,7 @@
 --   p_owner, p_ttl_ms, p_attempt   workers only: lease a new task's run as it is created, in epoch 1 and revision 1. p_attempt is
 --                      1 for a free slot, 0 to prefetch, NULL for no lease. A run that has to wait, or would overtake a
 --                      ready run of its handler, is queued as usual. p_owner is new for each batch and the same for a repeat.
+--   p_task_wait_ms     if 1 to 5000, replaces the 5 s wait for a task that another transaction holds, such as an open enqueue()
 --
 -- attempt, input: set if p_owner holds the run. A repeated call reports the leases that are still valid and extends none.
 -- Outcomes: created; duplicate (first_outcome, run_id and detail are the first delivery's); request_conflict (the key was
@@ -37,7 +38,8 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_not_before timestamptz[], p_deadline timestamptz[], p_max_attempts integer[], p_cancel_previous boolean[],
     p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL,
     p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL,
-    p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL)
+    p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL,
+    p_task_wait_ms bigint DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb,
     attempt integer, input jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -67,6 +69,7 @@ DECLARE
     v_attempt   integer[]; -- by item: not NULL if the run is created leased
     v_made_runs uuid[];
     v_locked    integer;
+    v_timeout   text;
     v_controls  boolean;   -- a cancel or signal waits for one of the tasks
     v_plain     boolean;   -- every item is a new task under a new key, with nothing else to do
     v_bad       text[];    -- why an item is invalid, from what it says alone
@@ -116,6 +119,10 @@ BEGIN
 
     -- Lock. A new task is its own lock: whoever else makes it waits here for us. It already names its run; the run is
     -- made below, or the task goes again. (A run_id that is somebody else's names no run of this task; making it fails.)
+    IF p_task_wait_ms BETWEEN 1 AND 5000 THEN
+        v_timeout := current_setting('lock_timeout');
+        PERFORM set_config('lock_timeout', p_task_wait_ms::text, true);
+    END IF;
     LOOP
         WITH made AS (
             INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
@@ -140,6 +147,9 @@ BEGIN
         GET DIAGNOSTICS v_locked = ROW_COUNT;
         EXIT WHEN v_locked = coalesce(num_nulls(VARIADIC v_bad), 0);
     END LOOP;
+    IF v_timeout IS NOT NULL THEN
+        PERFORM set_config('lock_timeout', v_timeout, true);
+    END IF;
     PERFORM 1 FROM generate_series(1, v_n) AS g(n)
     CROSS JOIN LATERAL (SELECT FROM @schema@.requests q
                         WHERE q.tenant_id = p_tenant[g.n] AND q.task_id = p_task[g.n] AND q.outcome = 'waiting' OFFSET 0) q;

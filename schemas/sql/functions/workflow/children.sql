@@ -16,8 +16,21 @@ LANGUAGE sql STABLE AS $$
     WHERE c.run_id = p_run_id ORDER BY r.created_at DESC LIMIT 1
 $$;
 
+-- child_retry_warning: NULL unless the run belongs to a child task that is not detached. The parent's operation settles once, with
+-- the result of the run that it started.
+CREATE OR REPLACE FUNCTION @schema@.child_retry_warning(p_run_id uuid) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT format('the parent run %s will not receive the result of this retry; a retry of the parent will', c.parent_run_id)
+            FROM @schema@.child_runs c
+            WHERE c.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)
+              AND (SELECT NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+                   FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
+            ORDER BY c.parent_run_id DESC LIMIT 1);
+END $$;
+
 -- child_requests: for each follow-up, the operation, its run, and the child's last run if the child task exists.
--- LEFT JOIN fixes the join order, so that each table is read by key.
+-- LEFT JOIN fixes the join order, so that each table is read by key. As a plain join, the task could be read by tenant alone.
 CREATE OR REPLACE FUNCTION @schema@.child_requests(p_ids bigint[])
 RETURNS TABLE (id bigint, operation_id text, status text, options jsonb, parent_run_id uuid, tenant_id text, priority integer,
     fresh boolean, task_id text, last_run_id uuid, first_run_id uuid)
@@ -27,8 +40,8 @@ LANGUAGE sql STABLE AS $$
     FROM @schema@.followups f
     LEFT JOIN @schema@.tool_operations o ON o.operation_id = f.subject
     LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
-    LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = r.tenant_id
-                                    AND k.task_id = @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version)
+    LEFT JOIN LATERAL (SELECT x.active_run_id FROM @schema@.agent_tasks x WHERE x.tenant_id = r.tenant_id
+                       AND x.task_id = @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version) OFFSET 0) k ON true
     LEFT JOIN @schema@.agent_runs c ON c.run_id = k.active_run_id
     WHERE f.id = ANY (p_ids) OFFSET 0
 $$;

@@ -76,9 +76,50 @@ BEGIN
     END LOOP;
 END $$;
 
+-- apply_isolated: applies follow-ups of one kind, or fires schedules. If their data causes an error, halves the batch until the
+-- failing items are alone, and stores the error with each. Internal.
+CREATE OR REPLACE FUNCTION @schema@.apply_isolated(p_kind text, p_ids bigint[], p_run_ids uuid[], p_places text[], p_values jsonb[],
+    OUT o_done bigint[], OUT o_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    n integer := cardinality(p_ids) / 2;
+    r record;
+BEGIN
+    CASE p_kind
+    WHEN 'admit_key' THEN
+        r := @schema@.admit_keys(p_ids);
+    WHEN 'cancel_child' THEN
+        SELECT @schema@.cancel_children(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
+    WHEN 'settle_child' THEN
+        r := @schema@.settle_children(p_ids, p_values);
+    WHEN 'start_child' THEN
+        r := @schema@.start_children(p_ids, p_run_ids, p_places, p_values);
+    WHEN 'schedule' THEN
+        r := @schema@.fire_schedules(p_ids, p_run_ids, p_values);
+    END CASE;
+    o_done := r.o_done;
+    o_runs := r.o_runs;
+EXCEPTION WHEN data_exception OR integrity_constraint_violation OR cardinality_violation OR program_limit_exceeded THEN
+    IF n > 0 THEN
+        r := @schema@.apply_isolated(p_kind, p_ids[:n], p_run_ids[:n], p_places[:n], p_values[:n]);
+        o_done := r.o_done;
+        o_runs := r.o_runs;
+        r := @schema@.apply_isolated(p_kind, p_ids[n + 1:], p_run_ids[n + 1:], p_places[n + 1:], p_values[n + 1:]);
+        o_done := o_done || r.o_done;
+        o_runs := o_runs || r.o_runs;
+    ELSIF p_kind = 'schedule' THEN
+        UPDATE @schema@.schedules s SET next_at = NULL, firing_id = DEFAULT, error = SQLERRM
+        WHERE s.firing_id = (SELECT x.firing_id FROM @schema@.schedules x WHERE x.firing_id = p_ids[1] FOR UPDATE SKIP LOCKED)
+        RETURNING p_ids INTO o_done;
+    ELSE
+        UPDATE @schema@.followups f SET error = SQLERRM WHERE f.id = p_ids[1];
+    END IF;
+END $$;
+
 -- followups_apply: applies rows of followups_due(), each at most once however many pods pass it.      interface; worker
 --   p_places, p_values  to_place and the value encrypted for it. A NULL value: this pod could not decrypt it.
--- A follow-up that cannot be applied now moves to the back of the queue. No run is created while the gate is closed.
+-- A follow-up that cannot be applied now moves to the back of the queue; one that fails is tried every 5 s, and a schedule that
+-- fails is paused. No run is created while the gate is closed.
 -- applied: how many were finished. due: runs that may have become ready.
 -- Errors: 22023, 25001. Locks: gate (shared); follow-ups, schedules, tasks, runs and operations (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.followups_apply(p_ids bigint[], p_run_ids uuid[], p_places text[], p_values jsonb[])
@@ -112,29 +153,21 @@ BEGIN
              LEFT JOIN @schema@.followups f ON f.id = u.id
              WHERE u.id = ANY (v_locked) AND u.value IS NOT NULL GROUP BY f.kind ORDER BY f.kind
     LOOP
-        CASE g.kind
-        WHEN 'admit_key' THEN
-            r := @schema@.admit_keys(g.ids);
-        WHEN 'cancel_child' THEN
-            SELECT @schema@.cancel_children(g.ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
-        WHEN 'settle_child' THEN
-            r := @schema@.settle_children(g.ids, g.payloads);
-        WHEN 'start_child' THEN
-            CONTINUE WHEN NOT v_open;
-            r := @schema@.start_children(g.ids, g.run_ids, g.places, g.payloads);
-        END CASE;
+        CONTINUE WHEN g.kind = 'start_child' AND NOT v_open;
+        r := @schema@.apply_isolated(g.kind, g.ids, g.run_ids, g.places, g.payloads);
         v_done := v_done || r.o_done;
         due := due || r.o_runs;
     END LOOP;
     IF v_open THEN
-        r := @schema@.fire_schedules(p_ids, p_run_ids, p_values);
+        r := @schema@.apply_isolated('schedule', p_ids, p_run_ids, p_places, p_values);
         v_done := v_done || r.o_done;
         due := due || r.o_runs;
     END IF;
     DELETE FROM @schema@.followups f WHERE f.id = ANY (v_done);
     -- A first miss is usually a short lock conflict.
     UPDATE @schema@.followups f
-    SET due_at = CASE WHEN f.due_at = '-infinity' THEN 'epoch' ELSE clock_timestamp() + interval '250 milliseconds' END
+    SET due_at = CASE WHEN f.error IS NOT NULL THEN clock_timestamp() + interval '5 seconds'
+                      WHEN f.due_at = '-infinity' THEN 'epoch' ELSE clock_timestamp() + interval '250 milliseconds' END
     WHERE f.id = ANY (v_locked);
     applied := cardinality(v_done);
     RETURN NEXT;

@@ -16,15 +16,8 @@ BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
         n := array_position(p_ids, s.firing_id);
         CONTINUE WHEN p_inputs[n] IS NULL OR (s.next_at <= t) IS NOT TRUE;
-        BEGIN
-            v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, t) END;
-            v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
-        EXCEPTION WHEN data_exception THEN -- such as a time zone that has left tzdata; it must not stop the other follow-ups
-            UPDATE @schema@.schedules x SET next_at = NULL, firing_id = DEFAULT, error = SQLERRM WHERE x.firing_id = s.firing_id;
-            RAISE WARNING 'holdfast: schedule %/% is paused: %', s.tenant_id, s.name, SQLERRM;
-            o_done := o_done || s.firing_id;
-            CONTINUE;
-        END;
+        v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, t) END;
+        v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
         v_task := 'schedule:' || s.name || to_char(v_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
         v_overlaps := s.overlap = 'skip' AND EXISTS ( -- the last task may have been retried
             SELECT FROM @schema@.agent_runs r

@@ -1,0 +1,46 @@
+"""The buffers that one item takes do not grow with the items around it."""
+
+import contextlib
+
+from database import Database
+from test_followups import spawn
+from workflow_calls import claim, declare, due
+
+
+def buffers(db, query, *parameters):
+    plan = db.one("EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + query, *parameters)[0]["Plan"]
+    return plan["Shared Hit Blocks"] + plan["Shared Read Blocks"]
+
+
+def test_starting_children_in_a_database_without_statistics(server):
+    name, costs = server.fresh(), []
+    with contextlib.closing(Database(server.of(name))) as db:
+        for table in db.one("SELECT array_agg(tablename::text) FROM pg_tables WHERE schemaname = '@schema@'"):
+            db.sql(f"ALTER TABLE @schema@.{table} SET (autovacuum_enabled = off)")
+        declare(db, "child")
+        for n in range(12):
+            db.submit(task=f"parent{n}")
+            spawn(db, claim(db, handlers=["plan"])[0], *map(str, range(200)), handler="child")
+            cost = buffers(db, "SELECT * FROM @iface@.followups_due(256)")
+            rows = due(db)
+            cost += buffers(
+                db,
+                "SELECT * FROM @iface@.followups_apply(%s, %s, %s, array_fill('{}'::jsonb, '{200}'))",
+                *([getattr(row, column) for row in rows] for column in ("id", "run_id", "to_place")),
+            )
+            costs.append(cost)
+        assert db.one("SELECT count(*) FROM @schema@.child_runs") == 2400
+    server.admin(f"DROP DATABASE {name} WITH (FORCE)")
+    assert costs[-1] < 1.25 * costs[2], costs
+
+
+def test_a_claim_does_not_examine_runs_that_it_cannot_prefetch(db):
+    db.submit(*[{"task": f"t{n}", "max_attempts": 1} for n in range(200)])
+    query = (
+        "SELECT * FROM @iface@.claim('a', gen_random_uuid(), 200, 60000, '{plan}', p_slots => '{2}', p_prefetch => %s)"
+    )
+    costs = []
+    for prefetch in "{0}", "{0}", "{190}":  # the first call also reads the catalog
+        with db.connection.transaction(force_rollback=True):
+            costs.append(buffers(db, query, prefetch))
+    assert costs[2] < 1.3 * costs[1], costs
