@@ -51,6 +51,7 @@ METRIC(COUNTER, HEARTBEATS_LATE, "holdfast_heartbeats_late_total", "", "Renewals
 METRIC(GAUGE, RUNS_DUE, "holdfast_runs_due", "", "Runs that may be claimed now.")
 METRIC(GAUGE, HANDLER_READY, "holdfast_handler_ready_runs", "handler", "Runs that wait for a free handler slot on any pod.")
 METRIC(GAUGE, HANDLER_OLDEST_WAIT, "holdfast_handler_oldest_wait_seconds", "handler", "Longest current wait of a ready run; 0 if there is none.")
+METRIC(GAUGE, RUNS_DIVERGED, "holdfast_runs_diverged", "name", "Runs that wait for a build that can take them, by handler or tool.")
 METRIC(GAUGE, RUNS_HELD_ALL, "holdfast_runs_held_all", "", "Runs held by all pods.")
 METRIC(GAUGE, RUNS_PARKED, "holdfast_runs_parked", "", "Runs that wait for an operation, a signal or a time.")
 METRIC(GAUGE, RUNS_STRANDED, "holdfast_runs_stranded", "", "Active runs that are not held, ready or parked. Any value above 0 is a bug.")

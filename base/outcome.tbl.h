@@ -34,6 +34,7 @@ OUTCOME(LOST, "lost", REFUSED, "the lease has expired or belongs to a later epoc
 OUTCOME(DEADLINE, "deadline", REFUSED, "the run's deadline has passed")
 OUTCOME(RELEASED, "released", DONE, "the lease was released")
 OUTCOME(NOT_HOLDER, "not_holder", REFUSED, "the caller does not hold this lease")
+OUTCOME(NO_BUILD, "no_build", REFUSED, "no live build can take this run or call")
 
 /* commit */
 OUTCOME(LEASE_LOST, "lease_lost", REFUSED, "the lease was not valid when the write was checked")

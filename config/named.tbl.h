@@ -161,6 +161,8 @@ NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")
 NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", 0,
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the step after a wait_signal for its name. next_decision: by the first step that sees it")
+NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", 0,
+      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [CHANGING-CODE.md](CHANGING-CODE.md)")
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 
@@ -178,6 +180,7 @@ NAMED(source, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fai
 NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see SDK.md")
 NAMED(worker, env, TEXT, "", 0, 0, "", 0,
       "Comma-separated environment variables that it inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ")
+NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it must change whenever the code does. Empty: derived from the code")
 NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each executes many runs at once")
 NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")
 NAMED(worker, heartbeat_timeout_ms, INT, "30000", 100, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced")

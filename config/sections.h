@@ -299,6 +299,7 @@ struct config_tool {
 /* [worker.NAME] */
 struct config_worker {
     const char *name;
+    const char *build;
     const char *command;
     const char *env; /* names of variables */
     int64_t processes;
@@ -316,11 +317,13 @@ enum config_handler_kind {
     HANDLER_WORKER
 };
 enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
+enum config_on_diverged { ON_DIVERGED_FAIL, ON_DIVERGED_WAIT };
 struct config_handler {
     const char *name;
     enum config_handler_kind kind;
     const char *worker; /* that declares it; "" before config_extend() */
     enum config_signals signals;
+    enum config_on_diverged on_diverged;
     const char *command;
     const char *env; /* names of variables */
     int64_t processes;

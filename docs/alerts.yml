@@ -151,3 +151,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A run of {{ $labels.handler }} has been ready for more than 15 minutes: add pods or handler processes"
+      - alert: HoldfastRunsDiverged
+        expr: max by (name) (holdfast_runs_diverged) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "No live build can take {{ $value }} runs at {{ $labels.name }}: roll back or deploy a fix"

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "fence/calls/documents.h"
+#include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
 
@@ -18,6 +19,7 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     if (timer->started_us == 0)
         timer->started_us = now;
     timer->next_us = now + REPORT_MS * CLOCK_MS;
+    builds_announce(p, p->sweep_fence);
 
     struct json_builder *b = json_builder_new(arena);
     struct json_node *report = json_new_object(b), *slots = json_new_object(b);

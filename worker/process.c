@@ -150,12 +150,9 @@ static void spawn(struct worker_process *p, int64_t now_us)
 static void greet(struct worker_process *p, struct span hello)
 {
     struct worker *worker = p->worker;
-    if (worker->hello.n == 0) {
-        text_add_span(&worker->hello, hello);
-        worker->protocol = worker_hello_protocol(hello);
-    }
-    if (!span_eq(hello, text_span(&worker->hello))) {
-        fail(p, "changed its task or tool declarations; restart the pod to apply them");
+    const char *problem = worker_accept_hello(worker, hello);
+    if (problem != NULL) {
+        fail(p, problem);
         return;
     }
     atomic_store(&p->ready, true);

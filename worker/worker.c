@@ -94,6 +94,14 @@ bool workers_ready(const struct workers *all, struct text *why)
     return why->n == before;
 }
 
+void workers_build(struct workers *all, const char *worker, char ret[WORKER_BUILD_SIZE])
+{
+    LOCK_SCOPE(&all->lock);
+    for (const struct worker *w = all->workers; w < all->workers + all->n; w++)
+        if (strcmp(w->config->name, worker) == 0)
+            memcpy(ret, w->build, WORKER_BUILD_SIZE);
+}
+
 void workers_watch(struct workers *all, void (*fn)(void *), void *argument)
 {
     LOCK_SCOPE(&all->lock);

@@ -8,6 +8,8 @@
 
 #include "config/config.h"
 
+enum { WORKER_BUILD_SIZE = 101 };
+
 struct workers;
 struct worker_process;
 struct worker_call;
@@ -60,8 +62,10 @@ bool workers_ready(const struct workers *all, struct text *why);
 /* Runs fn(argument) as a callback, in order of posting. Thread: any. */
 void workers_post(struct workers *all, void (*fn)(void *), void *argument);
 
-/* These two wait for running callbacks, so a callback must not use them. */
+/* These wait for running callbacks, so a callback must not use them. */
 
+/* Copies the build ID of a configured worker. */
+void workers_build(struct workers *all, const char *worker, char ret[WORKER_BUILD_SIZE]);
 /* Sets the callback for a process becoming available; NULL removes it. */
 void workers_watch(struct workers *all, void (*fn)(void *), void *argument);
 /* Runs what was posted, then reports every call with these `ops` as lost. */

@@ -21,6 +21,7 @@ struct worker {
     struct worker_process *processes; /* config->processes, then the isolation process */
     struct text hello;                /* the first one; later processes must repeat it */
     int protocol;                     /* of `hello` */
+    char build[WORKER_BUILD_SIZE];    /* of the process that started last */
     struct text failure;              /* why a process ended before the first hello */
 };
 
@@ -49,6 +50,9 @@ void worker_process_fds(const struct worker_process *p, struct pollfd fds[PROCES
 void worker_process_serve(struct worker_process *p, const struct pollfd fds[PROCESS_FDS]);
 void worker_process_tick(struct worker_process *p, int64_t now_us);
 void worker_process_flush(struct worker_process *p);
+
+/* build.c. Adopts the build of a hello. Returns why the process must end, or NULL. */
+const char *worker_accept_hello(struct worker *worker, struct span hello);
 
 /* calls.c */
 void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct span body);

@@ -57,6 +57,26 @@ static void print_tools(const struct json_value *tools)
     }
 }
 
+static void print_builds(const struct json_value *status)
+{
+    for (struct json_iter b = json_iter(json_get(status, "builds")); json_next(&b);) {
+        if (b.index == 0)
+            printf("\n%-24s %9s %8s  PODS\n", "BUILD", "NEEDED BY", "LAST RAN");
+        printf("%-24s ", field_text(b.value, "build"));
+        if (json_is(json_get(b.value, "needed_by"), JSON_NUMBER))
+            printf("%9lld %8lld ", field_integer(b.value, "needed_by"),
+                   field_integer(b.value, "last_ran"));
+        else
+            printf("%9s %8s ", "all", "-");
+        for (struct json_iter pod = json_iter(json_get(b.value, "pods")); json_next(&pod);)
+            printf(" %.*s", SPAN_ARG(json_text(pod.value)));
+        putchar('\n');
+    }
+    if (field_integer(status, "diverged_runs") > 0)
+        printf("Runs that wait for a build that can take them: %lld\n",
+               field_integer(status, "diverged_runs"));
+}
+
 static void print_status(const struct admin_reply *reply)
 {
     const struct json_value *s = reply->value, *gate = json_get(s, "gate"),
@@ -74,6 +94,7 @@ static void print_status(const struct admin_reply *reply)
     long long unknown = field_integer(s, "unknown_operations");
     printf("Unknown operations  %lld%s\n", unknown, unknown > 0 ? "; see holdfast op list" : "");
     print_pods(json_get(s, "pods"));
+    print_builds(s);
     print_handlers(json_get(s, "handlers"));
     print_tools(json_get(s, "tools"));
 }

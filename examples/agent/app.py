@@ -53,7 +53,7 @@ async def use_tool(ctx: holdfast.Context, number: str, function: dict[str, str])
         return {"error": str(error)}
 
 
-@app.task
+@app.task(on_diverged="wait")
 async def support(ctx: holdfast.Context, question: Question) -> str:
     messages: list[dict[str, Any]] = [{"role": "user", "content": question.text}]
     for turn in range(MAX_TURNS):

@@ -47,7 +47,7 @@ def refund(op: holdfast.Operation, payment: str) -> str:
     return post(op, "/refunds", payment=payment)
 
 
-@app.task
+@app.task(on_diverged="wait")
 def checkout(ctx: holdfast.SyncContext, order: Order) -> dict[str, str]:
     payment = ctx.call("charge", charge, order.card, order.cents)
     try:

@@ -97,7 +97,8 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
                          const struct json_value *value)
 {
     struct dispatch *d = in->d;
-    bool not_sent = span_eq_text(verb, "not_sent");
+    bool incompatible = span_eq_text(verb, "incompatible");
+    bool not_sent = incompatible || span_eq_text(verb, "not_sent");
     bool replayed = span_eq_text(verb, "rejected_again");
     add_evidence(
         in, (struct evidence_output){
@@ -110,6 +111,9 @@ static void judge_report(struct invocation *in, struct span verb, struct span bo
         d->verdict = VERDICT_FAILED_FINAL;
         d->result = json_write(value, d->arena);
         d->for_key = replayed && d->declared->replays_errors;
+    } else if (incompatible) {
+        judge_not_sent(d, 0);
+        d->incompatible = json_write(value, d->arena);
     } else if (not_sent) {
         judge_not_sent(d, worker_reply_delay_ms(value));
     } else if (span_eq_text(verb, "accepted")) {

@@ -56,6 +56,7 @@ struct dispatch {
     struct span remote_id;
     struct span result;    // JSON text
     struct span evidence;  // JSON text
+    struct span incompatible; // not sent: the failure of a build that refused the arguments
     struct span kept;      // what evidence holds of the result; null: all of it
     int64_t retry_ms;      // not again before
     int64_t retry_after_ms; // not sent: the wait that the remote asked for, or 0
@@ -126,6 +127,9 @@ enum { OVERSIZED_AGAIN_MS = 86400000 }; // the ledger's longest back-off
 MUST_CHECK bool policy_admit(struct dispatch *d);
 // Adjusts verdict, back-off and evidence before they are recorded; may hold the tool. Thread: settle.
 void policy_apply(struct dispatch *d, struct fence *lane);
+
+// give_back.c: asks the database what becomes of an incompatible call. Thread: settle.
+void give_back_call(struct dispatch *d, struct fence *lane);
 
 // converged.c: counts and logs what the ledger made of a fact; tells the runs that it woke.
 void converged_note(const char *tool, const struct ledger_fact *fact,

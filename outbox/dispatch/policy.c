@@ -167,6 +167,8 @@ void policy_apply(struct dispatch *d, struct fence *lane)
 {
     if (d->tool == NULL)
         return;
+    if (!span_is_null(d->incompatible))
+        give_back_call(d, lane);
     if (d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL || d->taken)
         d->tool->holds = 0;
     struct attempt a = {0};

@@ -11,6 +11,7 @@
 #include "fence/calls/idle.h"
 #include "fence/calls/presence.h"
 #include "fence/prefilter.h"
+#include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
@@ -412,6 +413,7 @@ void *acquire_run(void *pool)
     struct hint *hints = memory_new(a.batch, sizeof(*hints));
     while (!atomic_load(&p->stopping) && fence_connect(a.fence, CLOCK_SECOND) != OUTCOME_OK)
         log_event(LOG_WARN, "acquire.waits_for_database", LOG_TEXT("detail", fence_error(a.fence)));
+    builds_announce(p, a.fence);
     /* The first claim must see this pod's handler limits. After a failure, the sweep registers. */
     if (!atomic_load(&p->stopping) && names_register(p->names, a.fence) != OUTCOME_OK)
         log_event(LOG_WARN, "acquire.failed", LOG_TEXT("detail", fence_error(a.fence)));

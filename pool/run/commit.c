@@ -14,6 +14,7 @@
 #include "base/metric.h"
 #include "base/queue.h"
 #include "base/stop_point.h"
+#include "fence/calls/builds.h"
 #include "fence/prefilter.h"
 
 #define GROUP_WAIT_US CLOCK_MS
@@ -130,6 +131,9 @@ static enum outcome write_once(struct commit_lane *lane, struct commit_request *
 static enum outcome release_once(struct commit_lane *lane, struct commit_request **requests,
                                  size_t n)
 {
+    if (!span_is_null(requests[0]->divergence))
+        return builds_give_back_run(lane->fence, requests[0]->divergence, lane->arena,
+                                    &requests[0]->outcome);
     struct fence_lease *leases = arena_array(lane->arena, n, sizeof(*leases));
     struct fence_release_result *rows;
     for (size_t i = 0; i < n; i++)
@@ -249,7 +253,9 @@ static void offer_picked(struct commit_lane *lane, size_t n)
     size_t write_n = 0, release_n = 0;
     for (size_t i = 0; i < n; i++) {
         struct commit_request *r = lane->pending[i];
-        if (r->give_back)
+        if (!span_is_null(r->divergence))
+            offer(lane, &r, 1);
+        else if (r->give_back)
             releases[release_n++] = r;
         else
             writes[write_n++] = r;

@@ -17,6 +17,7 @@ struct commit_request {
     struct span owner;
     int64_t epoch, revision;
     bool give_back; /* no write: release the lease, gracefully */
+    struct span divergence; /* with give_back: the query of give_back_run(), or null */
     struct decision decision;
     bool prefiltered;    /* a key of the pre-filter names this lease */
     struct arena *arena; /* for the texts of the answer */

@@ -11,6 +11,7 @@
 #include "pool/handlers/handler_int.h"
 #include "pool/run/calls_int.h"
 #include "pool/run/followups_int.h"
+#include "pool/run/give_back_int.h"
 #include "pool/run/resume_int.h"
 #include "pool/spans_int.h"
 #include "schemas/messages/intent.h"
@@ -381,7 +382,8 @@ static void offer_answer(struct pool *p, struct session *s)
         if (s->config->kind == HANDLER_WORKER &&
             (!d.retry_ms.is_null || span_eq_text(d.finish, "failed")))
             d.output.text = failure_redact(s, d.output.text, s->step);
-        step_decide(p, s, &d);
+        if (!give_back_diverged(p, s, &d))
+            step_decide(p, s, &d);
     } else {
         fail_attempt(p, s, decision_failure(s->step, "decision_refused", why));
     }

@@ -80,3 +80,6 @@ HoldfastKafkaLag:
 HoldfastRunsWaiting:
   fires: {'holdfast_handler_oldest_wait_seconds{handler="work"}': 0+60x40}
   quiet: {'holdfast_handler_oldest_wait_seconds{handler="work"}': 0+20x40}
+HoldfastRunsDiverged:
+  fires: {'holdfast_runs_diverged{name="work"}': 2x40}
+  quiet: {'holdfast_runs_diverged{name="work"}': 0x38 2x1}

@@ -75,6 +75,7 @@ AS $$
                'waits_for', CASE WHEN r.wait_mode IS NOT NULL THEN jsonb_build_object(
                                 'mode', r.wait_mode, 'operations', to_jsonb(r.wait_operations),
                                 'signal', r.wait_signal, 'until', r.wait_until) END,
+               'build', @schema@.run_build(r.run_id, 'infinity', l.refused_by), 'refused_by', l.refused_by,
                'due_at', m.at, 'woke_reason', r.woke_reason,
                'attempts', r.attempts, 'failures', r.failures, 'max_attempts', r.max_attempts,
                'priority', r.priority, 'deadline', r.deadline, 'first_run_id', r.first_run_id,
@@ -100,7 +101,7 @@ AS $$
                -- The SDK's named steps, without their values. An encrypted journal yields none.
                'steps', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(
-                              'name', s.entry ->> 'name', 'at', j.at,
+                              'name', s.entry ->> 'name', 'at', j.at, 'build', @schema@.run_build(r.run_id, j.at, NULL),
                               'status', CASE WHEN s.entry ->> 'type' = 'attempt' THEN 'attempt_failed'
                                              WHEN s.entry ? 'error' THEN 'failed' ELSE 'succeeded' END) ORDER BY j.revision, s.n)
                      FROM (SELECT * FROM @schema@.run_journal x WHERE p_values AND x.run_id = r.run_id

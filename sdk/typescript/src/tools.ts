@@ -32,7 +32,7 @@ class InvalidArguments extends Error {}
 
 /** Returns the reply to a call whose arguments the function cannot accept. */
 function refuse(error: InvalidArguments): Reply {
-  return ["rejected", describe(new Rejected(error.message))];
+  return ["incompatible", describe(new Rejected(error.message))];
 }
 
 function requestOf(tool: Tool, call: Call): never {

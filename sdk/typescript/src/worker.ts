@@ -1,6 +1,7 @@
 // The worker's side of the protocol (docs/WORKER-PROTOCOL.md).
 import { Socket } from "node:net";
 import type { App, Task, Tool } from "./app.js";
+import { buildId } from "./build.js";
 import { Context } from "./context.js";
 import { ActionFailed, Fail, warn } from "./errors.js";
 import { around, runStopHooks, stepMiddleware } from "./hooks.js";
@@ -41,7 +42,7 @@ class Worker {
   hello(): void {
     const declare = (items: Map<string, Task | Tool>) =>
       Object.fromEntries([...items.keys()].sort().map((name) => [name, items.get(name)?.options]));
-    this.send("0", "hello", { protocol: PROTOCOL, tasks: declare(this.app.tasks), tools: declare(this.app.tools) });
+    this.send("0", "hello", { protocol: PROTOCOL, build: buildId(this.app), tasks: declare(this.app.tasks), tools: declare(this.app.tools) });
   }
 
   receive(line: string): void {

@@ -80,6 +80,8 @@ BEGIN
     SELECT * INTO r FROM @schema@.runs_view v WHERE v.run_id = p_run;
     IF r.condition IN ('ended', 'held') THEN
         RETURN NULL;
+    ELSIF r.condition = 'parked' AND @schema@.explain_build(p_run) IS NOT NULL THEN
+        RETURN @schema@.explain_build(p_run);
     ELSIF v_limit IS NOT NULL THEN
         RETURN @schema@.wait_reason(v_limit ->> 'limit', upper(left(v_limit ->> 'detail', 1)) || substr(v_limit ->> 'detail', 2) || '.',
             CASE v_limit ->> 'limit' WHEN 'paused' THEN 'Resume it with holdfast handler resume ' || r.handler

@@ -59,6 +59,8 @@ BEGIN
                                    'waiting', (SELECT count(*) FROM @schema@.agent_runs r
                                                 WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL)) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
+               'builds', @schema@.build_status(),
+               'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
                'config_differences', @schema@.config_differences(),

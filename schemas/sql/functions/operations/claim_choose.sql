@@ -8,7 +8,7 @@
 -- fill the batch well; the caller decides after the locks.
 -- Locks: operations (SKIP LOCKED). Tables: tool_operations, agent_runs.
 CREATE OR REPLACE FUNCTION @schema@.claim_choose(p_kind text, p_limit integer, p_tools text[], p_allowed jsonb,
-                                                 p_until timestamptz) RETURNS text[]
+                                                 p_until timestamptz, p_owner text DEFAULT NULL) RETURNS text[]
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
@@ -32,7 +32,7 @@ BEGIN
             v_may := (p_allowed ->> v_tool)::integer - coalesce((v_given ->> v_tool)::integer, 0);
             v_share := least(v_share, v_left, v_may);
             CONTINUE WHEN v_share <= 0;
-            v_got := @schema@.claim_choose_tool(p_kind, v_tool, v_share, v_ids, clock_timestamp(), p_until);
+            v_got := @schema@.claim_choose_tool(p_kind, v_tool, v_share, v_ids, clock_timestamp(), p_until, p_owner);
             v_ids := v_ids || v_got;
             v_left := v_left - cardinality(v_got);
             IF cardinality(v_got) = v_share THEN
@@ -49,7 +49,7 @@ $$;
 -- claim_choose_tool(p_kind, p_tool, p_limit, p_not, t, p_until): of one tool; p_not are locked by this transaction already,
 -- which SKIP LOCKED would not skip. Instants are parameters: a volatile function is never an index condition.
 CREATE OR REPLACE FUNCTION @schema@.claim_choose_tool(p_kind text, p_tool text, p_limit integer, p_not text[],
-                                                      t timestamptz, p_until timestamptz) RETURNS text[]
+                                                      t timestamptz, p_until timestamptz, p_owner text) RETURNS text[]
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
@@ -63,6 +63,7 @@ BEGIN
               FROM @schema@.tool_operations o
              WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
                AND o.attempts > o.attempts_not_sent AND coalesce(o.query_until <= t, true)
+               AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
                AND @schema@.may_repeat_key(o, p_until)
                AND (o.queried_attempt = o.attempts OR NOT @schema@.has_query(o.capability, o.declaration))
                AND o.operation_id <> ALL (p_not)
@@ -83,6 +84,7 @@ BEGIN
           JOIN @schema@.agent_runs r ON r.run_id = o.run_id
          WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
            AND o.attempts = o.attempts_not_sent
+           AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
            AND (r.status IN ('pending', 'running') OR o.detached)
            AND o.operation_id <> ALL (p_not)
          ORDER BY o.not_before FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit) l;

@@ -40,7 +40,7 @@ BEGIN
     v_allowed := @schema@.tool_allowance(v_tools);
     IF p_operation_ids IS NULL THEN
         v_locked := @schema@.claim_choose(p_which, @schema@.spare(p_limit, p_careful), v_tools, v_allowed,
-                                          clock_timestamp() + p_ttl_ms * interval '1 millisecond');
+                                          clock_timestamp() + p_ttl_ms * interval '1 millisecond', p_owner);
     ELSE
         SELECT array_agg(l.operation_id) INTO v_locked FROM (
             SELECT o.operation_id FROM @schema@.tool_operations o WHERE o.operation_id = ANY (p_operation_ids)
@@ -61,6 +61,8 @@ BEGIN
                    WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN 'terminal'
                    WHEN o.status = 'dispatching' OR (p_which = 'again' AND o.query_until > t) THEN 'busy'
                    WHEN p_operation_ids IS NOT NULL AND NOT coalesce(i.id = ANY (v_locked), false) THEN 'busy'
+                   WHEN o.refused_by IS NOT NULL AND @schema@.is_for_another_build(o.refused_by,
+                        (SELECT @schema@.builds_seen_by(p_owner, 'tool')) -> o.tool_name) THEN 'not_ready'
                    WHEN p_which = 'new' THEN CASE
                        WHEN r.status NOT IN ('pending', 'running') AND NOT o.detached
                            THEN 'terminal'

@@ -91,6 +91,8 @@ BEGIN
                               WHERE y.handler = h.handler AND y.run_id <> ALL (v_except)
                                 -- Rechecked under the lock: a run that another claim just took must not count towards the limit.
                                 AND (l.owner IS NULL OR l.expires_at <= clock_timestamp())
+                                AND (l.refused_by IS NULL OR NOT @schema@.is_for_another_build(l.refused_by,
+                                     (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> y.handler))
                                 AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
                                      OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                          FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))
@@ -99,7 +101,7 @@ BEGIN
                                           (v_allowed ->> h.handler)::bigint)
                               FOR NO KEY UPDATE OF l SKIP LOCKED) c
           ORDER BY c.priority DESC, turn, c.since, c.run_id LIMIT v_most) q;
-    v_fair := @schema@.fair_share(v_front.ids, v_front.handlers, v_front.priorities, v_front.tenants, v_except, p_suspects);
+    v_fair := @schema@.fair_share(v_front.ids, v_front.handlers, v_front.priorities, v_front.tenants, v_except, p_suspects, p_owner);
     v_ids := coalesce(v_fair, v_front.ids);
     SELECT array_agg(i.run_id ORDER BY i.ord) INTO v_ids
     FROM unnest(v_ids) WITH ORDINALITY AS i(run_id, ord)

@@ -21,7 +21,7 @@ END $$;
 
 -- take_turns: locks the leases of up to p_limit runs, one of each tenant in turn. p_except and p_suspects are as for claim.
 CREATE OR REPLACE FUNCTION @schema@.take_turns(p_handler text, p_priority integer, p_limit integer, p_except uuid[],
-    p_suspects integer) RETURNS uuid[]
+    p_suspects integer, p_owner text) RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_tenants text[] := @schema@.next_tenants(p_handler, p_priority,
@@ -37,6 +37,8 @@ BEGIN
                                 WHERE y.handler = p_handler AND y.priority = p_priority AND y.tenant_id = u.tenant_id
                                   AND y.run_id <> ALL (p_except)
                                   AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) -- see claim
+                                  AND (l.refused_by IS NULL OR NOT @schema@.is_for_another_build(l.refused_by,
+                                       (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> y.handler))
                                   AND (NOT l.ran_out OR p_suspects IS DISTINCT FROM 0
                                        OR (SELECT NOT @schema@.is_crash_suspect(r.attempts, r.max_attempts)
                                            FROM @schema@.agent_runs r WHERE r.run_id = y.run_id))
@@ -56,7 +58,7 @@ RETURN 'holdfast.turn_' || to_hex(hashtextextended(p_handler, p_priority));
 -- fair_share: p_run_ids were chosen in index order, which favours the first tenant. Replaces the runs of each handler and
 -- priority that several tenants compete for. Returns NULL if there is no competition.
 CREATE OR REPLACE FUNCTION @schema@.fair_share(p_run_ids uuid[], p_handlers text[], p_priorities integer[], p_tenants text[],
-    p_except uuid[], p_suspects integer) RETURNS uuid[]
+    p_except uuid[], p_suspects integer, p_owner text) RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_ids   uuid[];
@@ -71,7 +73,7 @@ BEGIN
                            WHERE y.handler = q.handler AND y.priority = q.priority AND y.tenant_id > q.tenant_id OFFSET 0)
     LOOP
         v_ids := coalesce(v_ids, p_run_ids);
-        v_turns := @schema@.take_turns(g.handler, g.priority, cardinality(g.positions), p_except, p_suspects);
+        v_turns := @schema@.take_turns(g.handler, g.priority, cardinality(g.positions), p_except, p_suspects, p_owner);
         v_turns := v_turns || ARRAY(SELECT p_run_ids[u.n] FROM unnest(g.positions) AS u(n) WHERE p_run_ids[u.n] <> ALL (v_turns));
         FOR n IN 1 .. cardinality(g.positions) LOOP
             v_ids[g.positions[n]] := v_turns[n];

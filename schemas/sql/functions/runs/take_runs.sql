@@ -45,6 +45,8 @@ BEGIN
                       WHEN r.wait_mode IS NOT NULL AND r.woke_reason IS NULL THEN 'not_ready' -- the sweep parks it
                       WHEN r.deadline <= p_t THEN 'deadline_exceeded'
                       WHEN r.attempts >= r.max_attempts THEN 'attempts_exhausted'
+                      WHEN l.refused_by IS NOT NULL AND @schema@.is_for_another_build(l.refused_by,
+                           (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> r.handler) THEN 'not_ready'
                       WHEN r.handler = ANY (v_queued) THEN 'not_ready'
                       ELSE coalesce(i.too_much, 'acquired') END AS outcome
           FROM unnest(p_run_ids, @schema@.context_limits(p_run_ids, p_defer)) WITH ORDINALITY AS i(run_id, too_much, ord)

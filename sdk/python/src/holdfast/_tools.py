@@ -49,7 +49,7 @@ def _arguments(function: Callable[..., Any], signature: inspect.Signature, reque
 
 def _refuse(error: _InvalidArguments) -> tuple[str, Any]:
     """Return the reply to a call whose arguments the function cannot accept."""
-    return "rejected", errors.describe(errors.Rejected(str(error)))
+    return "incompatible", errors.describe(errors.Rejected(str(error)))
 
 
 def _operation(call: Object) -> Operation:

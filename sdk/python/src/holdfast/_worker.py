@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from . import _inputs, _loop, _tools
+from ._build import build_id
 from ._replay import Run
 from ._values import Object, dumps, plain_output
 from .app import App, Task
@@ -43,7 +44,7 @@ class Worker:
     def hello(self) -> None:
         tasks = {name: task.options for name, task in sorted(self._app.tasks.items())}
         tools = {name: tool.options for name, tool in sorted(self._app.tools.items())}
-        self._send(0, "hello", {"protocol": PROTOCOL, "tasks": tasks, "tools": tools})
+        self._send(0, "hello", {"protocol": PROTOCOL, "build": build_id(self._app), "tasks": tasks, "tools": tools})
 
     def receive(self, call_id: int, verb: str, body: Object) -> None:
         if verb == "start":

@@ -1,0 +1,20 @@
+/* Bindings of the functions in schemas/sql/functions/builds. Ownership, threads and errors are as
+ * in fence/fence.h. Every call can be repeated. */
+#ifndef HOLDFAST_FENCE_CALLS_BUILDS_H
+#define HOLDFAST_FENCE_CALLS_BUILDS_H
+
+#include "fence/fence.h"
+#include "schemas/codec/json.h"
+
+/* Calls give_back_run() or give_back_call(). On OK, *ret is released, waiting, no_build or
+ * not_holder. */
+MUST_CHECK enum outcome builds_give_back_run(struct fence *f, struct span query,
+                                             struct arena *arena, enum outcome *ret);
+MUST_CHECK enum outcome builds_give_back_call(struct fence *f, struct span query,
+                                              struct arena *arena, enum outcome *ret);
+
+/* Calls build_report(). On OK, *ret is its document. */
+MUST_CHECK enum outcome builds_report(struct fence *f, struct span query, struct arena *arena,
+                                      const struct json_value **ret);
+
+#endif

@@ -1,0 +1,35 @@
+// Gives back a call whose arguments this pod's build cannot accept.
+#include "outbox/dispatch/dispatch_int.h"
+
+#include "base/log.h"
+#include "fence/calls/builds.h"
+#include "schemas/protect/mask.h"
+
+enum { UNTIL_NEW_BUILD_MS = 86400000 }; // build_report() ends the wait
+
+void give_back_call(struct dispatch *d, struct fence *lane)
+{
+    const struct config *cfg = d->outbox->config;
+    const struct json_value *failure;
+    struct json_error error;
+    struct json_builder *b = json_builder_new(d->arena);
+    struct json_node *query = json_new_object(b);
+    json_put_text(b, query, "operation", d->claim.operation_id);
+    json_put_text(b, query, "owner", d->owner);
+    json_put_integer(b, query, "revision", d->claim.revision);
+    if (cfg->n_keys == 0 && !mask_is_on(cfg, d->tool->config) && // it is stored in plaintext
+        json_parse(d->incompatible, NULL, d->arena, &failure, &error))
+        json_put_text(b, query, "detail", json_text(json_get(failure, "detail")));
+    enum outcome verdict;
+    if (builds_give_back_call(lane, json_build(b, query), d->arena, &verdict) != OUTCOME_OK)
+        return; // not sent, with the usual back-off
+    if (verdict == OUTCOME_NO_BUILD) {
+        d->verdict = VERDICT_FAILED_FINAL;
+        d->result = d->incompatible;
+        return;
+    }
+    if (verdict == OUTCOME_WAITING)
+        d->retry_ms = UNTIL_NEW_BUILD_MS;
+    log_event(LOG_INFO, "dispatch.given_back", LOG_SPAN("operation_id", d->claim.operation_id),
+              LOG_TEXT("tool", d->tool->config->name), LOG_OUTCOME(verdict));
+}

@@ -1,0 +1,57 @@
+#include "pool/run/give_back_int.h"
+
+#include "base/log.h"
+
+/* Thread: commit. */
+static void answered(struct commit_request *r)
+{
+    struct session *s = r->opaque;
+    struct pool *p = s->pool;
+    if (outcome_class(r->outcome) == CLASS_DONE) {
+        log_event(r->outcome == OUTCOME_WAITING ? LOG_WARN : LOG_INFO, "run.given_back",
+                  LOG_UUID("run_id", s->run_id), LOG_SPAN("task_id", s->task),
+                  LOG_SPAN("handler", s->handler), LOG_OUTCOME(r->outcome));
+        hint_others(p, s->run_id, s->epoch + 1);
+    } else if (r->outcome == OUTCOME_NO_BUILD) {
+        atomic_store(&s->leaving, false);
+        s->no_build = true;
+        step_push(p, s);
+        return;
+    } else {
+        step_refused(s, r);
+    }
+    step_end(p, s);
+}
+
+bool give_back_diverged(struct pool *p, struct session *s, const struct decision *d)
+{
+    struct arena *arena = s->step;
+    if (s->config->kind != HANDLER_WORKER || s->no_build || d->retry_ms.is_null ||
+        !span_eq_text(decision_failure_field(d->output.text, "reason", arena), "replay_diverged"))
+        return false;
+    char run_id[UUID_TEXT_SIZE];
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *query = json_new_object(b);
+    json_put_text(b, query, "run", span_of(uuid_format(s->run_id, run_id)));
+    json_put_text(b, query, "owner", s->owner);
+    json_put_integer(b, query, "epoch", s->epoch);
+    if (p->cfg->n_keys == 0) { /* these are stored in plaintext */
+        json_put_text(b, query, "step", decision_failure_field(d->output.text, "step", arena));
+        json_put_text(b, query, "detail", decision_failure_field(d->output.text, "detail", arena));
+    }
+    atomic_store(&s->leaving, true);
+    s->commit = (struct commit_request){
+        .run_id = s->run_id,
+        .owner = s->owner,
+        .epoch = s->epoch,
+        .revision = s->revision,
+        .give_back = true,
+        .divergence = json_build(b, query),
+        .prefiltered = s->prefiltered,
+        .arena = arena,
+        .done = answered,
+        .opaque = s,
+    };
+    commit_push(p->commits[s->run_id.b[15] % COMMIT_LANES], &s->commit);
+    return true;
+}

@@ -1,0 +1,12 @@
+/* Gives back a run that this pod's build cannot replay. */
+#ifndef HOLDFAST_POOL_RUN_GIVE_BACK_INT_H
+#define HOLDFAST_POOL_RUN_GIVE_BACK_INT_H
+
+#include "pool/pool_int.h"
+
+/* Returns false unless `d` is a worker's failed attempt with reason replay_diverged. Otherwise
+ * takes the session. If no live build can take the run and it may not wait, the session returns
+ * with `no_build` set and offers its answer again. Thread: the one that holds the session. */
+bool give_back_diverged(struct pool *p, struct session *s, const struct decision *d);
+
+#endif

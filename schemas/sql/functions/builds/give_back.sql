@@ -1,0 +1,109 @@
+-- build_verdict: released if a live build has not refused the work; otherwise waiting or no_build, by on_diverged of
+-- p_handler. A pod whose own report is missing cannot know which builds are live, so it releases. Internal.
+CREATE OR REPLACE FUNCTION @schema@.build_verdict(p_refused_by text[], p_builds jsonb, p_handler text) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT CASE WHEN p_builds IS NULL OR @schema@.is_for_another_build(p_refused_by, p_builds) THEN 'released'
+                WHEN (SELECT p_handler = ANY (b.waits) FROM @schema@.pod_builds b WHERE p_handler = ANY (b.handlers)
+                       ORDER BY b.expires_at > statement_timestamp() DESC, b.since DESC LIMIT 1) THEN 'waiting'
+                ELSE 'no_build' END
+$$;
+
+CREATE OR REPLACE FUNCTION @schema@.with_build(p_builds text[], p_build text) RETURNS text[]
+LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN p_build IS NULL OR p_build = ANY (p_builds) THEN p_builds ELSE p_builds || p_build END;
+
+-- give_back_run(p_query) → document                                     interface; worker
+--
+-- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. Returns {outcome}:
+--   released    ready for another live build, and the attempt does not count; also if the lease was given back before
+--   waiting     parked until a new build appears or the run's deadline passes
+--   no_build    no live build can take it; the caller keeps the lease and fails the attempt
+--   not_holder
+-- Errors: 25001, 55P03. Locks: lease, run.
+CREATE OR REPLACE FUNCTION @iface@.give_back_run(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_run     uuid := p_query ->> 'run';
+    v_builds  jsonb;
+    v_outcome text;
+    l         @schema@.worker_leases;
+    r         @schema@.agent_runs;
+    t         timestamptz;
+BEGIN
+    PERFORM @schema@.read_committed('give_back_run');
+    SELECT * INTO l FROM @schema@.worker_leases x WHERE x.run_id = v_run FOR NO KEY UPDATE;
+    SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = v_run FOR NO KEY UPDATE;
+    t := clock_timestamp();
+    IF (l.epoch = (p_query ->> 'epoch')::bigint AND l.owner = p_query ->> 'owner' AND l.expires_at > t
+        AND r.status = 'running') IS NOT TRUE THEN
+        RETURN QUERY SELECT jsonb_build_object('outcome', CASE
+            WHEN l.epoch = (p_query ->> 'epoch')::bigint AND l.owner IS NULL AND NOT l.ran_out THEN 'released' ELSE 'not_holder' END);
+        RETURN;
+    END IF;
+
+    v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
+    l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
+    v_outcome := @schema@.build_verdict(l.refused_by, v_builds, r.handler);
+    UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
+    IF v_outcome <> 'no_build' THEN
+        UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = v_run;
+        UPDATE @schema@.agent_runs x SET attempts = greatest(x.attempts - 1, 0), updated_at = t WHERE x.run_id = v_run;
+    END IF;
+    IF v_outcome = 'released' THEN
+        INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
+        VALUES (v_run, r.tenant_id, r.handler, r.priority, t) ON CONFLICT (run_id) DO NOTHING;
+    ELSIF v_outcome = 'waiting' THEN
+        UPDATE @schema@.agent_runs x
+           SET wait_mode = 'none', wait_operations = NULL, wait_signal = NULL, wait_until = NULL, woke_reason = NULL,
+               awaited_signal = coalesce(x.wait_signal, x.awaited_signal)
+         WHERE x.run_id = v_run;
+        INSERT INTO @schema@.timers (run_id, at) SELECT v_run, r.deadline WHERE r.deadline IS NOT NULL
+            ON CONFLICT (run_id) DO UPDATE SET at = excluded.at;
+        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds)
+        VALUES (v_run::text, 'handler', r.handler, v_run, left(p_query ->> 'step', 200), left(p_query ->> 'detail', 1000), l.refused_by)
+            ON CONFLICT (subject) DO UPDATE SET step = excluded.step, detail = excluded.detail, builds = excluded.builds;
+    END IF;
+    RETURN QUERY SELECT jsonb_build_object('outcome', v_outcome);
+END $$;
+
+-- give_back_call(p_query) → document                                    interface; worker
+--
+-- The holder of the claim {operation, owner, revision} reports that its build cannot accept the arguments, with {detail}.
+-- Returns {outcome} as give_back_run does. The caller then records the attempt: as rejected after no_build, otherwise as
+-- not sent. Errors: 25001, 55P03. Locks: operation.
+CREATE OR REPLACE FUNCTION @iface@.give_back_call(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_builds  jsonb;
+    v_outcome text := 'not_holder';
+    o         @schema@.tool_operations;
+BEGIN
+    PERFORM @schema@.read_committed('give_back_call');
+    SELECT * INTO o FROM @schema@.tool_operations x WHERE x.operation_id = p_query ->> 'operation' FOR NO KEY UPDATE;
+    IF o.status = 'dispatching' AND o.dispatch_owner = p_query ->> 'owner' AND o.claimed_revision = (p_query ->> 'revision')::bigint THEN
+        v_builds := @schema@.builds_seen_by(o.dispatch_owner, 'tool') -> o.tool_name;
+        o.refused_by := @schema@.with_build(o.refused_by, v_builds ->> 'own');
+        v_outcome := @schema@.build_verdict(o.refused_by, v_builds, (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = o.run_id));
+        UPDATE @schema@.tool_operations x SET refused_by = o.refused_by WHERE x.operation_id = o.operation_id;
+    END IF;
+    IF v_outcome = 'waiting' THEN
+        INSERT INTO @schema@.build_waits (subject, kind, name, run_id, step, detail, builds)
+        VALUES (o.operation_id, 'tool', o.tool_name, o.run_id, o.step_id, left(p_query ->> 'detail', 1000), o.refused_by)
+            ON CONFLICT (subject) DO UPDATE SET detail = excluded.detail, builds = excluded.builds;
+    END IF;
+    RETURN QUERY SELECT jsonb_build_object('outcome', v_outcome);
+END $$;

@@ -1,0 +1,58 @@
+-- Which builds are running. p_kind is handler or tool. Internal.
+
+-- live_builds: one row per live pod and name that it serves. A pod of an earlier release reports no build, and its
+-- handlers count as the build "unknown".
+CREATE OR REPLACE FUNCTION @schema@.live_builds(p_kind text) RETURNS TABLE (name text, build text, pod text, process_id text)
+LANGUAGE sql STABLE AS $$
+    SELECT n.name, b.build, b.pod, b.process_id
+      FROM @schema@.pod_builds b, unnest(CASE p_kind WHEN 'handler' THEN b.handlers ELSE b.tools END) AS n(name)
+     WHERE b.expires_at > statement_timestamp()
+    UNION ALL
+    SELECT n.name, 'unknown', p.pod, NULL
+      FROM @schema@.pod_reports p, jsonb_object_keys(p.slots) AS n(name)
+     WHERE p_kind = 'handler' AND p.expires_at > statement_timestamp()
+       AND NOT EXISTS (SELECT FROM @schema@.pod_builds b WHERE b.pod = p.pod AND b.expires_at > p.started_at)
+$$;
+
+-- builds_seen_by: maps each name that the owner's pod serves to {own: its build, live: all live builds}.
+CREATE OR REPLACE FUNCTION @schema@.builds_seen_by(p_owner text, p_kind text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT jsonb_object_agg(x.name, jsonb_build_object('own', x.own, 'live', x.live))
+              FROM (SELECT b.name, min(b.build) FILTER (WHERE strpos(p_owner, '/' || b.process_id) > 0) AS own, -- a claim's owner has two tokens
+                           array_agg(DISTINCT b.build) AS live
+                      FROM @schema@.live_builds(p_kind) b GROUP BY b.name) x
+             WHERE x.own IS NOT NULL);
+END $$;
+
+-- is_for_another_build: whether the pod's build gave the work back and a live build has not. Once that build is gone too,
+-- the pod takes the work again, so that it fails or waits. p_builds is one value of builds_seen_by().
+CREATE OR REPLACE FUNCTION @schema@.is_for_another_build(p_refused_by text[], p_builds jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN coalesce(p_builds ->> 'own' = ANY (p_refused_by) AND NOT to_jsonb(p_refused_by) @> (p_builds -> 'live'), false);
+END $$;
+
+-- build_at: the build with which a pod served a handler at a time. NULL if it reported none.
+CREATE OR REPLACE FUNCTION @schema@.build_at(p_pod text, p_handler text, p_at timestamptz) RETURNS text
+LANGUAGE sql STABLE AS $$
+    SELECT b.build FROM @schema@.pod_builds b
+     WHERE b.pod = p_pod AND b.since <= p_at AND b.expires_at + interval '1 minute' > p_at AND p_handler = ANY (b.handlers)
+     ORDER BY b.since DESC LIMIT 1
+$$;
+
+-- run_build: the build that held a run at a time, or last before it, leaving out the builds p_except.
+CREATE OR REPLACE FUNCTION @schema@.run_build(p_run uuid, p_at timestamptz, p_except text[]) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT b.build
+              FROM @schema@.agent_runs r,
+                   LATERAL (SELECT e.pod, e.at FROM @schema@.run_epochs e WHERE e.run_id = p_run
+                            UNION ALL SELECT @schema@.pod_of(r.started_by), r.started_at
+                            UNION ALL SELECT @schema@.pod_of(h.owner), h.at FROM @schema@.run_events h
+                                       WHERE h.run_id = p_run AND h.kind = 'started'
+                            ORDER BY 2 DESC) e,
+                   LATERAL @schema@.build_at(e.pod, r.handler, e.at) AS b(build)
+             WHERE r.run_id = p_run AND e.at <= p_at AND (b.build = ANY (p_except)) IS NOT TRUE
+             ORDER BY e.at DESC LIMIT 1);
+END $$;

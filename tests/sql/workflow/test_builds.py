@@ -1,0 +1,44 @@
+"""Giving back runs that a build cannot replay."""
+
+import uuid
+
+from retention_calls import call
+
+
+def pod(db, build, waits=(), owner=None, ttl_ms=60000):
+    owner = owner or f"{build}/{uuid.uuid4()}"
+    worker = {"worker": "app", "build": build, "handlers": ["plan"], "tools": [], "waits": list(waits)}
+    call(db, "build_report", pod=build, token=owner[-36:], ttl_ms=ttl_ms, workers=[worker])
+    return owner
+
+
+def give_back(db, owner):
+    [run] = db.claim(owner)
+    assert run.attempt == 1
+    return call(db, "give_back_run", run=str(run.run_id), owner=owner, epoch=run.epoch, step="pay")["outcome"]
+
+
+def needed(db):
+    return {b["build"]: b["needed_by"] for b in call(db, "admin_status")["builds"]}
+
+
+def test_a_run_is_left_to_other_builds_while_one_is_live(db):
+    old, new = pod(db, "old"), pod(db, "new")
+    [run] = db.submit(task="t")
+    assert give_back(db, old) == "released"
+    assert (db.claim(old), db.acquire(old, run.run_id)[0].outcome) == ([], "not_ready")
+    assert needed(db) == {"old": 0, "new": 1}
+    pod(db, "new", owner=new, ttl_ms=0)
+    assert give_back(db, old) == "no_build"
+
+
+def test_a_waiting_run_resumes_only_for_a_new_build(db):
+    old = pod(db, "old", ["plan"])
+    [run] = db.submit(task="t")
+    assert give_back(db, old) == "waiting"
+    assert db.one("SELECT @schema@.explain_run(%s) ->> 'reason'", run.run_id) == "diverged"
+    assert db.claim(pod(db, "old", ["plan"])) == []
+    assert db.sql("SELECT * FROM @schema@.stranded") == []
+    assert [got.attempt for got in db.claim(pod(db, "new"))] == [1]
+    assert db.one("SELECT story #>> '{runs,0,build}' FROM @iface@.story(NULL, 't', NULL)") == "new"
+    assert call(db, "admin_status")["diverged_runs"] == 0
