@@ -39,6 +39,7 @@ int command_retention_show(struct invocation *inv);
 int command_retention_set(struct invocation *inv);
 int command_purge(struct invocation *inv);
 int command_erase(struct invocation *inv);
+int command_replay(struct invocation *inv);
 int command_rekey(struct invocation *inv);
 int command_doctor(struct invocation *inv);
 int command_config_print(struct invocation *inv);

@@ -326,7 +326,9 @@ static bool start_rooms(struct pod *pod)
                   reason != NULL ? reason : outcome_sentence(outcome));
         return false;
     }
-    if (pod->cfg->pool.enabled || pod->cfg->ingest.enabled || pod->cfg->sweep.enabled)
+    // The pool also reports the builds of a pod that only dispatches.
+    if (pod->cfg->pool.enabled || pod->cfg->ingest.enabled || pod->cfg->sweep.enabled ||
+        (pod->cfg->dispatch.enabled && pod->cfg->n_workers > 0))
         outcome = pool_start(pod->cfg, pod->broker, pod->workers,
                              outbox != NULL
                                  ? &(struct pool_told){outbox, events_committed, intents_committed,

@@ -320,6 +320,15 @@ const struct command command_table[] = {
          {"holdfast migrate --print | less", "review the script"},
          {"holdfast migrate --check", "for a deployment script"}),
      .section = "Set up and maintain"},
+    {"replay", "[APP]", 0, 1, command_replay, "check new code against the open runs",
+     "Replays the open runs of APP's tasks, or of the configured workers, and lists divergent\n"
+     "runs by step. Executes no step or tool and writes nothing. Needs a worker or operator\n"
+     "login, and accepts a standby. Progress goes to standard error. Exits with 1 if a run\n"
+     "diverges. See docs/CHANGING-CODE.md.",
+     OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
+             {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"}),
+     EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},
+                       {"holdfast replay app.py --export histories", "save fixtures for tests"})},
     {"topics apply", "", 0, 0, command_topics_apply, "create missing Kafka topics",
      "Never changes the partition count of an existing topic, because that would break ordering.",
      OPTIONS({"shards", 0, "N", "number of relay shards (default: read from PostgreSQL)"}),

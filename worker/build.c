@@ -1,7 +1,6 @@
 /* The build ID of a worker. */
 #include <stdio.h>
 
-#include "base/uuid.h"
 #include "schemas/codec/json.h"
 #include "worker/worker_int.h"
 
@@ -38,12 +37,8 @@ const char *worker_accept_hello(struct worker *worker, struct span hello)
     struct span declarations = declarations_of(hello, arena, &reported);
     bool configured = worker->config->build[0] != '\0';
     struct span build = configured ? span_of(worker->config->build) : json_text(reported);
-    if (!configured && reported == NULL) {
-        /* Nothing shows that two such processes have the same code, so each is its own build. */
-        uint32_t random;
-        uuid_random_bytes(&random, sizeof(random));
-        build = span_of(arena_printf(arena, "unknown-%08x", (unsigned)random));
-    }
+    if (!configured && reported == NULL)
+        build = SPAN_LIT("unknown"); /* like a pod of 0.2.0, it gives nothing back */
     if (!is_build_id(build))
         return "has an invalid build ID; use 1 to 100 printable ASCII characters without spaces";
     if (worker->hello.n == 0) {

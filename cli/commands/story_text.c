@@ -109,6 +109,25 @@ static void add_history(struct text *t, const struct json_value *run, struct are
     }
 }
 
+// The first step that each build executed, if there were several builds.
+static void add_builds(struct text *t, const struct json_value *run)
+{
+    struct text lines CLEANUP(text_free) = TEXT_EMPTY;
+    struct span last = SPAN_LIT("");
+    bool several = false;
+    for (struct json_iter it = json_iter(json_get(run, "steps")); json_next(&it);) {
+        if (!has(it.value, "build") || span_eq(last, text_of(it.value, "build")))
+            continue;
+        last = text_of(it.value, "build");
+        several |= !span_eq(last, text_of(run, "build"));
+        text_addf(&lines, "    %s from step ", last.p);
+        add_text(&lines, text_of(it.value, "name"));
+        text_add_char(&lines, '\n');
+    }
+    if (several)
+        text_addf(t, "  builds\n%s", lines.p);
+}
+
 static void add_evidence(struct text *t, const struct json_value *operation, struct arena *arena)
 {
     struct json_iter it = json_iter(json_get(operation, "evidence"));
@@ -232,6 +251,9 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     if (number_of(run, "attempts") > 0)
         text_addf(t, ", attempts since the last commit %lld", number_of(run, "attempts"));
     text_add_char(t, '\n');
+    if (has(run, "build"))
+        text_addf(t, "  %-10s %s\n", "build", text_of(run, "build").p);
+    add_json(t, "refused by", json_get(run, "refused_by"), arena);
     if (has(run, "prev_run_id"))
         text_addf(t, "  %-10s %.*s%s\n", "retry of", SPAN_ARG(text_of(run, "prev_run_id")),
                   json_bool(json_get(run, "fresh")) ? ", repeating all tool calls" : "");
@@ -245,6 +267,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     add_failure(t, "last error", json_get(run, "last_failure"), arena);
     add_json(t, "checkpoint", json_get(run, "checkpoint"), arena);
     add_history(t, run, arena);
+    add_builds(t, run);
     add_operations(t, run, arena);
     add_refusals(t, run);
 }

@@ -115,8 +115,8 @@ export function eventsOf(task, run) {
   for (const refusal of run.refusals)
     add(refusal.first_at, `${describeRefusal(refusal)} (epoch ${refusal.epoch})`, refusal.owner, "bad");
   for (const signal of signalsOf(task, run)) add(signal.at, `Signal ${signal.name} received`, null, "wait");
-  for (const { at, name, status } of run.steps)
-    add(at, `Step ${words(status)}: ${name}`, null, status === "succeeded" ? "good" : "bad");
+  for (const { at, name, status, build } of run.steps)
+    add(at, `Step ${words(status)}: ${name}`, build && `build ${build}`, status === "succeeded" ? "good" : "bad");
   for (const { step_id, evidence } of run.operations) {
     for (const item of evidence) add(item.at, `${describeEvidence(item)}: ${step_id}`, item.dispatch_owner ?? item.detail?.who);
   }

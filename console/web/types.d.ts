@@ -24,6 +24,8 @@ interface Status {
   runs: { ready: number; running: number; waiting: number };
   unknown_operations: number;
   unpublished_events: number;
+  builds: { build: string; pods: string[]; needed_by: number | null; last_ran: number | null }[];
+  diverged_runs: number;
   lag: number | null;
   pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
   handlers: (Pausable & { ready: number; running: number; oldest_seconds: number; pods: number })[];
@@ -78,7 +80,9 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
     cause: string | null;
   }[];
   refusals: { verb: string; reason: string; epoch: number; owner: string | null; count: number; first_at: string }[];
-  steps: { name: string; at: string; status: string }[];
+  build: string | null;
+  refused_by: string[] | null;
+  steps: { name: string; at: string; status: string; build: string | null }[];
   operations: Operation[];
 }
 

@@ -421,7 +421,8 @@ static bool decide_fail(struct reading *r)
     r->d->output.text = failure != NULL ? json_write(failure, r->arena)
                                         : SPAN_LIT("{\"reason\":\"handler_failed\"}");
     bool retry;
-    if (!read_flag(r, r->line, "retry", &retry))
+    if (!read_flag(r, r->line, "retry", &retry) ||
+        !read_flag(r, r->line, "incompatible", &r->d->incompatible))
         return false;
     if (after == NULL && !retry) {
         r->d->finish = SPAN_LIT("failed");
@@ -471,7 +472,7 @@ static const struct kind {
     {{"sleep", 5}, {{"ms", 2}, {"until", 5}}, decide_sleep},
     {{"wait_signal", 11}, {{"name", 4}, {"ms", 2}, {"until", 5}}, decide_wait_signal},
     {{"succeed", 7}, {{"output", 6}}, decide_succeed},
-    {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}}, decide_fail},
+    {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}, {"incompatible", 12}}, decide_fail},
     {{"reload", 6}, {{0}}, decide_reload},
 };
 

@@ -16,6 +16,7 @@ struct decision {
     struct json_span output;     /* output, or failure */
     bool release;
     bool keep;   /* the handler keeps the run's history, so its next context may be a delta */
+    bool incompatible; /* the worker rejected the input and did not enter the function */
     bool stay;   /* keep the lease during the wait, if the database allows it */
     bool reload; /* write nothing: the handler needs a full context */
     struct span wait_mode, wait_signal;

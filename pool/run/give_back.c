@@ -26,8 +26,12 @@ static void answered(struct commit_request *r)
 bool give_back_diverged(struct pool *p, struct session *s, const struct decision *d)
 {
     struct arena *arena = s->step;
-    if (s->config->kind != HANDLER_WORKER || s->no_build || d->retry_ms.is_null ||
-        !span_eq_text(decision_failure_field(d->output.text, "reason", arena), "replay_diverged"))
+    if (s->config->kind != HANDLER_WORKER || s->no_build)
+        return false;
+    bool diverged =
+        !d->retry_ms.is_null &&
+        span_eq_text(decision_failure_field(d->output.text, "reason", arena), "replay_diverged");
+    if (!diverged && !d->incompatible)
         return false;
     char run_id[UUID_TEXT_SIZE];
     struct json_builder *b = json_builder_new(arena);
@@ -35,6 +39,8 @@ bool give_back_diverged(struct pool *p, struct session *s, const struct decision
     json_put_text(b, query, "run", span_of(uuid_format(s->run_id, run_id)));
     json_put_text(b, query, "owner", s->owner);
     json_put_integer(b, query, "epoch", s->epoch);
+    if (!diverged)
+        json_put_bool(b, query, "input", true);
     if (p->cfg->n_keys == 0) { /* these are stored in plaintext */
         json_put_text(b, query, "step", decision_failure_field(d->output.text, "step", arena));
         json_put_text(b, query, "detail", decision_failure_field(d->output.text, "detail", arena));

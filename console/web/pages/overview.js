@@ -93,6 +93,18 @@ function handlersAndTools({ handlers, tools, now }) {
   return h("div.stack.aligned", {}, handlerTable && card("Handlers", handlerTable), toolTable && card("Tools", toolTable));
 }
 
+/** @param {Status} status */
+function buildsCard({ builds, diverged_runs }) {
+  const rows = table(builds, {
+    Build: ({ build }) => code(build),
+    Pods: ({ pods }) => pods.join(", "),
+    "Needed by": ({ needed_by }) => (needed_by === null ? "all runs" : plural(needed_by, "run")),
+    "Last ran": ({ last_ran }) => (last_ran === null ? "–" : plural(last_ran, "run")),
+  });
+  const waiting = diverged_runs > 0 && badge(`${plural(diverged_runs, "run")} waiting for a build`, "warn");
+  return rows && card("Builds", rows, waiting);
+}
+
 /** @param {Route} route @returns {Promise<View>} */
 export async function overviewPage(route) {
   const seconds = Number(route.query.get("window")) || 900;
@@ -121,6 +133,7 @@ export async function overviewPage(route) {
       h("div.stats", {}, stats),
       h("div.columns", {}, charts({ ...activity, from, to })),
       card("Pods", pods, small("Busy slots by handler")),
+      buildsCard(status),
       handlersAndTools(status),
     ],
   };

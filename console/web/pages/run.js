@@ -65,6 +65,8 @@ function summary(task, run) {
     Created: time(run.created_at, dateTime),
     Duration: duration(Date.parse(finalEntry(run)?.at ?? task.now) - Date.parse(run.created_at)),
     "Failed attempts": run.failures > 0 && `${run.failures} of ${run.max_attempts}`,
+    Build: run.build && code(run.build),
+    "Given back by": run.refused_by?.join(", "),
     Deadline: time(run.deadline),
     Parent: run.parent && taskLink({ ...run.parent, tenant_id: task.tenant_id }),
     Labels: labels(run),

@@ -38,6 +38,10 @@ migration:
   args: []
   createTopics: true
 
+# Run `holdfast replay` with the new image before an upgrade, which stops if an open run diverges.
+replay:
+  enabled: false
+
 # The HTTP API and web console.
 console:
   enabled: false

@@ -75,6 +75,7 @@ export class Run {
   keepaliveMs = 30_000;
   closed = false;
   divergence?: Divergence;
+  inputRejected = false;
   /** How long foreign timers and I/O can delay a decision. */
   protected patienceMs = 10_000;
   /** Microseconds. */

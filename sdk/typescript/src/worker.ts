@@ -8,6 +8,7 @@ import { around, runStopHooks, stepMiddleware } from "./hooks.js";
 import { parse, stringify } from "./json.js";
 import type { StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
+import { check } from "./replay-check.js";
 import { noteDefaults } from "./requests.js";
 import { answer, TOOL_VERBS } from "./tools.js";
 
@@ -22,6 +23,7 @@ export function runTask(task: Task, run: Run): unknown {
   try {
     if (task.input) input = task.input.parse(input);
   } catch (error) {
+    run.inputRejected = true;
     throw new Fail(String(error), { reason: "invalid_input" });
   }
   noteDefaults(run.context.input, input);
@@ -59,6 +61,8 @@ class Worker {
       this.active.delete(id);
     } else if (TOOL_VERBS.includes(verb)) {
       void answer(this.app.tools.get(body.tool)!, verb, body).then((report) => this.send(id, ...report));
+    } else if (verb === "check") {
+      void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
     } else if (verb === "ping") {
       this.send("0", "pong", {});
       this.evict();
@@ -82,7 +86,8 @@ class Worker {
         setTimeout(() => this.active.get(id)?.deliver(news), Math.min(body.at - run.nowMs(), 2 ** 31 - 1));
         return; // such a pod has no timers
       }
-      this.send(id, verb, body);
+      const incompatible = PROTOCOL > 1 && run.inputRejected && verb === "decide" && body.decision === "fail";
+      this.send(id, verb, incompatible ? { ...body, incompatible } : body);
       if (verb !== "decide") return;
       this.active.delete(id);
       if (!run.closed) this.parked.set(context.run_id, { run, since: performance.now() });

@@ -12,10 +12,10 @@ def pod(db, build, waits=(), owner=None, ttl_ms=60000):
     return owner
 
 
-def give_back(db, owner):
+def give_back(db, owner, **more):
     [run] = db.claim(owner)
     assert run.attempt == 1
-    return call(db, "give_back_run", run=str(run.run_id), owner=owner, epoch=run.epoch, step="pay")["outcome"]
+    return call(db, "give_back_run", run=str(run.run_id), owner=owner, epoch=run.epoch, step="pay", **more)["outcome"]
 
 
 def needed(db):
@@ -42,3 +42,21 @@ def test_a_waiting_run_resumes_only_for_a_new_build(db):
     assert [got.attempt for got in db.claim(pod(db, "new"))] == [1]
     assert db.one("SELECT story #>> '{runs,0,build}' FROM @iface@.story(NULL, 't', NULL)") == "new"
     assert call(db, "admin_status")["diverged_runs"] == 0
+
+
+def test_a_worker_without_a_build_gives_nothing_back(db):
+    old, _ = pod(db, "unknown", ["plan"]), pod(db, "new")
+    db.submit(task="t")
+    assert give_back(db, old) == "no_build"
+
+
+def test_a_rejected_input_never_waits(db):
+    db.submit(task="t")
+    assert give_back(db, pod(db, "old", ["plan"]), input=True) == "no_build"
+
+
+def test_open_runs_are_those_of_the_application(db):
+    runs = sorted(str(db.submit(task=task)[0].run_id) for task in "ab")
+    assert call(db, "admin_open_runs", handlers=["plan"]) == {"runs": runs, "others": 0, "next": None}
+    assert call(db, "admin_open_runs", handlers=["plan"], after=runs[0])["runs"] == runs[1:]
+    assert call(db, "admin_open_runs", handlers=["other"]) == {"runs": [], "others": 2, "next": None}

@@ -1,8 +1,10 @@
 -- build_verdict: released if a live build has not refused the work; otherwise waiting or no_build, by on_diverged of
--- p_handler. A pod whose own report is missing cannot know which builds are live, so it releases. Internal.
+-- p_handler. A pod whose own report is missing cannot know which builds are live, so it releases. The build
+-- "unknown" stands for any code that reports none, and gives nothing back. Internal.
 CREATE OR REPLACE FUNCTION @schema@.build_verdict(p_refused_by text[], p_builds jsonb, p_handler text) RETURNS text
 LANGUAGE sql STABLE AS $$
-    SELECT CASE WHEN p_builds IS NULL OR @schema@.is_for_another_build(p_refused_by, p_builds) THEN 'released'
+    SELECT CASE WHEN p_builds ->> 'own' = 'unknown' THEN 'no_build'
+                WHEN p_builds IS NULL OR @schema@.is_for_another_build(p_refused_by, p_builds) THEN 'released'
                 WHEN (SELECT p_handler = ANY (b.waits) FROM @schema@.pod_builds b WHERE p_handler = ANY (b.handlers)
                        ORDER BY b.expires_at > statement_timestamp() DESC, b.since DESC LIMIT 1) THEN 'waiting'
                 ELSE 'no_build' END
@@ -10,11 +12,12 @@ $$;
 
 CREATE OR REPLACE FUNCTION @schema@.with_build(p_builds text[], p_build text) RETURNS text[]
 LANGUAGE sql IMMUTABLE
-RETURN CASE WHEN p_build IS NULL OR p_build = ANY (p_builds) THEN p_builds ELSE p_builds || p_build END;
+RETURN CASE WHEN p_build IS NULL OR p_build = 'unknown' OR p_build = ANY (p_builds) THEN p_builds ELSE p_builds || p_build END;
 
 -- give_back_run(p_query) → document                                     interface; worker
 --
--- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. Returns {outcome}:
+-- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. With {input: true}
+-- it rejected the input, which may be invalid for any build, so the run never waits. Returns {outcome}:
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
 --   waiting     parked until a new build appears or the run's deadline passes
 --   no_build    no live build can take it; the caller keeps the lease and fails the attempt
@@ -50,7 +53,7 @@ BEGIN
 
     v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
     l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
-    v_outcome := @schema@.build_verdict(l.refused_by, v_builds, r.handler);
+    v_outcome := @schema@.build_verdict(l.refused_by, v_builds, CASE WHEN p_query -> 'input' IS NULL THEN r.handler END);
     UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
     IF v_outcome <> 'no_build' THEN
         UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = v_run;

@@ -26,4 +26,5 @@ def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
             value = _json.merged(value, defaults)
         return [decode(declared, value)]
     except ValueError as error:
+        run.input_rejected = True
         raise errors.Fail(problems(error), reason="invalid_input") from None

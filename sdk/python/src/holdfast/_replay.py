@@ -77,6 +77,7 @@ class Run:
         self.races = 0
         self.closed = False
         self.divergence: Object | None = None
+        self.input_rejected = False
         self.activity = _loop.Activity(self._advance)
         self._steps = Steps(self)
         self._names: Counter[str] = Counter()

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from . import _inputs, _loop, _tools
+from . import _inputs, _loop, _replay_check, _tools
 from ._build import build_id
 from ._replay import Run
 from ._values import Object, dumps, plain_output
@@ -55,7 +55,7 @@ class Worker:
             self._active[call_id].deliver(body)
         elif verb == "stop" and call_id in self._active:
             self._active.pop(call_id).close()
-        elif verb in _tools.VERBS:
+        elif verb in _tools.VERBS or verb == "check":
             task = asyncio.create_task(self._invoke(call_id, verb, body))
             self._tools.add(task)
             task.add_done_callback(self._tools.remove)
@@ -68,7 +68,10 @@ class Worker:
             run.close()
 
     async def _invoke(self, call_id: int, verb: str, call: Object) -> None:
-        self._send(call_id, *await _tools.answer(self._app.tools[call["tool"]], verb, call))
+        if verb == "check":
+            self._send(call_id, "checked", {"failure": await _replay_check.check_async(self._app, call["context"])})
+        else:
+            self._send(call_id, *await _tools.answer(self._app.tools[call["tool"]], verb, call))
 
     def _start(self, call_id: int, context: Object) -> None:
         run, _ = self._parked.pop(context["run_id"], (None, 0))
@@ -89,6 +92,8 @@ class Worker:
             delay = (body["at"] - self._active[call_id].now_ms()) / 1000
             asyncio.get_running_loop().call_later(delay, self.receive, call_id, "deliver", news)
             return
+        if PROTOCOL > 1 and body.get("decision") == "fail" and self._active[call_id].input_rejected:
+            body = {**body, "incompatible": True}
         self._send(call_id, verb, body)
         if verb == "decide" and not (run := self._active.pop(call_id)).closed:
             if replaced := self._parked.pop(run.context["run_id"], None):

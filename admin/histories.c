@@ -1,0 +1,121 @@
+#include "admin/histories.h"
+
+#include "admin/query_int.h"
+#include "schemas/protect/seal.h"
+
+struct history_row {
+    struct uuid_opt first_run_id;
+    struct json_span input, context;
+};
+
+static const struct db_param params[] = {DB_SCALAR(struct document_in, query)};
+static const struct db_column page_columns[] = {DB_COLUMN(struct document_row, document)};
+static const struct db_column history_columns[] = {
+    DB_COLUMN(struct history_row, first_run_id),
+    DB_COLUMN(struct history_row, input),
+    DB_COLUMN(struct history_row, context),
+};
+static const struct db_call read_page = DB_CALL("admin_open_runs", params, page_columns, DB_READ);
+static const struct db_call read_histories =
+    DB_CALL("admin_histories", params, history_columns, DB_READ);
+
+struct reader {
+    struct admin *admin;
+    const struct seal *seal;
+    history_visitor *visit;
+    void *opaque;
+};
+
+static const struct json_value *parse(struct admin *a, struct span json, struct arena *arena)
+{
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *value;
+    struct json_error error;
+    if (json_parse(json, &limits, arena, &value, &error))
+        return value;
+    admin_fail(a, OUTCOME_CHECK_FAILED, NULL, "a history cannot be read: %s", error.detail.p);
+    return NULL;
+}
+
+static const struct json_value *open_row(const struct reader *r, const struct history_row *row,
+                                         struct arena *arena)
+{
+    const struct seal_scope none = {0};
+    struct span input, context, why;
+    struct span place = seal_run_place(row->first_run_id.v, "input", arena);
+    if (seal_open(r->seal, row->input.text, place, arena, &input, &why) != SEAL_OPENED ||
+        seal_document(r->seal, SEAL_ACT_OPEN, row->context.text, &none, arena, &context, &why) !=
+            SEAL_OPENED) {
+        admin_fail(r->admin, OUTCOME_CHECK_FAILED, "configure the keys that the pods use",
+                   "a history cannot be decrypted: %.*s", SPAN_ARG(why));
+        return NULL;
+    }
+    const struct json_value *rest = parse(r->admin, context, arena);
+    const struct json_value *value =
+        parse(r->admin, span_is_null(input) ? SPAN_LIT("{}") : input, arena);
+    return rest != NULL && value != NULL ? value_with(arena, rest, "input", value) : NULL;
+}
+
+// Visits some of the runs from `ids` on, and moves it past them.
+static bool visit_batch(const struct reader *r, struct json_iter *ids, size_t *left)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *batch = json_new_array(b);
+    struct json_iter ahead = *ids;
+    for (size_t i = 0; i < HISTORY_BATCH && json_next(&ahead); i++)
+        json_push(b, batch, json_new_copy(b, ahead.value));
+    const struct document_in in = {{json_build(b, batch)}};
+    struct history_row *rows;
+    size_t row_n;
+    if (!admin_call(r->admin, &read_histories, &in, NULL, arena, (void *)&rows, &row_n))
+        return false;
+    const struct json_value *contexts[HISTORY_BATCH];
+    size_t n = 0;
+    for (size_t i = 0; i < row_n && json_next(ids); i++) {
+        --*left;
+        if (span_is_null(rows[i].context.text))
+            continue;
+        contexts[n] = open_row(r, &rows[i], arena);
+        if (contexts[n++] == NULL)
+            return false;
+    }
+    return n == 0 || r->visit(r->opaque, contexts, n, arena);
+}
+
+static struct span page_query(const struct config *cfg, struct span after, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *query = json_new_object(b);
+    struct json_node *handlers = json_new_array(b);
+    for (size_t i = 0; i < cfg->n_handlers; i++)
+        if (cfg->handlers[i].kind == HANDLER_WORKER)
+            json_push(b, handlers, json_new_text(b, span_of(cfg->handlers[i].name)));
+    json_put_node(b, query, "handlers", handlers);
+    json_put_text(b, query, "after", after);
+    return json_build(b, query);
+}
+
+bool admin_histories(struct admin *a, history_visitor *visit, void *opaque, int64_t *others)
+{
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    const struct reader r = {a, seal, visit, opaque};
+    struct span after = SPAN_NULL;
+    do {
+        struct arena *arena CLEANUP(arena_drop) = arena_new();
+        const struct document_in in = {{page_query(a->cfg, after, arena)}};
+        struct document_row *row;
+        if (!admin_call(a, &read_page, &in, NULL, arena, (void *)&row, NULL))
+            return false;
+        const struct json_value *page = parse(a, row->document.text, arena);
+        if (page == NULL)
+            return false;
+        *others += (int64_t)json_number(json_get(page, "others"));
+        struct json_iter ids = json_iter(json_get(page, "runs"));
+        for (size_t left = json_count(json_get(page, "runs")); left > 0;)
+            if (!visit_batch(&r, &ids, &left))
+                return false;
+        after = value_utf8(a->arena, value_text(page, "next"));
+    } while (!span_is_null(after));
+    return true;
+}

@@ -1,0 +1,23 @@
+// Reads the histories of open runs, to replay them. Ownership and threads are as in admin.h.
+#ifndef HOLDFAST_ADMIN_HISTORIES_H
+#define HOLDFAST_ADMIN_HISTORIES_H
+
+#include "admin/admin.h"
+
+enum { HISTORY_BATCH = 100 };
+
+// Receives 1 to HISTORY_BATCH decrypted step contexts, which live in `arena` until it returns.
+// Returns false to stop.
+typedef bool history_visitor(void *opaque, const struct json_value *const *contexts, size_t n,
+                             struct arena *arena);
+
+// Visits the open runs that the workers of a->cfg must be able to continue, and adds the number of
+// other open runs to *others. False: the visitor stopped, or a->failure is set.
+MUST_CHECK bool admin_histories(struct admin *a, history_visitor *visit, void *opaque,
+                                int64_t *others);
+
+// The context as JSON text with the masks applied. Results live in the arena.
+struct span history_masked(const struct config *cfg, const struct json_value *context,
+                           struct arena *arena);
+
+#endif

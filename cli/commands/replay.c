@@ -1,0 +1,235 @@
+// holdfast replay: checks an application against the open runs.
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "admin/histories.h"
+#include "admin/value.h"
+#include "base/clock.h"
+#include "cli/commands.h"
+#include "cli/dev/app.h"
+#include "cli/session.h"
+#include "worker/check.h"
+
+enum { MAX_GROUPS = 1000 };
+
+// Runs that diverge at the same step. The other fields describe the first of them.
+struct group {
+    const char *handler, *step, *detail, *tenant_id, *task_id, *run_id;
+    int64_t runs;
+};
+
+struct replay {
+    struct admin *admin;
+    struct workers *workers;
+    const char *folder; // of --export, or NULL
+    struct group *groups;
+    size_t group_n;
+    int64_t checked, diverged, others, progress_us;
+};
+
+static const char *keep(const struct replay *r, const struct json_value *object, const char *key)
+{
+    return arena_dup_text(r->admin->arena, span_of(field_text(object, key)));
+}
+
+static void add_divergence(struct replay *r, const struct json_value *context,
+                           const struct json_value *failure)
+{
+    r->diverged++;
+    for (struct group *g = r->groups; g < r->groups + r->group_n; g++)
+        if (strcmp(g->step, field_text(failure, "step")) == 0 &&
+            strcmp(g->handler, field_text(context, "handler")) == 0) {
+            g->runs++;
+            return;
+        }
+    if (r->group_n < MAX_GROUPS)
+        r->groups[r->group_n++] = (struct group){
+            .handler = keep(r, context, "handler"),
+            .step = keep(r, failure, "step"),
+            .detail = keep(r, failure, "detail"),
+            .tenant_id = keep(r, context, "tenant_id"),
+            .task_id = keep(r, context, "task_id"),
+            .run_id = keep(r, context, "run_id"),
+            .runs = 1,
+        };
+}
+
+static bool export_history(const struct replay *r, const struct json_value *context,
+                           struct arena *arena)
+{
+    const char *path = arena_printf(arena, "%s/%s.json", r->folder, field_text(context, "run_id"));
+    struct span json = history_masked(r->admin->cfg, context, arena);
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    bool written = fd >= 0 && dprintf(fd, "%.*s\n", SPAN_ARG(json)) >= 0;
+    if (fd >= 0 && close(fd) != 0)
+        written = false;
+    if (!written)
+        say_error("check the directory given to --export", "%s: %s", path, strerror(errno));
+    return written;
+}
+
+// Any worker can report that a task is no longer declared.
+static const char *worker_of(const struct config *cfg, const char *handler)
+{
+    for (size_t i = 0; i < cfg->n_handlers; i++)
+        if (cfg->handlers[i].kind == HANDLER_WORKER && strcmp(cfg->handlers[i].name, handler) == 0)
+            return cfg->handlers[i].worker;
+    return cfg->workers[0].name;
+}
+
+static bool record_reply(struct replay *r, const struct json_value *context,
+                         const struct worker_check *check, struct arena *arena)
+{
+    const struct json_value *reply = NULL;
+    struct json_error error;
+    if (check->problem != NULL || !json_parse(check->reply, NULL, arena, &reply, &error) ||
+        json_get(reply, "failure") == NULL) {
+        say_error("correct the application; its output is logged as worker.output",
+                  "worker %s could not check run %s: %s", check->worker,
+                  field_text(context, "run_id"),
+                  check->problem != NULL ? check->problem : "its reply is invalid");
+        return false;
+    }
+    r->checked++;
+    if (!json_is(json_get(reply, "failure"), JSON_NULL))
+        add_divergence(r, context, json_get(reply, "failure"));
+    return true;
+}
+
+static bool check_batch(void *opaque, const struct json_value *const *contexts, size_t n,
+                        struct arena *arena)
+{
+    struct replay *r = opaque;
+    struct worker_check checks[HISTORY_BATCH];
+    for (size_t i = 0; i < n; i++) {
+        if (r->folder != NULL && !export_history(r, contexts[i], arena))
+            return false;
+        checks[i] = (struct worker_check){
+            .worker = worker_of(r->admin->cfg, field_text(contexts[i], "handler")),
+            .request = json_write(value_with(arena, NULL, "context", contexts[i]), arena),
+        };
+    }
+    workers_check(r->workers, checks, n, arena);
+    for (size_t i = 0; i < n; i++)
+        if (!record_reply(r, contexts[i], &checks[i], arena))
+            return false;
+    if (clock_mono_us() >= r->progress_us) {
+        r->progress_us = clock_deadline_us(CLOCK_SECOND);
+        (void)fprintf(stderr, "checked %lld, divergent %lld\n", (long long)r->checked,
+                      (long long)r->diverged);
+    }
+    return true;
+}
+
+static void print_json(const struct replay *r)
+{
+    struct json_builder *b = json_builder_new(r->admin->arena);
+    struct json_node *report = json_new_object(b);
+    struct json_node *groups = json_new_array(b);
+    for (const struct group *g = r->groups; g < r->groups + r->group_n; g++) {
+        struct json_node *row = json_new_object(b);
+        json_put_text(b, row, "handler", span_of(g->handler));
+        json_put_text(b, row, "step", g->step[0] != '\0' ? span_of(g->step) : SPAN_NULL);
+        json_put_integer(b, row, "runs", g->runs);
+        json_put_text(b, row, "detail", span_of(g->detail));
+        json_put_text(b, row, "tenant_id", span_of(g->tenant_id));
+        json_put_text(b, row, "task_id", span_of(g->task_id));
+        json_put_text(b, row, "run_id", span_of(g->run_id));
+        json_push(b, groups, row);
+    }
+    json_put_integer(b, report, "checked", r->checked);
+    json_put_integer(b, report, "diverged", r->diverged);
+    json_put_integer(b, report, "other_runs", r->others);
+    json_put_node(b, report, "groups", groups);
+    session_print_json(b, report);
+}
+
+static void print_text(const struct replay *r)
+{
+    int64_t unlisted = r->diverged;
+    for (const struct group *g = r->groups; g < r->groups + r->group_n; g++) {
+        print_safely(stdout,
+                     arena_printf(r->admin->arena, "%s%s%s: %lld run%s, such as %s (task %s)\n  %s\n",
+                                  g->handler, g->step[0] != '\0' ? ", step " : "", g->step,
+                                  (long long)g->runs, g->runs == 1 ? "" : "s", g->run_id,
+                                  g->task_id, g->detail));
+        unlisted -= g->runs;
+    }
+    if (unlisted > 0)
+        printf("At other steps: %lld\n", (long long)unlisted);
+    printf("Open runs checked: %lld. Divergent: %lld.\n", (long long)r->checked,
+           (long long)r->diverged);
+    if (r->others > 0)
+        printf("Open runs of other handlers, not checked: %lld.\n", (long long)r->others);
+}
+
+// With APP, the worker's command and environment are those that `holdfast up` would use.
+static struct config *load_config(const struct invocation *inv, struct arena *arena)
+{
+    const char *app = invocation_argument(inv, 0);
+    const char *worker = invocation_value(inv, "worker");
+    if (app == NULL)
+        return session_config(inv, CONFIG_NEEDS_POSTGRES);
+    const char *command = app_command(app, arena);
+    if (command == NULL)
+        return NULL;
+    worker = worker != NULL ? worker : "app";
+    const char *sets[2] = {arena_printf(arena, "worker.%s.command=%s", worker, command)};
+    struct config *cfg = session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 1);
+    if (cfg == NULL)
+        return NULL;
+    sets[1] = arena_printf(arena, "worker.%s.env=%s", worker, app_environment(cfg, arena));
+    config_free(cfg);
+    return session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 2);
+}
+
+static int check_runs(const struct invocation *inv, struct replay *r)
+{
+    if (r->folder != NULL && mkdir(r->folder, S_IRWXU) != 0 && errno != EEXIST) {
+        say_error("check the directory given to --export", "%s: %s", r->folder, strerror(errno));
+        return EXIT_CANNOT_RUN;
+    }
+    if (!admin_histories(r->admin, check_batch, r, &r->others)) {
+        if (r->admin->failure.error != NULL)
+            say_error(r->admin->failure.fix, "%s", r->admin->failure.error);
+        return EXIT_CANNOT_RUN;
+    }
+    (invocation_flag(inv, "json") ? print_json : print_text)(r);
+    return r->diverged > 0 ? EXIT_HOLDS_NOT : EXIT_HOLDS;
+}
+
+static void free_config(void *cfg)
+{
+    config_free(cfg);
+}
+
+static void stop_workers(void *workers)
+{
+    workers_stop(workers);
+}
+
+int command_replay(struct invocation *inv)
+{
+    if (invocation_count(inv) == 0 && invocation_value(inv, "worker") != NULL)
+        return say_usage(inv, "--worker needs APP");
+    struct admin a CLEANUP(admin_close) = {.arena = arena_new(), .any_server = true};
+    struct config *cfg = load_config(inv, a.arena);
+    if (cfg == NULL)
+        return EXIT_CANNOT_RUN;
+    arena_defer(a.arena, free_config, cfg);
+    if (cfg->n_workers == 0)
+        return say_usage(inv, "name an application, or configure a [worker.NAME] section");
+    struct replay r = {
+        .admin = &a,
+        .workers = session_workers(cfg),
+        .folder = invocation_value(inv, "export"),
+        .groups = arena_array(a.arena, MAX_GROUPS, sizeof(*r.groups)),
+    };
+    if (r.workers == NULL)
+        return EXIT_CANNOT_RUN;
+    arena_defer(a.arena, stop_workers, r.workers);
+    a.cfg = workers_config(r.workers);
+    return check_runs(inv, &r);
+}

@@ -1,0 +1,75 @@
+-- admin_open_runs(p_query) → document                                   interface; worker, operator
+--
+-- {runs}: up to 20000 IDs above {after}, in order, of the open runs that an application with {handlers} must be able to
+-- continue. That includes handlers which the last build to serve them declared together with one of these.
+-- {others}: open runs of other handlers in the same range. Runs that have yet to be admitted are left out. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_open_runs(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_handlers text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'handlers'));
+    v_after    uuid := p_query ->> 'after';
+BEGIN
+    PERFORM @schema@.read_committed('admin_open_runs');
+    v_handlers := v_handlers || ARRAY(
+        SELECT x.name FROM (SELECT DISTINCT ON (n.name) n.name, b.handlers
+                              FROM @schema@.pod_builds b, unnest(b.handlers) AS n(name) ORDER BY n.name, b.since DESC) x
+         WHERE x.handlers && v_handlers);
+    RETURN QUERY
+    SELECT jsonb_build_object('runs', coalesce(jsonb_agg(p.run_id ORDER BY p.run_id) FILTER (WHERE p.ours), '[]'),
+                              'others', count(*) FILTER (WHERE NOT p.ours),
+                              'next', CASE WHEN count(*) = 20000 THEN max(p.run_id::text COLLATE "C") END)
+      FROM (SELECT i.run_id, r.handler = ANY (v_handlers) AS ours
+              FROM (SELECT y.run_id FROM @schema@.ready y
+                    UNION SELECT m.run_id FROM @schema@.timers m
+                    UNION SELECT h.run_id FROM @schema@.worker_leases h WHERE h.owner IS NOT NULL
+                    UNION SELECT a.run_id FROM @schema@.agent_runs a WHERE num_nulls(a.wait_mode) = 0 ORDER BY 1) i,
+                   LATERAL (SELECT a.handler, a.status FROM @schema@.agent_runs a WHERE a.run_id = i.run_id OFFSET 0) r
+             WHERE (v_after IS NULL OR i.run_id > v_after) AND r.status IN ('pending', 'running')
+             ORDER BY i.run_id LIMIT 20000) p;
+END $$;
+
+-- admin_histories(p_query) → first_run_id, input, context               interface; worker, operator
+--
+-- One row for each of the first IDs in the array p_query, until 8 MB are returned; all from one snapshot. context is a step
+-- context without its input, or NULL if the run has ended. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_histories(p_query jsonb)
+RETURNS TABLE (first_run_id uuid, input jsonb, context jsonb)
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_run   uuid;
+    v_bytes bigint := 0;
+BEGIN
+    PERFORM @schema@.read_committed('admin_histories');
+    FOR v_run IN SELECT jsonb_array_elements_text(p_query) LOOP
+        SELECT r.first_run_id, d.input, jsonb_build_object(
+                   'tenant_id', r.tenant_id, 'task_id', r.task_id, 'handler', r.handler, 'run_id', r.run_id,
+                   'first_run_id', r.first_run_id, 'revision', r.revision, 'failures', r.failures, 'now', now(), 'signals', jsonb '[]',
+                   'operations', (SELECT coalesce(jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version), '[]')
+                                    FROM @schema@.tool_operations o WHERE o.run_id = r.run_id),
+                   'journal', (SELECT coalesce(jsonb_agg(jsonb_build_object('run_id', j.run_id, 'revision', j.revision, 'entries', j.entries)
+                                                         ORDER BY j.depth DESC, j.revision), '[]')
+                                 FROM @schema@.journal_of(r.run_id, NULL, r.revision) j),
+                   'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END)
+          INTO first_run_id, input, context
+          FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
+         WHERE r.run_id = v_run AND r.status IN ('pending', 'running');
+        RETURN NEXT;
+        v_bytes := v_bytes + coalesce(octet_length(input::text), 0) + coalesce(pg_column_size(context), 0);
+        EXIT WHEN v_bytes > 8000000;
+    END LOOP;
+END $$;
