@@ -24,7 +24,7 @@ def effect(value):
         file.write(".")
     return value
 
-@app.tool(mask="/card")
+@app.tool
 def pay(op, card: str, cents: int):
     return effect({"card": card})
 
@@ -37,8 +37,8 @@ async def order(ctx, given: dict):
         await ctx.step("more", lambda: effect(1))
     await ctx.signal("go")
 
-async def old_echo(ctx, given: int): return CODE
-async def new_echo(ctx, given: int | str): return CODE
+async def old_echo(ctx, given: dict[str, int]): return CODE
+async def new_echo(ctx, given: dict[str, int | str]): return CODE
 app.task("echo")(new_echo if CODE == "new" else old_echo)
 
 if CODE != "removed":
@@ -52,7 +52,7 @@ import { App } from "holdfast";
 const app = new App();
 const { CODE, D } = process.env;
 const effect = (value) => (appendFileSync(`${D}/effects`, "."), value);
-const pay = app.tool("pay", { mask: "/card" }, (op, { card }) => effect({ card }));
+const pay = app.tool("pay", (op, { card }) => effect({ card }));
 app.task("order", async (ctx, { card }) => {
   await ctx.step(CODE === "step" ? "renamed" : "quote", () => effect({ card }));
   await ctx.call("pay", pay, { card, cents: CODE === "cents" ? 6 : 5 });
@@ -63,7 +63,7 @@ app.task("order", async (ctx, { card }) => {
   await ctx.signal("go");
 });
 const parse = (given) => {
-  if (typeof given !== "number" && !(CODE === "new" && typeof given === "string")) throw new TypeError("refused");
+  if (typeof given.n !== "number" && !(CODE === "new" && typeof given.n === "string")) throw new TypeError("refused");
   return given;
 };
 app.task("echo", { input: { parse } }, async () => CODE);
@@ -113,7 +113,7 @@ def deployment(request, build, postgres, kafka, tmp_path_factory):
         worker = f"exec node {app}"
     cluster = Cluster(build, postgres, kafka, folder, worker)
     (folder / "key").write_bytes(base64.b64encode(os.urandom(32)))
-    cluster.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
+    cluster.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "privacy.mask": "/card"}
     made = Deployment(cluster, app, worker)
     try:
         made.old = made.start("old")
@@ -166,12 +166,12 @@ def test_a_rejected_input_goes_to_a_build_that_accepts_it(deployment):
     new = deployment.start("new", **{"ingest.enabled": "false"})
     wait_until(lambda: len(deployment.status()["builds"]) == 2, PATIENCE, "both builds")
     new.signal(signal.SIGSTOP)  # so that the old build gets the run first
-    text = client.submit("echo", "text", task_id="text", max_attempts=1)
+    text = client.submit("echo", {"n": "text"}, task_id="text", max_attempts=1)
     deployment.old.await_events("run.given_back", PATIENCE)
     new.signal(signal.SIGCONT)
     assert text.result(PATIENCE) == "new"
     shown = run(*deployment.cluster.command("show", "text"))
     assert "build      new" in shown and 'refused by ["old"]' in shown
     with pytest.raises(holdfast.TaskFailed) as failed:
-        client.submit("echo", [1]).result(PATIENCE)
+        client.submit("echo", {"n": [1]}).result(PATIENCE)
     assert failed.value.failure["reason"] == "invalid_input"
