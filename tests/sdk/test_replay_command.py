@@ -48,7 +48,7 @@ if CODE != "removed":
 """
 JAVASCRIPT = """
 import { appendFileSync } from "node:fs";
-import { App } from "holdfast";
+import { App } from "holdfast-sdk";
 const app = new App();
 const { CODE, D } = process.env;
 const effect = (value) => (appendFileSync(`${D}/effects`, "."), value);
@@ -68,7 +68,7 @@ const parse = (given) => {
 };
 app.task("echo", { input: { parse } }, async () => CODE);
 if (CODE !== "removed") app.task("idle", async (ctx) => ctx.signal("go"));
-if (process.argv[2]) await (await import("holdfast/testing")).replay(app, process.argv[2]);
+if (process.argv[2]) await (await import("holdfast-sdk/testing")).replay(app, process.argv[2]);
 else app.serve();
 """
 CARD = "4242-0000-1111"
