@@ -62,6 +62,8 @@ ELSEWHERE = {
     "commit_step": "is what commit calls",
     "run_updates": "never waits for a row; effects/test_live.py races it against record_result",
     "take_notices": "touches only its caller's notices",
+    "admin_open_runs": "reads", "admin_histories": "reads", "build_report": "never waits for a run's rows",
+    "give_back_run": "locks as release", "give_back_call": "locks one operation",
     "schedule_list": "reads",
     "schedule_control": "no run's rows",
     "schedule_set": "no run's rows",

@@ -18,7 +18,7 @@ BOUNDED = {
     "one row per handler, tool or schedule": "registry handler_limits tool_limits tool_pauses schedules",
     "one hour of samples": "claim_durations",
     "one day of samples": "activity",
-    "one year, or the latest entries": "gate_log",
+    "one year, or the latest entries": "gate_log pod_builds",
 }
 
 

@@ -47,6 +47,9 @@ TABLES += ["purged_runs", "purge_horizon"]
 WORKER |= {"tool_hold", "tool_pauses"}
 OPERATOR |= {"tool_pause", "tool_pauses"}
 VIEWER |= {"tool_pauses"}
+WORKER |= {"build_report", "give_back_run", "give_back_call", "admin_open_runs", "admin_histories"}
+OPERATOR |= {"admin_open_runs", "admin_histories"}
+TABLES += ["pod_builds", "build_waits"]
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

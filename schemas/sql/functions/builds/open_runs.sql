@@ -5,7 +5,7 @@
 -- {others}: open runs of other handlers in the same range. Runs that have yet to be admitted are left out. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_open_runs(p_query jsonb)
 RETURNS TABLE (document jsonb)
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
@@ -37,11 +37,11 @@ END $$;
 
 -- admin_histories(p_query) → first_run_id, input, context               interface; worker, operator
 --
--- One row for each of the first IDs in the array p_query, until 8 MB are returned; all from one snapshot. context is a step
+-- One row for each of the first IDs in the array p_query, until 8 MB are returned; each from one snapshot. context is a step
 -- context without its input, or NULL if the run has ended. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_histories(p_query jsonb)
 RETURNS TABLE (first_run_id uuid, input jsonb, context jsonb)
-LANGUAGE plpgsql STABLE SECURITY DEFINER
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'

@@ -62,8 +62,8 @@ BEGIN
             SELECT o.operation_id
               FROM @schema@.tool_operations o
              WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
-               AND o.attempts > o.attempts_not_sent AND coalesce(o.query_until <= t, true)
                AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
+               AND o.attempts > o.attempts_not_sent AND coalesce(o.query_until <= t, true)
                AND @schema@.may_repeat_key(o, p_until)
                AND (o.queried_attempt = o.attempts OR NOT @schema@.has_query(o.capability, o.declaration))
                AND o.operation_id <> ALL (p_not)
