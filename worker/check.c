@@ -67,7 +67,8 @@ void workers_check(struct workers *all, struct worker_check *checks, size_t n, s
     struct batch batch = {all, arena, queue_new(1), clock_deadline_us(REPLY_US)};
     struct check_call *calls = arena_array(arena, n + 1, sizeof(*calls));
     for (size_t i = 0; i < n; i++) {
-        struct worker_call call = {.ops = &ops, .worker = checks[i].worker, .affinity = (unsigned)i};
+        struct worker_call call = {
+            .ops = &ops, .worker = checks[i].worker, .affinity = (unsigned)i};
         calls[i] = (struct check_call){call, &checks[i], &batch};
         workers_post(all, submit, &calls[i]);
     }

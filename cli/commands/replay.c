@@ -151,10 +151,10 @@ static void print_text(const struct replay *r)
     int64_t unlisted = r->diverged;
     for (const struct group *g = r->groups; g < r->groups + r->group_n; g++) {
         print_safely(stdout,
-                     arena_printf(r->admin->arena, "%s%s%s: %lld run%s, such as %s (task %s)\n  %s\n",
-                                  g->handler, g->step[0] != '\0' ? ", step " : "", g->step,
-                                  (long long)g->runs, g->runs == 1 ? "" : "s", g->run_id,
-                                  g->task_id, g->detail));
+                     arena_printf(r->admin->arena,
+                                  "%s%s%s: %lld run%s, such as %s (task %s)\n  %s\n", g->handler,
+                                  g->step[0] != '\0' ? ", step " : "", g->step, (long long)g->runs,
+                                  g->runs == 1 ? "" : "s", g->run_id, g->task_id, g->detail));
         unlisted -= g->runs;
     }
     if (unlisted > 0)

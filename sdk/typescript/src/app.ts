@@ -38,6 +38,7 @@ export interface TaskOptions<In> {
   rateBurst?: number;
   retryMs?: number;
   retryMaxMs?: number;
+  onDiverged?: "fail" | "wait";
   /** Any other option of [handler.NAME], in camelCase. */
   [option: string]: unknown;
 }

@@ -71,7 +71,7 @@ async def _execute(
     tool: Tool[..., Any], kind: Literal["tool", "lookup"], op: Operation, enter: Callable[[], Any], is_async: bool
 ) -> Any:
     def proceed() -> Awaitable[Any]:
-        return enter() if is_async else _loop.invoke(enter)  # type: ignore[no-any-return]
+        return enter() if is_async else _loop.invoke(enter)
 
     if tool.hooks.middleware:
         invocation = Invocation(kind, tool.name, op.tenant_id, op.task_id, op.run_id, op.traceparent, op)

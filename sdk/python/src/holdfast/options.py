@@ -13,6 +13,7 @@ class TaskOptions(TypedDict, total=False):
     retry_ms: int
     retry_max_ms: int
     signals: Literal["next_decision", "until_waited"]
+    on_diverged: Literal["fail", "wait"]
 
 
 class ToolOptions(TypedDict, total=False):
