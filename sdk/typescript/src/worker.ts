@@ -60,7 +60,9 @@ class Worker {
       this.active.get(id)?.close();
       this.active.delete(id);
     } else if (TOOL_VERBS.includes(verb)) {
-      void answer(this.app.tools.get(body.tool)!, verb, body).then((report) => this.send(id, ...report));
+      void answer(this.app.tools.get(body.tool)!, verb, body).then(([reply, report]) =>
+        this.send(id, PROTOCOL === 1 && reply === "incompatible" ? "rejected" : reply, report),
+      );
     } else if (verb === "check") {
       void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
     } else if (verb === "ping") {

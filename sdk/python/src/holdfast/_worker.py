@@ -70,8 +70,9 @@ class Worker:
     async def _invoke(self, call_id: int, verb: str, call: Object) -> None:
         if verb == "check":
             self._send(call_id, "checked", {"failure": await _replay_check.check_async(self._app, call["context"])})
-        else:
-            self._send(call_id, *await _tools.answer(self._app.tools[call["tool"]], verb, call))
+            return
+        reply, body = await _tools.answer(self._app.tools[call["tool"]], verb, call)
+        self._send(call_id, "rejected" if PROTOCOL == 1 and reply == "incompatible" else reply, body)
 
     def _start(self, call_id: int, context: Object) -> None:
         run, _ = self._parked.pop(context["run_id"], (None, 0))
