@@ -15,7 +15,8 @@ enum {
     MAX_LEASE_BYTES = 16 << 20,
     /* An SDK with more open calls lists only this many, and relies on complete contexts. */
     MAX_WAITED = 1000,
-    /* A full pod parks its waiting runs after this fraction of pool.live_ms. */
+    /* A full pod on which no wait ends parks its runs after this fraction of pool.live_ms. While
+     * waits do end, admitting more runs would only lengthen them. */
     FULL_DIVISOR = 4,
 };
 
@@ -25,6 +26,7 @@ struct live {
     struct lock lock;
     struct session *first; /* waiting sessions, and listeners that are stale or have a timer */
     int64_t next_us;       /* of the next scan */
+    int64_t woken_us;      /* when a wait last ended */
     uint64_t serial;
     bool draining;
     bool failing; /* already logged. Thread: acquire */
@@ -254,6 +256,7 @@ static void deliver(struct session *s, void *argument)
                (row->revision == s->revision && !span_is_null(row->woke_reason))) {
         set_mode(l, s, LIVE_BUSY);
         d->taken = s;
+        l->woken_us = clock_mono_us();
     } else if (requested && state->due_at_us != INT64_MAX) {
         int64_t left_us = state->due_at_us - row->as_of.us;
         state->due_us = clock_deadline_us(left_us > AGAIN_US ? left_us : AGAIN_US);
@@ -372,12 +375,20 @@ static int64_t next_scan_us(struct live *l)
     return l->next_us;
 }
 
+static int64_t wait_limit_us(struct live *l)
+{
+    int64_t limit_us = l->pool->cfg->pool.live_ms * CLOCK_MS;
+    bool full = pool_is_full(l->pool);
+    LOCK_SCOPE(&l->lock);
+    bool stalled = clock_mono_us() - l->woken_us > limit_us / FULL_DIVISOR;
+    return full && stalled ? limit_us / FULL_DIVISOR : limit_us;
+}
+
 int64_t live_serve(struct live *l, struct arena *arena)
 {
     struct pool *p = l->pool;
     if (clock_mono_us() >= next_scan_us(l)) {
-        int64_t limit_us = p->cfg->pool.live_ms * CLOCK_MS / (pool_is_full(p) ? FULL_DIVISOR : 1);
-        struct scan scan = scan_sessions(l, limit_us + 1, arena);
+        struct scan scan = scan_sessions(l, wait_limit_us(l) + 1, arena);
         park_all(p, scan.leaving);
         if (scan.n > 0)
             read_updates(l, &scan, arena);
