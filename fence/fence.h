@@ -248,6 +248,7 @@ struct fence_acquired {
     struct db_int lock_wait_us; /* fence_acquire: what the rows of the leases took to lock */
     enum seal_result sealed;    /* not SEAL_OPENED: something of it is still sealed, sealed_why */
     struct span sealed_why;
+    struct span missing_key; /* with SEAL_NO_KEY */
 };
 struct fence_session {
     struct span owner; /* pod name and token: one execution session */

@@ -128,15 +128,24 @@ struct fence_commit_batch sealed_commit(const struct seal *seal,
 
 /* ---- opening ---- */
 
+static bool is_opened(const struct seal *seal, struct fence_acquired *row, struct span stored,
+                      struct arena *arena)
+{
+    if (row->sealed == SEAL_NO_KEY)
+        row->missing_key = seal_missing_key(seal, stored, arena);
+    return row->sealed == SEAL_OPENED;
+}
+
 /* False: the row says why. */
 static bool open_one(const struct seal *seal, struct fence_acquired *row, struct json_span *value,
                      struct uuid run, const char *what, struct arena *arena)
 {
-    if (seal_has_none(value->text))
+    const struct span stored = value->text;
+    if (seal_has_none(stored))
         return true;
-    row->sealed = seal_open(seal, value->text, seal_run_place(run, what, arena), arena,
-                            &value->text, &row->sealed_why);
-    return row->sealed == SEAL_OPENED;
+    row->sealed = seal_open(seal, stored, seal_run_place(run, what, arena), arena, &value->text,
+                            &row->sealed_why);
+    return is_opened(seal, row, stored, arena);
 }
 
 /* A resumed run starts with a checkpoint that is encrypted for an earlier run of its chain. */
@@ -169,7 +178,7 @@ static bool open_list(const struct seal *seal, struct fence_acquired *row, struc
     const struct seal_scope scope = {.tenant = row->tenant_id};
     row->sealed = seal_document(seal, SEAL_ACT_OPEN, value->text, &scope, arena, &value->text,
                                 &row->sealed_why);
-    return row->sealed == SEAL_OPENED;
+    return is_opened(seal, row, value->text, arena);
 }
 
 void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, size_t n,

@@ -112,14 +112,6 @@ void acquire_adopt(struct pool *p, const struct fence_session *session, int64_t 
 
 /* ---- runs that this pod has no key for ---- */
 
-/* The key, of "… is encrypted with KEY, which …" (seal_open). */
-static struct span missing_key(struct span why)
-{
-    static const struct span before = {" is encrypted with ", 19};
-    const char *at = span_is_null(why) ? NULL : memmem(why.p, why.n, before.p, before.n);
-    return at == NULL ? why : (struct span){at, why.n - (size_t)(at - why.p)};
-}
-
 /* Gives them back uncounted: another pod may have the key. */
 static void leave_sealed(struct acquire *a, const struct term *term,
                          const struct fence_acquired *rows, size_t n)
@@ -130,7 +122,7 @@ static void leave_sealed(struct acquire *a, const struct term *term,
     for (size_t i = 0; i < n; i++) {
         if (rows[i].outcome != OUTCOME_ACQUIRED || rows[i].sealed != SEAL_NO_KEY)
             continue;
-        if (left_add(a->pool->left, rows[i].run_id, LEFT_US, missing_key(rows[i].sealed_why)))
+        if (left_add(a->pool->left, rows[i].run_id, LEFT_US, rows[i].missing_key))
             log_event(LOG_ERROR, "acquire.sealed", LOG_UUID("run_id", rows[i].run_id),
                       LOG_INT("epoch", rows[i].epoch), LOG_SPAN("detail", rows[i].sealed_why));
         leases[lease_n++] =

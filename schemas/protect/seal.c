@@ -319,3 +319,24 @@ struct span seal_record_place(struct span tenant, struct span request_key, struc
     return span_of(
         arena_printf(arena, "request/%.*s/%.*s", SPAN_ARG(tenant), SPAN_ARG(request_key)));
 }
+
+static struct span find_missing_key(const struct seal *seal, const struct json_value *v,
+                                    struct arena *arena)
+{
+    struct span key = seal_key_of(v);
+    if (!span_is_null(key))
+        return config_key(seal->cfg, arena_dup_text(arena, key)) == NULL ? key : SPAN_NULL;
+    for (struct json_iter it = json_iter(v); span_is_null(key) && json_next(&it);)
+        key = find_missing_key(seal, it.value, arena);
+    return key;
+}
+
+struct span seal_missing_key(const struct seal *seal, struct span json, struct arena *arena)
+{
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *document;
+    struct json_error error;
+    if (seal_has_none(json) || !json_parse(json, &limits, arena, &document, &error))
+        return SPAN_NULL;
+    return find_missing_key(seal, document, arena);
+}

@@ -51,6 +51,8 @@ MUST_CHECK enum seal_result seal_open(const struct seal *seal, struct span json,
                                       struct arena *arena, struct span *ret, struct span *ret_why);
 /* Of a sealed value's key; the null span: it is not sealed. */
 struct span seal_key_of(const struct json_value *v);
+/* The first key in the document that is not declared here, or the null span. */
+struct span seal_missing_key(const struct seal *seal, struct span json, struct arena *arena);
 
 /* ---- places ---- */
 

@@ -24,6 +24,7 @@ export async function until(condition, timeoutMs = TIMEOUT_MS) {
 
 const tool = (name, port) => `[tool.${name}]\nkind = http\nurl = http://127.0.0.1:${port}/${name}\nallow_private = true\ntimeout_ms = 60000`;
 
+// Runs park at once, so that each wait gets a lane of its own in the timeline.
 const config = (port) => `
 [api]
 listen = 127.0.0.1:0
@@ -38,6 +39,8 @@ mask = /password
 ttl_ms = 8000
 heartbeat_ms = 500
 heartbeat_timeout_ms = 3000
+[pool]
+live_ms = 0
 [sweep]
 interval_ms = 250
 [handler.orders]

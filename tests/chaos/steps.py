@@ -22,7 +22,7 @@ begin
     insert into public.steps_taken values
         (tg_table_name, case when tg_op = 'UPDATE' then to_jsonb(old) ->> 'status'
                              when new.status = 'running' then 'pending' else '' end, new.status, -- leased as it is created
-         array(select f.call[1] from regexp_matches(v_stack, 'function (?:\\w+\\.)?(\\w+)\\(', 'g') as f(call)));
+         array(select replace(f.call[1], 'commit_step', 'commit') from regexp_matches(v_stack, 'function (?:\\w+\\.)?(\\w+)\\(', 'g') as f(call)));
     return null;
 end $$;
 """ + "".join(f"""
