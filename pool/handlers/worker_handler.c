@@ -141,6 +141,7 @@ static void saved(void *argument)
         live_refresh(step->pool->live, s);
     if (r->decision.intent_n + r->decision.event_n > 0)
         step_hints(step->pool, s, r);
+    bool drain = atomic_load(&step->pool->stopping) || span_eq_text(r->code, "paused");
     arena_drop(&s->step); /* most of a lease's memory, and the next message may be minutes away */
     /* The reply starts the next step. After a long pause, another pod may have recorded it. */
     if (step->abandoned || !session_is_valid(s)) {
@@ -148,8 +149,7 @@ static void saved(void *argument)
         return;
     }
     restart_timeout(step);
-    worker_send(&step->call, "saved",
-                span_of(atomic_load(&step->pool->stopping) ? "{\"drain\":true}" : "{}"));
+    worker_send(&step->call, "saved", span_of(drain ? "{\"drain\":true}" : "{}"));
 }
 
 /* Thread: commit. */

@@ -68,9 +68,8 @@ static void watch(struct live *l, struct session *s)
             l->first->live.previous = s;
         l->first = s;
     }
+    scan_by(l, clock_deadline_us(SCAN_US));
     scan_by(l, state->stale ? 0 : state->due_us);
-    if (l->next_us == CLOCK_FOREVER)
-        scan_by(l, clock_deadline_us(SCAN_US));
 }
 
 static void unwatch(struct live *l, struct session *s)

@@ -179,7 +179,7 @@ class TestWithCollector:
                 0,
             )
             assert run.start_time_unix_nano < span.end_time_unix_nano
-        assert [attributes(span)["holdfast.epoch"] for span in spans[1::2]] == [1, 2]
+        assert [attributes(span)["holdfast.epoch"] for span in spans[1::2]] == [1, 1]
         assert sink.headers["/tool"]["traceparent"] == f"00-{TRACE}-{spans[2].span_id.hex()}-01"
         assert sink.resource.items() >= {"service.name": "orders", "team": "a,b"}.items()
         assert "secret" not in str(sink.spans)

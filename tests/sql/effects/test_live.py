@@ -269,3 +269,17 @@ def test_a_long_run_gets_only_what_it_waited_for(db):
         assert len(result.operations) == (1 if result.history_deferred else n + 1)
     assert result.history_deferred
     assert [o["step_id"] for o in updates(db, run, run.as_of, revision).operations] == ["s19"]
+
+
+def test_a_save_reports_that_its_handler_is_paused(db):
+    run = start(db)
+    _, row = write(db, run, checkpoint={"n": 1})
+    db.sql("INSERT INTO @schema@.handler_limits (handler, paused) VALUES ('plan', true)")
+    assert (row.code, write(db, run, revision=row.revision, checkpoint={"n": 2})[1].code) == (None, "paused")
+
+
+def test_a_live_run_explains_its_wait(db):
+    run = start(db)
+    assert write(db, run, wait_signal="go", wait_ms=3600000)[1].live
+    [details] = db.sql("SELECT * FROM @iface@.admin_run_details(jsonb_build_object('runs', ARRAY[%s::text]))", run.run_id)
+    assert "waiting for signal go until 2" in str(details.document)

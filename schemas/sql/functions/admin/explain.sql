@@ -78,7 +78,7 @@ DECLARE
     r       record;
 BEGIN
     SELECT * INTO r FROM @schema@.runs_view v WHERE v.run_id = p_run;
-    IF r.condition IN ('ended', 'held') THEN
+    IF r.condition = 'ended' OR (r.condition = 'held' AND (r.wait_mode IS NULL OR r.woke_reason IS NOT NULL)) THEN
         RETURN NULL;
     ELSIF r.condition = 'parked' AND @schema@.explain_build(p_run) IS NOT NULL THEN
         RETURN @schema@.explain_build(p_run);
@@ -96,10 +96,11 @@ BEGIN
     END IF;
     RETURN coalesce(@schema@.explain_operations(r.wait_operations), CASE
         WHEN r.wait_signal IS NOT NULL THEN @schema@.wait_reason('signal',
-            concat('The run is waiting for signal ', replace(r.wait_signal, ' ', ' or '), ' until ' || date_trunc('second', r.timer_at), '.'),
+            concat('The run is waiting for signal ', replace(r.wait_signal, ' ', ' or '), ' until ' || date_trunc('second', least(r.wait_until, r.deadline)), '.'),
             concat('Send it with holdfast signal ', p_run, ' ', split_part(r.wait_signal, ' ', 1), ' --tenant ' || nullif(r.tenant_id, 'default')))
         ELSE @schema@.wait_reason('timer',
-            format('The run %s at %s.', CASE WHEN r.status = 'pending' THEN 'starts' ELSE 'continues' END, date_trunc('second', r.timer_at)),
+            format('The run %s at %s.', CASE WHEN r.status = 'pending' THEN 'starts' ELSE 'continues' END,
+                   date_trunc('second', least(r.wait_until, r.deadline))),
             CASE WHEN r.timer_at < now() - interval '5 s' THEN 'That time has passed; check holdfast status for running pods.' END) END);
 END $$;
 

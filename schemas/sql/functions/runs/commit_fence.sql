@@ -8,7 +8,8 @@
 CREATE OR REPLACE FUNCTION @schema@.commit_fence(t timestamptz, p_run_ids uuid[], p_owners text[], p_epochs bigint[],
     p_revisions bigint[], p_commit_ids uuid[], p_digests text[],
     OUT o_outcomes text[], OUT o_details text[], OUT o_writes boolean[], OUT o_holds boolean[], OUT o_revisions bigint[],
-    OUT o_epochs bigint[], OUT o_owners text[], OUT o_priorities integer[], OUT o_last_attempt boolean[], OUT o_may_stay boolean[])
+    OUT o_epochs bigint[], OUT o_owners text[], OUT o_priorities integer[], OUT o_last_attempt boolean[], OUT o_may_stay boolean[],
+    OUT o_paused boolean[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     b record;
@@ -16,7 +17,7 @@ DECLARE
 BEGIN
     FOR b IN
         SELECT r.status, r.revision, r.priority, r.failures + 1 >= r.max_attempts AS last_attempt,
-               @schema@.may_stay_live(r.max_attempts, r.deadline, m.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
+               @schema@.may_stay_live(r.max_attempts, r.deadline, m.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay, m.paused,
                r.commit_id, r.commit_epoch, r.commit_revision, r.commit_digest,
                r.prev_commit_id, r.prev_commit_epoch, r.prev_commit_revision, r.prev_commit_digest, l.owner, l.epoch, l.expires_at
         FROM unnest(p_run_ids) AS u(run_id)
@@ -58,5 +59,6 @@ BEGIN
         o_priorities[n] := b.priority;
         o_last_attempt[n] := b.last_attempt;
         o_may_stay[n] := b.may_stay;
+        o_paused[n] := b.paused;
     END LOOP;
 END $$;

@@ -25,7 +25,8 @@
 --   not_running       the run has ended
 --   revision_conflict checkpoint has the stored state
 --   intent_conflict, effect_in_doubt, open_operations, event_too_large
--- code: changed_request for an intent_conflict in which a retry changes the request of a call that succeeded.
+-- code: changed_request for an intent_conflict in which a retry changes the request of a call that succeeded;
+--       paused for an ok item whose handler is paused, so that its holder starts nothing more.
 -- adopted: intents that an earlier run of the submission has answered; they are not sent.
 -- claimed, claimed_at, timeline: the intents that the caller now has to send, and when and on which timeline they were claimed.
 -- current_owner: the pod of the lease's owner, without its token.
@@ -281,7 +282,7 @@ BEGIN
         current_epoch := f.o_epochs[n];
         current_owner := @schema@.pod_of(f.o_owners[n]);
         detail := coalesce(f.o_details[n], v_problem[n] ->> 'detail');
-        code := v_problem[n] ->> 'code';
+        code := CASE WHEN v_outcome[n] = 'ok' AND f.o_paused[n] THEN 'paused' ELSE v_problem[n] ->> 'code' END;
         due := v_write[n] AND p_release[n] IS TRUE AND NOT v_waits[n] AND v_end[n] IS NULL;
         live := v_live[n];
         checkpoint := NULL;
