@@ -7,10 +7,11 @@ import kafkajs, { type Kafka, type KafkaConfig, type KafkaMessage, type Producer
 import type { Task } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { parseEvent, type ResultEvent } from "./events.js";
-import { type Position, TopicReader } from "./reader.js";
+import { type Offsets, POLL_MS, TopicReader } from "./reader.js";
+import { Results, Wait } from "./results.js";
 import { type Duration, encode, identifier, optionalMs, plainObject, snakeCase } from "./values.js";
 
-const POLL_MS = 50;
+const HEARTBEAT_MS = 1000;
 const STACK_FILE = ".holdfast/stack.json";
 
 export interface ClientOptions {
@@ -18,6 +19,10 @@ export interface ClientOptions {
   brokers?: string;
   topicPrefix?: string;
   tenantId?: string;
+  /** Full name of the tenant's own topic, if it has one in ingest.tenants. */
+  tasksTopic?: string;
+  /** The pods' ingest.control_topic. Default: HOLDFAST_INGEST_CONTROL_TOPIC. */
+  controlTopic?: string;
   /** KafkaJS settings, for example for TLS and SASL. */
   kafka?: Partial<KafkaConfig>;
 }
@@ -31,6 +36,7 @@ export interface SubmitOptions {
   deadline?: Date;
   concurrencyKey?: string;
   concurrencyLimit?: number;
+  onActive?: "reject" | "cancel_previous";
   labels?: Record<string, string>;
   traceparent?: string;
 }
@@ -41,7 +47,7 @@ export interface Submission<Out> {
   result(options?: { timeout?: Duration }): Promise<Out>;
 }
 
-function locate(options: ClientOptions): { bootstrap: string; topic_prefix: string } {
+function locate(options: ClientOptions): { bootstrap: string; topic_prefix: string; control_topic?: string } {
   const bootstrap = options.brokers ?? process.env.HOLDFAST_KAFKA_BOOTSTRAP_SERVERS;
   if (bootstrap) return { bootstrap, topic_prefix: process.env.HOLDFAST_TOPICS_PREFIX ?? "holdfast." };
   if (existsSync(STACK_FILE)) return JSON.parse(readFileSync(STACK_FILE, "utf8"));
@@ -54,9 +60,12 @@ function locate(options: ClientOptions): { bootstrap: string; topic_prefix: stri
 export class Client {
   readonly tenantId: string;
   private readonly prefix: string;
+  private readonly tasksTopic: string;
+  private readonly controlTopic: string;
   private readonly kafka: Kafka;
   private readonly producer: Producer;
-  private readonly results: TopicReader;
+  private readonly reader: TopicReader;
+  private readonly results: Results;
   private connected?: Promise<void>;
 
   constructor(options: ClientOptions = {}) {
@@ -64,6 +73,9 @@ export class Client {
     const brokers = stack.bootstrap.split(/\s*,\s*/);
     this.tenantId = identifier("tenantId", options.tenantId ?? "default");
     this.prefix = options.topicPrefix ?? stack.topic_prefix;
+    this.tasksTopic = options.tasksTopic ?? `${this.prefix}tasks`;
+    this.controlTopic =
+      (options.controlTopic ?? process.env.HOLDFAST_INGEST_CONTROL_TOPIC ?? stack.control_topic) || this.tasksTopic;
     this.kafka = new kafkajs.Kafka({
       clientId: "holdfast-client",
       brokers,
@@ -74,11 +86,12 @@ export class Client {
       allowAutoTopicCreation: false,
       createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
     });
-    this.results = new TopicReader(this.kafka, `${this.prefix}results`);
+    this.reader = new TopicReader(this.kafka, `${this.prefix}results`);
+    this.results = new Results(this.reader);
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.producer.disconnect(), this.results.close()]);
+    await Promise.all([this.producer.disconnect(), this.reader.close()]);
   }
 
   async submit<In, Out>(
@@ -108,12 +121,13 @@ export class Client {
     taskId: string,
     name: string,
     payload: unknown = null,
-    options: { signalId?: string } = {},
+    options: { signalId?: string; runId?: string } = {},
   ): Promise<void> {
     await this.send(taskId, {
       type: "signal",
       name: identifier("signal name", name),
       payload,
+      run_id: options.runId,
       signal_id: options.signalId ?? randomUUID(),
     });
   }
@@ -132,15 +146,15 @@ export class Client {
    * With `group`, continues where that consumer group stopped. An event counts as handled when the next is requested.
    */
   async *events(options: { taskId?: string; group?: string } = {}): AsyncGenerator<ResultEvent> {
-    for await (const message of options.group ? this.readGroup(options.group) : this.readAll(options.taskId))
+    for await (const message of options.group ? this.readGroup(options.group) : this.readAll())
       yield* this.decode([message], options.taskId);
   }
 
-  private async *readAll(taskId?: string): AsyncGenerator<KafkaMessage> {
+  private async *readAll(): AsyncGenerator<KafkaMessage> {
     await this.connect();
-    const positions = await Promise.all(this.results.partitions(taskId).map((p) => this.results.position(p, true)));
+    const cursor: Offsets = new Map();
     for (;;) {
-      const reads = await Promise.all(positions.map((position) => this.results.read(position)));
+      const reads = await this.reader.read(cursor);
       for (const read of reads) yield* read.messages;
       if (reads.every((read) => read.atEnd)) await delay(POLL_MS);
     }
@@ -163,11 +177,15 @@ export class Client {
         eachBatchAutoResolve: false,
         eachBatch: async ({ batch, resolveOffset, heartbeat, commitOffsetsIfNecessary, uncommittedOffsets }) => {
           for (const message of batch.messages) {
+            // Without heartbeats the group would expel a slow caller and deliver its event again.
+            // A failure recurs in the heartbeat below, where KafkaJS handles it.
+            const timer = setInterval(() => void heartbeat().catch(() => {}), HEARTBEAT_MS);
             if (open)
               await new Promise<void>((resolve) => {
                 release = resolve;
                 source.emit("message", message);
               });
+            clearInterval(timer);
             if (!open) return commitOffsetsIfNecessary(uncommittedOffsets());
             resolveOffset(message.offset);
             await heartbeat();
@@ -188,7 +206,7 @@ export class Client {
   private connect(): Promise<void> {
     return (this.connected ??= this.producer
       .connect()
-      .then(() => this.results.connect())
+      .then(() => this.reader.connect())
       .catch((error) => {
         this.connected = undefined;
         throw error;
@@ -201,21 +219,17 @@ export class Client {
     const key = String(fields.concurrency_key ?? taskId);
     await this.connect();
     await this.producer.send({
-      topic: `${this.prefix}tasks`,
+      topic: fields.type ? this.controlTopic : this.tasksTopic,
       messages: [{ key, value, headers: traceparent ? { traceparent: String(traceparent) } : {} }],
     });
   }
 
-  private async position(taskId: string, fromBeginning: boolean): Promise<Position> {
-    await this.connect();
-    return this.results.position(this.results.partitions(taskId)[0]!, fromBeginning);
-  }
-
   private async request<Out>(taskId: string, fields: object): Promise<Submission<Out>> {
     const requestId = randomUUID();
-    const position = await this.position(taskId, false);
+    await this.connect();
+    const start = await this.reader.endOffsets();
     await this.send(taskId, { ...fields, request_id: requestId });
-    return { taskId, result: (options) => this.result(taskId, options?.timeout, { ...position }, requestId) };
+    return { taskId, result: (options) => this.result(taskId, options?.timeout, start, requestId) };
   }
 
   private decode(messages: KafkaMessage[], taskId?: string): ResultEvent[] {
@@ -225,38 +239,18 @@ export class Client {
       .filter((event) => event.tenant_id === this.tenantId);
   }
 
-  /** Waits until the task's most recent run has ended. Without `from`, reads the whole partition. */
-  private async result<Out>(taskId: string, timeout?: Duration, from?: Position, requestId?: string): Promise<Out> {
+  /** Waits until the task's most recent run has ended. Without `start`, searches the whole topic. */
+  private async result<Out>(taskId: string, timeout?: Duration, start?: Offsets, requestId?: string): Promise<Out> {
     const deadline = performance.now() + (optionalMs(timeout) ?? Infinity);
-    let position = from ?? (await this.position(taskId, true));
-    let latest: ResultEvent | undefined;
-    let duplicate = false;
-    do {
-      const { messages, atEnd } = await this.results.read(position);
-      for (const event of this.decode(messages, taskId)) {
-        const refusal =
-          event.type === "submission.rejected" && requestId && (event.failure.request_id ?? requestId) === requestId;
-        duplicate ||= event.type === "submission.duplicate";
-        if (refusal || event.type.startsWith("run.")) latest = event;
-      }
-      if (!atEnd) continue;
-      switch (latest?.type) {
-        case "run.succeeded":
-          if (!latest.omitted) return latest.output as Out;
-          throw new HoldfastError(`the output was too large for Kafka; read it with: ${latest.omitted.fetch}`);
-        case "run.failed":
-        case "run.cancelled":
-        case "submission.rejected":
-          throw new TaskFailed(
-            taskId,
-            latest.type.split(".")[1] as TaskFailed["status"],
-            latest.failure ?? latest.omitted,
-          );
-      }
-      if (!latest && duplicate && position === from)
-        position = await this.position(taskId, true); // it may have ended long ago
-      else await delay(POLL_MS);
-    } while (performance.now() < deadline);
-    throw new DOMException(`task "${taskId}" has not finished`, "TimeoutError");
+    await this.connect();
+    const wait = new Wait(this.tenantId, taskId, deadline, new Map(start), requestId);
+    this.results.add(wait);
+    const event = await wait.ending;
+    if (event.type !== "run.succeeded") {
+      const failure = "failure" in event ? event.failure : undefined;
+      throw new TaskFailed(taskId, event.type.split(".")[1] as TaskFailed["status"], failure ?? event.omitted);
+    }
+    if (!event.omitted) return event.output as Out;
+    throw new HoldfastError(`the output was too large for Kafka; read it with: ${event.omitted.fetch}`);
   }
 }

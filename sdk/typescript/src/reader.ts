@@ -1,8 +1,10 @@
-// Reads single partitions without a consumer group. A KafkaJS consumer needs a group, and joining one takes seconds.
-import { createRequire } from "node:module";
+// Reads a topic without a consumer group. A KafkaJS consumer needs a group, and joining one takes seconds.
 import { setTimeout as delay } from "node:timers/promises";
 import kafkajs, { type Batch, type Cluster, type Kafka, type KafkaJSProtocolError, type KafkaMessage } from "kafkajs";
+import { addCodecs, Undecodable } from "./codecs.js";
 
+export const POLL_MS = 50;
+const REFRESH_MS = 5000;
 const READ_COMMITTED = 1;
 const FETCH_BYTES = 4 << 20;
 const ATTEMPTS = 30;
@@ -12,21 +14,31 @@ const CommittedBatch: new (
   topic: string,
   offset: string,
   data: unknown,
-) => Batch & { isEmptyIncludingFiltered(): boolean } = createRequire(import.meta.url)("kafkajs/src/consumer/batch.js");
+) => Batch & { isEmptyIncludingFiltered(): boolean } =
+  // eslint-disable-next-line @typescript-eslint/no-require-imports -- it has no types
+  require("kafkajs/src/consumer/batch.js");
 
-export interface Position {
+/** The next offset to read, by partition. A missing partition is read from its beginning. */
+export type Offsets = Map<number, bigint>;
+
+export interface Read {
   partition: number;
-  offset: string;
+  messages: KafkaMessage[];
+  atEnd: boolean;
 }
 
 export class TopicReader {
   private cluster!: Cluster;
   private closed = false;
+  /** The last fetch from each broker. Concurrent fetches make KafkaJS open sockets that it never closes. */
+  private readonly fetches = new Map<string, Promise<unknown>>();
+  private refreshed = performance.now();
 
   constructor(
     kafka: Kafka,
     private readonly topic: string,
   ) {
+    addCodecs();
     kafka.consumer({
       groupId: "never-joined",
       allowAutoTopicCreation: false,
@@ -49,59 +61,72 @@ export class TopicReader {
     return this.cluster.disconnect();
   }
 
-  /** The partition of a key, or all partitions. */
-  partitions(key?: string): number[] {
-    const partitionMetadata = this.cluster.findTopicPartitionMetadata(this.topic);
-    if (key === undefined) return partitionMetadata.map((partition) => partition.partitionId);
-    return [
-      kafkajs.Partitioners.DefaultPartitioner()({
-        topic: this.topic,
-        partitionMetadata,
-        message: { key, value: null },
-      }),
-    ];
+  private partitions(): number[] {
+    return this.cluster.findTopicPartitionMetadata(this.topic).map((partition) => partition.partitionId);
   }
 
-  position(partition: number, fromBeginning: boolean): Promise<Position> {
-    return this.withRetries(async () => {
-      const [topic] = await this.cluster.fetchTopicsOffset([
-        { topic: this.topic, partitions: [{ partition }], fromBeginning },
-      ]);
-      return { partition, offset: topic!.partitions[0]!.offset };
-    });
+  private async offsets(partitions: number[], fromBeginning: boolean): Promise<Offsets> {
+    const [topic] = await this.cluster.fetchTopicsOffset([
+      { topic: this.topic, partitions: partitions.map((partition) => ({ partition })), fromBeginning },
+    ]);
+    return new Map(topic!.partitions.map(({ partition, offset }) => [partition, BigInt(offset)]));
   }
 
-  /** Advances `position` and returns the committed records on the way, without waiting for new ones. */
-  read(position: Position): Promise<{ messages: KafkaMessage[]; atEnd: boolean }> {
+  endOffsets(): Promise<Offsets> {
+    return this.withRetries(() => this.offsets(this.partitions(), false));
+  }
+
+  /** Advances `cursor` and returns the committed records on the way, without waiting for new ones. */
+  async read(cursor: Offsets): Promise<Read[]> {
+    const partitions = await this.withRetries(async () => this.partitions());
+    return Promise.all(partitions.map((partition) => this.readPartition(cursor, partition)));
+  }
+
+  private readPartition(cursor: Offsets, partition: number): Promise<Read> {
     return this.withRetries(async () => {
-      const { partition, offset } = position;
+      const offset = String(cursor.get(partition) ?? 0n);
       const [nodeId = ""] = Object.keys(this.cluster.findLeaderForPartitions(this.topic, [partition]));
       const broker = await this.cluster.findBroker({ nodeId });
       const topics = [{ topic: this.topic, partitions: [{ partition, fetchOffset: offset, maxBytes: FETCH_BYTES }] }];
       try {
-        const { responses } = await broker.fetch({ isolationLevel: READ_COMMITTED, maxWaitTime: 0, topics });
+        const fetch = () => {
+          this.checkOpen(); // a fetch would reconnect
+          return broker.fetch({ isolationLevel: READ_COMMITTED, maxWaitTime: 0, topics });
+        };
+        const fetched = (this.fetches.get(nodeId) ?? Promise.resolve()).then(fetch, fetch);
+        this.fetches.set(nodeId, fetched);
+        const { responses } = await fetched;
         const data = responses[0].partitions[0];
         const batch = new CommittedBatch(this.topic, offset, data);
-        if (batch.isEmptyIncludingFiltered()) return { messages: [], atEnd: true };
-        position.offset = String(BigInt(batch.lastOffset()) + 1n);
-        return { messages: batch.messages, atEnd: position.offset === data.lastStableOffset };
+        if (batch.isEmptyIncludingFiltered()) return { partition, messages: [], atEnd: true };
+        const next = BigInt(batch.lastOffset()) + 1n;
+        cursor.set(partition, next);
+        return { partition, messages: batch.messages, atEnd: String(next) === data.lastStableOffset };
       } catch (error) {
         if ((error as KafkaJSProtocolError).type !== "OFFSET_OUT_OF_RANGE") throw error;
-        position.offset = (await this.position(partition, true)).offset;
-        return { messages: [], atEnd: false };
+        cursor.set(partition, (await this.offsets([partition], true)).get(partition)!);
+        return { partition, messages: [], atEnd: false };
       }
     });
   }
 
+  private checkOpen(): void {
+    if (this.closed) throw new Error("the client is closed");
+  }
+
   private async withRetries<T>(request: () => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++) {
-      if (this.closed) throw new Error("the client is closed");
+      this.checkOpen();
       try {
         if (attempt > 1) await this.cluster.connect();
-        await (attempt > 1 ? this.cluster.refreshMetadata() : this.cluster.refreshMetadataIfNecessary());
+        if (attempt > 1 || performance.now() - this.refreshed > REFRESH_MS) {
+          this.refreshed = performance.now();
+          await this.cluster.refreshMetadata();
+        }
         return await request();
       } catch (error) {
-        if (attempt === ATTEMPTS || (error instanceof kafkajs.KafkaJSProtocolError && !error.retriable)) throw error;
+        const refused = error instanceof kafkajs.KafkaJSProtocolError && !error.retriable;
+        if (attempt === ATTEMPTS || this.closed || refused || error instanceof Undecodable) throw error;
         await delay(RETRY_MS);
       }
     }
