@@ -136,6 +136,13 @@ def test_no_payload_is_stored_or_logged_in_plaintext(site):
 
 
 @pytest.mark.full
+def test_the_largest_step_result_can_be_encrypted(site):
+    site.full_pod(site.configure("pod", ["k1"]))
+    site.produce("tasks", "largest", {"task_id": "largest", "handler": "largest", "max_attempts": 1})
+    site.await_run("largest", "succeeded", PATIENCE)
+
+
+@pytest.mark.full
 def test_rekey_and_erase_reach_what_was_stored_in_plaintext(site):
     site.store_markers([])
     assert markers(site.dump()) == MARKERS

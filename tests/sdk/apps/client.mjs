@@ -9,6 +9,12 @@ assert.equal(await result(client.submit("square", { n: 3 }, { taskId: "once" }))
 assert.equal(await result(client.submit("square", { n: 4 }, { taskId: "once" })), 9);
 assert.equal(await result(client.task("once")), 9);
 await assert.rejects(result(client.submit("square", {}, { priority: 5000 })), { status: "rejected" });
+await assert.rejects(result(client.retry("never-submitted")), { status: "rejected" });
+const numbers = Array.from({ length: 40 }, (_, n) => n);
+assert.deepEqual(
+  await Promise.all(numbers.map((n) => result(client.submit("square", { n })))),
+  numbers.map((n) => n * n),
+);
 
 const task = await client.submit("replay", { text: "hi" }, { labels: { myLabel: "a" } });
 for await (const event of client.events({ taskId: task.taskId })) {

@@ -57,3 +57,8 @@ async def finishes(ctx, request: dict):
 @app.task
 async def stuck(ctx, request: dict):
     await ctx.all(ctx.call("raises", raises), ctx.call("declines", declines))
+
+
+@app.task
+async def largest(ctx):
+    return len(await ctx.step("big", lambda: "x" * 799_000))

@@ -13,6 +13,8 @@
 --           effects that are being undone, or whose undoing failed), run_mismatch, missing; duplicate (first_outcome),
 --           request_conflict; too_old; invalid; not_allowed (the run's payloads were erased).
 -- warning: set for a child task, whose parent does not receive the new run's result.
+-- A Kafka record with a request_id that is refused while no run is active emits submission.rejected, because its sender
+-- would otherwise wait for ever.
 -- The new run has the old one's handler, input, priority, labels and limits; a deadline that has passed is dropped.
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
 -- Locks: tasks; requests by insert in key order. A run that has ended does not change and is not locked.
@@ -136,6 +138,13 @@ BEGIN
         array_agg(coalesce(v_tasks[g.n], '') ORDER BY g.n), array_agg(v_run[g.n] ORDER BY g.n),
         array_agg(v_outcome[g.n] ORDER BY g.n), array_agg(v_detail[g.n] ORDER BY g.n), array_agg(p_by[g.n] ORDER BY g.n))
     FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] NOT IN ('invalid', 'duplicate', 'request_conflict', 'too_old');
+    PERFORM @schema@.emit(t, array_agg(NULL::uuid), array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_tasks[g.n] ORDER BY g.n),
+        array_agg('submission.rejected'::text), array_agg(0::bigint), array_agg(0::bigint),
+        array_agg(jsonb_build_object('failure', jsonb_build_object('reason', v_outcome[g.n],
+            'request_id', substr(v_keys[g.n], 3), 'source', p_source[g.n]) || coalesce(v_detail[g.n], '{}')) ORDER BY g.n))
+    FROM generate_series(1, v_n) AS g(n)
+    WHERE v_outcome[g.n] IN ('missing', 'not_allowed', 'unsettled_operations') AND v_tasks[g.n] IS NOT NULL
+      AND p_own_key[g.n] AND p_source[g.n] ~ '/[0-9]+/[0-9]+/[0-9]+$';
 
     RETURN QUERY
     SELECT g.n, v_outcome[g.n], v_first[g.n], v_run[g.n], y.run_id IS NOT NULL, coalesce(l.epoch, 0),

@@ -146,7 +146,10 @@ BEGIN
         IF v_waits[n] OR p_finish[n] NOT IN ('succeeded', 'failed') OR pg_column_size(p_outputs[n]) > c.max_output_bytes
            OR greatest(pg_column_size(p_checkpoints[n]), pg_column_size(p_journals[n])) > c.max_body_bytes OR n = ANY (p_w_item) THEN
             v_problem[n] := @schema@.decision_problem(p_finish[n], p_retry_ms[n], p_wait_mode[n], p_wait_signal[n], p_wait_until[n],
-                p_wait_ms[n], n = ANY (p_w_item), pg_column_size(p_checkpoints[n]), pg_column_size(p_journals[n]),
+                p_wait_ms[n], n = ANY (p_w_item), pg_column_size(p_checkpoints[n]),
+                -- An SDK checks a step's result before encryption, which adds a third.
+                CASE WHEN p_journals[n] ? '$sealed' AND jsonb_typeof(p_journals[n]) = 'object'
+                     THEN pg_column_size(p_journals[n]) / 4 * 3 ELSE pg_column_size(p_journals[n]) END,
                 pg_column_size(p_outputs[n]), c.max_body_bytes, c.max_output_bytes);
         END IF;
     END LOOP;
