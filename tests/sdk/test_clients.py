@@ -6,6 +6,7 @@ import json
 import os
 import shlex
 import shutil
+import subprocess
 import sys
 from pathlib import Path
 
@@ -45,6 +46,18 @@ def test_a_rejected_submission_can_be_corrected(cluster):
     assert cluster.client.submit("square", {"n": 2}, task_id="typo").result(PATIENCE) == 4
     with pytest.raises(TimeoutError):
         cluster.client.task("nobody").result("10ms")
+
+
+def test_a_refused_retry_ends_the_wait(cluster):
+    with pytest.raises(holdfast.TaskFailed, match="rejected.*missing"):
+        cluster.client.retry("never-submitted").result(PATIENCE)
+    task = cluster.client.submit("escalate", task_id="doubtful")
+    with contextlib.closing(cluster.client.events(task_id="doubtful")) as stream:
+        next(event for event in stream if event.type == "operation.unknown")
+    cluster.client.signal("doubtful", "go")
+    assert task.result(PATIENCE) == "gave_up"
+    with pytest.raises(holdfast.TaskFailed, match="rejected.*unsettled_operations"):
+        cluster.client.retry("doubtful").result(PATIENCE)
 
 
 def test_the_async_client(cluster):
@@ -102,7 +115,7 @@ def hello(**fields):
         ("exit 7", {}, "worker app ended with exit code 7"),
         ("cat <&3", {"worker.app.start_timeout_ms": 100}, "within start_timeout_ms"),
         ("echo nonsense >&4; cat <&3", {}, "ID VERB JSON"),
-        (hello(protocol=2), {}, "unsupported protocol version"),
+        (hello(protocol=99), {}, "unsupported protocol version"),
         (hello(tasks=[]), {}, "must map names to objects"),
         (hello(tools={"pay": {"capability": "idempotency_key"}}), {}, "needs retention_ms"),
         (hello(tools={"pay": {"timeot_ms": 1}}), {}, "did you mean tool.pay.timeout_ms"),
@@ -127,3 +140,10 @@ def test_a_restarted_worker_cannot_change_its_declarations(cluster, tmp_path):
     wait_until(lambda: len(pod.events("worker.ended")) > 1, PATIENCE, "two worker processes ended")
     first, second, *_ = (event["detail"] for event in pod.events("worker.ended"))
     assert "did not respond" in first and "restart the pod" in second
+
+
+def test_the_sdks_refuse_a_pod_that_is_too_old(python_site, node_project):
+    env = os.environ | {"HOLDFAST_WORKER_PROTOCOL": "1"}
+    for command in python_worker(python_site, APPS / "conformance.py"), f"node {node_project}/conformance.mjs":
+        done = subprocess.run(command, shell=True, env=env, capture_output=True, text=True, check=False)
+        assert done.returncode == 1 and "needs holdfast 0.3.0 or later" in done.stderr

@@ -188,6 +188,30 @@ def test_a_call_is_sent_while_a_step_runs(cluster):
     assert sorted(case.notes()) == ["hold", "pay"]
 
 
+@pytest.mark.parametrize("what", ["call", "child", "signal", "timer"])
+def test_a_result_beats_a_timer_while_a_step_runs(cluster, what):
+    case = Case(cluster, "beside", what=what)
+    case.await_note("hold")
+    if what == "signal":
+        case.signal()
+    wait_until(lambda: {"first", "timer"} & set(case.notes()), PATIENCE, "the race ended")
+    case.file("go").touch()
+    assert case.result() == "first"
+    assert case.notes().count("hold") == 1
+
+
+def test_a_signal_ends_a_race_against_a_long_step(cluster):
+    case = Case(cluster, "interrupted")
+    case.await_note("hold")
+    assert case.signal(payload=7).result() == ["signal", 7]
+    case.await_note("aborted")
+
+
+def test_a_sequence_of_calls_keeps_its_lease(cluster):
+    # A stall of the machine beyond pool.live_ms parks a run, so one of several must suffice.
+    assert any(Case(cluster, "epochs").result() == [1] * 5 for _ in range(5))
+
+
 def test_signals_are_queued_and_a_lost_wait_consumes_none(cluster):
     case = Case(cluster, "signals").signal("item", 1).signal("item", {"n": 2}).signal()
     case.await_note("raced")

@@ -132,3 +132,29 @@ def test_a_request_that_0_2_0_recorded_still_replays():
     entry = {"value": None, "digest": hashlib.sha256(json.dumps(body, sort_keys=True).encode()).hexdigest()[:32]}
     request = _arguments.for_call("it", send, (CompanyCard(owner="a", vat="b"),), {}, entry)
     assert (request.body, request.digest) == (body, entry["digest"])
+
+
+class Approval(BaseModel):
+    by: str
+    token: SecretStr
+    id: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+
+def test_a_typed_signal_is_validated_and_the_same_on_every_replay():
+    app, seen = holdfast.App(), []
+
+    @app.task
+    async def approve(ctx):
+        with pytest.raises(holdfast.InvalidSignal, match="token: Field required"):
+            await ctx.signal("approval", type=Approval)
+        seen.append(await ctx.signal("approval", type=Approval))
+        await ctx.sleep("1h")
+        return await ctx.signal("count", type=int | None)
+
+    run = Runner(app).start(approve)
+    run.signal("approval", {"by": "ada"})
+    run.signal("approval", {"by": "ada", "token": SecretStr("t")})
+    run.signal("count", "3")
+    assert run.result() == 3
+    assert len(seen) > 1 and all(approval == seen[0] for approval in seen)
+    assert seen[0].token.get_secret_value() == "t"

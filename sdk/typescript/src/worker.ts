@@ -12,7 +12,7 @@ import { check } from "./replay-check.js";
 import { noteDefaults } from "./requests.js";
 import { answer, TOOL_VERBS } from "./tools.js";
 
-const PROTOCOL = Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX) >= 2 ? 2 : 1;
+const PROTOCOL = 2;
 const INPUT_FD = 3;
 const OUTPUT_FD = 4;
 const KEPT_RUNS = 1000;
@@ -61,7 +61,7 @@ class Worker {
       this.active.delete(id);
     } else if (TOOL_VERBS.includes(verb)) {
       void answer(this.app.tools.get(body.tool)!, verb, body).then(([reply, report]) =>
-        this.send(id, PROTOCOL === 1 && reply === "incompatible" ? "rejected" : reply, report),
+        this.send(id, reply, report),
       );
     } else if (verb === "check") {
       void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
@@ -83,12 +83,7 @@ class Worker {
     run.keepaliveMs = Math.min(run.keepaliveMs, timeoutMs / 3);
     this.active.set(id, run);
     run.resume(context, (verb, body) => {
-      if (PROTOCOL === 1 && verb === "timer") {
-        const news = { as_of: new Date(body.at).toISOString() };
-        setTimeout(() => this.active.get(id)?.deliver(news), Math.min(body.at - run.nowMs(), 2 ** 31 - 1));
-        return; // such a pod has no timers
-      }
-      const incompatible = PROTOCOL > 1 && run.inputRejected && verb === "decide" && body.decision === "fail";
+      const incompatible = run.inputRejected && verb === "decide" && body.decision === "fail";
       this.send(id, verb, incompatible ? { ...body, incompatible } : body);
       if (verb !== "decide") return;
       this.active.delete(id);
@@ -108,6 +103,10 @@ class Worker {
 
 /** Serves the pod, and exits when it closes the input pipe. */
 export function serve(app: App): void {
+  if (Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX ?? 1) < PROTOCOL) {
+    console.error("holdfast: this SDK needs holdfast 0.3.0 or later; upgrade the pod or install the SDK of its release");
+    process.exit(1);
+  }
   const input = new Socket({ fd: INPUT_FD, readable: true, writable: false }).setEncoding("utf8");
   const output = new Socket({ fd: OUTPUT_FD, readable: false, writable: true });
   const lines: string[] = [];

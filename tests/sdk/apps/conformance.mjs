@@ -35,6 +35,7 @@ const undo = app.tool("undo", { timeout: "60s" }, (op, { request, result }) =>
 const effect = app.tool("effect", { timeout: "60s", compensate: undo }, act);
 app.tool("keyed", { capability: "idempotency_key", retention: "1h", timeout: "60s" }, act);
 app.tool("hasty", { timeout: "1s" }, act);
+const epoch = app.tool("epoch", { timeout: "60s" }, (op) => op.epoch);
 
 app.task("call", (ctx, { tool, what }) => ctx.call("it", tool, { what, value: 5 }));
 
@@ -114,6 +115,34 @@ app.task("interleaved", async (ctx) => {
 
 app.task("overlap", async (ctx) => {
   await ctx.all([ctx.step("hold", () => hold(ctx)), ctx.call("pay", effect, { what: "pay" })]);
+});
+
+app.task("beside", async (ctx, { what }) => {
+  const step = ctx.step("hold", () => hold(ctx));
+  const start = {
+    call: () => ctx.call("pay", effect, { what: "pay" }),
+    child: () => ctx.child("child", square, { n: 2 }),
+    signal: () => ctx.signal("go"),
+    timer: () => ctx.sleep("100ms"),
+  };
+  const { key } = await ctx.race({ first: start[what](), timer: ctx.sleep("60s") });
+  await ctx.step("mark", () => note(ctx, key));
+  await step;
+  return key;
+});
+
+app.task("interrupted", async (ctx) => {
+  const { key, value } = await ctx.race({
+    step: ctx.step("hold", (signal) => hold(ctx, signal)),
+    signal: ctx.signal("go"),
+  });
+  return [key, value];
+});
+
+app.task("epochs", async (ctx) => {
+  const epochs = [];
+  for (let n = 0; n < 5; n++) epochs.push(await ctx.call(`call:${n}`, epoch, {}));
+  return epochs;
 });
 
 app.task("escalate", async (ctx) => {

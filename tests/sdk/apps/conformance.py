@@ -57,6 +57,11 @@ app.tool("keyed", capability="idempotency_key", retention="1h", timeout="60s")(a
 app.tool("hasty", timeout="1s")(act)
 
 
+@app.tool(timeout="60s")
+async def epoch(op):
+    return op.epoch
+
+
 @app.task
 async def call(ctx, input):
     return await ctx.call("it", input["tool"], what=input["what"], value=5)
@@ -155,6 +160,32 @@ async def interleaved(ctx):
 @app.task
 async def overlap(ctx):
     await ctx.all(ctx.step("hold", hold, ctx), ctx.call("pay", effect, "pay"))
+
+
+@app.task
+async def beside(ctx, input):
+    """Races while a step is held, which the test releases only after the race."""
+    step = ctx.step("hold", hold, ctx)
+    start = {
+        "call": lambda: ctx.call("pay", effect, "pay"),
+        "child": lambda: ctx.child("child", square, Number(2)),
+        "signal": lambda: ctx.signal("go"),
+        "timer": lambda: ctx.sleep("100ms"),
+    }
+    winner, _ = await ctx.race(first=start[input["what"]](), timer=ctx.sleep("60s"))
+    await ctx.step("mark", note, ctx, winner)
+    await step
+    return winner
+
+
+@app.task
+async def interrupted(ctx):
+    return await ctx.race(step=ctx.step("hold", hold, ctx), signal=ctx.signal("go"))
+
+
+@app.task
+async def epochs(ctx):
+    return [await ctx.call(f"call:{n}", epoch) for n in range(5)]
 
 
 @app.task

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from . import errors
+from ._annotations import Declared
 from ._values import Duration, Object, milliseconds
 
 
@@ -60,6 +61,7 @@ class Action:
     intent: Object | None = None
     size: int = 0  # of the intent, in bytes
     signal: str | None = None
+    payload: Declared | None = None  # the type of the signal's payload
     until: int | None = None
     recorded: bool = False  # its start was found in the journal
     detached: bool = False

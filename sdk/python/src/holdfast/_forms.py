@@ -299,7 +299,8 @@ def check_same(sent: Any, arrived: Any, exact: frozenset[type], path: Path = ())
         sent, arrived = Form()(converter.encode(sent)), Form()(converter.encode(arrived))
     before, after = parts(sent), parts(arrived)
     if before is None or after is None:
-        if (sent == arrived) is not True and not (type(sent).__eq__ is object.__eq__ and _same_form(sent, arrived)):
+        equality: object = type(sent).__eq__
+        if (sent == arrived) is not True and not (equality is object.__eq__ and _same_form(sent, arrived)):
             raise Unstorable(path, "would arrive with another value; check its validators, serializers and aliases")
         return
     if before.keys() != after.keys():  # keys may arrive as text, or converted

@@ -7,6 +7,7 @@ from . import _json, errors
 from ._values import decode, dumps, generated_defaults, input_type, problems
 
 if TYPE_CHECKING:
+    from ._actions import Action
     from ._replay import Run
     from .app import Task
 
@@ -28,3 +29,20 @@ def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
     except ValueError as error:
         run.input_rejected = True
         raise errors.Fail(problems(error), reason="invalid_input") from None
+
+
+def completed_payload(action: "Action", payload: Any) -> Any:
+    """Add the generated defaults of a signal's type, so that the journal records them."""
+    try:
+        defaults = generated_defaults(action.payload, payload)
+    except Exception:  # receive() reports it
+        return payload
+    return _json.merged(payload, defaults) if defaults else payload
+
+
+def receive(action: "Action", payload: Any) -> None:
+    """Set the value or error of a signal wait that has a type."""
+    try:
+        action.value = decode(action.payload, payload)
+    except Exception as error:  # a validator may raise anything
+        action.error = errors.InvalidSignal(action.name, {"detail": problems(error)})

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
 from typing import Any, Generic, Self, TypeVar, cast
 
-from . import _arguments, _loop, errors
+from . import _arguments, _inputs, _loop, errors
 from ._actions import Action, Branch, Retry, Step, branch
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
 from ._requests import Request
@@ -424,6 +424,8 @@ class Run:
             unfinished.pop(action.name, None)
         if "error" in entry:
             action.error = _ERRORS[action.kind](action.name, json.loads(entry["error"]))
+        elif action.payload:
+            _inputs.receive(action, json.loads(entry["value"]))
         else:
             value = self._operations[action.name]["result"] if action.intent else json.loads(entry.get("value", "null"))
             action.value = convert_result(action.function, value, escaped=action.kind == "call")
@@ -513,7 +515,8 @@ class Run:
             if signal:
                 self._signals.remove(signal)
                 self._consumed.add(signal["signal_id"])
-                result, along = {"value": dumps(signal["payload"])}, {"consume": signal["signal_id"]}
+                payload = _inputs.completed_payload(action, signal["payload"])
+                result, along = {"value": dumps(payload)}, {"consume": signal["signal_id"]}
         entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}
         self.journal.add(None if result else 0, journal=entry, **along)
         self._give(action, entry)

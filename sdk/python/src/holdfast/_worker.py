@@ -8,7 +8,6 @@ import os
 import time
 from collections import OrderedDict
 from collections.abc import Callable
-from datetime import UTC, datetime
 from typing import Any
 
 from . import _inputs, _loop, _replay_check, _tools
@@ -19,7 +18,7 @@ from .app import App, Task
 from .context import Context, SyncContext
 from .hooks import around_task
 
-PROTOCOL = 2 if int(os.environ.get("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) >= 2 else 1
+PROTOCOL = 2
 INPUT_FD, OUTPUT_FD = 3, 4
 _KEPT_RUNS = 1000
 _KEPT_SECONDS = 600
@@ -72,7 +71,7 @@ class Worker:
             self._send(call_id, "checked", {"failure": await _replay_check.check_async(self._app, call["context"])})
             return
         reply, body = await _tools.answer(self._app.tools[call["tool"]], verb, call)
-        self._send(call_id, "rejected" if PROTOCOL == 1 and reply == "incompatible" else reply, body)
+        self._send(call_id, reply, body)
 
     def _start(self, call_id: int, context: Object) -> None:
         run, _ = self._parked.pop(context["run_id"], (None, 0))
@@ -88,12 +87,7 @@ class Worker:
         run.resume(context, functools.partial(self._reply, call_id))
 
     def _reply(self, call_id: int, verb: str, body: Object) -> None:
-        if PROTOCOL == 1 and verb == "timer":  # such a pod has no timers
-            news = {"as_of": datetime.fromtimestamp(body["at"] / 1000, UTC).isoformat()}
-            delay = (body["at"] - self._active[call_id].now_ms()) / 1000
-            asyncio.get_running_loop().call_later(delay, self.receive, call_id, "deliver", news)
-            return
-        if PROTOCOL > 1 and body.get("decision") == "fail" and self._active[call_id].input_rejected:
+        if body.get("decision") == "fail" and self._active[call_id].input_rejected:
             body = {**body, "incompatible": True}
         self._send(call_id, verb, body)
         if verb == "decide" and not (run := self._active.pop(call_id)).closed:

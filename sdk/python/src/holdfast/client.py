@@ -21,7 +21,17 @@ from . import events
 from ._connection import Connection
 from ._poller import Poll, Poller
 from ._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
-from ._values import Duration, Object, convert_result, encode, identifier, milliseconds, plain_input, without_none
+from ._values import (
+    Duration,
+    Object,
+    convert_result,
+    encode,
+    identifier,
+    milliseconds,
+    plain_input,
+    plain_payload,
+    without_none,
+)
 from .api import Api, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
 from .app import Task
 from .errors import HoldfastError, TaskFailed
@@ -251,7 +261,7 @@ class Client:
                 "type": "signal",
                 "task_id": task_id,
                 "name": identifier("signal name", name),
-                "payload": payload,
+                "payload": plain_payload(payload),
                 "signal_id": signal_id or str(uuid.uuid4()),
                 **without_none(run_id=run_id),
             }

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _arguments, _loop, _race
+from . import _annotations, _arguments, _loop, _race
 from ._actions import Action, Retry
 from ._replay import Handle, Run
 from ._requests import operation_name
@@ -187,11 +187,19 @@ class Context(_Common):
         until = epoch_ms(time) if isinstance(time, datetime) else self._run.now_ms() + milliseconds(time)
         return self._run.add_wait(self._run.create("sleep", "$sleep"), until)
 
-    def signal(self, name: str, *, timeout: Duration | None = None) -> Handle[Any]:
-        """Wait for the next signal of this name, which may have arrived already, and return its payload. Raises SignalTimeout."""
+    @overload
+    def signal(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> Handle[T]: ...
+    @overload
+    def signal(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Handle[Any]: ...
+    def signal(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Handle[Any]:
+        """Wait for the next signal of this name, which may have arrived already, and return its payload.
+
+        Raises SignalTimeout, or InvalidSignal if the payload cannot be converted to `type`.
+        """
+        declared = _annotations.of_type(type)
         until = None if timeout is None else self._run.now_ms() + milliseconds(timeout)
         action = self._run.create("signal", "$signal:" + identifier("signal name", name))
-        action.signal = name
+        action.signal, action.payload = name, declared
         return self._run.add_wait(action, until)
 
     def emit(self, type: str, data: object = None) -> None:
@@ -336,8 +344,12 @@ class SyncContext(_Common):
     def sleep(self, time: Duration | datetime) -> None:
         self._on_loop(lambda ctx: ctx.sleep(time))
 
-    def signal(self, name: str, *, timeout: Duration | None = None) -> Any:
-        return self._on_loop(lambda ctx: ctx.signal(name, timeout=timeout))
+    @overload
+    def signal(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> T: ...
+    @overload
+    def signal(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Any: ...
+    def signal(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Any:
+        return self._on_loop(lambda ctx: ctx.signal(name, type=type, timeout=timeout))
 
     def emit(self, type: str, data: object = None) -> None:
         self.start.emit(type, data)

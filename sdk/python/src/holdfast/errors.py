@@ -90,6 +90,12 @@ class SignalTimeout(ActionFailed):
     reason = "signal_timeout"
 
 
+class InvalidSignal(ActionFailed):
+    """A signal's payload does not match the expected type. The signal is consumed."""
+
+    reason = "invalid_signal"
+
+
 class TaskFailed(HoldfastError):
     """Raised to a client. `status` is "failed", "cancelled" or "rejected"."""
 
