@@ -28,6 +28,7 @@ struct settler {
     int64_t give_up_us;
     struct aside aside; // what the schema does not let pass
     bool disconnected;  // already logged
+    size_t handed_over; // successes of this round whose run continues on this pod
 };
 
 static enum ledger_verb verb_of(enum verdict verdict)
@@ -212,6 +213,7 @@ static enum outcome call(struct settler *s, enum ledger_verb verb, struct dispat
             }
             if (rows[i].held) {
                 outbox_send_update(s->outbox, &rows[i].update);
+                s->handed_over += span_eq_text(rows[i].status, "succeeded") ? 1 : 0;
             }
             if (rows[i].woke &&
                 !told_before(rows, &rows[i])) { // due at the epoch after the last one
@@ -320,6 +322,7 @@ static void settle(struct settler *s, void *const *taken, size_t n)
     struct dispatch *groups[LEDGER_VERBS][SETTLE_MAX]; // sorted first: recording frees
     size_t group_n[LEDGER_VERBS] = {0};
     STOP_POINT("dispatch.after_response_before_record");
+    s->handed_over = 0;
     for (size_t i = 0; i < n; i++) {
         struct dispatch *d = taken[i];
         const struct config_tool *tool = d->tool == NULL ? NULL : d->tool->config;
@@ -334,7 +337,9 @@ static void settle(struct settler *s, void *const *taken, size_t n)
             record(s, (enum ledger_verb)verb, groups[verb], group_n[verb]);
         }
     }
-    relay_notify(s->outbox->relay);
+    if (s->handed_over < n) { // otherwise the relay's next poll is early enough
+        relay_notify(s->outbox->relay);
+    }
     broker_producer_poll(s->outbox->producer, 0);
 }
 

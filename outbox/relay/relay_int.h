@@ -73,6 +73,7 @@ struct shard {
     int64_t published_us;                           // when Kafka answered that it is committed
     bool published_ended;                           // and it has ended, wherever it wrote
 
+    int64_t deferred_until_us; // 0: no events are waiting for a later transaction
     int64_t probe_until_us; // its last read was empty: until then a probe may replace the next
 
     int32_t limit; // rows a read; grows while batches stay small in bytes

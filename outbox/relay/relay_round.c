@@ -18,6 +18,8 @@ enum {
     DELETE_AGAIN_MS = 100,
     LOCKED_MS = 100,
     TYPES_COUNTED = 16,
+    DEFER_MS = 100,
+    DEFER_BYTES = 64 << 10, // deferred rows are read again in every round
     PROBE_MS = 1000, // only a full read notices a closed gate or a lost lease
 };
 
@@ -139,6 +141,26 @@ static bool still_idle(struct relay_lane *lane, const struct relay_batch *batche
            generation == fence_generation(lane->lane);
 }
 
+// A Kafka transaction for each successful call would cost more than the call. Those events wait a
+// moment for another event of their shard, usually the run's result.
+static bool defer(const struct relay_lane *lane, const struct relay_batch *b, size_t limit)
+{
+    struct shard *s = b->shard;
+    size_t bytes = 0;
+    bool routine = b->n < limit && !atomic_load(&lane->relay->stop);
+    for (size_t i = 0; i < b->n && routine; i++) {
+        bytes += b->rows[i].body.text.n;
+        routine = bytes <= DEFER_BYTES && span_eq_text(b->rows[i].type, "operation.succeeded");
+    }
+    if (routine && s->deferred_until_us == 0) {
+        s->deferred_until_us = clock_deadline_us(DEFER_MS * CLOCK_MS);
+    }
+    if (!routine || clock_mono_us() >= s->deferred_until_us) {
+        s->deferred_until_us = 0;
+    }
+    return s->deferred_until_us != 0;
+}
+
 static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size_t n)
 {
     struct ledger_read *reads = arena_array(lane->arena, n, sizeof *reads);
@@ -177,6 +199,10 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
         lane->behind |= batches[i].n == (size_t)reads[i].limit;
         if (outcome == OUTCOME_OK) {
             batches[i].turn = judge_rows(lane, &batches[i]);
+            if (batches[i].turn == TURN_WORKED && defer(lane, &batches[i], (size_t)reads[i].limit)) {
+                lane->read_n -= batches[i].n;
+                batches[i] = (struct relay_batch){.shard = batches[i].shard, .turn = TURN_LATER};
+            }
         } else {
             struct shard *s = batches[i].shard;
             s->limit = s->limit > 1 ? s->limit / 2 : 1; // they may be too large for one answer

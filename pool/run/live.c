@@ -9,15 +9,17 @@
 #include "pool/run/resume_int.h"
 
 #define SCAN_US (50 * CLOCK_MS)
+#define WINDOW_US (200 * CLOCK_MS)
 #define AGAIN_US (5 * CLOCK_MS)
 enum {
     /* An acquisition enforces the limit on a run's history, so a growing run must meet one. */
     MAX_LEASE_BYTES = 16 << 20,
     /* An SDK with more open calls lists only this many, and relies on complete contexts. */
     MAX_WAITED = 1000,
-    /* A full pod on which no wait ends parks its runs after this fraction of pool.live_ms. While
-     * waits do end, admitting more runs would only lengthen them. */
+    /* See wait_limit_us(). */
     FULL_DIVISOR = 4,
+    BUSY_FACTOR = 5,
+    BUSY_SHARE = 20,
 };
 
 /* Lock order: the session registry, then this module. */
@@ -26,7 +28,9 @@ struct live {
     struct lock lock;
     struct session *first; /* waiting sessions, and listeners that are stale or have a timer */
     int64_t next_us;       /* of the next scan */
-    int64_t woken_us;      /* when a wait last ended */
+    int64_t window_us;     /* start of the period in which `woken` is counted */
+    size_t woken;
+    bool busy;             /* many waits ended in the previous period */
     uint64_t serial;
     bool draining;
     bool failing; /* already logged. Thread: acquire */
@@ -255,7 +259,7 @@ static void deliver(struct session *s, void *argument)
                (row->revision == s->revision && !span_is_null(row->woke_reason))) {
         set_mode(l, s, LIVE_BUSY);
         d->taken = s;
-        l->woken_us = clock_mono_us();
+        l->woken++;
     } else if (requested && state->due_at_us != INT64_MAX) {
         int64_t left_us = state->due_at_us - row->as_of.us;
         state->due_us = clock_deadline_us(left_us > AGAIN_US ? left_us : AGAIN_US);
@@ -374,13 +378,24 @@ static int64_t next_scan_us(struct live *l)
     return l->next_us;
 }
 
+/* While waits end quickly, the pod is saturated and not blocked. Parking would then admit more runs
+ * and lengthen every wait. Otherwise a full pod needs the places of its waiting runs. */
 static int64_t wait_limit_us(struct live *l)
 {
-    int64_t limit_us = l->pool->cfg->pool.live_ms * CLOCK_MS;
+    const struct config *cfg = l->pool->cfg;
+    int64_t limit_us = cfg->pool.live_ms * CLOCK_MS;
     bool full = pool_is_full(l->pool);
     LOCK_SCOPE(&l->lock);
-    bool stalled = clock_mono_us() - l->woken_us > limit_us / FULL_DIVISOR;
-    return full && stalled ? limit_us / FULL_DIVISOR : limit_us;
+    int64_t elapsed_us = clock_mono_us() - l->window_us;
+    bool enough = l->woken > (size_t)cfg->pool.max_running / BUSY_SHARE;
+    if (elapsed_us >= WINDOW_US) {
+        l->busy = enough && elapsed_us < 3 * WINDOW_US;
+        l->window_us += elapsed_us;
+        l->woken = 0;
+    }
+    if (l->busy || (enough && elapsed_us < WINDOW_US))
+        return limit_us * BUSY_FACTOR;
+    return full ? limit_us / FULL_DIVISOR : limit_us;
 }
 
 int64_t live_serve(struct live *l, struct arena *arena)
