@@ -7,6 +7,7 @@
 #include "base/memory.h"
 #include "pool/pool_int.h"
 #include "pool/run/resume_int.h"
+#include "schemas/messages/intent.h"
 
 #define SCAN_US (50 * CLOCK_MS)
 #define WINDOW_US (200 * CLOCK_MS)
@@ -140,6 +141,14 @@ bool live_wanted(struct live *l, struct session *s, const struct decision *d)
     return true;
 }
 
+static bool has_queued_call(const struct decision *d)
+{
+    for (size_t i = 0; i < d->intent_n; i++)
+        if (!d->intents[i].sent && !span_eq_text(d->intents[i].tool, INTENT_CHILD_TOOL))
+            return true;
+    return false;
+}
+
 void live_wait(struct live *l, struct session *s, const struct commit_request *r)
 {
     int64_t now_us = pool_database_now_us(l->pool);
@@ -147,6 +156,7 @@ void live_wait(struct live *l, struct session *s, const struct commit_request *r
     if (!s->deadline.is_null && s->deadline.us < end_us)
         end_us = s->deadline.us;
     bool woken = !span_is_null(r->woke_reason);
+    bool queued = has_queued_call(&r->decision);
     arena_drop(&s->step); /* frees what `r` points to */
     {
         LOCK_SCOPE(&l->lock);
@@ -154,6 +164,7 @@ void live_wait(struct live *l, struct session *s, const struct commit_request *r
             set_mode(l, s, LIVE_WAITING);
             set_due(s, end_us, now_us);
             s->live.since_us = clock_mono_us();
+            s->live.queued = queued;
             s->live.stale |= woken;
             watch(l, s);
             return;
@@ -320,11 +331,14 @@ static struct scan scan_sessions(struct live *l, int64_t limit_us, struct arena 
     LOCK_SCOPE(&l->lock);
     int64_t now_us = clock_mono_us();
     int64_t next_us = now_us + SCAN_US;
+    int64_t live_us = l->pool->cfg->pool.live_ms * CLOCK_MS;
     for (struct session *s = l->first, *next; s != NULL; s = next) {
         struct live_state *state = &s->live;
         next = state->next;
+        /* Admitting further runs would not shorten a tool's queue. */
+        int64_t own_us = state->queued && limit_us > 0 && limit_us < live_us ? live_us : limit_us;
         if (state->mode == LIVE_WAITING &&
-            (now_us - state->since_us >= limit_us || session_stopped(s) > SESSION_DOUBT)) {
+            (now_us - state->since_us >= own_us || session_stopped(s) > SESSION_DOUBT)) {
             set_mode(l, s, LIVE_BUSY);
             s->queued = scan.leaving;
             scan.leaving = s;

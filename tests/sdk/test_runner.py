@@ -172,3 +172,8 @@ def test_typescript_runner_and_types(node_project):
     options = "--strict --skipLibCheck --target es2022 --module nodenext --types node".split()
     run("node", "node_modules/typescript/bin/tsc", *options, "runner.test.ts", cwd=node_project)
     assert "# pass 4" in run("node", "--test-reporter=tap", "runner.test.js", cwd=node_project)
+
+
+def test_compensate_refuses_a_name_in_place_of_a_tool():
+    with pytest.raises(TypeError, match="compensate must be a function decorated with @app.tool"):
+        holdfast.App().tool(compensate="undo")(lambda op: None)

@@ -133,12 +133,12 @@ export class Run {
 
   // Messages from the pod.
 
-  resume(context: StepContext, send: Send): void {
+  resume(context: StepContext, send: Send, ageMs = 0): void {
     this.context = { ...this.context, ...context };
     this.send = send;
     this.timerMs = Infinity;
     this.clockMs = Date.parse(context.now);
-    this.received = performance.now();
+    this.received = performance.now() - ageMs;
     this.deliver({ ...context, as_of: context.as_of ?? context.now });
     if (context.since_epoch !== context.epoch)
       for (const action of this.calls) if (!this.operations.has(action.name)) this.track(action);

@@ -51,7 +51,7 @@ class Worker {
     const [id = "", verb = ""] = line.split(" ", 2);
     const body = parse(line.slice(id.length + verb.length + 2));
     if (verb === "start") {
-      this.start(id, body.context);
+      this.start(id, body.context, Math.max(0, Date.now() - (body.sent_ms ?? Infinity)));
     } else if (verb === "saved") {
       this.active.get(id)?.saved(body.drain === true);
     } else if (verb === "deliver") {
@@ -71,7 +71,7 @@ class Worker {
     }
   }
 
-  private start(id: string, context: StepContext): void {
+  private start(id: string, context: StepContext, ageMs: number): void {
     const kept = this.parked.get(context.run_id)?.run;
     this.parked.delete(context.run_id);
     const usable =
@@ -82,14 +82,15 @@ class Worker {
     const timeoutMs = Number(this.app.tasks.get(context.handler)?.options.timeout_ms ?? Infinity);
     run.keepaliveMs = Math.min(run.keepaliveMs, timeoutMs / 3);
     this.active.set(id, run);
-    run.resume(context, (verb, body) => {
+    const reply: Parameters<Run["resume"]>[1] = (verb, body) => {
       const incompatible = run.inputRejected && verb === "decide" && body.decision === "fail";
       this.send(id, verb, incompatible ? { ...body, incompatible } : body);
       if (verb !== "decide") return;
       this.active.delete(id);
       if (!run.closed) this.parked.set(context.run_id, { run, since: performance.now() });
       this.evict();
-    });
+    };
+    run.resume(context, reply, ageMs);
   }
 
   private evict(): void {

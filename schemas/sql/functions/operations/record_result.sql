@@ -54,14 +54,16 @@ DECLARE
     v_woken    uuid[];
     v_caller   text := @schema@.process_of(p_token::text);
 BEGIN
-    v_for_key := ARRAY(SELECT coalesce(u.verdict = 'failed_for_key', false)
-                         FROM unnest(p_verdicts) WITH ORDINALITY AS u(verdict, ord) ORDER BY u.ord);
+    FOR n IN 1 .. coalesce(cardinality(p_verdicts), 0) LOOP
+        v_for_key[n] := coalesce(p_verdicts[n] = 'failed_for_key', false);
+    END LOOP;
     p_verdicts := array_replace(p_verdicts, 'failed_for_key', 'failed_final');
-    IF EXISTS (SELECT FROM unnest(p_verdicts) u (verdict)
-                WHERE coalesce(u.verdict, '') NOT IN ('succeeded', 'failed_final')) THEN
+    IF NOT p_verdicts <@ '{succeeded,failed_final}' THEN
         RAISE EXCEPTION 'record_result: the verdict must be succeeded or failed_final' USING ERRCODE = '22023';
     END IF;
-    PERFORM @schema@.check_texts('record_result', 'remote_id', p_remote_ids);
+    IF num_nonnulls(VARIADIC p_remote_ids) > 0 THEN
+        PERFORM @schema@.check_texts('record_result', 'remote_id', p_remote_ids);
+    END IF;
     PERFORM @schema@.record_lock('record_result', p_operation_ids,
         ARRAY[cardinality(p_operation_ids), cardinality(p_owners), cardinality(p_revisions), cardinality(p_attempts),
               cardinality(p_digests), cardinality(p_verdicts), cardinality(p_remote_ids), cardinality(p_results),

@@ -111,10 +111,10 @@ class Run:
 
     # Messages from the pod.
 
-    def resume(self, context: Object, send: Send) -> None:
+    def resume(self, context: Object, send: Send, age_ms: float = 0) -> None:
         self.context = context if context is self.context else self.context | context
         self._send, self._timer_ms = send, None
-        self._clock_ms, self._received = _microseconds(context["now"]) // 1000, time.monotonic()
+        self._clock_ms, self._received = _microseconds(context["now"]) // 1000 + int(age_ms), time.monotonic()
         self.deliver(context)
         if context.get("since_epoch") != context["epoch"]:
             for action in self._calls.values():

@@ -212,6 +212,8 @@ class App:
         declared = without_none(
             capability=capability, retention_ms=_optional_ms(retention), timeout_ms=_optional_ms(timeout)
         )
+        if compensate is not None and not isinstance(compensate, Tool):
+            raise TypeError("compensate must be a function decorated with @app.tool, not its name")
         if compensate is not None:
             wanted = compensate.signature.parameters.keys()
             if not wanted <= {"request", "result"}:
