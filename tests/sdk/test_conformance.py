@@ -3,15 +3,17 @@
 import contextlib
 import itertools
 import json
+import os
 import signal
+import time
 import uuid
 from pathlib import Path
 
 import pytest
 
 import holdfast
-from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, replace_worker, run
+from tests.lib.stack import freeze, wait_until
+from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, replace_worker, run, worker_pid
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -198,6 +200,23 @@ def test_a_result_beats_a_timer_while_a_step_runs(cluster, what):
     case.file("go").touch()
     assert case.result() == "first"
     assert case.notes().count("hold") == 1
+
+
+def test_a_timer_counts_from_its_start_although_the_worker_was_delayed(cluster):
+    pid = worker_pid(cluster.pods[-1])
+    freeze(pid)
+    try:
+        case = Case(cluster, "beside", flags=["go"], what="signal")
+        held = "SELECT count(*) FROM @schema@.runs_view WHERE task_id = %s AND condition = 'held'"
+        wait_until(lambda: cluster.db.one(held, case.id), PATIENCE, "the lease")
+        time.sleep(1.5)  # the delay under test
+        continued_ms = time.time() * 1000
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    assert case.signal().result() == "first"
+    due = """SELECT max((e ->> 'value')::bigint) FROM @schema@.agent_runs r JOIN @schema@.run_journal j USING (run_id),
+             jsonb_array_elements(j.entries) e WHERE r.task_id = %s AND e ->> 'kind' = 'sleep' AND e ->> 'type' = 'start'"""
+    assert cluster.db.one(due, case.id) > continued_ms + 59000
 
 
 def test_a_signal_ends_a_race_against_a_long_step(cluster):
