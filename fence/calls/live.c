@@ -5,8 +5,10 @@
 
 #define REQUEST(name, member) DB_ITEM_AS(name, 0, struct fence_update_request, member)
 static const struct db_param update_params[] = {
-    REQUEST("run_ids", lease.run_id), REQUEST("owners", lease.owner),
-    REQUEST("epochs", lease.epoch),   REQUEST("since", since),
+    REQUEST("run_ids", lease.run_id),
+    REQUEST("owners", lease.owner),
+    REQUEST("epochs", lease.epoch),
+    REQUEST("since", since),
     REQUEST("from", from),
 };
 #define ROW(member) DB_COLUMN_AS(#member, struct fence_update, row.member)

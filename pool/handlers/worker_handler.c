@@ -199,11 +199,11 @@ static void deliver(void *argument)
         session_replace(step->session, &step->session->signals, d->signals);
         session_note_operations(step->session, d->operations);
         step->session->live.bytes += d->operations.n;
-        worker_send(&step->call, "deliver",
-                    span_of(arena_printf(d->arena,
-                                         "{\"operations\":%s,\"signals\":%s,\"as_of\":\"%s\"}",
-                                         d->operations.n > 0 ? d->operations.p : "[]",
-                                         d->signals.n > 0 ? d->signals.p : "[]", as_of)));
+        worker_send(
+            &step->call, "deliver",
+            span_of(arena_printf(d->arena, "{\"operations\":%s,\"signals\":%s,\"as_of\":\"%s\"}",
+                                 d->operations.n > 0 ? d->operations.p : "[]",
+                                 d->signals.n > 0 ? d->signals.p : "[]", as_of)));
     }
     unreference(step);
     arena_free(d->arena);

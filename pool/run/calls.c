@@ -11,7 +11,8 @@ void calls_reserve(struct pool *p, struct commit_request *r)
     r->dispatcher = p->told.dispatcher;
     r->asked_us = clock_mono_us();
     for (size_t i = 0; i < d->intent_n; i++)
-        d->intents[i].claim_ms = may_claim ? p->told.reserve(p->told.opaque, d->intents[i].tool) : 0;
+        d->intents[i].claim_ms =
+            may_claim ? p->told.reserve(p->told.opaque, d->intents[i].tool) : 0;
 }
 
 static void send_call(struct pool *p, const struct session *s, const struct commit_request *r,

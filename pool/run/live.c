@@ -31,7 +31,7 @@ struct live {
     int64_t next_us;       /* of the next scan */
     int64_t window_us;     /* start of the period in which `woken` is counted */
     size_t woken;
-    bool busy;             /* many waits ended in the previous period */
+    bool busy; /* many waits ended in the previous period */
     uint64_t serial;
     bool draining;
     bool failing; /* already logged. Thread: acquire */

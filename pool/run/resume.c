@@ -35,8 +35,9 @@ void resume_note_write(struct session *s, const struct commit_request *r)
         return;
     char run_id[UUID_TEXT_SIZE];
     struct text *rows = &s->live.written;
-    text_addf(rows, "%s{\"run_id\":\"%s\",\"revision\":%" PRId64 ",\"entries\":",
-              rows->n > 0 ? "," : "", uuid_format(s->run_id, run_id), s->revision);
+    text_addf(rows,
+              "%s{\"run_id\":\"%s\",\"revision\":%" PRId64 ",\"entries\":", rows->n > 0 ? "," : "",
+              uuid_format(s->run_id, run_id), s->revision);
     text_add_span(rows, entries);
     text_add_char(rows, '}');
 }
@@ -70,8 +71,9 @@ static void replace_context(struct session *s, const struct fence_acquired *row,
     session_replace(s, &s->operations, row->operations.text);
     session_replace(s, &s->signals, row->signals.text);
     session_replace(s, &s->woke_reason, row->woke_reason);
-    session_replace(s, &s->journal, live->written.n > 0 && live->changes_only ? text_span(&journal)
-                                                                              : row->journal.text);
+    session_replace(s, &s->journal,
+                    live->written.n > 0 && live->changes_only ? text_span(&journal)
+                                                              : row->journal.text);
     if (loaded)
         session_replace(s, &s->earlier, row->earlier.text);
     text_reset(&live->written);

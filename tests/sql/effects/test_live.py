@@ -230,7 +230,11 @@ def test_notices_that_no_pod_takes_are_pruned(db):
 def test_only_the_holder_reads_updates(db):
     run = start(db)
     write(db, run, wait_ms=0)
-    assert [updates(db, run, **other).outcome for other in ({"owner": "other"}, {"epoch": 7}, {})] == ["lost", "lost", "ok"]
+    assert [updates(db, run, **other).outcome for other in ({"owner": "other"}, {"epoch": 7}, {})] == [
+        "lost",
+        "lost",
+        "ok",
+    ]
     db.expire(run.run_id)
     assert updates(db, run).outcome == "lost"
 
@@ -248,7 +252,9 @@ def test_an_update_never_passes_a_result_that_is_being_recorded(db):
     given, _ = write(db, run, intents=[planned := intent(run, "a", claim_ms=CLAIM_MS)])
     other = db.another()
     other.begin()
-    other.answer({"operation_id": planned["operation_id"], "owner": f"d/{given['commit_id']}", "revision": 1, "attempt": 1})
+    other.answer(
+        {"operation_id": planned["operation_id"], "owner": f"d/{given['commit_id']}", "revision": 1, "attempt": 1}
+    )
     outcome = updates(db, run, run.as_of).outcome
     other.end()
     other.close()
@@ -281,5 +287,7 @@ def test_a_save_reports_that_its_handler_is_paused(db):
 def test_a_live_run_explains_its_wait(db):
     run = start(db)
     assert write(db, run, wait_signal="go", wait_ms=3600000)[1].live
-    [details] = db.sql("SELECT * FROM @iface@.admin_run_details(jsonb_build_object('runs', ARRAY[%s::text]))", run.run_id)
+    [details] = db.sql(
+        "SELECT * FROM @iface@.admin_run_details(jsonb_build_object('runs', ARRAY[%s::text]))", run.run_id
+    )
     assert "waiting for signal go until 2" in str(details.document)
