@@ -528,7 +528,7 @@ static bool check_group(struct doctor *d, struct broker *broker, const char *gro
     bool denied = broker_group_is_denied(broker, group, topic, KAFKA_MS);
     if (denied)
         found(d, VERDICT_FAIL, arena_printf(d->arena, "group %s", group),
-              "grant READ on the group to the login of the pods",
+              "allow the login of the pods to READ the group",
               "Kafka denies this login the consumer group, so a pod cannot read %s", topic);
     return !denied;
 }

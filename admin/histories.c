@@ -1,23 +1,8 @@
 #include "admin/histories.h"
 
 #include "admin/query_int.h"
+#include "fence/calls/open_runs.h"
 #include "schemas/protect/seal.h"
-
-struct history_row {
-    struct uuid_opt first_run_id;
-    struct json_span input, context;
-};
-
-static const struct db_param params[] = {DB_SCALAR(struct document_in, query)};
-static const struct db_column page_columns[] = {DB_COLUMN(struct document_row, document)};
-static const struct db_column history_columns[] = {
-    DB_COLUMN(struct history_row, first_run_id),
-    DB_COLUMN(struct history_row, input),
-    DB_COLUMN(struct history_row, context),
-};
-static const struct db_call read_page = DB_CALL("admin_open_runs", params, page_columns, DB_READ);
-static const struct db_call read_histories =
-    DB_CALL("admin_histories", params, history_columns, DB_READ);
 
 struct reader {
     struct admin *admin;
@@ -37,7 +22,7 @@ static const struct json_value *parse(struct admin *a, struct span json, struct 
     return NULL;
 }
 
-static const struct json_value *open_row(const struct reader *r, const struct history_row *row,
+static const struct json_value *open_row(const struct reader *r, const struct open_run_row *row,
                                          struct arena *arena)
 {
     const struct seal_scope none = {0};
@@ -66,9 +51,9 @@ static bool visit_batch(const struct reader *r, struct json_iter *ids, size_t *l
     for (size_t i = 0; i < HISTORY_BATCH && json_next(&ahead); i++)
         json_push(b, batch, json_new_copy(b, ahead.value));
     const struct document_in in = {{json_build(b, batch)}};
-    struct history_row *rows;
+    struct open_run_row *rows;
     size_t row_n;
-    if (!admin_call(r->admin, &read_histories, &in, NULL, arena, (void *)&rows, &row_n))
+    if (!admin_call(r->admin, &read_open_histories, &in, NULL, arena, (void *)&rows, &row_n))
         return false;
     const struct json_value *contexts[HISTORY_BATCH];
     size_t n = 0;
@@ -105,7 +90,7 @@ bool admin_histories(struct admin *a, history_visitor *visit, void *opaque, int6
         struct arena *arena CLEANUP(arena_drop) = arena_new();
         const struct document_in in = {{page_query(a->cfg, after, arena)}};
         struct document_row *row;
-        if (!admin_call(a, &read_page, &in, NULL, arena, (void *)&row, NULL))
+        if (!admin_call(a, &read_open_runs, &in, NULL, arena, (void *)&row, NULL))
             return false;
         const struct json_value *page = parse(a, row->document.text, arena);
         if (page == NULL)

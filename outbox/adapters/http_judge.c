@@ -88,7 +88,7 @@ static bool did_not_act(const struct http_answer *answer, const struct config_to
 static bool advises(const struct http_answer *answer, const struct config_tool *tool,
                     const char *advice)
 {
-    return tool->retry_header[0] != '\0' &&
+    return tool->retry_header != NULL && tool->retry_header[0] != '\0' &&
            span_eq_text(http_answer_header(answer, tool->retry_header), advice);
 }
 
@@ -154,7 +154,7 @@ static bool judge_key(struct dispatch *d, const struct http_answer *answer,
 static bool has_final_error(const struct config_tool *tool, int status,
                             const struct json_value *body, struct arena *arena)
 {
-    if (status / 100 != 4 || tool->final_errors[0] == '\0') {
+    if (status / 100 != 4 || tool->final_errors == NULL || tool->final_errors[0] == '\0') {
         return false;
     }
     const struct json_value *code = json_pointer(body, span_of(tool->error_code), NULL);

@@ -23,7 +23,8 @@ enum outcome handlers_open(struct pool *p)
 
 void handlers_nudge(struct pool *p)
 {
-    live_nudge(p->live);
+    if (p->live != NULL)
+        live_nudge(p->live);
     for (size_t i = 0; i < COUNT_OF(kinds); i++)
         if (kinds[i]->nudge != NULL)
             kinds[i]->nudge(p);
