@@ -5,17 +5,25 @@
 
 #include "admin/admin.h"
 
-struct admin_actor {
-    const char *via, *by; // the front end, and the operator
-    const char *reason;   // may be NULL
-};
+// Every request of admin/ that changes something writes the audit log itself:
+//
+//     if (!admin_audit_begin(a, a->actor, "retryTask", target))
+//         return a->failure;
+//     return admin_audit_end(a, retry(a));
+//
+// Pairs may nest, and only the outermost writes an entry. A request with many items counts them in
+// a->audit.applied and a->audit.refused.
 
-// Logs an action before it starts; this needs an operator login. False: see a->failure, and do not
-// act. `action` is an operationId of the HTTP API. `target` is stored unencrypted.
+// Logs an action before it starts. False: see a->failure; do not act, and do not call
+// admin_audit_end(). `action` is an operationId of the HTTP API. `target` (may be NULL) is stored
+// unencrypted, and viewers can read it.
 MUST_CHECK bool admin_audit_begin(struct admin *a, struct admin_actor who, const char *action,
                                   const struct json_value *target);
 // Logs the outcome and returns `reply`.
 struct admin_reply admin_audit_end(struct admin *a, struct admin_reply reply);
+// `target` (may be NULL) plus the identifiers and the true flags of `request`, but no payload.
+const struct json_value *admin_audit_target(struct admin *a, const struct json_value *target,
+                                            const struct json_value *request);
 
 // Submits one record and waits until a pod has applied it: {"outcome", "run_id", "detail"}. After
 // the monotonic deadline the outcome is WAITING. `dedup` may be NULL.

@@ -20,10 +20,23 @@ struct admin_reply {
     struct span note;               // for people; not part of the JSON
 };
 
-// Set cfg and arena, and optionally the next three fields.
+struct admin_actor {
+    const char *via, *by; // the front end, and the operator
+    const char *reason;   // may be NULL
+};
+
+// The audit log entry of the action in progress (actions.h).
+struct admin_audit {
+    char id[UUID_TEXT_SIZE];
+    int depth;
+    int64_t applied, refused;
+};
+
+// Set cfg and arena, and optionally the next four fields.
 struct admin {
     const struct config *cfg;
     struct arena *arena; // freed by admin_close()
+    struct admin_actor actor; // for the audit log
     bool any_server;     // also accept a standby
     // Receives list rows and progress. The arguments are valid during the call only.
     void (*on_item)(void *opaque, const struct json_value *item, struct span note);
@@ -33,7 +46,7 @@ struct admin {
     struct fence *lane;
     struct broker *broker;
     int64_t lag, lag_expires_us;    // cached by admin_status()
-    char action_id[UUID_TEXT_SIZE]; // set by admin_audit_begin()
+    struct admin_audit audit;
 };
 void admin_close(struct admin *a);
 // Also discards connections that the server closed while they were idle. Does not block.

@@ -1,24 +1,65 @@
 // The log of operator actions.
 #include "admin/query_int.h"
 
+const struct json_value *admin_audit_target(struct admin *a, const struct json_value *target,
+                                            const struct json_value *request)
+{
+    static const char *const identifiers[] = {"task_id", "run_id",  "tenant_id", "name",
+                                              "filter",  "verdict", "tool",      "from"};
+    for (struct json_iter it = json_iter(request); json_next(&it);) {
+        bool logged = json_bool(it.value) && !span_eq_text(it.key, "payload") &&
+                      !span_eq_text(it.key, "result") && !span_eq_text(it.key, "request");
+        for (size_t i = 0; i < COUNT_OF(identifiers); i++)
+            logged |= span_eq_text(it.key, identifiers[i]);
+        if (logged)
+            target = value_with(a->arena, target, it.key.p, it.value);
+    }
+    return target;
+}
+
 bool admin_audit_begin(struct admin *a, struct admin_actor who, const char *action,
                        const struct json_value *target)
 {
-    const struct json_value *entry = value_with(a->arena, NULL, "target", target);
-    entry = value_with_text(a->arena, entry, "id", span_of(uuid_format(uuid_v7(), a->action_id)));
+    if (a->audit.depth > 0) {
+        a->audit.depth++;
+        return true;
+    }
+    a->audit = (struct admin_audit){0};
+    struct json_builder *b = json_builder_new(a->arena);
+    const struct json_value *entry = value_with(
+        a->arena, NULL, "target", target != NULL ? target : json_seal(b, json_new_object(b)));
+    entry = value_with_text(a->arena, entry, "id", span_of(uuid_format(uuid_v7(), a->audit.id)));
     entry = value_with_text(a->arena, entry, "action", span_of(action));
-    entry = value_with_text(a->arena, entry, "by", span_of(who.by));
+    entry = value_with_text(a->arena, entry, "by", span_of(who.by != NULL ? who.by : "unknown"));
     entry = value_with_text(a->arena, entry, "reason", span_of(who.reason));
-    return admin_query(a, &record_action, entry).error == NULL;
+    a->audit.depth = admin_query(a, &record_action, entry).error == NULL;
+    return a->audit.depth > 0;
+}
+
+static const char *logged_outcome(const struct admin_audit *audit, struct admin_reply reply)
+{
+    if (audit->applied > 0 && (audit->refused > 0 || reply.error != NULL))
+        return "partial";
+    return audit->refused > 0 && reply.error == NULL ? "refused" : outcome_word(reply.outcome);
 }
 
 struct admin_reply admin_audit_end(struct admin *a, struct admin_reply reply)
 {
-    const struct json_value *entry = value_with_text(a->arena, NULL, "id", span_of(a->action_id));
-    entry = value_with_text(a->arena, entry, "outcome", span_of(outcome_word(reply.outcome)));
+    if (--a->audit.depth > 0)
+        return reply;
+    const struct json_value *entry = value_with_text(a->arena, NULL, "id", span_of(a->audit.id));
+    entry = value_with_text(a->arena, entry, "outcome", span_of(logged_outcome(&a->audit, reply)));
+    if (a->audit.applied + a->audit.refused > 0) {
+        const struct json_value *counts =
+            value_with_integer(a->arena, NULL, "applied", a->audit.applied);
+        entry = value_with(a->arena, entry, "counts",
+                           value_with_integer(a->arena, counts, "refused", a->audit.refused));
+    }
     // The action has happened, so a failure here must not replace its reply. The entry keeps a
     // null outcome.
+    struct admin_reply failure = a->failure;
     admin_query(a, &record_action, entry);
+    a->failure = failure;
     return reply;
 }
 

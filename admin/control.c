@@ -1,5 +1,5 @@
 // Cancel, retry and signal. Records pass through the decoder of the tasks topic.
-#include "admin/admin_int.h"
+#include "admin/query_int.h"
 #include "schemas/messages/message.h"
 
 struct answer {
@@ -70,8 +70,8 @@ static struct admin_reply reply_of(const struct answer *a, struct arena *arena)
     return admin_reply(a->outcome, b, o, SPAN_NULL);
 }
 
-struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
-                                 const char *by)
+static struct admin_reply apply_record(struct admin *a, struct span record, const char *via,
+                                       const char *by)
 {
     char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
     uuid_format(uuid_v7(), position);
@@ -99,4 +99,18 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
             : "holdfast doctor";
     return admin_fail(a, outcome, fix, "PostgreSQL: %s: %s", outcome_sentence(outcome),
                       fence_error(a->lane));
+}
+
+struct admin_reply admin_control(struct admin *a, struct span record, const char *via,
+                                 const char *by)
+{
+    const struct json_value *request;
+    struct json_error problem;
+    if (!json_parse(record, NULL, a->arena, &request, &problem))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "%.*s", SPAN_ARG(problem.detail));
+    const char *action = arena_printf(a->arena, "%.*s%s", SPAN_ARG(value_text(request, "type")),
+                                      json_get(request, "run_id") != NULL ? "Run" : "Task");
+    if (!admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, request)))
+        return a->failure;
+    return admin_audit_end(a, apply_record(a, record, via, by));
 }

@@ -1,7 +1,7 @@
 // holdfast failover audit: compares PostgreSQL with what Kafka remembers, before the gate is opened
 // after a promotion or a restore.
 #include "fence/calls/failover.h"
-#include "admin/admin_int.h"
+#include "admin/query_int.h"
 #include "admin/failover_memory.h"
 
 #include "base/clock.h"
@@ -195,12 +195,14 @@ struct admin_reply admin_failover_audit(struct admin *a, struct adopt_in who, bo
     struct audit *audit = arena_alloc(a->arena, sizeof *audit);
     *audit = (struct audit){
         .admin = a, .arena = batch, .dry_run = dry_run, .keep_closed = keep_closed, .who = who};
+    if (!dry_run && !admin_audit_begin(a, a->actor, "auditFailover", NULL))
+        return a->failure;
     bool open = false;
     bool done = compare_all(audit, &memory, true) && compare_all(audit, &memory, false) &&
                 list_pods(audit) && open_if_strict(audit, &open);
     struct admin_reply reply = done ? totals(audit, &memory, open) : a->failure;
     text_free(&audit->note);
-    return reply;
+    return dry_run ? reply : admin_audit_end(a, reply);
 }
 
 bool admin_failover_differences(struct admin *a, int64_t since_ms, int64_t *ret)

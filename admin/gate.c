@@ -1,5 +1,5 @@
 // Reads, closes and opens the failover gate.
-#include "admin/admin_int.h"
+#include "admin/query_int.h"
 
 struct admin_reply admin_gate_status(struct admin *a)
 {
@@ -24,7 +24,7 @@ struct admin_reply admin_gate_status(struct admin *a)
     return admin_reply(g->open ? OUTCOME_OK : OUTCOME_GATE_CLOSED, b, o, SPAN_NULL);
 }
 
-struct admin_reply admin_gate_close(struct admin *a, const struct gate_in *in)
+static struct admin_reply close_gate(struct admin *a, const struct gate_in *in)
 {
     struct gate_close_row *g;
     if (!admin_call(a, &write_gate_close, in, NULL, a->arena, &g, NULL))
@@ -36,7 +36,7 @@ struct admin_reply admin_gate_close(struct admin *a, const struct gate_in *in)
     return admin_reply(OUTCOME_OK, b, o, SPAN_NULL);
 }
 
-struct admin_reply admin_gate_open(struct admin *a, const struct gate_in *in)
+static struct admin_reply open_gate(struct admin *a, const struct gate_in *in)
 {
     struct gate_open_row *g;
     if (!admin_call(a, &write_gate_open, in, NULL, a->arena, &g, NULL))
@@ -47,4 +47,25 @@ struct admin_reply admin_gate_open(struct admin *a, const struct gate_in *in)
     json_put_integer(b, o, "epochs_raised", g->epochs_raised);
     json_put_integer(b, o, "operations_doubted", g->operations_doubted);
     return admin_reply(g->outcome, b, o, g->reason);
+}
+
+static bool audit_gate(struct admin *a, const char *action, const struct gate_in *in)
+{
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *flags = json_new_object(b);
+    json_put_bool(b, flags, "restored", in->restored);
+    json_put_bool(b, flags, "nothing_lost", in->nothing_lost);
+    json_put_bool(b, flags, "pods_ended", in->pods_ended);
+    json_put_bool(b, flags, "set_back", in->set_back);
+    return admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, json_seal(b, flags)));
+}
+
+struct admin_reply admin_gate_close(struct admin *a, const struct gate_in *in)
+{
+    return audit_gate(a, "closeGate", in) ? admin_audit_end(a, close_gate(a, in)) : a->failure;
+}
+
+struct admin_reply admin_gate_open(struct admin *a, const struct gate_in *in)
+{
+    return audit_gate(a, "openGate", in) ? admin_audit_end(a, open_gate(a, in)) : a->failure;
 }

@@ -168,13 +168,30 @@ static struct admin_reply answer_json(const struct op_answer *r, struct arena *a
     return admin_reply(r->outcome, b, o, SPAN_NULL);
 }
 
+static bool audit_operation(struct admin *a, const char *action, const struct op_act *item)
+{
+    const struct json_value *target =
+        value_with_text(a->arena, NULL, "operation_id", item->operation_id);
+    if (!span_is_null(item->verdict))
+        target = value_with_text(a->arena, target, "verdict", item->verdict);
+    return admin_audit_begin(a, a->actor, action, target);
+}
+
 static struct admin_reply act(struct admin *a, const struct db_call *call,
                               const struct op_act *item)
 {
+    const char *action = call == &op_resolve      ? "resolveOperation"
+                         : call == &op_cancel     ? "cancelOperation"
+                         : call == &op_raise      ? "raiseOperation"
+                         : call == &op_close_undo ? "closeCompensation"
+                                                  : call->name;
+    if (!audit_operation(a, action, item))
+        return a->failure;
     const struct db_group group = {.items = item, .n = 1};
     struct op_answer *r;
-    return admin_call(a, call, NULL, &group, a->arena, &r, NULL) ? answer_json(r, a->arena)
-                                                                 : a->failure;
+    return admin_audit_end(a, admin_call(a, call, NULL, &group, a->arena, &r, NULL)
+                                  ? answer_json(r, a->arena)
+                                  : a->failure);
 }
 
 // What a person saw, sealed as what remotes say is.
@@ -287,11 +304,13 @@ struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, str
         seal_value(seal, body, seal_undo_place(item.operation_id, item.kind, a->arena), a->arena);
     const struct db_group group = {.items = &item, .n = 1};
     struct ledger_undone *r;
-    if (!admin_call(a, &op_compensate, NULL, &group, a->arena, &r, NULL))
+    if (!audit_operation(a, "compensateOperation", &asked))
         return a->failure;
+    if (!admin_call(a, &op_compensate, NULL, &group, a->arena, &r, NULL))
+        return admin_audit_end(a, a->failure);
     const struct op_answer answer = {.outcome = r->outcome,
                                      .operation_id = r->operation_id,
                                      .status = r->status,
                                      .detail = r->detail};
-    return answer_json(&answer, a->arena);
+    return admin_audit_end(a, answer_json(&answer, a->arena));
 }

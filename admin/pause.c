@@ -1,7 +1,7 @@
 #include "admin/query_int.h"
 
-struct admin_reply admin_pause(struct admin *a, struct admin_actor who, bool is_tool,
-                               struct span name, bool paused)
+static struct admin_reply set_paused(struct admin *a, struct admin_actor who, bool is_tool,
+                                     struct span name, bool paused)
 {
     const struct pause_in in = {name, paused, span_of(who.by), span_of(who.reason)};
     struct pause_row *row;
@@ -14,4 +14,14 @@ struct admin_reply admin_pause(struct admin *a, struct admin_actor who, bool is_
     return admin_value_reply(
         a, row->outcome,
         value_with_text(a->arena, NULL, "outcome", span_of(outcome_word(row->outcome))));
+}
+
+struct admin_reply admin_pause(struct admin *a, struct admin_actor who, bool is_tool,
+                               struct span name, bool paused)
+{
+    const char *action =
+        arena_printf(a->arena, "%s%s", paused ? "pause" : "resume", is_tool ? "Tool" : "Handler");
+    if (!admin_audit_begin(a, who, action, value_with_text(a->arena, NULL, "name", name)))
+        return a->failure;
+    return admin_audit_end(a, set_paused(a, who, is_tool, name, paused));
 }

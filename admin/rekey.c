@@ -1,6 +1,6 @@
 // holdfast rekey: what is stored is sealed anew with the key in force, a page at a time.
 #include "fence/calls/rekey.h"
-#include "admin/admin_int.h"
+#include "admin/query_int.h"
 
 #include "schemas/protect/seal.h"
 
@@ -167,8 +167,13 @@ struct admin_reply admin_rekey(struct admin *a, bool plain, bool count)
         return admin_fail(a, OUTCOME_INVALID,
                           "set encryption.write_key to the name of a section [key.NAME]",
                           "no encryption key is configured for writing");
-    for (size_t i = 0; i < COUNT_OF(parts) && !count; i++)
+    if (count)
+        return count_keys(&r);
+    if (!admin_audit_begin(a, a->actor, "rekey",
+                           plain ? value_with_true(a->arena, NULL, "plain") : NULL))
+        return a->failure;
+    for (size_t i = 0; i < COUNT_OF(parts); i++)
         if (!rekey_part(&r, parts[i]))
-            return a->failure;
-    return count_keys(&r);
+            return admin_audit_end(a, a->failure);
+    return admin_audit_end(a, count_keys(&r));
 }

@@ -147,7 +147,8 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
                           hash);
 }
 
-struct admin_reply admin_replay(struct admin *a, struct span id, const struct json_value *corrected)
+static struct admin_reply replay_letter(struct admin *a, struct span id,
+                                        const struct json_value *corrected)
 {
     struct stored_letter letter;
     if (!admin_read_letter(a, id, &letter))
@@ -180,4 +181,12 @@ struct admin_reply admin_replay(struct admin *a, struct span id, const struct js
     if (!produce(a, &letter, letter.record.key, json))
         return a->failure;
     return admin_request_reply(a, value_with_text(a->arena, NULL, "outcome", SPAN_LIT("ok")));
+}
+
+struct admin_reply admin_replay(struct admin *a, struct span id, const struct json_value *corrected)
+{
+    const struct json_value *target = value_with_text(a->arena, NULL, "id", id);
+    if (!admin_audit_begin(a, a->actor, "replayDeadLetter", target))
+        return a->failure;
+    return admin_audit_end(a, replay_letter(a, id, corrected));
 }

@@ -130,7 +130,10 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retr
             reply = apply_to_run(a, who, retry, request, it.value);
             if (reply.error != NULL)
                 return reply;
-            applied += outcome_class(reply.outcome) == CLASS_DONE;
+            bool done = outcome_class(reply.outcome) == CLASS_DONE;
+            applied += done;
+            a->audit.applied += done;
+            a->audit.refused += !done;
         }
         struct json_node *item = json_new_copy(b, it.value);
         json_put_text(b, item, "outcome", value_text(reply.value, "outcome"));

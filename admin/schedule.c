@@ -1,6 +1,6 @@
 #include "admin/schedule.h"
 
-#include "admin/admin_int.h"
+#include "admin/query_int.h"
 #include "fence/calls/schedules.h"
 #include "pool/handlers/plan.h"
 #include "schemas/protect/seal.h"
@@ -13,8 +13,8 @@ static struct json_node *schedule_node(struct admin *a, struct json_builder *b,
     return json_new_copy(b, json_parse(row->schedule.text, NULL, a->arena, &v, &error) ? v : NULL);
 }
 
-static struct admin_reply change(struct admin *a, const struct db_call *call,
-                                 const struct schedule_in *in)
+static struct admin_reply store(struct admin *a, const struct db_call *call,
+                                const struct schedule_in *in)
 {
     struct schedule_row *row = NULL;
     if (!admin_call(a, call, in, NULL, a->arena, (void *)&row, NULL))
@@ -26,6 +26,17 @@ static struct admin_reply change(struct admin *a, const struct db_call *call,
     json_put_text(b, o, "outcome", span_of(outcome_word(row->outcome)));
     json_put_node(b, o, "schedule", schedule_node(a, b, row));
     return admin_reply(row->outcome, b, o, SPAN_NULL);
+}
+
+static struct admin_reply change(struct admin *a, const struct db_call *call,
+                                 const struct schedule_in *in)
+{
+    const char *verb = span_is_null(in->action) ? "set" : in->action.p;
+    const struct json_value *target = value_with_text(a->arena, NULL, "name", in->name);
+    if (!admin_audit_begin(a, a->actor, arena_printf(a->arena, "%sSchedule", verb),
+                           value_with_text(a->arena, target, "tenant", in->tenant)))
+        return a->failure;
+    return admin_audit_end(a, store(a, call, in));
 }
 
 static struct schedule_in request_for(struct span tenant, struct span name, const char *by)

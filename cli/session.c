@@ -103,7 +103,7 @@ bool session_begin(const struct invocation *inv, unsigned needs, struct admin *r
     struct config *cfg = session_config(inv, needs);
     if (cfg == NULL)
         return false;
-    *ret = (struct admin){.cfg = cfg, .arena = arena_new()};
+    *ret = (struct admin){.cfg = cfg, .arena = arena_new(), .actor = session_actor(inv)};
     arena_defer(ret->arena, free_config, cfg);
     return true;
 }
@@ -132,6 +132,14 @@ const char *field_text(const struct json_value *object, const char *key)
 {
     const char *text = json_text(json_get(object, key)).p;
     return text != NULL ? text : "";
+}
+
+const char *field_line(const struct json_value *object, const char *key, struct arena *arena)
+{
+    char *line = arena_dup_text(arena, span_of(field_text(object, key)));
+    for (char *c = line; (c = strpbrk(c, "\r\n\t")) != NULL;)
+        *c = ' ';
+    return line;
 }
 
 long long field_integer(const struct json_value *object, const char *key)

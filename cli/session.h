@@ -39,6 +39,8 @@ int session_finish(const struct invocation *inv, struct admin_reply reply,
 void session_print_item(void *opaque, const struct json_value *item, struct span note);
 // Fields of a reply. An absent or null field gives "", 0 and no output, respectively.
 const char *field_text(const struct json_value *object, const char *key);
+// As field_text(), with spaces for line breaks, so that the value cannot imitate a row of a list.
+const char *field_line(const struct json_value *object, const char *key, struct arena *arena);
 long long field_integer(const struct json_value *object, const char *key);
 void print_field(const char *prefix, const struct json_value *object, const char *key);
 

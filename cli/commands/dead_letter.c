@@ -74,10 +74,7 @@ int command_dlq_replay(struct invocation *inv)
     int worst = EXIT_HOLDS;
     for (size_t i = 0; i < invocation_count(inv); i++) {
         struct span id = span_of(invocation_argument(inv, i));
-        if (!admin_audit_begin(&a, session_actor(inv), "replayDeadLetter",
-                               value_with_text(a.arena, NULL, "id", id)))
-            return session_finish(inv, a.failure, NULL);
-        struct admin_reply reply = admin_audit_end(&a, admin_replay(&a, id, corrected));
+        struct admin_reply reply = admin_replay(&a, id, corrected);
         if (reply.error != NULL)
             reply.error = arena_printf(a.arena, "%s: %s", id.p, reply.error);
         else if (invocation_flag(inv, "json"))

@@ -4,9 +4,7 @@
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
-#include "cli/session.h"
-
-enum { DEFAULT_LIMIT = 50, PAGE = 1000 };
+#include "cli/commands/pager.h"
 
 struct labels {
     struct arena *arena;
@@ -54,60 +52,18 @@ static void print_run(const struct invocation *inv, const struct json_value *run
     putchar('\n');
 }
 
-// Pages get an arena of their own, so memory does not grow with the number of runs.
-struct pager {
-    struct admin admin;
-    struct text cursor;
-};
-
-static void pager_close(struct pager *p)
+static void print_listed(const struct invocation *inv, const struct json_value *run, long index)
 {
-    admin_close(&p->admin);
-    text_free(&p->cursor);
-}
-
-static const struct json_value *pager_query(struct pager *p, const struct json_value *query,
-                                            long left)
-{
-    arena_reset(p->admin.arena);
-    query = value_with_integer(p->admin.arena, query, "limit", left < PAGE ? left : PAGE);
-    return value_with_text(p->admin.arena, query, "cursor",
-                           p->cursor.n > 0 ? text_span(&p->cursor) : SPAN_NULL);
-}
-
-static bool pager_advance(struct pager *p, const struct json_value *page)
-{
-    text_reset(&p->cursor);
-    text_add_str(&p->cursor, field_text(page, "next_cursor"));
-    return p->cursor.n > 0;
+    print_run(inv, run, index == 0);
 }
 
 int command_list(struct invocation *inv)
 {
-    long limit = DEFAULT_LIMIT, shown = 0;
     struct admin a CLEANUP(admin_close) = {0};
-    if (!invocation_integer(inv, "limit", 1, INT_MAX, &limit) ||
-        !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
-    const struct json_value *filter = read_filter(inv, a.arena);
-    struct pager pager CLEANUP(pager_close) = {
-        .admin = {.cfg = a.cfg, .arena = arena_new(), .any_server = true}};
-    bool more = true;
-    while (more && shown < limit) {
-        struct admin_reply page =
-            admin_runs(&pager.admin, pager_query(&pager, filter, limit - shown));
-        if (page.error != NULL)
-            return session_finish(inv, page, NULL);
-        for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);)
-            print_run(inv, it.value, shown++ == 0);
-        more = pager_advance(&pager, page.value);
-    }
-    fflush(stdout);
-    if (more)
-        fprintf(stderr, "showing the newest %ld; raise --limit for more\n", shown);
-    else if (shown == 0)
-        fputs("no runs match\n", stderr);
-    return EXIT_HOLDS;
+    return pager_list(inv, &a, admin_runs, read_filter(inv, a.arena), print_listed,
+                      "no runs match");
 }
 
 // Prints the refused runs; with --dry-run or --json, every run.
@@ -159,7 +115,7 @@ static int bulk(struct invocation *inv, bool retry)
         request = value_with_true(a.arena, request, "fresh");
     if (dry_run)
         request = value_with_true(a.arena, request, "dry_run");
-    struct pager pager CLEANUP(pager_close) = {.admin = {.cfg = a.cfg, .arena = arena_new()}};
+    struct pager pager CLEANUP(pager_close) = pager_open(&a);
     if (!dry_run && !admin_audit_begin(&pager.admin, session_actor(inv),
                                        retry ? "bulkRetry" : "bulkCancel", request))
         return session_finish(inv, pager.admin.failure, NULL);

@@ -267,17 +267,6 @@ static const struct route {
     {"listActions", .query = admin_actions},
 };
 
-// Identifiers only: viewers can read the audit log, and it is not encrypted.
-static const struct json_value *audit_target(const struct api_call *c)
-{
-    static const char *const fields[] = {"task_id", "tenant_id", "name", "filter", "verdict"};
-    const struct json_value *target = c->params;
-    for (size_t i = 0; i < COUNT_OF(fields); i++)
-        if (json_get(c->body, fields[i]) != NULL)
-            target = value_with(c->arena, target, fields[i], json_get(c->body, fields[i]));
-    return target;
-}
-
 void api_dispatch(struct api_call *c)
 {
     const struct route *route = routes;
@@ -287,9 +276,10 @@ void api_dispatch(struct api_call *c)
     }
     if (route->query != NULL)
         api_respond(c, route->query(c->admin, c->params));
-    else if (c->body == NULL || (route->run == bulk && flag(c, "dry_run")))
+    else if (c->body == NULL || (flag(c, "dry_run") && route->run != submit))
         api_respond(c, route->run(c));
-    else if (admin_audit_begin(c->admin, c->who, route->id, audit_target(c)))
+    else if (admin_audit_begin(c->admin, c->who, route->id,
+                               admin_audit_target(c->admin, c->params, c->body)))
         api_respond(c, admin_audit_end(c->admin, route->run(c)));
     else
         api_respond(c, c->admin->failure);

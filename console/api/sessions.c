@@ -98,6 +98,7 @@ void api_sessions_run(struct api_sessions *pool, struct api_call *call)
     }
     s->admin.cfg = &pool->cfg;
     s->admin.arena = call->arena;
+    s->admin.actor = call->who;
     s->admin.failure = (struct admin_reply){0};
     call->admin = &s->admin;
     if (check_login(pool, s, call))

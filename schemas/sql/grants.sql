@@ -7,7 +7,7 @@ DECLARE
     v_grants constant jsonb := '{
         "admin_runs": "wov", "admin_operations": "wov", "admin_status": "wov", "admin_activity": "wov",
         "admin_run_details": "wov", "admin_lookup": "wov", "admin_actions": "wov", "admin_replays": "wov",
-        "admin_record_action": "o", "pod_report": "w",
+        "admin_record_action": "wo", "pod_report": "w",
 
         "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w", "commit": "w",
         "cancel": "wo", "retry": "wo", "signal": "wo", "sweep": "w", "letters_sent": "w",

@@ -56,7 +56,7 @@ for functions in ALLOWED.values():
     functions.add("direct_writers")
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays"}
-WORKER.add("pod_report")
+WORKER |= {"pod_report", "admin_record_action"}
 OPERATOR.add("admin_record_action")
 TABLES += ["pod_reports", "activity", "operator_actions"]
 

@@ -1,6 +1,7 @@
--- admin_record_action(p_query) → document                               interface; operator
+-- admin_record_action(p_query) → document                               interface; worker, operator
 --
--- Logs an action before it starts, {id, by, action, target, reason}, and its outcome afterwards, {id, outcome}.
+-- Logs an action before it starts, {id, by, action, target, reason}, and its outcome afterwards, {id, outcome, counts}.
+-- Workers may call it because they may cancel and retry. Only the login that wrote an entry can complete it.
 -- Errors: 25001, 54000. Locks: that row of operator_actions.
 CREATE OR REPLACE FUNCTION @iface@.admin_record_action(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -13,9 +14,12 @@ SET jit = off
 AS $$
 BEGIN
     PERFORM @schema@.read_committed('admin_record_action');
+    -- Closing the gate must work while the standby is down. An action that waits for the standby also replicates its entry.
+    PERFORM set_config('synchronous_commit', 'local', true);
     IF p_query ? 'outcome' THEN
-        UPDATE @schema@.operator_actions a SET outcome = p_query ->> 'outcome'
-         WHERE a.action_id = (p_query ->> 'id')::uuid AND a.outcome IS NULL;
+        UPDATE @schema@.operator_actions a
+           SET outcome = p_query ->> 'outcome', target = a.target || jsonb_strip_nulls(jsonb_build_object('counts', p_query -> 'counts'))
+         WHERE a.action_id = (p_query ->> 'id')::uuid AND a.outcome IS NULL AND a.login = session_user;
     ELSE
         PERFORM @schema@.check_texts('admin_record_action', 'by', ARRAY[p_query ->> 'by']),
                 @schema@.check_texts('admin_record_action', 'reason', ARRAY[p_query ->> 'reason']);
