@@ -35,6 +35,9 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retry,
                               const struct json_value *request);
 
+// A short digest of what a dry run selected, to detect a change before the action. In the arena.
+struct span admin_preview_code(struct span selection, struct arena *arena);
+
 // Pauses or resumes a handler or a tool on all pods.
 struct admin_reply admin_pause(struct admin *a, struct admin_actor who, bool is_tool,
                                struct span name, bool paused);

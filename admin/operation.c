@@ -130,16 +130,22 @@ static void list_json(const struct op_list_row *r, struct admin *a)
 
 struct admin_reply admin_op_list(struct admin *a, struct span tool, int64_t limit)
 {
-    const struct op_list_in in = {.tool_name = tool, .row_limit = limit};
+    const struct op_list_in in = {.tool_name = tool, .row_limit = limit + 1};
     struct op_list_row *rows;
     struct op_undo_row *undos;
     size_t n, undos_n;
     if (!admin_call(a, &op_list, &in, NULL, a->arena, &rows, &n))
         return a->failure;
+    bool more = n > (size_t)limit;
+    n -= more;
     for (size_t i = 0; i < n; i++)
         list_json(&rows[i], a);
     if (!admin_call(a, &op_undos, &in, NULL, a->arena, &undos, &undos_n))
         return a->failure;
+    if (undos_n > (size_t)limit) {
+        more = true;
+        undos_n--;
+    }
     for (const struct op_undo_row *r = undos; r < undos + undos_n; r++) {
         struct json_builder *b = json_builder_new(a->arena);
         struct json_node *o = json_new_object(b);
@@ -152,7 +158,9 @@ struct admin_reply admin_op_list(struct admin *a, struct span tool, int64_t limi
         json_put_integer(b, o, "revision", r->revision);
         admin_emit(a, b, o, SPAN_NULL);
     }
-    return admin_total(a, n + undos_n);
+    struct admin_reply total = admin_total(a, n + undos_n);
+    return more ? admin_value_reply(a, OUTCOME_OK, value_with_true(a->arena, total.value, "more"))
+                : total;
 }
 
 static struct admin_reply answer_json(const struct op_answer *r, struct arena *arena)

@@ -12,6 +12,11 @@ struct admin_reply admin_failed_compensations(struct admin *a, const struct json
 struct admin_reply admin_actions(struct admin *a, const struct json_value *query);
 struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *query);
 
+// Groups the newest `limit` failed runs that match: {"items", "groups", "runs", "complete"}.
+struct admin_reply admin_failure_groups(struct admin *a, const struct json_value *query);
+// Replaces ages such as "15m" in a filter by times, so that all pages use the same bounds.
+MUST_CHECK bool admin_resolve_times(struct admin *a, const struct json_value **filter);
+
 // The lag is null if Kafka is not configured or does not answer, and is cached for five seconds.
 struct admin_reply admin_status(struct admin *a);
 struct admin_reply admin_activity(struct admin *a, const struct json_value *query);

@@ -1,12 +1,10 @@
 // Lists runs by filter, and retries or cancels them in bulk.
-#include "admin/query_int.h"
-
-#include <stdlib.h>
+#include "admin/failures_int.h"
 
 #include "base/clock.h"
-#include "schemas/codec/rfc3339.h"
+#include "schemas/codec/canon.h"
 
-enum { BULK_PAGE = 100, AGE_DIGITS = 5, SEARCH_MS = 1000 };
+enum { LIST_PAGE = 50, BULK_PAGE = 100, GROUP_SLICE = 1000, SEARCH_MS = 1000, CODE_DIGITS = 12 };
 
 static bool is_unfinished(struct span status)
 {
@@ -19,46 +17,79 @@ static bool is_finished(struct span status)
            span_eq_text(status, "cancelled");
 }
 
-// Accepts an RFC 3339 time, or an age such as "15m".
-static bool parse_time(struct span text, int64_t *ret_us)
+// Replaces the stored failure by its summary. Viewers get a group too: one per handler.
+static const struct json_value *visible_run(struct admin *a, const struct seal *seal,
+                                            const struct json_value *row)
 {
-    static const char units[] = "smhd";
-    static const int64_t seconds[] = {1, 60, 3600, 86400};
-    size_t digits = strspn(text.p, "0123456789");
-    const char *unit = digits + 1 == text.n ? strchr(units, text.p[digits]) : NULL;
-    if (unit == NULL || digits == 0 || digits > AGE_DIGITS)
-        return rfc3339_parse(text, ret_us) && *ret_us >= RFC3339_MIN_US &&
-               *ret_us <= RFC3339_MAX_US;
-    *ret_us = clock_wall_us() - strtol(text.p, NULL, 10) * seconds[unit - units] * CLOCK_SECOND;
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *run = json_new_object(b);
+    for (struct json_iter it = json_iter(row); json_next(&it);)
+        if (!span_eq_text(it.key, "failure") && !span_eq_text(it.key, "cursor"))
+            json_put(b, run, it.key, json_new_copy(b, it.value));
+    const struct json_value *error = failure_summary(a->cfg, seal, row, a->arena);
+    json_put_copy(b, run, "error", error);
+    json_put_text(b, run, "group",
+                  span_eq_text(value_text(row, "status"), "failed")
+                      ? failure_group(value_text(row, "handler"), error, a->arena)
+                      : SPAN_NULL);
+    return json_seal(b, run);
+}
+
+static bool check_filter(struct admin *a, const struct json_value *query)
+{
+    struct uuid id;
+    struct span group = value_text(query, "group");
+    if (!span_is_null(group) && (group.n == 0 || strspn(group.p, "0123456789abcdef") != group.n)) {
+        admin_fail(a, OUTCOME_INVALID, NULL, "group must be an ID from holdfast failures");
+        return false;
+    }
+    for (struct json_iter it = json_iter(json_get(query, "run")); json_next(&it);)
+        if (!uuid_parse(json_text(it.value), &id)) {
+            admin_fail(a, OUTCOME_INVALID, NULL, "run must be a run ID, which is a UUID");
+            return false;
+        }
     return true;
 }
 
 static struct admin_reply read_page(struct admin *a, const struct json_value *query)
 {
-    static const char *const bounds[] = {"since", "until"};
-    for (size_t i = 0; i < COUNT_OF(bounds); i++) {
-        struct span given = value_text(query, bounds[i]);
-        int64_t us;
-        char text[RFC3339_SIZE];
-        if (span_is_null(given))
-            continue;
-        if (!parse_time(given, &us))
-            return admin_fail(
-                a, OUTCOME_INVALID, NULL,
-                "%s must be a time such as 2030-01-31T08:00:00Z, or an age such as 15m, 2h or 7d",
-                bounds[i]);
-        rfc3339_format(us, text);
-        query = value_with_text(a->arena, query, bounds[i], span_of(text));
-    }
+    if (!check_filter(a, query) || !admin_resolve_times(a, &query))
+        return a->failure;
+    int64_t limit, found = 0;
+    if (!json_integer(json_get(query, "limit"), &limit))
+        limit = LIST_PAGE;
+    query = value_with_true(a->arena, query, "failures");
+    struct span group = value_text(query, "group"), next;
+    if (!span_is_null(group)) // the database cannot filter by group, so read more than one page
+        query = value_with_integer(a->arena, query, "limit", GROUP_SLICE);
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *result = json_new_object(b), *items = json_new_array(b);
     // One call examines a bounded slice. Continue for a while rather than return an empty page.
-    for (int64_t deadline = clock_deadline_us(SEARCH_MS * CLOCK_MS);;) {
+    int64_t deadline = clock_deadline_us(SEARCH_MS * CLOCK_MS);
+    do {
         struct admin_reply page = admin_query(a, &query_runs, query);
-        struct span next = value_text(page.value, "next_cursor");
-        if (span_is_null(next) || json_count(json_get(page.value, "items")) > 0 ||
-            clock_mono_us() > deadline)
+        if (page.error != NULL)
             return page;
+        next = value_text(page.value, "next_cursor");
+        struct span last = SPAN_NULL;
+        for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);) {
+            const struct json_value *run = visible_run(a, seal, it.value);
+            if (!span_is_null(group) && !span_eq(group, value_text(run, "group")))
+                continue;
+            if (found == limit) {
+                next = last;
+                break;
+            }
+            json_push(b, items, json_new_copy(b, run));
+            last = value_text(it.value, "cursor");
+            found++;
+        }
         query = value_with_text(a->arena, query, "cursor", next);
-    }
+    } while (!span_is_null(next) && found == 0 && clock_mono_us() < deadline);
+    json_put_node(b, result, "items", items);
+    json_put_text(b, result, "next_cursor", next);
+    return admin_reply(OUTCOME_OK, b, result, SPAN_NULL);
 }
 
 struct admin_reply admin_runs(struct admin *a, const struct json_value *query)
@@ -67,7 +98,17 @@ struct admin_reply admin_runs(struct admin *a, const struct json_value *query)
     if (!span_is_null(status) && !is_finished(status) && !is_unfinished(status))
         return admin_fail(a, OUTCOME_INVALID, NULL,
                           "status must be pending, running, succeeded, failed or cancelled");
+    if (span_is_null(status) && json_get(query, "group") != NULL)
+        query = value_with_text(a->arena, query, "status", SPAN_LIT("failed"));
+    if (json_bool(json_get(query, "latest")))
+        query = value_with_true(a->arena, query, "last_only");
     return read_page(a, query);
+}
+
+struct span admin_preview_code(struct span selection, struct arena *arena)
+{
+    struct digest digest = digest_bytes(selection);
+    return arena_dup(arena, (struct span){digest.text + strlen("sha256:"), CODE_DIGITS});
 }
 
 static struct admin_reply bulk_targets(struct admin *a, bool retry,

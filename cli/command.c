@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/nearest.h"
 #include "base/text.h"
+#include "cli/terminal.h"
 #include "config/config.h"
 
 enum { MAX_GIVEN = 256, MAX_OPTIONS = 64, LETTER_FREE = 1000 };
@@ -49,10 +50,14 @@ const struct option_row *command_option(const struct command *command, size_t in
 
 void print_safely(FILE *out, const char *text)
 {
-    for (const unsigned char *c = (const unsigned char *)text; *c != '\0'; c++) {
-        bool is_c1 = c[0] == 0xC2 && c[1] >= 0x80 && c[1] < 0xA0;
-        fputc(is_c1 || (*c < ' ' && *c != '\n' && *c != '\t') || *c == 0x7F ? '?' : *c, out);
-        c += is_c1;
+    const unsigned char *c = (const unsigned char *)text;
+    for (size_t left = strlen(text), n; left > 0; c += n, left -= n) {
+        n = utf8_length(c, left);
+        if (n > 0 && terminal_hazard(c, n) < 0)
+            fwrite(c, 1, n, out);
+        else
+            fputc('?', out);
+        n += n == 0;
     }
 }
 
@@ -105,6 +110,18 @@ void invocation_each(const struct invocation *inv, const char *option,
     for (size_t i = 0; i < inv->given_n; i++)
         if (strcmp(inv->given[i].row->name, option) == 0)
             fn(inv->given[i].value, opaque);
+}
+
+bool invocation_once(const struct invocation *inv, const char *option)
+{
+    const char *last = invocation_value(inv, option);
+    for (size_t i = 0; last != NULL && i < inv->given_n; i++)
+        if (strcmp(inv->given[i].row->name, option) == 0 &&
+            strcmp(inv->given[i].value, last) != 0) {
+            say_usage(inv, "--%s is given twice; it takes one value", option);
+            return false;
+        }
+    return true;
 }
 
 size_t invocation_count(const struct invocation *inv)
@@ -334,6 +351,8 @@ int command_main(int argc, char **argv)
     const struct command *command = find(argc, argv, &words);
     if (command == NULL)
         return without_command(argc, argv);
+    if (strcmp(command->name, "run") != 0) // a pod prints only its log, and plugins share its streams
+        terminal_guard();
     struct invocation inv = {.command = command};
     // getopt starts after its first word, so the last word of the name stands for the program.
     if (!read_options(&inv, argc - words, argv + words))

@@ -59,6 +59,8 @@ int command_main(int argc, char **argv);
 // wins.
 const char *invocation_value(const struct invocation *inv, const char *option);
 bool invocation_flag(const struct invocation *inv, const char *option);
+// For filters: prints a usage error and returns false if the option has two different values.
+bool invocation_once(const struct invocation *inv, const char *option);
 size_t invocation_count(const struct invocation *inv);
 const char *invocation_argument(const struct invocation *inv, size_t i);
 // Calls fn for every value of a repeated option, in the order typed.

@@ -16,19 +16,26 @@
 #define OPTION_BY {"by", 0, "WHO", "operator name to record (default: your user name)"}
 #define OPTION_RECORD_REASON {"reason", 'r', "TEXT", "reason to record"}
 #define OPTION_TIMEOUT {"timeout", 0, "TIME", "exit with 2 after this time: 90 (seconds), 5m (default: no limit)"}
-#define OPTIONS_FILTER \
-    {"status", 0, "STATUS", "pending, running, succeeded, failed or cancelled"}, \
+#define OPTIONS_RUNS \
     {"handler", 0, "NAME", "only this handler"}, \
     {"tenant", 't', "NAME", "only this tenant (default: all tenants)"}, \
     {"task", 0, "TASK", "only this task"}, \
     {"search", 0, "TEXT", "only task IDs that contain TEXT, ignoring case"}, \
     {"label", 'l', "KEY[=VALUE]", "only runs with this label; may be repeated"}, \
     {"since", 0, "TIME", "created at or after TIME: RFC 3339, or an age such as 15m, 2h or 7d"}, \
-    {"until", 0, "TIME", "created before TIME"}
+    {"until", 0, "TIME", "created before TIME"}, \
+    {"ended-since", 0, "TIME", "ended at or after TIME"}
+#define OPTIONS_FILTER \
+    {"status", 0, "STATUS", "pending, running, succeeded, failed or cancelled"}, OPTIONS_RUNS, \
+    {"group", 'g', "ID", "only this group of holdfast failures"}, \
+    {"run", 0, "RUN", "only this run; may be repeated"}
+#define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
+#define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
 #define OPTIONS_BULK OPTIONS_FILTER, \
     {"all", 0, NULL, "proceed without a filter"}, \
     {"limit", 'n', "N", "stop after N runs (default: no limit)"}, \
-    {"dry-run", 0, NULL, "list the matching runs and change nothing"}, OPTION_RECORD_REASON, OPTION_BY
+    {"dry-run", 0, NULL, "list the matching runs and change nothing"}, OPTION_EXPECT, \
+    OPTION_RECORD_REASON, OPTION_BY
 // clang-format on
 
 const struct command command_table[] = {
@@ -108,9 +115,15 @@ const struct command command_table[] = {
     {"list", "", 0, 0, command_list, "list runs, newest first",
      "With --status failed or cancelled, the most recently ended come first. --json prints a run "
      "per line.",
-     OPTIONS(OPTIONS_FILTER, {"limit", 'n', "N", "show at most N runs (default: 50)"}),
-     EXAMPLES_AND_JSON({"holdfast list --status failed --since 2h", "recent failures"},
+     OPTIONS(OPTIONS_FILTER, OPTION_LATEST, {"limit", 'n', "N", "show at most N runs (default: 50)"}),
+     EXAMPLES_AND_JSON({"holdfast list --status failed --ended-since 2h", "recent failures"},
                        {"holdfast list --label customer=acme --json", "one customer's runs"})},
+    {"failures", "", 0, 0, command_failures, "count failed runs by handler, step and error",
+     "Errors that differ only in numbers and IDs form one group. The largest group comes first.\n"
+     "Pass a group's ID to list --group or bulk retry --group.",
+     OPTIONS(OPTIONS_RUNS, OPTION_LATEST,
+             {"limit", 'n', "N", "count the newest N failed runs (default: 10000)"}),
+     EXAMPLES_AND_JSON({"holdfast failures --ended-since 1h", "find the error behind a spike"})},
     {"show", "TASK|RUN", 1, 1, command_show, "show a task's history and why it is waiting",
      "Prints runs, leases, operations with their evidence, and refused writes, or the reason why\n"
      "the submission was rejected. A UUID is looked up as a run ID first. A viewer login sees no\n"
@@ -176,8 +189,8 @@ const struct command command_table[] = {
      OPTIONS(OPTIONS_BULK, {"resume", 0, NULL, "continue each run from its last checkpoint"},
              {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
      EXAMPLES_AND_JSON(
-         {"holdfast bulk retry --handler invoice --since 2h --dry-run", "preview"},
-         {"holdfast bulk retry --handler invoice --since 2h --reason 'fix deployed'", "retry"})},
+         {"holdfast bulk retry --handler invoice --ended-since 2h --dry-run", "preview"},
+         {"holdfast bulk retry --group 3f9c2a71d0be --reason 'fix deployed'", "retry"})},
     {"bulk cancel", "", 0, 0, command_bulk_cancel, "cancel the runs that match a filter (operator)",
      "Only pending and running runs match. Needs --reason. Progress goes to standard error.\n"
      "Refused runs are listed, and the exit code is then 1.",

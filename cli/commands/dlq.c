@@ -30,7 +30,7 @@ int command_dlq_list(struct invocation *inv)
     if (reply.error != NULL)
         return session_finish(inv, reply, NULL);
     long long n = field_integer(reply.value, "total");
-    if (!invocation_flag(inv, "json"))
+    if (!invocation_flag(inv, "json") || n > limit)
         fprintf(stderr, "%lld dead letter%s, %lld shown\n", n, n == 1 ? "" : "s",
                 n < limit ? n : limit);
     return EXIT_HOLDS;

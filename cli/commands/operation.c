@@ -115,7 +115,8 @@ int command_op_list(struct invocation *inv)
 {
     struct admin a CLEANUP(admin_close) = {0};
     long limit = LIST_LIMIT;
-    if (!invocation_integer(inv, "limit", 1, LIST_LIMIT_MAX, &limit))
+    if (!invocation_integer(inv, "limit", 1, LIST_LIMIT_MAX, &limit) ||
+        !invocation_once(inv, "tool"))
         return EXIT_CANNOT_RUN;
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
@@ -125,6 +126,9 @@ int command_op_list(struct invocation *inv)
         return session_finish(inv, reply, NULL);
     if (field_integer(reply.value, "total") == 0 && !invocation_flag(inv, "json"))
         puts("no operation has an unknown outcome");
+    fflush(stdout);
+    if (json_bool(json_get(reply.value, "more")))
+        fprintf(stderr, "showing the oldest %ld; raise --limit for more\n", limit);
     return EXIT_HOLDS;
 }
 

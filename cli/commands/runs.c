@@ -1,60 +1,46 @@
-// holdfast list, bulk retry and bulk cancel: the commands that select runs by filter.
+// holdfast list, failures, bulk retry and bulk cancel: the commands that select runs by filter.
 #include <limits.h>
 
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
+#include "cli/commands/filter.h"
 #include "cli/commands/pager.h"
 
-struct labels {
-    struct arena *arena;
-    struct json_builder *b;
-    struct json_node *list;
-};
+enum { BULK_CHUNK = 200, ID_LENGTH = UUID_TEXT_SIZE - 1, MAX_GROUPED_RUNS = 1000000 };
 
-static void add_label(const char *value, void *opaque)
+static void print_error(const struct json_value *error)
 {
-    struct labels *l = opaque;
-    json_push(l->b, l->list, json_new_text(l->b, value_utf8(l->arena, span_of(value))));
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const char *message = field_line(error, "message", arena);
+    if (*field_text(error, "step") != '\0')
+        printf("step %s: ", field_line(error, "step", arena));
+    if (*field_text(error, "reason") != '\0')
+        printf("%s%s", field_line(error, "reason", arena), *message != '\0' ? ": " : "");
+    print_safely(stdout, message);
 }
 
-static const struct json_value *read_filter(const struct invocation *inv, struct arena *arena)
-{
-    static const char *const options[] = {"status", "handler", "tenant", "task",
-                                          "search", "since",   "until"};
-    struct json_builder *b = json_builder_new(arena);
-    struct json_node *filter = json_new_object(b);
-    for (size_t i = 0; i < COUNT_OF(options); i++)
-        if (invocation_flag(inv, options[i]))
-            json_put_text(b, filter, options[i],
-                          value_utf8(arena, span_of(invocation_value(inv, options[i]))));
-    struct labels labels = {arena, b, json_new_array(b)};
-    invocation_each(inv, "label", add_label, &labels);
-    if (invocation_flag(inv, "label"))
-        json_put_node(b, filter, "label", labels.list);
-    return json_seal(b, filter);
-}
-
-static void print_run(const struct invocation *inv, const struct json_value *run, bool is_first)
+static void print_run(const struct invocation *inv, const struct json_value *run, long index)
 {
     if (invocation_flag(inv, "json")) {
         session_print_item(NULL, run, SPAN_NULL);
         return;
     }
-    if (is_first)
+    if (index == 0)
         printf("%-19s  %-36s  %-9s  %-16s  %-10s  TASK\n", "CREATED (UTC)", "RUN", "STATUS",
                "HANDLER", "TENANT");
     printf("%.19s  %s  %-9s  %-16s  %-10s  ", field_text(run, "created_at"),
            field_text(run, "run_id"), field_text(run, "status"), field_text(run, "handler"),
            field_text(run, "tenant_id"));
     print_safely(stdout, field_text(run, "task_id"));
+    if (!json_bool(json_get(run, "is_last")))
+        (void)fputs("  (has a newer run)", stdout);
     print_field("  refused: ", run, "outcome");
+    if (json_is(json_get(run, "error"), JSON_OBJECT)) {
+        (void)fputs("  ", stdout);
+        print_error(json_get(run, "error"));
+    }
     putchar('\n');
-}
-
-static void print_listed(const struct invocation *inv, const struct json_value *run, long index)
-{
-    print_run(inv, run, index == 0);
 }
 
 int command_list(struct invocation *inv)
@@ -62,48 +48,179 @@ int command_list(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
-    return pager_list(inv, &a, admin_runs, read_filter(inv, a.arena), print_listed,
-                      "no runs match");
+    const struct json_value *filter = filter_read(inv, &a);
+    return filter == NULL ? EXIT_CANNOT_RUN
+                          : pager_list(inv, &a, admin_runs, filter, print_run, "no runs match");
 }
 
-// Prints the refused runs; with --dry-run or --json, every run.
-static struct admin_reply bulk_pages(const struct invocation *inv, struct pager *pager, bool retry,
-                                     const struct json_value *request, long limit)
+static void print_groups(const struct admin_reply *r)
 {
-    bool dry_run = invocation_flag(inv, "dry-run");
-    const char *verb = retry ? "retried" : "cancelled";
-    long matched = 0, refused = 0, printed = 0;
-    for (bool more = true; more && matched < limit;) {
-        struct admin_reply page = admin_bulk(&pager->admin, session_actor(inv), retry,
-                                             pager_query(pager, request, limit - matched));
+    for (struct json_iter it = json_iter(json_get(r->value, "items")); json_next(&it);) {
+        const struct json_value *g = it.value;
+        if (it.index == 0)
+            printf("%-12s  %6s  %11s  %-19s  %-19s  %-16s  ERROR (NEWEST)\n", "GROUP", "RUNS",
+                   "NOT RETRIED", "FIRST (UTC)", "LAST (UTC)", "HANDLER");
+        printf("%s  %6lld  %11lld  %.19s  %.19s  %-16s  ", field_text(g, "group"),
+               field_integer(g, "count"), field_integer(g, "not_retried"),
+               field_text(g, "first_at"), field_text(g, "last_at"), field_text(g, "handler"));
+        if (json_is(json_get(g, "error"), JSON_OBJECT))
+            print_error(json_get(g, "error"));
+        else
+            (void)fputs("(not recorded, or hidden from this login)", stdout);
+        putchar('\n');
+    }
+}
+
+int command_failures(struct invocation *inv)
+{
+    long limit = 0;
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!invocation_integer(inv, "limit", 1, MAX_GROUPED_RUNS, &limit) ||
+        !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    a.any_server = true;
+    const struct json_value *filter = filter_read(inv, &a);
+    if (filter == NULL)
+        return EXIT_CANNOT_RUN;
+    struct admin_reply reply = admin_failure_groups(
+        &a, limit > 0 ? value_with_integer(a.arena, filter, "limit", limit) : filter);
+    int code = session_finish(inv, reply, print_groups);
+    if (reply.error != NULL)
+        return code;
+    (void)fflush(stdout);
+    long long groups = field_integer(reply.value, "groups");
+    long long shown = (long long)json_count(json_get(reply.value, "items"));
+    if (groups == 0)
+        (void)fputs("no failed runs match\n", stderr);
+    if (shown < groups)
+        (void)fprintf(stderr, "showing the largest %lld of %lld groups\n", shown, groups);
+    if (!json_bool(json_get(reply.value, "complete")))
+        (void)fprintf(stderr, "counted only the newest %lld runs; raise --limit for more\n",
+                      field_integer(reply.value, "runs"));
+    return code;
+}
+
+struct bulk {
+    const struct invocation *inv;
+    bool retry;
+    const struct json_value *request;
+    struct pager pager;
+    struct text ids; // of the selected runs, in the order of the action
+};
+
+static void bulk_close(struct bulk *b)
+{
+    pager_close(&b->pager);
+    text_free(&b->ids);
+}
+
+// Fixes the set of runs before anything changes, so that runs that match later are left alone.
+static struct admin_reply select_runs(struct bulk *b, const struct json_value *preview, long limit)
+{
+    long matched = 0;
+    bool more = true;
+    while (more && matched < limit) {
+        struct admin_reply page = admin_bulk(&b->pager.admin, b->pager.admin.actor, b->retry,
+                                             pager_query(&b->pager, preview, limit - matched));
         if (page.error != NULL)
             return page;
         for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);
-             matched++)
-            if (invocation_flag(inv, "json") ||
-                !span_eq_text(value_text(it.value, "outcome"), retry ? "created" : "cancelled"))
-                print_run(inv, it.value, printed++ == 0);
-        refused += field_integer(page.value, "refused");
-        more = pager_advance(pager, page.value);
-        fflush(stdout);
-        if (!dry_run)
-            fprintf(stderr, "%ld %s, %ld refused%s\n", matched - refused, verb, refused,
-                    more ? " so far" : "");
+             matched++) {
+            text_add_span(&b->ids, value_text(it.value, "run_id"));
+            if (invocation_flag(b->inv, "dry-run"))
+                print_run(b->inv, it.value, matched);
+        }
+        more = pager_advance(&b->pager, page.value);
     }
-    if (dry_run)
-        fprintf(stderr, "dry run: %ld would be %s\n", matched, verb);
-    return (struct admin_reply){.outcome = refused > 0 ? OUTCOME_CHECK_FAILED : OUTCOME_OK};
+    (void)fflush(stdout);
+    if (more)
+        (void)fprintf(stderr, "stopped at --limit %ld; more runs may match\n", limit);
+    return (struct admin_reply){0};
+}
+
+static const struct json_value *chunk_request(struct bulk *b, size_t from, size_t to)
+{
+    struct arena *arena = b->pager.admin.arena;
+    arena_reset(arena);
+    struct json_builder *builder = json_builder_new(arena);
+    struct json_node *ids = json_new_array(builder);
+    for (size_t i = from; i < to; i++)
+        json_push(builder, ids,
+                  json_new_text(builder, (struct span){b->ids.p + i * ID_LENGTH, ID_LENGTH}));
+    const struct json_value *filter =
+        value_with(arena, json_get(b->request, "filter"), "run", json_seal(builder, ids));
+    return value_with_integer(arena, value_with(arena, b->request, "filter", filter), "limit",
+                              BULK_CHUNK);
+}
+
+// Prints the refused runs; with --json, every run.
+static struct admin_reply apply_to_selection(struct bulk *b)
+{
+    struct admin *a = &b->pager.admin;
+    size_t n = b->ids.n / ID_LENGTH, from = 0;
+    long printed = 0;
+    do {
+        size_t to = from + BULK_CHUNK < n ? from + BULK_CHUNK : n;
+        struct admin_reply page = admin_bulk(a, a->actor, b->retry, chunk_request(b, from, to));
+        if (page.error != NULL)
+            return page;
+        for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);)
+            if (invocation_flag(b->inv, "json") ||
+                !span_eq_text(value_text(it.value, "outcome"), b->retry ? "created" : "cancelled"))
+                print_run(b->inv, it.value, printed++);
+        from = to;
+        (void)fflush(stdout);
+        (void)fprintf(stderr, "%lld %s, %lld refused%s\n", (long long)a->audit.applied,
+                      b->retry ? "retried" : "cancelled", (long long)a->audit.refused,
+                      from < n ? " so far" : "");
+    } while (from < n);
+    long long changed = (long long)n - a->audit.applied - a->audit.refused;
+    if (changed > 0)
+        (void)fprintf(stderr, "%lld no longer matched and were left alone\n", changed);
+    return (struct admin_reply){.outcome =
+                                    a->audit.refused > 0 ? OUTCOME_CHECK_FAILED : OUTCOME_OK};
+}
+
+static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
+{
+    filter_print(json_get(b->request, "filter"));
+    struct admin_reply reply =
+        select_runs(b, value_with_true(a->arena, b->request, "dry_run"), limit);
+    if (reply.error != NULL)
+        return session_finish(b->inv, reply, NULL);
+    struct span code = admin_preview_code(text_span(&b->ids), a->arena);
+    if (invocation_flag(b->inv, "dry-run")) {
+        (void)fprintf(stderr,
+                      "to act only if the same runs still match, add --expect %s\n"
+                      "dry run: %zu would be %s\n",
+                      code.p, b->ids.n / ID_LENGTH, b->retry ? "retried" : "cancelled");
+        return EXIT_HOLDS;
+    }
+    const char *expected = invocation_value(b->inv, "expect");
+    if (expected != NULL && !span_eq_text(code, expected)) {
+        say_error("repeat the dry run", "other runs match than in the dry run; nothing was done");
+        return EXIT_HOLDS_NOT;
+    }
+    struct admin *actor = &b->pager.admin;
+    if (!admin_audit_begin(actor, a->actor, b->retry ? "bulkRetry" : "bulkCancel", b->request))
+        return session_finish(b->inv, actor->failure, NULL);
+    reply = admin_audit_end(actor, apply_to_selection(b));
+    if (reply.error != NULL)
+        return session_finish(b->inv, reply, NULL);
+    return reply.outcome == OUTCOME_OK ? EXIT_HOLDS : EXIT_HOLDS_NOT;
 }
 
 static int bulk(struct invocation *inv, bool retry)
 {
     long limit = LONG_MAX;
-    bool dry_run = invocation_flag(inv, "dry-run");
     struct admin a CLEANUP(admin_close) = {0};
     if (!invocation_integer(inv, "limit", 1, INT_MAX, &limit) ||
-        (!dry_run && !session_has_reason(inv)) || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        (!invocation_flag(inv, "dry-run") && !session_has_reason(inv)) ||
+        !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
-    const struct json_value *filter = read_filter(inv, a.arena);
+    const struct json_value *filter = filter_read(inv, &a);
+    if (filter == NULL)
+        return EXIT_CANNOT_RUN;
     if (json_count(filter) == 0 && !invocation_flag(inv, "all"))
         return say_usage(inv, "give a filter, or --all");
     if (invocation_flag(inv, "search") && value_text(filter, "search").n == 0)
@@ -113,18 +230,9 @@ static int bulk(struct invocation *inv, bool retry)
         request = value_with_true(a.arena, request, "resume");
     if (invocation_flag(inv, "fresh"))
         request = value_with_true(a.arena, request, "fresh");
-    if (dry_run)
-        request = value_with_true(a.arena, request, "dry_run");
-    struct pager pager CLEANUP(pager_close) = pager_open(&a);
-    if (!dry_run && !admin_audit_begin(&pager.admin, session_actor(inv),
-                                       retry ? "bulkRetry" : "bulkCancel", request))
-        return session_finish(inv, pager.admin.failure, NULL);
-    struct admin_reply reply = bulk_pages(inv, &pager, retry, request, limit);
-    if (!dry_run)
-        admin_audit_end(&pager.admin, reply);
-    if (reply.error != NULL)
-        return session_finish(inv, reply, NULL);
-    return reply.outcome == OUTCOME_OK ? EXIT_HOLDS : EXIT_HOLDS_NOT;
+    struct bulk b CLEANUP(bulk_close) = {
+        .inv = inv, .retry = retry, .request = request, .pager = pager_open(&a)};
+    return preview_and_apply(&b, &a, limit);
 }
 
 int command_bulk_retry(struct invocation *inv)

@@ -123,7 +123,7 @@ int command_schedule_set(struct invocation *inv)
 int command_schedule_list(struct invocation *inv)
 {
     struct admin a CLEANUP(admin_close) = {0};
-    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+    if (!invocation_once(inv, "tenant") || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     return session_finish(inv, admin_schedule_list(&a, tenant_of(inv)), print_list);
 }

@@ -128,6 +128,8 @@ static void report_error(void *opaque, const char *text, bool fatal)
 
 int command_tail(struct invocation *inv)
 {
+    if (!invocation_once(inv, "task"))
+        return EXIT_CANNOT_RUN;
     int64_t timeout_us = 0;
     struct tail tail = {.json = invocation_flag(inv, "json"),
                         .task = invocation_value(inv, "task")};

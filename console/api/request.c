@@ -72,6 +72,9 @@ static bool add_parameter(struct api_call *call, struct http_argument argument)
     } else if (span_eq_text(type, "integer") &&
                json_parse(text, NULL, call->arena, &number, &problem) && json_integer(number, &n)) {
         node = json_new_integer(b, n);
+    } else if (span_eq_text(type, "boolean") &&
+               (span_eq_text(text, "true") || span_eq_text(text, "false"))) {
+        node = json_new_bool(b, span_eq_text(text, "true"));
     }
     const struct json_value *value = json_seal(b, node);
     call->params = value_with(call->arena, call->params, name.p, value);

@@ -230,6 +230,7 @@ static const struct route {
     {"getStatus", .run = get_status},
     {"getActivity", .query = admin_activity},
     {"listRuns", .query = admin_runs},
+    {"listFailures", .query = admin_failure_groups},
     {"getRun", .run = get_run},
     {"cancelRun", .run = control},
     {"retryRun", .run = control},

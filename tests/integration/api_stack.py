@@ -103,6 +103,12 @@ class ApiStack:
         assert done.returncode == code, done.stdout + done.stderr
         return done
 
+    def lines(self, *arguments, **options):
+        return [json.loads(line) for line in self.cli(*arguments, "--json", **options).stdout.splitlines()]
+
+    def submit_all(self, records):
+        self.cli("submit", "-", stdin=json.dumps([{"handler": "job"} | record for record in records]))
+
     def submit(self, task, value=None, **fields):
         record = {"task_id": task, "handler": "job", "input": value or {}} | fields
         self.call("submitTask", body=record, expect=(201, 202))
@@ -129,7 +135,8 @@ class ApiStack:
 
 
 @contextlib.contextmanager
-def running_stack(build, kafka, folder):
+def running_stack(build, kafka, folder, *settings):
+    """Uses the embedded broker if `kafka` is None."""
     program, facts = str(Path(build, "cli/holdfast")), folder / "stack/stack.json"
     with contextlib.closing(Remote()) as remote:
         (folder / "handler.py").write_text(HANDLER)
@@ -146,7 +153,8 @@ def running_stack(build, kafka, folder):
             )
         )
         up = Pod("up", folder / "up.log")
-        up.launch([program, "up", "-c", folder / "conf", "--dir", facts.parent, "--broker", kafka.bootstrap])
+        options = [f"--set={s}" for s in settings] + (["--broker", kafka.bootstrap] if kafka else [])
+        up.launch([program, "up", "-c", folder / "conf", "--dir", facts.parent, *options])
         try:
             wait_until(lambda: "Ctrl-C" in up.log.read_text() or not up.alive(), 180, "the stack is up")
             assert up.alive(), up.tail()

@@ -8,6 +8,13 @@ BEGIN
                      WHERE k.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)), 0);
 END $$;
 
+-- listed_runs: the IDs of the filter "run".
+CREATE OR REPLACE FUNCTION @schema@.listed_runs(p_query jsonb) RETURNS uuid[]
+LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    RETURN ARRAY(SELECT DISTINCT jsonb_array_elements_text(p_query -> 'run')::uuid);
+END $$;
+
 -- retry_candidates: as run_candidates() for failed or cancelled runs, but in the order of their first submission.
 CREATE OR REPLACE FUNCTION @schema@.retry_candidates(p_query jsonb, p_at timestamptz, p_id uuid, p_limit integer)
 RETURNS TABLE (at timestamptz, run_id uuid)
@@ -15,15 +22,18 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_status   text := p_query ->> 'status';
     v_at       timestamptz := CASE WHEN p_at = 'infinity' THEN '-infinity' ELSE p_at END;
-    v_since    timestamptz := greatest((p_query ->> 'since')::timestamptz, v_at);
+    v_since    timestamptz := greatest((p_query ->> 'since')::timestamptz, (p_query ->> 'ended_since')::timestamptz, v_at);
+    v_listed   boolean := p_query ? 'run';
     v_position bigint := @schema@.key_position(p_id);
 BEGIN
     RETURN QUERY
-    SELECT f.created_at, h.run_id FROM @schema@.run_events h
+    SELECT f.created_at, h.run_id
+      FROM (SELECT e.run_id FROM @schema@.run_events e WHERE NOT v_listed AND e.kind = v_status AND e.at >= v_since
+            UNION ALL SELECT unnest(@schema@.listed_runs(p_query))) h
      CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x
                           WHERE x.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = h.run_id) OFFSET 0) f
      CROSS JOIN LATERAL (SELECT coalesce((SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = f.run_id), 0) OFFSET 0) q(n)
-     WHERE h.kind = v_status AND h.at >= v_since AND (f.created_at, q.n, h.run_id) > (v_at, v_position, p_id)
+     WHERE (f.created_at, q.n, h.run_id) > (v_at, v_position, p_id)
      ORDER BY f.created_at, q.n, h.run_id LIMIT p_limit;
 END $$;
 
@@ -53,6 +63,7 @@ BEGIN
            OR (p_query ->> 'status' IN ('unfinished', p.status) AND p.handler = coalesce(p_query ->> 'handler', p.handler)
                AND p.created_at >= coalesce((p_query ->> 'since')::timestamptz, '-infinity')
                AND p.created_at < coalesce((p_query ->> 'until')::timestamptz, 'infinity')
+               AND (NOT p_query ? 'run' OR p.run_id = ANY (@schema@.listed_runs(p_query)))
                AND strpos(lower(p.task_id), lower(coalesce(p_query ->> 'search', ''))) > 0) THEN
             RETURN true;
         END IF;

@@ -19,10 +19,16 @@ DECLARE
     v_status text := p_query ->> 'status';
     v_since  timestamptz := coalesce(p_query ->> 'since', '-infinity');
     v_until  timestamptz := coalesce(p_query ->> 'until', 'infinity');
+    v_ended  timestamptz := (p_query ->> 'ended_since')::timestamptz;
     v_run    uuid := (SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.as_uuid(p_query ->> 'search'));
     v_ids    uuid[];
 BEGIN
-    IF v_run IS NOT NULL THEN
+    IF p_query ? 'run' AND p_query ->> 'bulk' = 'retry' THEN
+        RETURN QUERY SELECT * FROM @schema@.retry_candidates(p_query, p_at, p_id, p_limit);
+        RETURN;
+    ELSIF p_query ? 'run' THEN
+        v_ids := @schema@.listed_runs(p_query);
+    ELSIF v_run IS NOT NULL THEN
         v_ids := ARRAY[v_run];
     ELSIF p_query ? 'task' THEN
         v_ids := ARRAY(
@@ -42,7 +48,21 @@ BEGIN
         RETURN QUERY SELECT * FROM @schema@.retry_candidates(p_query, p_at, p_id, p_limit);
     ELSIF v_status IN ('failed', 'cancelled') THEN
         RETURN QUERY SELECT h.at, h.run_id FROM @schema@.run_events h
-                      WHERE h.kind = v_status AND h.at BETWEEN v_since AND p_at AND (h.at < p_at OR h.run_id < p_id)
+                      WHERE h.kind = v_status AND h.at BETWEEN greatest(v_since, v_ended) AND p_at AND (h.at < p_at OR h.run_id < p_id)
+                      ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
+    ELSIF v_ended IS NOT NULL THEN
+        -- A run that succeeds within short_run() may have no row in run_events. It is listed by its creation.
+        RETURN QUERY SELECT e.at, e.run_id FROM unnest('{succeeded,failed,cancelled}'::text[]) k (kind),
+                            LATERAL (SELECT h.at, h.run_id FROM @schema@.run_events h
+                                      WHERE h.kind = k.kind AND h.kind IN ('succeeded', 'failed', 'cancelled')
+                                        AND h.at BETWEEN v_ended AND p_at AND (h.at < p_at OR h.run_id < p_id)
+                                      ORDER BY 1 DESC, 2 DESC LIMIT p_limit) e
+                      WHERE k.kind = coalesce(v_status, k.kind)
+                     UNION ALL
+                     (SELECT r.created_at, r.run_id FROM @schema@.agent_runs r
+                       WHERE r.created_at BETWEEN v_ended - @schema@.short_run() AND p_at AND r.succeeded_at >= v_ended
+                         AND (r.created_at < p_at OR r.run_id < p_id)
+                       ORDER BY 1 DESC, 2 DESC LIMIT p_limit)
                       ORDER BY 1 DESC, 2 DESC LIMIT p_limit;
     ELSE
         RETURN QUERY SELECT r.created_at, r.run_id FROM @schema@.agent_runs r
@@ -51,10 +71,24 @@ BEGIN
     END IF;
 END $$;
 
+-- A run's failure as JSON text of a bounded size. An encrypted one cannot be shortened.
+CREATE OR REPLACE FUNCTION @schema@.listed_failure(p_run_id uuid) RETURNS text
+LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    v_failure jsonb := (SELECT d.failure FROM @schema@.run_data d WHERE d.run_id = p_run_id);
+BEGIN
+    IF octet_length(v_failure::text) > 65536 THEN
+        RETURN jsonb_build_object('reason', left(v_failure ->> 'reason', 200), 'step', left(v_failure ->> 'step', 200),
+                                  'detail', coalesce(left(v_failure ->> 'detail', 1000), 'the failure is too large to list'));
+    END IF;
+    RETURN v_failure;
+END $$;
+
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, tenant, task, search, label
--- (["key=value" or "key"]), since, until, last_only, bulk (bulk.sql). A call examines a bounded number of runs, so a short page can have a
+-- (["key=value" or "key"]), run ([IDs]), since, until, ended_since, last_only, bulk (bulk.sql). With "failures", each item also has
+-- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
 -- next one. Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_runs(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -71,6 +105,8 @@ DECLARE
     v_status text[] := CASE p_query ->> 'status' WHEN 'unfinished' THEN '{pending,running}' ELSE ARRAY[p_query ->> 'status'] END;
     v_since  timestamptz := coalesce(p_query ->> 'since', '-infinity');
     v_until  timestamptz := coalesce(p_query ->> 'until', 'infinity');
+    v_ended  timestamptz := (p_query ->> 'ended_since')::timestamptz;
+    v_values boolean := @schema@.sees_values();
     v_search text := lower(p_query ->> 'search');
     v_labels text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'label'));
     v_found  uuid[] := '{}';
@@ -92,6 +128,7 @@ BEGIN
                AND r.tenant_id = coalesce(p_query ->> 'tenant', r.tenant_id)
                AND r.task_id = coalesce(p_query ->> 'task', r.task_id)
                AND r.created_at >= v_since AND r.created_at < v_until
+               AND (v_ended IS NULL OR (r.status NOT IN ('pending', 'running') AND r.updated_at >= v_ended))
                AND (v_search IS NULL OR strpos(lower(r.task_id), v_search) > 0 OR r.run_id::text = v_search)
                AND (v_labels = '{}' OR v_labels <@ ARRAY(
                         SELECT unnest(ARRAY[l.key, l.key || '=' || l.value])
@@ -114,7 +151,11 @@ BEGIN
         EXIT WHEN v_next IS NULL;
     END LOOP;
     RETURN QUERY
-    SELECT jsonb_build_object('items', coalesce(jsonb_agg(to_jsonb(x) ORDER BY u.n), '[]'), 'next_cursor', v_next)
+    SELECT jsonb_build_object('next_cursor', v_next, 'items', coalesce(jsonb_agg(to_jsonb(x) || CASE WHEN p_query ? 'failures'
+               THEN jsonb_build_object('cursor', @schema@.page_cursor(v_times[u.n], u.id::text), 'failure',
+                        CASE WHEN v_values AND (x.status = 'failed' OR (x.status = 'running' AND x.failures > 0))
+                             THEN @schema@.listed_failure(u.id) END)
+               ELSE '{}' END ORDER BY u.n), '[]'))
       FROM unnest(v_found[:v_page.size]) WITH ORDINALITY u (id, n),
            LATERAL (SELECT v.run_id, v.tenant_id, v.task_id, v.handler, v.status, v.condition, v.is_last, v.priority, v.failures,
                            v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,

@@ -1,0 +1,66 @@
+#include "cli/commands/filter.h"
+
+#include "admin/queries.h"
+#include "admin/value.h"
+
+struct values {
+    struct arena *arena;
+    struct json_builder *b;
+    struct json_node *list;
+};
+
+static void add_value(const char *value, void *opaque)
+{
+    struct values *v = opaque;
+    json_push(v->b, v->list, json_new_text(v->b, value_utf8(v->arena, span_of(value))));
+}
+
+const struct json_value *filter_values(const struct invocation *inv, const char *option,
+                                       struct arena *arena)
+{
+    struct values values = {.arena = arena, .b = json_builder_new(arena)};
+    values.list = json_new_array(values.b);
+    invocation_each(inv, option, add_value, &values);
+    return json_seal(values.b, values.list);
+}
+
+const struct json_value *filter_read(const struct invocation *inv, struct admin *a)
+{
+    static const struct {
+        const char *option, *field;
+        bool repeats;
+    } filters[] = {
+        {"status", "status", false}, {"handler", "handler", false},
+        {"tenant", "tenant", false}, {"task", "task", false},
+        {"search", "search", false}, {"since", "since", false},
+        {"until", "until", false},   {"ended-since", "ended_since", false},
+        {"group", "group", false},   {"tool", "tool", false},
+        {"label", "label", true},    {"run", "run", true},
+    };
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *node = json_new_object(b);
+    for (size_t i = 0; i < COUNT_OF(filters); i++) {
+        if (!filters[i].repeats && !invocation_once(inv, filters[i].option))
+            return NULL;
+        const struct json_value *values = filter_values(inv, filters[i].option, a->arena);
+        if (json_count(values) > 0)
+            json_put_copy(b, node, filters[i].field,
+                          filters[i].repeats ? values : json_at(values, 0));
+    }
+    if (invocation_flag(inv, "latest"))
+        json_put_bool(b, node, "latest", true);
+    const struct json_value *filter = json_seal(b, node);
+    if (admin_resolve_times(a, &filter))
+        return filter;
+    session_finish(inv, a->failure, NULL);
+    return NULL;
+}
+
+void filter_print(const struct json_value *filter)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    (void)fputs("filter:", stderr);
+    for (struct json_iter it = json_iter(filter); json_next(&it);)
+        (void)fprintf(stderr, " %s=%s", it.key.p, json_write(it.value, arena).p);
+    (void)fputs(json_get(filter, "tenant") == NULL ? " in all tenants\n" : "\n", stderr);
+}

@@ -1,0 +1,16 @@
+// Reads the filter options of lists and bulk actions. Threads: main.
+#ifndef HOLDFAST_CLI_COMMANDS_FILTER_H
+#define HOLDFAST_CLI_COMMANDS_FILTER_H
+
+#include "cli/session.h"
+
+// The filter as admin/ takes it, in a->arena, with ages resolved to times. NULL: an error is
+// printed, for example for a filter that was given twice.
+const struct json_value *filter_read(const struct invocation *inv, struct admin *a);
+// The values of a repeated option, as an array in the arena.
+const struct json_value *filter_values(const struct invocation *inv, const char *option,
+                                       struct arena *arena);
+// Prints "filter: ..." on standard error.
+void filter_print(const struct json_value *filter);
+
+#endif

@@ -1,0 +1,74 @@
+#include "cli/terminal.h"
+
+#include <unistd.h>
+
+#include "base/text.h"
+
+enum { UTF8_MAX = 4 };
+
+struct filter {
+    FILE *out;
+    unsigned char pending[UTF8_MAX]; // a character can be split between two writes
+    size_t n;
+};
+
+static struct filter output, errors;
+
+int terminal_hazard(const unsigned char *c, size_t length)
+{
+    int code = length == 1 ? c[0] : c[0] & (0xFF >> (length + 1));
+    for (size_t i = 1; i < length; i++)
+        code = code << 6 | (c[i] & 0x3F);
+    bool control = (code < ' ' && code != '\n' && code != '\t') || (code >= 0x7F && code < 0xA0);
+    bool direction = code == 0x061C || code == 0x200E || code == 0x200F ||
+                     (code >= 0x2028 && code <= 0x202E) || (code >= 0x2066 && code <= 0x2069);
+    return control || direction ? code : -1;
+}
+
+static size_t announced_length(unsigned char first)
+{
+    return first < 0xC0 ? 1 : first < 0xE0 ? 2 : first < 0xF0 ? 3 : UTF8_MAX;
+}
+
+static void write_pending(struct filter *f)
+{
+    int code = utf8_length(f->pending, f->n) == f->n ? terminal_hazard(f->pending, f->n) : 0xFFFD;
+    if (code >= 0)
+        (void)fprintf(f->out, "\\u%04x", (unsigned)code);
+    for (size_t i = 0; code < 0 && i < f->n; i++)
+        (void)fputc(f->pending[i], f->out);
+    f->n = 0;
+}
+
+static ssize_t write_filtered(void *cookie, const char *bytes, size_t n)
+{
+    struct filter *f = cookie;
+    for (size_t i = 0; i < n; i++) {
+        if (f->n > 0 && (bytes[i] & 0xC0) != 0x80)
+            write_pending(f);
+        f->pending[f->n++] = (unsigned char)bytes[i];
+        if (f->n == announced_length(f->pending[0]))
+            write_pending(f);
+    }
+    return fflush(f->out) == 0 && !ferror(f->out) ? (ssize_t)n : 0;
+}
+
+static FILE *guard(struct filter *f, FILE *out, int buffering)
+{
+    f->out = out;
+    FILE *stream = fopencookie(f, "w", (cookie_io_functions_t){.write = write_filtered});
+    CHECK(stream != NULL && setvbuf(out, NULL, _IOFBF, BUFSIZ) == 0 &&
+          setvbuf(stream, NULL, buffering, BUFSIZ) == 0);
+    return stream;
+}
+
+void terminal_guard(void)
+{
+    stdout = guard(&output, stdout, isatty(STDOUT_FILENO) ? _IOLBF : _IOFBF);
+    stderr = guard(&errors, stderr, _IONBF);
+}
+
+FILE *terminal_data_output(void)
+{
+    return output.out != NULL && !isatty(STDOUT_FILENO) ? output.out : stdout;
+}
