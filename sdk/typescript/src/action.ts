@@ -1,9 +1,8 @@
 // The work that a task function has started.
-import type { Consumer } from "./branches.js";
 import type { ActionFailed } from "./errors.js";
 import type { Intent } from "./protocol.js";
 import type { Run } from "./replay.js";
-import { scope } from "./scope.js";
+import { type Defeat, type Strand, Strands } from "./strands.js";
 
 /** Work that has been started. Await it for the result, any number of times. */
 export interface Handle<T> extends Promise<T> {
@@ -19,14 +18,15 @@ export function compare(a: Order, b: Order, bySequence = true): number {
 }
 
 export interface Waiter {
-  consumer: Consumer;
+  strand: Strand;
   wake: () => void;
 }
 
 /** Something that the task function started: a step, call, child, sleep, signal wait, event or recorded value. */
 export class Action<T = unknown> implements Handle<T> {
   readonly [Symbol.toStringTag] = "Handle";
-  readonly branch = scope.getStore()?.branch;
+  /** The strand that started it. */
+  readonly owner: Strand;
   intent?: Intent;
   signal?: string;
   until: number | null = null;
@@ -35,6 +35,8 @@ export class Action<T = unknown> implements Handle<T> {
   detached = false;
   /** It lost a race. */
   abandoned = false;
+  /** Set if it is a signal wait that lost a race. A handler alone then does not consume a signal. */
+  defeat?: Defeat;
   /** The function has received the result. */
   observed = false;
   done = false;
@@ -50,16 +52,21 @@ export class Action<T = unknown> implements Handle<T> {
     readonly name: string,
     readonly kind: string,
     readonly index: number,
-  ) {}
+  ) {
+    this.owner = run.strands.caller();
+  }
 
   then<A = T, B = never>(
     fulfilled?: ((value: T) => A | PromiseLike<A>) | null,
     rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    return new Promise<T>((resolve, reject) => {
-      const wake = () => (this.error ? reject(this.error) : resolve(this.value as T));
-      this.run.wait(this, { consumer: { resolve, branch: scope.getStore()?.branch }, wake });
-    }).then(fulfilled, rejected);
+    const strand = this.run.strands.wait();
+    return Strands.assign(strand, () =>
+      new Promise<T>((resolve, reject) => {
+        const wake = () => (this.error ? reject(this.error) : resolve(this.value as T));
+        this.run.wait(this, { strand, wake });
+      }).then(fulfilled, rejected),
+    );
   }
 
   catch<B = never>(rejected?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {

@@ -1,109 +1,46 @@
-// Finds the waits that belong to a losing branch of ctx.race().
+// Decides which strands belong to a losing branch of ctx.race().
 //
-// A branch that is passed as a promise is already running, and promises cannot be cancelled. But V8's asynchronous
-// stack traces show which functions are waiting for a promise. Each such branch is awaited by a function with a unique
-// name, so a wait belongs to the branch if that name is in its trace. A trace ends at a promise with two consumers, so
-// a branch that the task awaits again continues.
-import { type Branch, scope } from "./scope.js";
+// A branch comprises its own strand, every strand that it started, and those that it waits for. Promises cannot be
+// cancelled, so a loser is suspended. It resumes if the task awaits it again; a mere handler does not resume it.
+import type { Defeat, Strand } from "./strands.js";
 
-/** Something that waits: an await of a handle, or a race. */
-export interface Consumer {
-  /** The resolve function of the promise that the waiting code has. */
-  readonly resolve: (value: never) => void;
-  readonly branch?: Branch;
-  /** As of the last trace. */
-  watcher?: Watcher;
+type Known = Map<Strand, boolean>;
+
+function startedRace(strand: Strand, { race }: Defeat): boolean {
+  for (let owner = race.owner; owner; owner = owner.owner) if (owner === strand) return true;
+  return false;
 }
 
-interface Watcher {
-  name: string;
-  races: Map<Consumer, (failed: boolean, value: unknown) => void>;
-}
-
-function frameNames(): (string | null)[] {
-  const { prepareStackTrace, stackTraceLimit } = Error;
-  Error.prepareStackTrace = (_error, frames) => frames.map((frame) => frame.getFunctionName());
-  Error.stackTraceLimit = Infinity;
-  try {
-    const holder: { stack?: unknown } = {};
-    Error.captureStackTrace(holder);
-    return Array.isArray(holder.stack) ? holder.stack : [];
-  } finally {
-    Error.prepareStackTrace = prepareStackTrace;
-    Error.stackTraceLimit = stackTraceLimit;
-  }
-}
-
-export class Branches {
-  private count = 0;
-  private readonly byName = new Map<string | null, Watcher>();
-  private readonly byPromise = new WeakMap<object, Watcher>();
-  /** Unsettled branches that no race is waiting for. */
-  private readonly orphans = new Set<Watcher>();
-
-  get hasLosers(): boolean {
-    return this.orphans.size > 0;
-  }
-
-  /** Calls `settle` when the promise does. Returns a function that makes the promise a loser of this race. */
-  watch(promise: unknown, race: Consumer, settle: (failed: boolean, value: unknown) => void): () => void {
-    const key = Object(promise);
-    const watcher = this.byPromise.get(key) ?? this.startWatcher(key, promise);
-    if (!watcher.races.has(race)) watcher.races.set(race, settle);
-    this.orphans.delete(watcher);
-    return () => {
-      watcher.races.delete(race);
-      if (!watcher.races.size && this.byName.has(watcher.name)) this.orphans.add(watcher);
-    };
-  }
-
-  private startWatcher(key: object, promise: unknown): Watcher {
-    const watcher: Watcher = { name: `ctx.race#${++this.count}`, races: new Map() };
-    this.byName.set(watcher.name, watcher);
-    this.byPromise.set(key, watcher);
-    const wait = async () => {
-      let failed = false;
-      let value: unknown;
-      try {
-        value = await promise;
-      } catch (error) {
-        [failed, value] = [true, error];
-      }
-      this.byName.delete(watcher.name);
-      this.byPromise.delete(key);
-      this.orphans.delete(watcher);
-      for (const settle of [...watcher.races.values()]) settle(failed, value);
-    };
-    void Object.defineProperty(wait, "name", { value: watcher.name })();
-    return watcher;
-  }
-
-  private currentWatcher(): Watcher | undefined {
-    return this.byName.get(frameNames().find((name) => this.byName.has(name)) ?? null);
-  }
-
-  /** Updates `watcher` of the consumers and of every race, then calls `done`. No application code runs in between. */
-  trace(consumers: Consumer[], done: () => void): void {
-    const races = [...this.byName.values()].flatMap((watcher) => [...watcher.races.keys()]);
-    for (const consumer of new Set([...consumers, ...races])) {
-      const probe = async (): Promise<never> => {
-        await undefined;
-        consumer.watcher = this.currentWatcher();
-        return new Promise(() => {});
-      };
-      void probe().then(consumer.resolve);
+/** Returns whether code that has not lost waits for one of the strands: the race's caller, or any since the defeat. */
+function isHeld(strands: Strand[], defeat: Defeat, known: Known): boolean {
+  const reached = new Set(strands);
+  for (const strand of reached) {
+    for (const [consumer, time] of strand.consumers) {
+      if ((time > defeat.time || startedRace(consumer, defeat)) && !isLost(consumer, undefined, known)) return true;
+      reached.add(consumer);
     }
-    queueMicrotask(done);
   }
+  return false;
+}
 
-  lost({ branch, watcher }: Pick<Consumer, "branch" | "watcher">): boolean {
-    if (branch?.lost) return true;
-    if (!watcher || !this.hasLosers || !this.byName.has(watcher.name)) return false;
-    return [...watcher.races.keys()].every((race) => this.lost(race));
+/** `defeat` applies in addition to the strand's own. */
+export function isLost(strand: Strand, defeat?: Defeat, known: Known = new Map()): boolean {
+  if (!strand.run.hasLosers) return false;
+  const answer = known.get(strand);
+  if (answer !== undefined) return answer;
+  known.set(strand, true); // a strand cannot hold itself
+  if (defeat && !isHeld([strand], defeat, known)) return true;
+  const cameFrom = new Map<Strand, Strand | undefined>([[strand, undefined]]);
+  for (const outer of cameFrom.keys()) {
+    if (outer.defeat) {
+      const path: Strand[] = [];
+      for (let inner: Strand | undefined = outer; inner; inner = cameFrom.get(inner)) path.push(inner);
+      if (isHeld([outer], outer.defeat, known)) outer.defeat = undefined;
+      else if (!isHeld(path, outer.defeat, known)) return true;
+    }
+    for (const next of [outer.owner, ...outer.consumers.keys()])
+      if (next && !cameFrom.has(next)) cameFrom.set(next, outer);
   }
-
-  /** Returns whether the calling code is part of a losing branch. */
-  callerLost(): boolean {
-    return this.lost({ branch: scope.getStore()?.branch, watcher: this.hasLosers ? this.currentWatcher() : undefined });
-  }
+  known.set(strand, false);
+  return false;
 }

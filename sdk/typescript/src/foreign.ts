@@ -18,7 +18,10 @@ const seen = new WeakSet<object>();
 const endings = createHook({ destroy: (id) => owners.get(id)?.ended(id) });
 const beginnings = createHook({
   init(id, type, _trigger, resource) {
-    if (type !== "PROMISE" && type !== "TickObject") scope.getStore()?.foreign?.began(id, type, resource);
+    if (type === "PROMISE") return;
+    const { foreign, strands } = scope.getStore() ?? {};
+    strands?.began(type, resource);
+    foreign?.began(id, type, resource);
   },
 });
 

@@ -1,8 +1,10 @@
 // What a run has recorded, and what it has yet to commit.
+import { inStoredOrder } from "./json.js";
 import type { AttemptEntry, Batch, DoneEntry, Entry, MarkEntry, StartEntry, StepContext } from "./protocol.js";
 import { sortedJson } from "./values.js";
 
 export const PATCH = "$patch:";
+const FORMAT = 2;
 const MAX_ITEMS = [
   ["events", 100],
   ["intents", 1000],
@@ -43,12 +45,16 @@ export class Journal {
   /** The parts of each item are committed together. */
   unsaved: Batch[] = [];
   private loaded = 0;
+  /** Of the first entry. Release 0.2.0 wrote none. */
+  private format?: number;
   private revision: number;
   /** Since that revision. */
   private written: Entry[] = [];
 
   constructor(context: StepContext) {
     this.revision = context.revision;
+    const first = context.journal?.find((row) => row.entries.length)?.entries[0];
+    if (first) this.format = first.format ?? 1;
     let entries: Entry[] = [];
     context.journal?.forEach((row, i, rows) => {
       entries.push(...row.entries);
@@ -59,6 +65,11 @@ export class Journal {
 
   get replaying(): boolean {
     return this.results.length > 0 || this.starts.size > 0;
+  }
+
+  /** Gives a value from the pod the same key order with and without encryption. Older runs keep the order they saw. */
+  ordered(value: unknown): unknown {
+    return this.format === 1 ? value : inStoredOrder(value);
   }
 
   private load(entries: Entry[]): void {
@@ -110,6 +121,7 @@ export class Journal {
       const size = sizeOf(item);
       const full = MAX_ITEMS.some(([field, limit]) => batch[field]?.length === limit);
       if (taken && (full || bytes + size > MAX_BATCH_BYTES)) break;
+      if (item.journal && !this.format) this.format = item.journal[0]!.format = FORMAT;
       for (const [field, values] of Object.entries(item)) (batch[field] ??= []).push(...values);
       this.written.push(...(item.journal ?? []));
       bytes += size;

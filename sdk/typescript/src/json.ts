@@ -108,3 +108,19 @@ export function unescape(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(unescape);
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [unescape(key), unescape(item)]));
 }
+
+/** Returns a copy of a JSON value with the keys of each object sorted. */
+export function withSortedKeys(value: unknown, compare?: (a: string, b: string) => number): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map((item) => withSortedKeys(item, compare));
+  const keys = Object.keys(value).sort(compare);
+  return Object.fromEntries(keys.map((key) => [key, withSortedKeys((value as Record<string, unknown>)[key], compare)]));
+}
+
+/** Returns a copy with the keys in the order of jsonb: shorter ones first, then by bytes. */
+export function inStoredOrder(value: unknown): unknown {
+  return withSortedKeys(
+    value,
+    (a, b) => Buffer.byteLength(a) - Buffer.byteLength(b) || Buffer.compare(Buffer.from(a), Buffer.from(b)),
+  );
+}

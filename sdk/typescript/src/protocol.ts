@@ -32,13 +32,14 @@ export interface AttemptEntry {
   failures: number;
   until: number;
 }
-export type Entry =
+export type Entry = { format?: number } & (
   | StartEntry
   | DoneEntry
   | AttemptEntry
   | MarkEntry
   | { type: "timer"; name: string; until: number }
-  | { type: "reset"; names: string[] };
+  | { type: "reset"; names: string[] }
+);
 
 export interface JournalRow {
   run_id: string;

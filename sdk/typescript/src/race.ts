@@ -1,8 +1,10 @@
 // ctx.race(): choosing the winner and stopping the other branches.
+import { types } from "node:util";
 import { Action, compare } from "./action.js";
-import type { Consumer } from "./branches.js";
+import { Fail } from "./errors.js";
 import type { Run } from "./replay.js";
-import { Branch, insideStep, scope } from "./scope.js";
+import { insideStep } from "./scope.js";
+import { type Defeat, MAX_TRACED, Strand, Strands, tick } from "./strands.js";
 
 type Entries = [key: string, branch: unknown][];
 
@@ -24,43 +26,68 @@ function contenders(run: Run, name: string, entries: Entries): Entries {
   return rest.length ? rest : entries;
 }
 
+/** Returns the strand of a branch that is already running. */
+function strandOf(run: Run, key: string, branch: unknown): Strand | undefined {
+  const strand = types.isPromise(branch) ? run.strands.of(branch) : undefined;
+  if (strand !== "untraced") return strand;
+  throw new Fail(
+    `ctx.race() cannot stop "${key}" after ${MAX_TRACED} promises without a use of ctx; pass a function, as in () => work()`,
+    { reason: "invalid_use" },
+  );
+}
+
 export async function race(run: Run, work: Record<string, unknown>): Promise<{ key: string; value: unknown }> {
   let entries = Object.entries(work);
   if (!entries.length) throw new RangeError("ctx.race() needs at least one entry");
-  const durable = !insideStep() && !run.branches.callerLost();
+  const durable = !insideStep() && !run.callerLost();
   const name = durable ? `$race:${++run.races}` : "";
   if (durable) entries = contenders(run, name, entries);
-  return await new Promise<{ key: string; value: unknown }>((resolve, reject) => {
-    const consumer: Consumer = { resolve, branch: scope.getStore()?.branch };
-    const withdrawals: (() => void)[] = [];
-    const cuts = new Map<string, () => void>();
-    let decided = false;
-    for (const [key, branch] of entries) {
-      const settle = (failed: boolean, value: unknown) => {
-        if (decided) return;
-        decided = true;
-        for (const withdraw of withdrawals) withdraw();
-        const cutLosers = () => cuts.forEach((cut, other) => other !== key && cut());
-        if (durable && cuts.size) run.lose(name, cutLosers);
-        if (failed) reject(value);
-        else resolve({ key, value });
+  const { strands } = run;
+  const own = strands.wait();
+  let resolve: (winner: { key: string; value: unknown }) => void;
+  let reject: (error: unknown) => void;
+  const decision = Strands.assign(own, () =>
+    // A fixed number of ticks, on which recorded runs may depend.
+    new Promise<Parameters<typeof resolve>[0]>((...settlers) => ([resolve, reject] = settlers)).then((first) => first),
+  );
+  const withdrawals: ((defeat: Defeat) => void)[] = [];
+  const running = new Map<string, Strand>();
+  let decided = false;
+  for (const [key, branch] of entries) {
+    const settle = (failed: boolean, value: unknown) => {
+      if (decided) return;
+      decided = true;
+      const defeat = { time: tick(), race: own };
+      for (const withdraw of withdrawals) withdraw(defeat);
+      for (const strand of running.values()) strand.consumers.delete(own);
+      const cut = () => {
+        strands.hasLosers = true;
+        for (const strand of running.values()) if (strand !== running.get(key)) strand.defeat = defeat;
       };
-      if (branch instanceof Action) {
-        const wake = () => queueMicrotask(() => settle(!!branch.error, branch.error ?? branch.value));
-        const waiter = { consumer, wake };
-        run.wait(branch, waiter);
-        withdrawals.push(() => run.withdraw(branch, waiter));
-      } else if (typeof branch === "function") {
-        const own = new Branch();
-        const promise = scope.run({ ...scope.getStore(), branch: own }, async () => await branch());
-        const cut = run.branches.watch(promise, consumer, settle);
-        cuts.set(key, () => {
-          own.cut = true;
-          cut();
-        });
-      } else {
-        cuts.set(key, run.branches.watch(branch, consumer, settle));
-      }
+      if (durable && running.size) run.lose(name, cut);
+      if (failed) reject(value);
+      else resolve({ key, value });
+    };
+    const direct = branch instanceof Action;
+    const started = direct || typeof branch === "function" || !durable ? undefined : strandOf(run, key, branch);
+    const strand = started ?? new Strand(strands, own);
+    strand.consumers.set(own, Infinity);
+    if (direct) {
+      const wake = () => queueMicrotask(() => settle(!!branch.error, branch.error ?? branch.value));
+      const waiter = { strand, wake };
+      run.wait(branch, waiter);
+      withdrawals.push((defeat) => run.withdraw(branch, waiter, defeat));
+      continue;
     }
-  }).then((winner) => winner); // a fixed number of ticks, on which recorded runs may depend
+    running.set(key, strand);
+    const promise = typeof branch === "function" ? strands.enter(strand, async () => await branch()) : branch;
+    void Strands.assign(strand, async () => {
+      try {
+        settle(false, await promise);
+      } catch (error) {
+        settle(true, error);
+      }
+    });
+  }
+  return await decision;
 }

@@ -2,7 +2,7 @@
 // Results reach the function one per turn of the event loop, in recorded order, so promise chains replay identically.
 import { AsyncResource } from "node:async_hooks";
 import { Action, compare, type Handle, type Order, type Waiter } from "./action.js";
-import { Branches } from "./branches.js";
+import { isLost } from "./branches.js";
 import {
   ActionFailed,
   CallFailed,
@@ -35,7 +35,8 @@ import type {
 } from "./protocol.js";
 import type { Request } from "./requests.js";
 import { insideStep, scope } from "./scope.js";
-import { backoffMs, type Retry, type Step, Steps } from "./steps.js";
+import { backoffMs, isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
+import { type Defeat, Strands } from "./strands.js";
 import { plain } from "./values.js";
 
 type Send = (...message: Message) => void;
@@ -51,9 +52,12 @@ const MAX_WAITED_SIGNALS = 100;
 const MAX_WAIT_MS = 365 * 86_400_000;
 /** For conditions that a decision cannot wait for. */
 const POLL_MS = 5000;
+const KEEPALIVE_MS = 30_000;
 /** A run keeps its lease for a foreign timer up to this long. */
 const SHORT_TIMER_MS = 1000;
 const MAX_SKIPPED_TIMERS = 1000;
+/** Turns of the event loop in which a step that has finished unnoticed can still beat a timer. */
+const GRACE_TURNS = 20;
 
 function microseconds(time: string): number {
   return Date.parse(time) * 1000 + Number((/\.\d{3}(\d{1,3})/.exec(time)?.[1] ?? "").padEnd(3, "0"));
@@ -70,14 +74,19 @@ function divergenceDecision(failure: Divergence): Decision {
 export class Run {
   readonly journal: Journal;
   readonly actions = new Map<string, Action>();
-  readonly branches = new Branches();
+  readonly strands = new Strands();
   races = 0;
-  keepaliveMs = 30_000;
+  /** The task's timeout, which also applies to steps that have none. */
+  timeoutMs = 300_000;
+  /** When the journal last grew, on the clock of performance.now(). */
+  progressedAt = 0;
   closed = false;
   divergence?: Divergence;
   inputRejected = false;
   /** How long foreign timers and I/O can delay a decision. */
   protected patienceMs = 10_000;
+  /** The longest time between two looks at a promise that code outside the run resolves. */
+  protected maxPollMs = 3_600_000;
   /** Microseconds. */
   protected asOf = 0;
   protected readonly operations = new Map<string, LedgerRow>();
@@ -122,6 +131,9 @@ export class Run {
   private keepalive?: ReturnType<typeof setTimeout>;
   private recheck?: ReturnType<typeof setTimeout>;
   private heldSince?: number;
+  private graceTurns = 0;
+  /** When the pod last restarted the task's timeout. */
+  private savedAt = 0;
 
   constructor(
     public context: StepContext,
@@ -138,7 +150,7 @@ export class Run {
     this.send = send;
     this.timerMs = Infinity;
     this.clockMs = Date.parse(context.now);
-    this.received = performance.now() - ageMs;
+    this.received = this.savedAt = performance.now() - ageMs;
     this.deliver({ ...context, as_of: context.as_of ?? context.now });
     if (context.since_epoch !== context.epoch)
       for (const action of this.calls) if (!this.operations.has(action.name)) this.track(action);
@@ -164,6 +176,7 @@ export class Run {
   saved(drain: boolean): void {
     this.saving = false;
     this.draining = drain;
+    this.savedAt = performance.now();
     this.touch();
   }
 
@@ -183,9 +196,13 @@ export class Run {
     return this.clockMs + Math.floor(performance.now() - this.received);
   }
 
+  callerLost(): boolean {
+    return this.strands.hasLosers && isLost(this.strands.current());
+  }
+
   /** Calls `start` now or, in a losing branch, if the task awaits that branch again. */
   begin<T>(start: () => Handle<T>): Handle<T> {
-    if (insideStep() || !this.branches.callerLost()) return start();
+    if (insideStep() || !this.callerLost()) return start();
     const gate = new Action<void>(this, "", "gate", -1);
     const started = gate.then(() => (gate.detached ? start().detach() : start()));
     gate.done = true;
@@ -196,7 +213,7 @@ export class Run {
   create<T>(kind: string, base: string): Action<T> {
     if (insideStep())
       throw new Fail("ctx cannot be used inside a step; move this to the task function", { reason: "invalid_use" });
-    if ((kind === "event" || kind === "value") && this.branches.callerLost())
+    if ((kind === "event" || kind === "value") && this.callerLost())
       throw new Fail("a branch that lost ctx.race() cannot use ctx any more", { reason: "invalid_use" });
     let name = base;
     while (this.actions.has(name)) {
@@ -293,9 +310,13 @@ export class Run {
     this.touch();
   }
 
-  withdraw(action: Action, waiter: Waiter): void {
+  withdraw(action: Action, waiter: Waiter, defeat: Defeat): void {
     action.waiters.delete(waiter);
     action.abandoned = !action.done;
+    if (action.signal && !action.done) {
+      action.defeat = defeat;
+      this.strands.hasLosers = true;
+    }
     if (!action.waiters.size) this.awaited.delete(action);
     this.changed = true;
   }
@@ -325,13 +346,14 @@ export class Run {
   }
 
   private isAwaited(action: Action): boolean {
-    for (const { consumer } of action.waiters) if (!this.branches.lost(consumer)) return true;
+    const defeat = action.done ? undefined : action.defeat;
+    for (const { strand } of action.waiters) if (!isLost(strand, defeat)) return true;
     return false;
   }
 
   /** False for the work of a losing branch, unless something awaits it again. */
   private isWanted(action: Action): boolean {
-    return action.waiters.size ? this.isAwaited(action) : !action.abandoned && !action.branch?.lost;
+    return action.waiters.size ? this.isAwaited(action) : !action.abandoned && !isLost(action.owner);
   }
 
   private isAwaiting(): boolean {
@@ -343,7 +365,7 @@ export class Run {
 
   private async execute(body: (run: Run) => unknown): Promise<void> {
     try {
-      const output = plain("the task's output", await scope.run({ foreign: this.foreign }, body, this));
+      const output = plain("the task's output", await scope.run({ foreign: this.foreign, strands: this.strands }, body, this));
       const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
       this.ending ??= { decision: "succeed", output };
@@ -378,6 +400,7 @@ export class Run {
     if (!final) warn(`task ${this.context.task_id} threw an error:`, thrown);
     const skipped = this.skipped();
     if (skipped) return this.diverge(skipped, `was not reached, because the task threw ${failure.detail}`, failure);
+    if (error instanceof StepFailed && isTaskTimeout(error.failure)) failure.reason = "timeout";
     this.ending = { decision: "fail", failure };
     if (error instanceof RetryAfter) this.ending.retry_after_ms = error.delayMs;
     else if (!final) this.ending.retry = true;
@@ -422,7 +445,7 @@ export class Run {
   private callResult(name: string): Result | undefined {
     const { status, result } = this.operations.get(name) ?? {};
     if (status === "failed_final" || status === "cancelled")
-      return { error: stringify(result ?? { reason: status }) };
+      return { error: stringify(this.journal.ordered(result) ?? { reason: status }) };
     return status === "succeeded" ? {} : undefined;
   }
 
@@ -435,7 +458,9 @@ export class Run {
   }
 
   stepFinished(action: Action, result: Result): void {
-    this.finish(action, result, this.nowMs() * 1000);
+    // If the event loop was blocked, the step may have finished long ago. It beats the timers that have not yet won.
+    const deadlines = [...this.waits].filter((wait) => this.isAwaited(wait)).flatMap((wait) => wait.until ?? []);
+    this.finish(action, result, earliest([this.nowMs(), ...deadlines]) * 1000);
   }
 
   private finish(action: Action, result: Result, at: number): void {
@@ -449,21 +474,21 @@ export class Run {
     action.position = this.actions.size;
     action.order = [result.at ?? 0, timer ? 1 : 0, this.sequence++];
     this.heldSince = undefined;
-    this.skippedTimers = 0;
+    this.skippedTimers = this.graceTurns = 0;
     for (const unfinished of [this.calls, this.unregistered, this.waits]) unfinished.delete(action);
     this.steps.queued.delete(action.name);
     if (result.error)
       action.error = new ERRORS[action.kind as keyof typeof ERRORS](action.name, parse(result.error));
     else
       action.value = action.intent
-        ? unescape(this.operations.get(action.name)?.result)
+        ? unescape(this.journal.ordered(this.operations.get(action.name)?.result))
         : result.value && parseChecked(result.value);
     this.wake(action);
   }
 
   private wake(action: Action): void {
     for (const waiter of action.waiters) {
-      if (this.branches.lost(waiter.consumer)) continue;
+      if (isLost(waiter.strand)) continue;
       action.waiters.delete(waiter);
       action.observed = true;
       waiter.wake();
@@ -517,6 +542,8 @@ export class Run {
   private awaitForeign(): boolean {
     if (this.foreign.hasIo() && this.hold()) return true;
     const timers = this.foreign.timers();
+    const soon = timers.some(({ remainingMs }) => remainingMs <= SHORT_TIMER_MS);
+    if (!soon && this.awaitsExternal() && this.hold()) return true;
     if (!timers.length || this.skippedTimers++ >= MAX_SKIPPED_TIMERS) return false;
     timers.reduce((a, b) => (b.remainingMs < a.remainingMs ? b : a)).fire();
     return true;
@@ -554,13 +581,17 @@ export class Run {
       return this.complete(next.action, next.order, next.result);
     if (!first) return false;
     const { action, order, signal } = first;
+    if (!signal && this.steps.running.size && this.graceTurns++ < GRACE_TURNS) {
+      this.touch();
+      return true;
+    }
     if (!signal) {
       const timeout = { error: JSON.stringify({ detail: "no signal arrived in time" }) };
       return this.complete(action, order, action.signal ? timeout : {});
     }
     this.signals = this.signals.filter((other) => other !== signal);
     this.consumed.add(signal.signal_id);
-    return this.complete(action, order, { value: checked(signal.payload, true) }, { consume: [signal.signal_id] });
+    return this.complete(action, order, { value: checked(this.journal.ordered(signal.payload), true) }, { consume: [signal.signal_id] });
   }
 
   // Decisions.
@@ -580,9 +611,7 @@ export class Run {
     this.foreign.fired = undefined;
     this.changed = false;
     this.overlapped = this.awaited.size > 0;
-    if (!this.branches.hasLosers) return this.advance();
-    const consumers = [...this.awaited].flatMap(({ waiters }) => [...waiters].map(({ consumer }) => consumer));
-    this.branches.trace(consumers, () => this.advance());
+    this.advance();
   }
 
   private advance(): void {
@@ -591,6 +620,7 @@ export class Run {
     if (this.foreign.timers().some(({ firing }) => firing)) return;
     for (const action of this.awaited) if (action.done && this.isAwaited(action)) return this.wake(action);
     const awaiting = this.isAwaiting();
+    if (!awaiting && this.isStranded()) return;
     if (this.journal.replaying) {
       if (awaiting) this.replayOne();
       return;
@@ -609,6 +639,23 @@ export class Run {
     if (!(awaiting && this.completeOne())) this.work(awaiting);
   }
 
+  /** Fails the run if only a losing branch could let the function continue. */
+  private isStranded(): boolean {
+    if (!this.awaited.size || this.steps.running.size || this.foreign.pending() || this.hold()) return false;
+    const names = [...this.awaited].slice(0, 5).map(({ name }) => `"${name}"`);
+    const detail = `the task waits for a branch that lost ctx.race() and is suspended at ${names.join(", ")}`;
+    const error = new Fail(`${detail}; await the branch itself to resume it`, { reason: "invalid_use" });
+    this.ending = { decision: "fail", failure: describe(error) };
+    this.touch();
+    return true;
+  }
+
+  /** Returns whether the function waits for a promise that only code outside the run may resolve. */
+  private awaitsExternal(): boolean {
+    for (const strand of this.strands.external) if (strand.consumers.size && !isLost(strand)) return true;
+    return false;
+  }
+
   private register(): void {
     for (const action of this.unregistered) this.journal.unsaved.push({ intents: [action.intent!] });
     this.unregistered.clear();
@@ -625,7 +672,7 @@ export class Run {
     const times = [...retries, ...waits.flatMap((action) => action.until ?? [])];
     const idle = awaiting && !steps.running.size;
     let hold = false;
-    if (awaiting && this.foreign.pending()) {
+    if (awaiting && (this.foreign.pending() || this.awaitsExternal())) {
       if (this.fireRecordedTimer(times)) return;
       hold = idle && !due.length && this.holdForForeign(times);
     }
@@ -645,15 +692,18 @@ export class Run {
 
   private tellPod(timerMs: number): void {
     if (timerMs !== Infinity && timerMs !== this.timerMs) this.send?.("timer", { at: (this.timerMs = timerMs) });
-    if ([...this.steps.running.keys()].some(({ timeoutMs }) => timeoutMs !== undefined))
-      this.keepalive ??= setTimeout(() => this.keepAlive(), this.keepaliveMs).unref();
+    if (this.steps.running.size) this.keepalive ??= setTimeout(() => this.keepAlive(), this.keepaliveMs()).unref();
   }
 
-  /** An empty save restarts the task's timeout, so that a step's own timeout applies. */
+  private keepaliveMs(): number {
+    return Math.max(0, this.savedAt + Math.min(KEEPALIVE_MS, this.timeoutMs / 3) - performance.now());
+  }
+
+  /** An empty save restarts the pod's timeout, so that a step's timeout and attempts apply. */
   private keepAlive(): void {
     this.keepalive = undefined;
     if (!this.send || !this.steps.running.size) return;
-    this.journal.unsaved.push({});
+    if (!this.saving && this.keepaliveMs() < 1) this.journal.unsaved.push({});
     this.touch();
   }
 
@@ -676,8 +726,10 @@ export class Run {
   private holdForForeign(times: number[]): boolean {
     const timers = this.foreign.timers().filter(({ name }) => !this.journal.timers.has(name));
     const soon = this.foreign.hasIo() || timers.some(({ remainingMs }) => remainingMs <= SHORT_TIMER_MS);
-    if (soon && this.hold()) return true;
+    const external = this.awaitsExternal();
+    if ((soon || external) && this.hold()) return true;
     if (soon) times.push(this.nowMs() + POLL_MS);
+    else if (external && this.maxPollMs) times.push(this.nextPoll());
     for (const { name, remainingMs } of timers) {
       if (remainingMs <= SHORT_TIMER_MS) continue;
       const until = this.nowMs() + remainingMs;
@@ -686,6 +738,17 @@ export class Run {
       times.push(until);
     }
     return false;
+  }
+
+  /** Nothing wakes a parked run when an external promise settles, so it looks again at growing intervals. */
+  private nextPoll(): number {
+    const name = `$poll:${this.actions.size}`;
+    const now = this.nowMs();
+    if (!this.journal.timers.has(name)) {
+      this.journal.timers.set(name, now);
+      this.journal.add({ type: "timer", name, until: now });
+    }
+    return now + Math.min(Math.max(POLL_MS, Math.floor((now - this.journal.timers.get(name)!) / 2)), this.maxPollMs);
   }
 
   /** Returns true until the function has made no progress for `patienceMs`. */
@@ -742,6 +805,7 @@ export class Run {
   private commit(decision?: Decision): void {
     this.unfollowed.length = 0;
     const batch = this.journal.take();
+    if (batch.journal) this.progressedAt = performance.now();
     if (!decision || this.journal.unsaved.length) {
       this.saving = true;
       return this.send!(

@@ -1,21 +1,12 @@
-// Which part of which run the calling code belongs to.
+// Which run the calling code belongs to.
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Foreign } from "./foreign.js";
+import type { Strands } from "./strands.js";
 
-/** A branch that ctx.race() started from a function, with everything that it starts. */
-export class Branch {
-  cut = false;
-  private readonly parent = scope.getStore()?.branch;
-
-  get lost(): boolean {
-    return this.cut || this.parent?.lost === true;
-  }
-}
-
+/** Empty inside a step. */
 export interface Scope {
-  /** Absent inside a step. */
   foreign?: Foreign;
-  branch?: Branch;
+  strands?: Strands;
 }
 
 export const scope = new AsyncLocalStorage<Scope>();

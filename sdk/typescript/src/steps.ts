@@ -6,7 +6,7 @@ import { stringify } from "./json.js";
 import type { AttemptEntry, Result } from "./protocol.js";
 import type { Run } from "./replay.js";
 import { scope } from "./scope.js";
-import { type Duration, encode, MAX_TIMER_MS, milliseconds } from "./values.js";
+import { type Duration, encode, isObject, MAX_TIMER_MS, milliseconds } from "./values.js";
 
 /** How often a step is attempted. The delay doubles after each failure, with jitter. */
 export interface Retry {
@@ -38,6 +38,11 @@ export function backoffMs(retry: Retry, failures: number, error?: unknown): numb
   return Math.round((longest * (1 + Math.random())) / 2);
 }
 
+/** Returns whether a step failed because it had no timeout of its own and reached the task's. */
+export function isTaskTimeout(failure: unknown): boolean {
+  return isObject(failure) && failure.reason === "timeout" && failure.type === "TimeoutError";
+}
+
 function stored(result: unknown): Result {
   try {
     const value = encode("the result", result, true);
@@ -65,9 +70,7 @@ export class Steps {
   async start(step: Step): Promise<void> {
     const controller = new AbortController();
     const { signal } = controller;
-    const { timeoutMs } = step;
-    const timer =
-      timeoutMs === undefined ? undefined : setTimeout(() => this.expire(step), Math.min(timeoutMs, MAX_TIMER_MS));
+    const timer = this.expireAt(step, performance.now() + (step.timeoutMs ?? this.run.timeoutMs));
     this.queued.delete(step.action.name);
     this.running.set(step, { controller, timer });
     try {
@@ -95,20 +98,30 @@ export class Steps {
     return controller;
   }
 
-  private expire(step: Step): void {
-    const error = new DOMException(`no result within ${step.timeoutMs} ms`, "TimeoutError");
-    this.stop(step).abort(error);
-    this.failed(step, error);
+  private expireAt(step: Step, time: number): ReturnType<typeof setTimeout> {
+    return setTimeout(() => this.expire(step, time), Math.min(time - performance.now(), MAX_TIMER_MS));
   }
 
-  private failed(step: Step, thrown: unknown): void {
+  private expire(step: Step, time: number): void {
+    const { progressedAt, timeoutMs } = this.run;
+    const own = step.timeoutMs !== undefined;
+    // The task's timeout restarts whenever the run records something.
+    const deadline = own ? time : Math.max(time, progressedAt + timeoutMs);
+    if (deadline > performance.now() + 1) return void (this.running.get(step)!.timer = this.expireAt(step, deadline));
+    const limit = own ? `${step.timeoutMs} ms` : `the task's timeout of ${timeoutMs} ms`;
+    const error = new DOMException(`no result within ${limit}`, "TimeoutError");
+    this.stop(step).abort(error);
+    this.failed(step, error, own ? {} : { reason: "timeout" });
+  }
+
+  private failed(step: Step, thrown: unknown, more = {}): void {
     const { run } = this;
     const { name } = step.action;
     const failures = this.failures(step) + 1;
     const error = unwrap(thrown);
     warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown);
     if (error instanceof Fail || failures >= (step.retry.attempts ?? DEFAULT_ATTEMPTS))
-      return run.stepFinished(step.action, { error: stringify(describe(error)) });
+      return run.stepFinished(step.action, { error: stringify({ ...describe(error), ...more }) });
     const until = run.nowMs() + backoffMs(step.retry, failures - 1, error);
     const entry: AttemptEntry = { type: "attempt", name, failures, until };
     run.journal.attempts.set(name, entry);

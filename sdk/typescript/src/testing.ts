@@ -8,9 +8,9 @@ import { HoldfastError, TaskFailed } from "./errors.js";
 import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
 import { check, type History } from "./replay-check.js";
 import { Run } from "./replay.js";
-import { parse, stringify } from "./json.js";
+import { inStoredOrder, parse, stringify, withSortedKeys } from "./json.js";
 import { operationName } from "./requests.js";
-import { runTool } from "./tools.js";
+import { runLookup, runTool } from "./tools.js";
 import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainObject } from "./values.js";
 import { runTask } from "./worker.js";
 
@@ -22,6 +22,11 @@ const RETRY_MS = 1000;
 const RETRY_MAX_MS = 60_000;
 /** A periodic timer in the task function would wake a blocked run for ever. */
 const MAX_IDLE_WAKES = 100;
+/** Between lookups of one call. The delay doubles. */
+const LOOKUP_MS = 1000;
+const LOOKUP_MAX_MS = 3_600_000;
+/** Added to a task's timeout, so that a busy machine does not fail a test. */
+const STALL_MS = 5000;
 
 export type { History };
 
@@ -47,12 +52,18 @@ export interface Call {
   status: "prepared" | "dispatching" | "unknown" | "succeeded" | "failed_final" | "cancelled";
   result?: unknown;
   executions: number;
+  /** How often the tool's lookup function was called. */
+  lookups: number;
+  /** From Accepted. */
+  remoteId?: string;
   child?: TestRun;
 }
 
 export interface RunnerOptions {
   /** Replaces tool functions by name, and supplies configured tools. */
   tools?: Record<string, Tool["run"]>;
+  /** Replaces lookup functions by the tool's name. A replaced tool has only the lookup that is given here. */
+  lookups?: Record<string, NonNullable<Tool["lookup"]>>;
   /** Simulates one crash; see eachCrash(). */
   crashAt?: number;
 }
@@ -62,6 +73,7 @@ const isOpen = (call: Call) => ["prepared", "dispatching", "unknown"].includes(c
 /** Its clock moves only when the runner's does. */
 class Execution extends Run {
   protected override patienceMs = 1000;
+  protected override maxPollMs = 0;
 
   override nowMs(): number {
     return Math.floor(this.asOf / 1000);
@@ -98,6 +110,7 @@ export class TestRun<Out = unknown> {
 
   /** Skips time until the run ends, and returns its output. Throws TaskFailed or Blocked. */
   async result(): Promise<Out> {
+    this.runner.renewLookups();
     while (this.status === "running") {
       if (await this.runner.skip(Infinity)) continue;
       const waits = [
@@ -154,7 +167,7 @@ export class TestRun<Out = unknown> {
   private end(status: TestRun["status"], outcome: unknown): void {
     if (this.status !== "running") return;
     this.status = status;
-    this.outcome = outcome;
+    this.outcome = inStoredOrder(outcome);
     this.signals = [];
     for (const call of this.calls.values()) {
       if (call.status === "prepared") call.status = "cancelled";
@@ -181,6 +194,7 @@ export class TestRun<Out = unknown> {
       key: `default/${this.runId}/${name}/${version}`,
       status: "prepared",
       executions: 0,
+      lookups: 0,
     };
     this.calls.set(name, call);
     if (intent.handler && !call.child) {
@@ -249,6 +263,7 @@ export class TestRun<Out = unknown> {
     const { runner } = this;
     const context = this.history();
     const run = new Execution(context, (started) => runTask(this.task, started));
+    run.timeoutMs = Number(this.task.options.timeout_ms ?? run.timeoutMs);
     const messages: (Message | ["expired", { at: number }])[] = [];
     let notify: (() => void) | undefined;
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -257,6 +272,9 @@ export class TestRun<Out = unknown> {
       notify?.();
     };
     run.resume(context, (...message) => receive(parse(stringify(message))));
+    const failure = { reason: "timeout", detail: "the task recorded nothing within its timeout" };
+    const timeOut = () => receive(["decide", { decision: "fail", failure, retry: true }]);
+    const deadline = setTimeout(timeOut, Math.min(run.timeoutMs + STALL_MS, MAX_TIMER_MS));
     this.executing = true;
     try {
       while (this.status === "running") {
@@ -275,6 +293,7 @@ export class TestRun<Out = unknown> {
           this.apply(body);
           if (verb === "decide" || runner.crashes()) return;
           run.saved(false);
+          deadline.refresh();
           if (!body.intents) continue;
           await runner.progress();
           run.deliver(this.news());
@@ -283,6 +302,7 @@ export class TestRun<Out = unknown> {
     } finally {
       this.executing = false;
       clearTimeout(timer);
+      clearTimeout(deadline);
       run.close();
     }
   }
@@ -291,6 +311,8 @@ export class TestRun<Out = unknown> {
   async progress(): Promise<boolean> {
     for (const call of this.calls.values()) {
       if (call.status === "prepared") await this.runner.dispatch(this, call);
+      if (call.status === "unknown" && (await this.runner.lookUp(this, call)) && this.status === "cancelled")
+        this.compensate(call);
       if (call.child && isOpen(call) && call.child.status !== "running") {
         call.status = call.child.status === "succeeded" ? "succeeded" : "failed_final";
         call.result = call.child.outcome;
@@ -316,6 +338,8 @@ export class Runner {
   private settled: Promise<void> = Promise.resolve();
   private readonly runs: TestRun[] = [];
   private readonly unknown = new Map<string, boolean>();
+  /** The next lookup of each unknown call, and how many may follow before a run counts as blocked. */
+  private readonly due = new Map<Call, { atMs: number; left: number }>();
 
   constructor(
     readonly app: App,
@@ -344,6 +368,7 @@ export class Runner {
   /** Lets time pass. */
   async advance(duration: Duration): Promise<void> {
     const end = this.nowMs + milliseconds(duration);
+    this.renewLookups();
     while (await this.skip(end + 1));
     this.nowMs = Math.max(this.nowMs, end);
   }
@@ -371,7 +396,10 @@ export class Runner {
 
   /** @internal */
   async skip(beforeMs: number): Promise<boolean> {
-    const wakeMs = Math.min(...this.runs.filter((run) => run.status === "running").map((run) => run.wakeMs));
+    const wakeMs = Math.min(
+      ...this.runs.filter((run) => run.status === "running").map((run) => run.wakeMs),
+      ...[...this.due].filter(([call, { left }]) => call.status === "unknown" && left > 0).map(([, { atMs }]) => atMs),
+    );
     if (wakeMs >= beforeMs) return false;
     this.nowMs = Math.max(this.nowMs, wakeMs);
     await this.settle();
@@ -391,6 +419,45 @@ export class Runner {
     }
   }
 
+  /** @internal The test may have changed what a lookup finds. */
+  renewLookups(): void {
+    for (const next of this.due.values()) next.left = MAX_IDLE_WAKES;
+  }
+
+  private lookupOf({ tool }: Call): Tool["lookup"] {
+    return this.options.lookups?.[tool] ?? (this.options.tools?.[tool] ? undefined : this.app.tools.get(tool)?.lookup);
+  }
+
+  private invocation(owner: TestRun, call: Call) {
+    const { tool, key, remoteId } = call;
+    const identity = { tenant_id: "default", task_id: owner.taskId, run_id: owner.runId, operation_id: key, key };
+    const request = withSortedKeys(call.request); // as the pod sends it
+    return { ...identity, tool, request, remote_id: remoteId, attempt: call.executions, start_before_ms: Infinity };
+  }
+
+  private scheduleLookup(call: Call, reply?: unknown): void {
+    const { remote_id, retry_after_ms = 0 } = (reply ?? {}) as { remote_id?: string; retry_after_ms?: number };
+    call.remoteId = remote_id ?? call.remoteId;
+    const delayMs = Math.max(retry_after_ms, Math.min(LOOKUP_MS * 2 ** call.lookups, LOOKUP_MAX_MS));
+    const left = (this.due.get(call)?.left ?? MAX_IDLE_WAKES) - 1;
+    if (this.lookupOf(call)) this.due.set(call, { atMs: this.nowMs + delayMs, left });
+  }
+
+  /** @internal Calls the lookup function if it is due. Returns whether it found a result. */
+  async lookUp(owner: TestRun, call: Call): Promise<boolean> {
+    if ((this.due.get(call)?.atMs ?? Infinity) > this.nowMs) return false;
+    const declared = { options: {}, run: () => null, ...this.app.tools.get(call.tool), name: call.tool };
+    call.lookups++;
+    const [verb, body] = await runLookup({ ...declared, lookup: this.lookupOf(call) }, this.invocation(owner, call));
+    if (verb === "found" || verb === "rejected") {
+      call.status = verb === "found" ? "succeeded" : "failed_final";
+      call.result = body;
+    } else {
+      this.scheduleLookup(call, verb === "accepted" ? body : undefined);
+    }
+    return verb === "found";
+  }
+
   /** @internal */
   async dispatch(owner: TestRun, call: Call): Promise<void> {
     const declared = this.app.tools.get(call.tool);
@@ -398,23 +465,16 @@ export class Runner {
     if (!run) throw new RangeError(`the app has no tool "${call.tool}"; supply it in the runner's "tools" option`);
     const options = declared?.options ?? {};
     const repeatable = options.capability === "idempotency_key" || options.capability === "safe_to_repeat";
-    const identity = {
-      tool: call.tool,
-      operation_id: call.key,
-      key: call.key,
-      tenant_id: "default",
-      task_id: owner.taskId,
-      run_id: owner.runId,
-    };
     let inDoubt = false;
     call.status = "unknown";
     for (let attempt = 1; attempt <= MAX_SENDS; attempt++) {
       const executed = this.unknown.get(call.name);
       this.unknown.delete(call.name);
       if (executed !== false) call.executions++;
-      const invocation = { ...identity, request: structuredClone(call.request), attempt, start_before_ms: Infinity };
+      const invocation = { ...this.invocation(owner, call), attempt };
       const [verb, body] =
         executed === false ? ["unknown"] : await runTool({ ...declared, name: call.tool, options, run }, invocation);
+      if (verb === "accepted" && !executed) return this.scheduleLookup(call, body);
       if (executed || verb === "unknown" || (repeatable && this.crashes())) {
         inDoubt = options.capability !== "safe_to_repeat";
         if (!inDoubt && attempt >= Number(options.max_attempts ?? SAFE_ATTEMPTS)) {
@@ -422,15 +482,20 @@ export class Runner {
           call.result = { error: "attempts_exhausted", attempts: attempt };
           return;
         }
-        if (!repeatable) return;
+        if (!repeatable) break;
+        if (!this.lookupOf(call)) continue;
+        this.due.set(call, { atMs: this.nowMs, left: MAX_IDLE_WAKES }); // a lookup precedes each repeat
+        await this.lookUp(owner, call);
+        if (call.status !== "unknown") return;
       } else if (verb !== "not_sent") {
         if (verb === "succeeded" || !inDoubt || (verb === "rejected_again" && options.replays_errors)) {
           call.status = verb === "succeeded" ? "succeeded" : "failed_final";
           call.result = body;
         }
-        return;
+        break;
       }
     }
+    if (call.status === "unknown") this.scheduleLookup(call);
   }
 }
 

@@ -19,14 +19,15 @@ const KEPT_RUNS = 1000;
 const KEPT_MS = 600_000;
 
 export function runTask(task: Task, run: Run): unknown {
-  let { input } = run.context;
+  const given = run.journal.ordered(run.context.input);
+  let input = given;
   try {
     if (task.input) input = task.input.parse(input);
   } catch (error) {
     run.inputRejected = true;
     throw new Fail(String(error), { reason: "invalid_input" });
   }
-  noteDefaults(run.context.input, input);
+  noteDefaults(given, input);
   const ctx = new Context(run);
   if (task.middleware?.length) stepMiddleware.set(ctx, task.middleware);
   return around(task.middleware, { kind: "task", name: task.name }, ctx, () => task.run(ctx, input as never));
@@ -51,7 +52,7 @@ class Worker {
     const [id = "", verb = ""] = line.split(" ", 2);
     const body = parse(line.slice(id.length + verb.length + 2));
     if (verb === "start") {
-      this.start(id, body.context, Math.max(0, Date.now() - (body.sent_ms ?? Infinity)));
+      this.start(id, body.context, Math.max(0, Date.now() - (body.sent_ms ?? Infinity)), body.timeout_ms);
     } else if (verb === "saved") {
       this.active.get(id)?.saved(body.drain === true);
     } else if (verb === "deliver") {
@@ -71,7 +72,7 @@ class Worker {
     }
   }
 
-  private start(id: string, context: StepContext, ageMs: number): void {
+  private start(id: string, context: StepContext, ageMs: number, timeoutMs?: number): void {
     const kept = this.parked.get(context.run_id)?.run;
     this.parked.delete(context.run_id);
     const usable =
@@ -79,8 +80,7 @@ class Worker {
     if (!usable) kept?.close();
     if (!usable && context.since_epoch !== undefined) return this.send(id, "decide", { decision: "reload" });
     const run = usable ? kept : new Run(context, (started) => runTask(this.app.tasks.get(context.handler)!, started));
-    const timeoutMs = Number(this.app.tasks.get(context.handler)?.options.timeout_ms ?? Infinity);
-    run.keepaliveMs = Math.min(run.keepaliveMs, timeoutMs / 3);
+    run.timeoutMs = timeoutMs ?? run.timeoutMs;
     this.active.set(id, run);
     const reply: Parameters<Run["resume"]>[1] = (verb, body) => {
       const incompatible = run.inputRejected && verb === "decide" && body.decision === "fail";

@@ -9,6 +9,7 @@ from typing import Any
 
 from . import errors
 from ._annotations import Declared
+from ._loop import Branch
 from ._values import Duration, Object, milliseconds
 
 
@@ -32,21 +33,6 @@ def backoff_ms(retry: Retry, failures: int, error: BaseException) -> int:
         return error.delay_ms
     longest = min(milliseconds(retry.delay) << min(failures, 30), milliseconds(retry.max_delay))
     return random.randint(longest // 2, longest)
-
-
-class Branch:
-    """One coroutine of ctx.race(), with every asyncio task that it creates."""
-
-    def __init__(self) -> None:
-        self.cut = False
-        self._parent = branch.get()
-
-    @property
-    def lost(self) -> bool:
-        return self.cut or (self._parent is not None and self._parent.lost)
-
-
-branch: contextvars.ContextVar[Branch | None] = contextvars.ContextVar("holdfast_branch", default=None)
 
 
 @dataclass(eq=False, slots=True)

@@ -5,10 +5,50 @@ A run must not park or report a divergence while one of them may still let the f
 
 import asyncio
 import contextvars
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
+from typing import Any
 
 _PRUNE_EVERY = 64
+# Coroutines that wait on a future of their own, and the local variable with what completes that future, if anything.
+_WAITERS = {
+    ("asyncio.tasks", "_wait"): "fs",
+    ("asyncio.tasks", "wait_for"): "fut",
+    ("asyncio.tasks", "sleep"): "",
+    ("asyncio.taskgroups", "__aexit__"): "",
+    ("asyncio.taskgroups", "_aexit"): "",
+    ("holdfast._loop", "invoke"): "",
+}
+
+
+def _awaited_by(task: Any) -> list[Any]:
+    """Return the futures that a task waits for, other than handles and timers. asyncio has no public way to tell."""
+    coroutine = task.get_coro()
+    while True:
+        inner = getattr(coroutine, "cr_await", None)
+        if inner is None or not hasattr(inner, "cr_frame"):
+            break
+        coroutine = inner
+    if type(inner).__name__ == "coroutine_wrapper":  # the __await__() of a handle
+        return []
+    frame = getattr(coroutine, "cr_frame", None)
+    local = _WAITERS.get((frame.f_globals.get("__name__"), frame.f_code.co_name)) if frame else None
+    if local is None or not frame:
+        return [task._fut_waiter]
+    awaited = frame.f_locals.get(local)
+    return list(awaited) if isinstance(awaited, Collection) else [awaited]
+
+
+def awaits_external(tasks: Collection[asyncio.Future[Any]]) -> bool:
+    """Return whether one of a run's tasks waits for a future that code outside the run may have to resolve."""
+    futures = [future for task in tasks for future in _awaited_by(task)]
+    for future in futures:
+        if not asyncio.isfuture(future) or future.done() or future in tasks:
+            continue
+        if not hasattr(future, "_children"):
+            return True
+        futures += future._children  # gather()
+    return False
 
 
 @dataclass

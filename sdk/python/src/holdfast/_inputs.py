@@ -18,7 +18,7 @@ def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
     """Return the arguments of the task function after ctx. Raises Fail."""
     if not task.signature.parameters:
         return []
-    declared, value = input_type(task), run.context["input"]
+    declared, value = input_type(task), run.journal.ordered(run.context["input"])
     try:
         if _DEFAULTS in run.journal.starts:
             value = _json.merged(value, json.loads(run.start(run.create("value", _DEFAULTS))))

@@ -2,10 +2,13 @@
 
 import itertools
 from collections import deque
+from typing import Any
 
+from ._json import stored
 from ._values import Object, dumps
 
 PATCH = "$patch:"
+_FORMAT = 2
 _MAX_ITEMS = {"events": 100, "intents": 1000, "journal": 2000}
 MAX_BATCH_BYTES = 500_000  # leaves room for encryption under the default of max_body_bytes
 _SMALL_ITEM_BYTES = 200
@@ -32,6 +35,8 @@ class Journal:
         self._loaded = 0
         self._revision: int = context["revision"]
         self._written: list[Object] = []  # since that revision
+        first = next((entry for row in context.get("journal") or () for entry in row["entries"]), None)
+        self._format: int | None = first.get("format", 1) if first else None  # release 0.2.0 wrote none
         entries: list[Object] = []
         for run_id, rows in itertools.groupby(context.get("journal") or (), lambda row: row["run_id"]):
             entries.extend(entry for row in rows for entry in row["entries"])
@@ -42,6 +47,10 @@ class Journal:
     @property
     def replaying(self) -> bool:
         return bool(self.results or self.starts)
+
+    def ordered(self, value: Any) -> Any:
+        """Give a value from the pod the same key order with and without encryption. Older runs keep the order they saw."""
+        return value if self._format == 1 else stored(value)
 
     def _load(self, entries: list[Object]) -> None:
         unfollowed: list[Object] = []
@@ -105,5 +114,7 @@ class Journal:
                 items = batch.setdefault(field, [])
                 items.append(item)
                 full |= len(items) == _MAX_ITEMS.get(field)
+        if "journal" in batch and not self._format:
+            self._format = batch["journal"][0]["format"] = _FORMAT
         self._written.extend(batch.get("journal", ()))
         return batch

@@ -9,6 +9,7 @@ import contextvars
 import functools
 import inspect
 import threading
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -18,10 +19,31 @@ from ._threads import Threads
 current: contextvars.ContextVar["Activity | None"] = contextvars.ContextVar("holdfast_activity", default=None)
 
 
+class Branch:
+    """One asyncio task of a run, with every task that it creates. ctx.race() cuts those that lose."""
+
+    def __init__(self, parent: "Branch | None") -> None:
+        self.cut = False
+        self._parent = parent
+
+    @property
+    def lost(self) -> bool:
+        outer: Branch | None = self
+        while outer and not outer.cut:
+            outer = outer._parent
+        return outer is not None
+
+
+branch: contextvars.ContextVar[Branch | None] = contextvars.ContextVar("holdfast_branch", default=None)
+thread_ends: contextvars.ContextVar[list[float]] = contextvars.ContextVar("holdfast_thread_ends")
+"""In a step, receives the monotonic time at which its synchronous function returned."""
+
+
 class Activity:
     """Calls `on_idle` whenever no callback that was scheduled under this activity is left to run."""
 
     def __init__(self, on_idle: Callable[[], None]) -> None:
+        self.tasks: dict[asyncio.Future[Any], Branch] = {}  # unfinished ones
         self.foreign = Foreign()
         self.thread = threading.get_ident()
         self._on_idle = on_idle
@@ -50,6 +72,20 @@ class Loop(asyncio.SelectorEventLoop):
     def __init__(self) -> None:
         super().__init__()
         self.set_default_executor(Threads())
+
+    def create_task(self, coro: Any, *, context: contextvars.Context | None = None, **options: Any) -> Any:
+        activity = current.get() if context is None else context.get(current)
+        if activity is None:
+            return super().create_task(coro, context=context, **options)
+        if context is None:
+            context, own = contextvars.copy_context(), Branch(branch.get())
+            context.run(branch.set, own)
+        else:  # the caller's context may be shared, so it is left unchanged
+            own = Branch(None)
+        task = super().create_task(coro, context=context, **options)
+        activity.tasks[task] = own
+        task.add_done_callback(activity.tasks.pop, context=contextvars.Context())
+        return task
 
     def call_soon(self, callback: Any, *args: Any, context: contextvars.Context | None = None) -> asyncio.Handle:  # type: ignore[override]
         handle = super().call_soon(callback, *args, context=context)
@@ -124,8 +160,13 @@ async def invoke(function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> 
             return function(*args, **kwargs)
         except StopIteration as error:  # a future cannot carry it and would never finish
             raise RuntimeError("function raised StopIteration") from error
+        finally:
+            thread_ends.get([]).append(time.monotonic())
 
     # The base method, because the thread of a `def` task is not foreign work.
     loop: Any = asyncio.get_running_loop()
     result = await asyncio.BaseEventLoop.run_in_executor(loop, None, contextvars.copy_context().run, call)
-    return await result if inspect.isawaitable(result) else result
+    if not inspect.isawaitable(result):
+        return result
+    thread_ends.get([]).clear()
+    return await result

@@ -5,7 +5,6 @@ from collections.abc import Awaitable
 from typing import Any
 
 from . import _loop
-from ._actions import Branch, branch
 from ._replay import Handle, Run
 
 
@@ -30,6 +29,13 @@ def _contenders(run: Run, name: str, work: dict[str, Awaitable[Any]]) -> dict[st
     return {key: item for key, item in work.items() if key not in late} or work
 
 
+def _branches(run: Run, item: object) -> list[_loop.Branch]:
+    """Return the branches of an asyncio task, or of the tasks in a gather(), that was started before the race."""
+    if isinstance(item, asyncio.Future) and item in run.activity.tasks:
+        return [run.activity.tasks[item]]
+    return [found for child in getattr(item, "_children", ()) for found in _branches(run, child)]
+
+
 async def race(run: Run, work: dict[str, Awaitable[Any]]) -> tuple[str, Any]:
     if not work:
         raise ValueError("ctx.race() needs at least one keyword argument")
@@ -39,7 +45,7 @@ async def race(run: Run, work: dict[str, Awaitable[Any]]) -> tuple[str, Any]:
         run.races += 1
         name = f"$race:{run.races}"
         work = _contenders(run, name, work)
-    scopes = {key: Branch() for key, item in work.items() if not isinstance(item, Handle)}
+    scopes = {key: _branches(run, item) for key, item in work.items() if not isinstance(item, Handle)}
     outcomes: dict[str, tuple[Any, BaseException | None]] = {}
     started, decided = 0, not (durable and scopes)
 
@@ -48,13 +54,13 @@ async def race(run: Run, work: dict[str, Awaitable[Any]]) -> tuple[str, Any]:
         if not decided:
             decided = True
             winner = next(iter(outcomes), None)
-            run.lose(name, [scope for key, scope in scopes.items() if key != winner])
+            run.lose(name, [scope for key in scopes if key != winner for scope in scopes[key]])
 
     async def watch(key: str, item: Awaitable[Any]) -> None:
         nonlocal started
         started += 1
-        if key in scopes:
-            branch.set(scopes[key])
+        if key in scopes and durable:
+            scopes[key] += _branches(run, asyncio.current_task())
         try:
             outcomes[key] = await item, None
         except BaseException as error:  # SystemExit in an asyncio task would end the process

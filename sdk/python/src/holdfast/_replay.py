@@ -13,10 +13,12 @@ from datetime import datetime
 from typing import Any, Generic, Self, TypeVar, cast
 
 from . import _arguments, _inputs, _loop, errors
-from ._actions import Action, Branch, Retry, Step, branch
+from ._actions import Action, Retry, Step
+from ._foreign import awaits_external
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
+from ._loop import Branch, branch
 from ._requests import Request
-from ._steps import Steps
+from ._steps import Steps, is_task_timeout
 from ._values import Object, convert_result, dumps, plain
 
 T_co = TypeVar("T_co", covariant=True)
@@ -37,6 +39,8 @@ _MAX_WAIT_MS = 365 * 86_400_000
 _POLL_MS = 5000  # for conditions that a decision cannot wait for
 _SHORT_TIMER_MS = 1000  # a run keeps its lease for a foreign timer up to this long
 _MAX_SKIPPED_TIMERS = 1000
+_KEEPALIVE_MS = 30_000
+_GRACE_TURNS = 20  # of the event loop, in which a step that has finished unnoticed can still beat a timer
 
 
 def _microseconds(text: str) -> int:
@@ -67,7 +71,8 @@ class Handle(Generic[T_co]):
 class Run:
     """One execution of a task function. It outlives a lease if the worker keeps it. Not thread-safe."""
 
-    keepalive_ms = 30_000
+    timeout_ms = 300_000  # the task's, which also applies to steps that have none
+    max_poll_ms = 3_600_000  # between two looks at a future that code outside the run resolves
     patience_ms = 10_000  # how long foreign timers and sockets can delay a decision
 
     def __init__(self, context: Object, body: Callable[["Run"], Awaitable[Any]]) -> None:
@@ -78,6 +83,7 @@ class Run:
         self.closed = False
         self.divergence: Object | None = None
         self.input_rejected = False
+        self.progressed_at = 0.0  # the monotonic time at which the journal last grew
         self.activity = _loop.Activity(self._advance)
         self._steps = Steps(self)
         self._names: Counter[str] = Counter()
@@ -95,7 +101,8 @@ class Run:
         self._first_new: int | None = None  # the index of the first start that was not in the journal
         self._changes = self._changes_seen = 0
         self._overlapped = False  # the function was awaiting durable work when it was last idle
-        self._skipped_timers = 0
+        self._skipped_timers = self._grace_turns = 0
+        self._saved_at = 0.0  # when the pod last restarted the task's timeout
         self._ending: Object | None = None
         self._send: Send | None = None  # set while the pod holds the lease
         self._saving = False
@@ -115,6 +122,7 @@ class Run:
         self.context = context if context is self.context else self.context | context
         self._send, self._timer_ms = send, None
         self._clock_ms, self._received = _microseconds(context["now"]) // 1000 + int(age_ms), time.monotonic()
+        self._saved_at = time.monotonic() - age_ms / 1000
         self.deliver(context)
         if context.get("since_epoch") != context["epoch"]:
             for action in self._calls.values():
@@ -138,13 +146,15 @@ class Run:
         self.activity.touch()
 
     def saved(self, drain: bool) -> None:
-        self._saving, self._draining = False, drain
+        self._saving, self._draining, self._saved_at = False, drain, time.monotonic()
         self.activity.touch()
 
     def close(self) -> None:
         self.closed, self._send = True, None
         if self._recheck:
             self._recheck.cancel()
+        if self._keepalive:
+            self._keepalive.cancel()
         self._steps.cancel()
         self._task.cancel()
         for action in self._awaited:
@@ -154,7 +164,10 @@ class Run:
     # Requests from the task function.
 
     def now_ms(self) -> int:
-        return self._clock_ms + int((time.monotonic() - self._received) * 1000)
+        return self._ms_at(time.monotonic())
+
+    def _ms_at(self, monotonic: float) -> int:
+        return self._clock_ms + int((monotonic - self._received) * 1000)
 
     def _check_caller(self) -> Branch | None:
         if self.closed or self._ending:
@@ -348,6 +361,8 @@ class Run:
         if skipped := self._skipped():
             self._diverge(skipped, f"was not reached, because the task raised {failure['detail']}", cause=failure)
             return
+        if isinstance(main, errors.StepFailed) and is_task_timeout(main.failure):
+            failure["reason"] = "timeout"
         self._ending = {"decision": "fail", "failure": failure}
         if isinstance(main, errors.RetryAfter):
             self._ending["retry_after_ms"] = main.delay_ms
@@ -399,7 +414,7 @@ class Run:
         operation = self._operations[name]
         if operation["status"] == "succeeded":
             return {}  # the ledger has the value
-        return {"error": dumps(operation["result"] or {"reason": operation["status"]})}
+        return {"error": dumps(self.journal.ordered(operation["result"]) or {"reason": operation["status"]})}
 
     def _track(self, action: Action) -> None:
         operation = self._operations.get(action.name)
@@ -412,14 +427,19 @@ class Run:
             at = _microseconds(operation["settled_at"]) if operation.get("settled_at") else 0
             heapq.heappush(self._finished, ((at, False, next(self._sequence)), action, self._call_result(action.name)))
 
-    def step_finished(self, action: Action, result: Object) -> None:
-        heapq.heappush(self._finished, ((self.now_ms() * 1000, False, next(self._sequence)), action, result))
+    def step_finished(self, action: Action, result: Object, monotonic: float | None = None) -> None:
+        if monotonic is None:
+            # If the event loop was blocked, the step may have finished long ago. It beats timers that have not yet won.
+            at = min([self.now_ms(), *(a.until for a in self._waits.values() if a.waiters and a.until is not None)])
+        else:
+            at = self._ms_at(monotonic)
+        heapq.heappush(self._finished, ((at * 1000, False, next(self._sequence)), action, result))
 
     def _give(self, action: Action, entry: Object) -> None:
         action.done, action.position = True, len(self.actions)
         timer = action.kind == "sleep" or (action.kind == "signal" and "error" in entry)
         action.order = entry.get("at", 0), timer, next(self._sequence)
-        self._held_since, self._skipped_timers = None, 0
+        self._held_since, self._skipped_timers, self._grace_turns = None, 0, 0
         for unfinished in (self._calls, self._unregistered, self._waits, self._steps.queued):
             unfinished.pop(action.name, None)
         if "error" in entry:
@@ -427,7 +447,10 @@ class Run:
         elif action.payload:
             _inputs.receive(action, json.loads(entry["value"]))
         else:
-            value = self._operations[action.name]["result"] if action.intent else json.loads(entry.get("value", "null"))
+            if action.intent:
+                value = self.journal.ordered(self._operations[action.name]["result"])
+            else:
+                value = json.loads(entry.get("value", "null"))
             action.value = convert_result(action.function, value, escaped=action.kind == "call")
         for waiter in action.waiters:
             if not waiter.done():
@@ -477,7 +500,9 @@ class Run:
     def _await_foreign(self) -> bool:
         """Return whether the function may yet reach a recorded action. Its timers are not waited for again."""
         foreign = self.activity.foreign
-        if foreign.threads or (foreign.has_sockets() and self._hold()):
+        soon = any(timer.remaining_ms() <= _SHORT_TIMER_MS for timer in foreign.timers().values())
+        external = foreign.has_sockets() or (not soon and awaits_external(self.activity.tasks))
+        if foreign.threads or (external and self._hold()):
             return True
         if not foreign.timers() or self._skipped_timers >= _MAX_SKIPPED_TIMERS:
             return False
@@ -509,13 +534,17 @@ class Run:
             order, action, result = heapq.heappop(self._finished)
         elif first is None:
             return False
+        elif not first[2] and self._steps.running and self._grace_turns < _GRACE_TURNS:
+            self._grace_turns += 1
+            self.activity.touch()
+            return True
         else:
             order, action, signal = first
             result = {"error": dumps({"detail": "no signal arrived in time"})} if action.signal else {}
             if signal:
                 self._signals.remove(signal)
                 self._consumed.add(signal["signal_id"])
-                payload = _inputs.completed_payload(action, signal["payload"])
+                payload = _inputs.completed_payload(action, self.journal.ordered(signal["payload"]))
                 result, along = {"value": dumps(payload)}, {"consume": signal["signal_id"]}
         entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}
         self.journal.add(None if result else 0, journal=entry, **along)
@@ -562,7 +591,7 @@ class Run:
         times = [steps.due_ms(step) for step in queued if steps.due_ms(step) > now]
         times += [action.until for action in waits if action.until is not None]
         idle, hold = bool(self._awaited) and not steps.running, False
-        if self._awaited and self.activity.foreign.pending():
+        if self._awaited and (self.activity.foreign.pending() or (idle and not due)):
             if self._fire_recorded_timer(times):
                 return
             if idle and not due:
@@ -584,14 +613,18 @@ class Run:
         if timer_ms is not None and timer_ms != self._timer_ms:
             self._timer_ms = timer_ms
             self._send("timer", {"at": timer_ms})
-        if not self._keepalive and any(step.timeout_ms is not None for step in self._steps.running):
-            self._keepalive = asyncio.get_running_loop().call_later(self.keepalive_ms / 1000, self._keep_alive)
+        if not self._keepalive and self._steps.running:
+            self._keepalive = asyncio.get_running_loop().call_later(self._keepalive_seconds(), self._keep_alive)
+
+    def _keepalive_seconds(self) -> float:
+        return self._saved_at + min(_KEEPALIVE_MS, self.timeout_ms / 3) / 1000 - time.monotonic()
 
     def _keep_alive(self) -> None:
-        """An empty save restarts the task's timeout, so that a step's own timeout applies."""
+        """An empty save restarts the pod's timeout, so that a step's timeout and attempts apply."""
         self._keepalive = None
         if self._send and self._steps.running:
-            self.journal.add(0)
+            if not self._saving and self._keepalive_seconds() <= 0:
+                self.journal.add(0)
             self.activity.touch()
 
     def _fire_recorded_timer(self, times: list[int]) -> bool:
@@ -609,16 +642,27 @@ class Run:
         foreign = self.activity.foreign
         timers = [timer for name, timer in foreign.timers().items() if name not in self.journal.timers]
         soon = foreign.has_sockets() or any(timer.remaining_ms() <= _SHORT_TIMER_MS for timer in timers)
-        if foreign.threads or (soon and self._hold()):
+        external = awaits_external(self.activity.tasks)
+        if foreign.threads or ((soon or external) and self._hold()):
             return True
         if soon:
             times.append(self.now_ms() + _POLL_MS)
+        elif external and self.max_poll_ms:
+            times.append(self._next_poll())
         for timer in timers:
             if timer.remaining_ms() > _SHORT_TIMER_MS:
                 until = self.journal.timers[timer.name] = self.now_ms() + timer.remaining_ms()
                 self.journal.add(0, journal={"type": "timer", "name": timer.name, "until": until})
                 times.append(until)
         return False
+
+    def _next_poll(self) -> int:
+        """Nothing wakes a parked run when an external future completes, so it looks again at growing intervals."""
+        name, now = f"$poll:{len(self.actions)}", self.now_ms()
+        if name not in self.journal.timers:
+            self.journal.timers[name] = now
+            self.journal.add(0, journal={"type": "timer", "name": name, "until": now})
+        return now + min(max(_POLL_MS, (now - self.journal.timers[name]) // 2), self.max_poll_ms)
 
     def _hold(self) -> bool:
         """Return True until the function has made no progress for `patience_ms`."""
@@ -680,6 +724,8 @@ class Run:
         assert self._send is not None
         self._unfollowed.clear()
         batch = self.journal.take()
+        if "journal" in batch:
+            self.progressed_at = time.monotonic()
         if decision is None or self.journal.unsaved:
             self._saving = True
             kind = {"decision": "plan", "wait": "none"} if "intents" in batch else {"decision": "continue"}

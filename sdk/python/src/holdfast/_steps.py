@@ -2,9 +2,10 @@
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING
+import time
+from typing import TYPE_CHECKING, Any
 
-from . import errors
+from . import _loop, errors
 from ._actions import Step, backoff_ms
 from ._values import dumps, encode, encode_result
 
@@ -12,6 +13,11 @@ if TYPE_CHECKING:
     from ._replay import Run
 
 log = logging.getLogger("holdfast")
+
+
+def is_task_timeout(failure: Any) -> bool:
+    """Return whether a step failed because it had no timeout of its own and reached the task's."""
+    return isinstance(failure, dict) and (failure.get("reason"), failure.get("type")) == ("timeout", "TimeoutError")
 
 
 class Steps:
@@ -32,8 +38,8 @@ class Steps:
         del self.queued[step.action.name]
         self.running.add(step)
         step.task = asyncio.create_task(self._attempt(step), context=step.context.copy())
-        if step.timeout_ms is not None:
-            step.timer = asyncio.get_running_loop().call_later(step.timeout_ms / 1000, self._expire, step)
+        limit_ms = self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms
+        step.timer = asyncio.get_running_loop().call_later(limit_ms / 1000, self._expire, step)
 
     def cancel(self) -> None:
         for step in list(self.running):
@@ -49,12 +55,20 @@ class Steps:
         return task
 
     def _expire(self, step: Step) -> None:
+        run, own = self._run, step.timeout_ms is not None
+        # The task's timeout restarts whenever the run records something.
+        if not own and (left := run.progressed_at + run.timeout_ms / 1000 - time.monotonic()) > 0:
+            step.timer = asyncio.get_running_loop().call_later(left, self._expire, step)
+            return
         # Does not wait for the attempt, which may be a thread or may ignore the cancellation.
         self._stop(step).cancel()
-        self._failed(step, TimeoutError(f"no result within {step.timeout_ms} ms"))
+        limit = f"{step.timeout_ms} ms" if own else f"the task's timeout of {run.timeout_ms} ms"
+        self._failed(step, TimeoutError(f"no result within {limit}"), **({} if own else {"reason": "timeout"}))
 
     async def _attempt(self, step: Step) -> None:
         task = step.task
+        ends: list[float] = []
+        _loop.thread_ends.set(ends)
         try:
             value = await step.execute()
             try:
@@ -69,14 +83,14 @@ class Steps:
         else:
             if task and step.task is task:
                 self._stop(step)
-                self._run.step_finished(step.action, {"value": text})
+                self._run.step_finished(step.action, {"value": text}, ends[-1] if ends else None)
 
-    def _failed(self, step: Step, error: BaseException) -> None:
+    def _failed(self, step: Step, error: BaseException, **more: str) -> None:
         run, name, failures = self._run, step.action.name, self._failures(step) + 1
         log.warning('task %s: attempt %d of step "%s" failed', run.context["task_id"], failures, name, exc_info=error)
         error = errors.unwrap(error)
         if isinstance(error, errors.Fail) or failures >= step.retry.attempts:
-            run.step_finished(step.action, {"error": dumps(errors.describe(error))})
+            run.step_finished(step.action, {"error": dumps(errors.describe(error) | more)})
             return
         until = run.now_ms() + backoff_ms(step.retry, failures - 1, error)
         entry = run.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}

@@ -48,7 +48,7 @@ class Worker:
 
     def receive(self, call_id: int, verb: str, body: Object) -> None:
         if verb == "start":
-            self._start(call_id, body["context"], body.get("sent_ms", math.inf))
+            self._start(call_id, body["context"], body.get("sent_ms", math.inf), body.get("timeout_ms", Run.timeout_ms))
         elif verb == "saved" and call_id in self._active:
             self._active[call_id].saved(body.get("drain", False))
         elif verb == "deliver" and call_id in self._active:
@@ -74,7 +74,7 @@ class Worker:
         reply, body = await _tools.answer(self._app.tools[call["tool"]], verb, call)
         self._send(call_id, reply, body)
 
-    def _start(self, call_id: int, context: Object, sent_ms: float) -> None:
+    def _start(self, call_id: int, context: Object, sent_ms: float, timeout_ms: int) -> None:
         run, _ = self._parked.pop(context["run_id"], (None, 0))
         if run and not (context.get("since_epoch") in (None, run.context["epoch"]) and run.journal.catch_up(context)):
             run.close()
@@ -84,7 +84,7 @@ class Worker:
             return
         task = self._app.tasks[context["handler"]]
         run = self._active[call_id] = run or Run(context, functools.partial(run_task, task))
-        run.keepalive_ms = min(Run.keepalive_ms, int(task.options.get("timeout_ms", 300_000)) // 3)
+        run.timeout_ms = timeout_ms
         run.resume(context, functools.partial(self._reply, call_id), max(0, time.time() * 1000 - sent_ms))
 
     def _reply(self, call_id: int, verb: str, body: Object) -> None:

@@ -5,6 +5,7 @@ so code that is not deterministic fails here first.
 """
 
 import asyncio
+import copy
 import functools
 import itertools
 import json
@@ -32,6 +33,8 @@ _MAX_SENDS = 10
 _SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
 _RETRY_MS, _RETRY_MAX_MS = 1000, 60_000  # the defaults of handler.NAME
 _MAX_IDLE_WAKES = 100  # a periodic asyncio timer would wake a blocked run for ever
+_LOOKUP_MS, _LOOKUP_MAX_MS = 1000, 3_600_000  # between lookups of one call; the delay doubles
+_STALL_MS = 5000  # added to a task's timeout, so that a busy machine does not fail a test
 
 
 class Blocked(HoldfastError):
@@ -58,6 +61,12 @@ class Call:
     result: Any = None
     executions: int = 0
     child: "Run[Any] | None" = None
+    lookups: int = 0
+    """How often the tool's lookup function was called."""
+    remote_id: str | None = None
+    """From Accepted."""
+    _lookup_ms: float = math.inf
+    _lookups_left: int = _MAX_IDLE_WAKES  # before a run counts as blocked
     _settled: tuple[int, int] | None = None  # the time, and a sequence number
 
 
@@ -91,6 +100,7 @@ class Run(Generic[Out]):
 
     def result(self) -> Out:
         """Skip time until the run ends, and return its output. Raises TaskFailed or Blocked."""
+        self._runner._renew_lookups()
         while self.status == "running":
             if not self._runner._skip(math.inf):
                 waits = [f'signal "{name}"' for name in self._awaited_signals]
@@ -140,7 +150,7 @@ class Run(Generic[Out]):
     def _end(self, status: str, outcome: Any) -> None:
         if self.status != "running":
             return
-        self.status, self._outcome, self._signals = status, outcome, []
+        self.status, self._outcome, self._signals = status, stored(outcome), []
         for call in self.calls.values():
             if call.status == "prepared":
                 call.status = "cancelled"
@@ -236,12 +246,17 @@ class Run(Generic[Out]):
         context, runner = self.history(), self._runner
         messages: asyncio.Queue[tuple[str, Object]] = asyncio.Queue()
         run = _Execution(context, functools.partial(_worker.run_task, self._task))
+        run.timeout_ms = int(self._task.options.get("timeout_ms", run.timeout_ms))
         run.resume(context, lambda verb, body: messages.put_nowait((verb, json.loads(dumps(body)))))
         timer: asyncio.TimerHandle | None = None
         self._executing = True
         try:
             while self.status == "running":
-                verb, body = await messages.get()
+                try:
+                    verb, body = await asyncio.wait_for(messages.get(), (run.timeout_ms + _STALL_MS) / 1000)
+                except TimeoutError:
+                    failure = {"reason": "timeout", "detail": "the task recorded nothing within its timeout"}
+                    verb, body = "decide", {"decision": "fail", "failure": failure, "retry": True}
                 if verb == "timer":  # time passes at its real speed while a step executes
                     if timer:
                         timer.cancel()
@@ -273,6 +288,9 @@ class Run(Generic[Out]):
         for call in list(self.calls.values()):
             if call.status == "prepared":
                 await self._runner._dispatch(self, call)
+            elif call.status == "unknown" and call._lookup_ms <= self._runner._now_ms:
+                if await self._runner._look_up(self, call) and self.status == "cancelled":
+                    self._compensate(call)
             elif call.child and call.status in _OPEN and call.child.status != "running":
                 call.status, call.result = (
                     "succeeded" if call.child.status == "succeeded" else "failed_final",
@@ -289,8 +307,9 @@ class _Execution(_replay.Run):
     """Its clock moves only when the runner's does."""
 
     patience_ms = 1000
+    max_poll_ms = 0
 
-    def now_ms(self) -> int:
+    def _ms_at(self, monotonic: float) -> int:
         return self._as_of // 1000
 
 
@@ -298,17 +317,28 @@ class Runner:
     """Executes an app's tasks. Every method returns once all runs have ended or are waiting.
 
     `tools` replaces tool functions by name and supplies configured tools: each is `function(op, **request)`.
+    `lookups` replaces lookup functions by the tool's name. A replaced tool has only the lookup that is given there.
     `crash_at` simulates one crash; see each_crash().
     """
 
     def __init__(
-        self, app: App, *, tools: Mapping[str, Callable[..., Any]] | None = None, crash_at: int | None = None
+        self,
+        app: App,
+        *,
+        tools: Mapping[str, Callable[..., Any]] | None = None,
+        lookups: Mapping[str, Callable[..., Any]] | None = None,
+        crash_at: int | None = None,
     ) -> None:
         self.crashed = False
         self._app, self._crash_at, self._points = app, crash_at, itertools.count()
         self._tools = dict(app.tools)
         for name, function in (tools or {}).items():
             self._tools[name] = Tool(name, function, app.tools[name].options if name in app.tools else {})
+        for name, function in (lookups or {}).items():
+            if name not in self._tools:
+                raise LookupError(f'the app has no tool "{name}" for this lookup')
+            self._tools[name] = copy.copy(self._tools[name])
+            self._tools[name].lookup_function = function
         self._now_ms = int(time.time() * 1000)
         self._runs: list[Run[Any]] = []
         self._sequence = itertools.count()
@@ -338,6 +368,7 @@ class Runner:
     def advance(self, duration: Duration) -> None:
         """Let time pass."""
         end = self._now_ms + milliseconds(duration)
+        self._renew_lookups()
         while self._skip(end + 1):
             pass
         self._now_ms = max(self._now_ms, end)
@@ -359,6 +390,7 @@ class Runner:
 
     def _skip(self, before_ms: float) -> bool:
         wake_ms = min((run._wake_ms for run in self._runs if run.status == "running"), default=math.inf)
+        wake_ms = min([wake_ms, *(call._lookup_ms for call in self._unknown_calls() if call._lookups_left > 0)])
         if wake_ms >= before_ms:
             return False
         self._now_ms = max(self._now_ms, int(wake_ms))
@@ -372,40 +404,61 @@ class Runner:
     def _settle(self) -> None:
         asyncio.run_coroutine_threadsafe(self._progress(), _loop.background()).result()
 
+    def _unknown_calls(self) -> list[Call]:
+        return [call for run in self._runs for call in run.calls.values() if call.status == "unknown"]
+
+    def _renew_lookups(self) -> None:
+        """The test may have changed what a lookup finds."""
+        for call in self._unknown_calls():
+            call._lookups_left = _MAX_IDLE_WAKES
+
+    @staticmethod
+    def _invocation(run: Run[Any], call: Call) -> Object:
+        identity = {"tenant_id": "default", "task_id": run.task_id, "run_id": run._run_id, "operation_id": call.key}
+        request = json.loads(json.dumps(plain("the request", call.request), sort_keys=True))  # as the pod sends it
+        state = {"remote_id": call.remote_id, "attempt": call.executions, "start_before_ms": math.inf}
+        return identity | state | {"key": call.key, "request": request}
+
+    def _schedule_lookup(self, call: Call, accepted: Object) -> None:
+        call.remote_id = accepted.get("remote_id") or call.remote_id
+        if self._tools[call.tool].lookup_function:
+            delay_ms = max(accepted.get("retry_after_ms", 0), min(_LOOKUP_MS << call.lookups, _LOOKUP_MAX_MS))
+            call._lookup_ms, call._lookups_left = self._now_ms + delay_ms, call._lookups_left - 1
+
+    async def _look_up(self, run: Run[Any], call: Call) -> bool:
+        """Call the lookup function, and return whether it found a result."""
+        call.lookups += 1
+        verb, body = await _tools.run_lookup(self._tools[call.tool], self._invocation(run, call))
+        if verb in ("found", "rejected"):
+            call.status, call.result = "succeeded" if verb == "found" else "failed_final", stored(body)
+        else:
+            self._schedule_lookup(call, body if verb == "accepted" else {})
+        return verb == "found"
+
     async def _dispatch(self, run: Run[Any], call: Call) -> None:
         if call.tool not in self._tools:
             raise LookupError(f'the app has no tool "{call.tool}"; pass Runner(app, tools={{"{call.tool}": function}})')
         tool = self._tools[call.tool]
         capability = tool.options.get("capability")
         repeatable = capability in ("idempotency_key", "safe_to_repeat")
-        identity = {
-            "operation_id": call.key,
-            "key": call.key,
-            "tenant_id": "default",
-            "task_id": run.task_id,
-            "run_id": run._run_id,
-        }
         call.status, in_doubt = "unknown", False
         for attempt in range(1, _MAX_SENDS + 1):
             executed, verb, body = self._unknown.pop(call.name, None), "unknown", None
             if executed is not False:
                 call.executions += 1
-                verb, body = await _tools.run_tool(
-                    tool,
-                    {
-                        **identity,
-                        "request": plain("the request", call.request),
-                        "attempt": attempt,
-                        "start_before_ms": math.inf,
-                    },
-                )
+                verb, body = await _tools.run_tool(tool, self._invocation(run, call) | {"attempt": attempt})
+            if verb == "accepted" and not executed:
+                self._schedule_lookup(call, cast(Object, body))
+                return
             if executed or verb == "unknown" or (repeatable and self._crashes()):
                 in_doubt = capability != "safe_to_repeat"
                 if not in_doubt and attempt >= tool.options.get("max_attempts", _SAFE_ATTEMPTS):
                     call.status, call.result = "failed_final", {"error": "attempts_exhausted", "attempts": attempt}
                     return
-                if not repeatable:
-                    return
+                if repeatable and tool.lookup_function:  # a lookup precedes each repeat
+                    await self._look_up(run, call)
+                if not repeatable or call.status != "unknown":
+                    break
             elif verb != "not_sent":
                 if (
                     verb == "succeeded"
@@ -413,16 +466,23 @@ class Runner:
                     or (verb == "rejected_again" and tool.options.get("replays_errors"))
                 ):
                     call.status, call.result = "succeeded" if verb == "succeeded" else "failed_final", stored(body)
-                return
+                break
+        if call.status == "unknown":
+            self._schedule_lookup(call, {})
 
 
-def each_crash(app: App, *, tools: Mapping[str, Callable[..., Any]] | None = None) -> Iterator[Runner]:
+def each_crash(
+    app: App,
+    *,
+    tools: Mapping[str, Callable[..., Any]] | None = None,
+    lookups: Mapping[str, Callable[..., Any]] | None = None,
+) -> Iterator[Runner]:
     """Yield a runner for each point at which the loop's body can crash, and last one that does not crash.
 
     The points are before and after each commit, and after each execution of a tool that may be resent.
     """
     for point in itertools.count():
-        runner = Runner(app, tools=tools, crash_at=point)
+        runner = Runner(app, tools=tools, lookups=lookups, crash_at=point)
         yield runner
         if not runner.crashed:
             return
