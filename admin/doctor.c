@@ -19,6 +19,7 @@
 
 #include "base/clock.h"
 #include "base/metric.h"
+#include "broker/routes.h"
 #include "db/migrate.h"
 #include "fence/calls/ledger.h"
 #include "fence/prefilter.h"
@@ -545,20 +546,40 @@ static void check_positions(struct doctor *d, struct broker *broker, const char 
         check_position(d, broker, group, completions);
 }
 
+static void check_routes(struct doctor *d, struct broker *broker)
+{
+    struct config_route routes[CONFIG_ROUTES_MAX];
+    for (size_t i = 0, n = config_routes(d->cfg, routes); i < n; i++) {
+        struct broker_topic topic = {.partitions = 1};
+        struct broker_topic_state state;
+        struct broker_error error;
+        memcpy(topic.name, routes[i].topic, sizeof topic.name);
+        const char *check = arena_printf(d->arena, "publish %s", topic.name);
+        if (broker_topics_check(broker, &topic, 1, ADMIN_MS, &state, &error) != BROKER_OK)
+            found(d, VERDICT_FAIL, check, "grant the login DESCRIBE_CONFIGS", "%s", error.text);
+        else if (!state.exists)
+            found(d, VERDICT_FAIL, check, "create the topic, and allow READ and WRITE",
+                  "the topic does not exist, or this login may not describe it");
+        else if (broker_write_is_denied(broker, topic.name, KAFKA_MS))
+            found(d, VERDICT_FAIL, check, "allow the login of the pods to READ and WRITE it",
+                  "Kafka denies this login WRITE, so its messages wait in the outbox");
+        else
+            found(d, VERDICT_OK, check, NULL, "%d partitions", (int)state.partitions);
+    }
+}
+
 static void check_topics(struct doctor *d, struct broker *broker)
 {
-    struct broker_topic topics[BROKER_TOPIC_ROLES];
-    struct broker_topic_state states[BROKER_TOPIC_ROLES];
+    struct broker_topic topics[BROKER_TOPICS_MAX];
+    struct broker_topic_state states[BROKER_TOPICS_MAX];
     struct broker_error error;
-    broker_topics_of(d->cfg->topics.prefix, (int32_t)d->cfg->topics.partitions,
-                     d->shards > 0 ? d->shards : 1, topics);
-    if (broker_topics_check(broker, topics, COUNT_OF(topics), ADMIN_MS, states, &error) !=
-        BROKER_OK) {
+    size_t n = broker_configured_topics(d->cfg, d->shards > 0 ? d->shards : 1, false, topics);
+    if (broker_topics_check(broker, topics, n, ADMIN_MS, states, &error) != BROKER_OK) {
         found(d, VERDICT_FAIL, "kafka.topics", "grant DESCRIBE and DESCRIBE_CONFIGS", "%s",
               error.text);
         return;
     }
-    for (size_t i = 0; i < COUNT_OF(topics); i++) {
+    for (size_t i = 0; i < n; i++) {
         const struct broker_topic_state *s = &states[i];
         struct durability durable = durability_of_topic(d->arena, topics[i].name, s);
         if (s->ok)
@@ -566,6 +587,7 @@ static void check_topics(struct doctor *d, struct broker *broker)
         else
             found(d, VERDICT_FAIL, durable.check, "holdfast topics apply", "%s", s->detail);
     }
+    check_routes(d, broker);
     check_request_keep(d, &states[BROKER_TASKS]);
     if (states[BROKER_TASKS].exists)
         check_positions(d, broker, topics[BROKER_COMPLETIONS].name);

@@ -7,12 +7,14 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "broker/routes.h"
 #include "schemas/codec/json.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/result.h"
 
 enum {
     FIRST_SLOTS = 1024,
+    METADATA_MS = 15000,
     READ_MS = 600000, // of one topic, all of it
 };
 
@@ -173,7 +175,18 @@ bool memory_of_kafka_read(struct memory_of_kafka *memory, struct broker *broker,
     if (broker_read_since(broker, topic, since_ms, READ_MS, on_intent, memory, ret_error) !=
         BROKER_OK)
         return false;
+    const char **topics = NULL;
+    size_t n = 0;
     (void)snprintf(topic, sizeof topic, "%sresults", cfg->topics.prefix);
-    return broker_read_since(broker, topic, since_ms, READ_MS, on_result, memory, ret_error) ==
-           BROKER_OK;
+    if (broker_read_since(broker, topic, since_ms, READ_MS, on_result, memory, ret_error) !=
+            BROKER_OK ||
+        broker_result_topics(broker, cfg->topics.prefix, METADATA_MS, memory->arena, &topics, &n,
+                             ret_error) != BROKER_OK)
+        return false;
+    for (size_t i = 0; i < n; i++)
+        if (strcmp(topics[i], topic) != 0 &&
+            broker_read_since(broker, topics[i], since_ms, READ_MS, on_result, memory, ret_error) !=
+                BROKER_OK)
+            return false;
+    return true;
 }

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "pool/ingest/ingest.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/publication.h"
 #include "schemas/messages/source.h"
 
 enum { FLUSH_MS = 30000, CONFIRM_MS = 5000, HASH_CHARS = 32 };
@@ -21,6 +22,21 @@ static void on_delivery(void *opaque, enum broker_result result, int32_t partiti
 {
     (void)partition, (void)offset, (void)text;
     *(enum broker_result *)opaque = result;
+}
+
+static bool send_message(struct admin *a, const struct broker_message *message)
+{
+    struct broker_producer *producer = NULL;
+    struct broker_error error = {.text = "the record was not acknowledged"};
+    enum broker_result delivery = BROKER_UNKNOWN;
+    bool sent = broker_producer_open(a->broker, &producer, &error) == BROKER_OK &&
+                broker_produce(producer, message, on_delivery, &delivery, &error) == BROKER_OK &&
+                broker_flush(producer, FLUSH_MS) == BROKER_OK && delivery == BROKER_OK;
+    broker_producer_close(producer);
+    if (!sent)
+        admin_fail(a, OUTCOME_KAFKA_ERROR, "run holdfast topics check; replaying again is safe",
+                   "Kafka: %s", error.text);
+    return sent;
 }
 
 // Sends JSON. Of the original headers, only the trace context still applies.
@@ -39,17 +55,34 @@ static bool produce(struct admin *a, const struct stored_letter *letter, struct 
         if (strcasecmp(h->name.p, "traceparent") == 0 || strcasecmp(h->name.p, "tracestate") == 0)
             headers[message.header_count++] = (struct broker_header){h->name, h->value};
     }
-    struct broker_producer *producer = NULL;
-    struct broker_error error = {.text = "the record was not acknowledged"};
-    enum broker_result delivery = BROKER_UNKNOWN;
-    bool sent = broker_producer_open(a->broker, &producer, &error) == BROKER_OK &&
-                broker_produce(producer, &message, on_delivery, &delivery, &error) == BROKER_OK &&
-                broker_flush(producer, FLUSH_MS) == BROKER_OK && delivery == BROKER_OK;
-    broker_producer_close(producer);
-    if (!sent)
-        admin_fail(a, OUTCOME_KAFKA_ERROR, "run holdfast topics check; replaying again is safe",
-                   "Kafka: %s", error.text);
-    return sent;
+    return send_message(a, &message);
+}
+
+// A task's message goes out unchanged. Its own headers end with its ID.
+static struct admin_reply replay_publication(struct admin *a, const struct stored_letter *letter,
+                                             bool corrected)
+{
+    const struct raw_record *record = &letter->record;
+    struct broker_header *headers = arena_array(a->arena, record->n_headers, sizeof *headers);
+    size_t n = 0;
+    bool whole = false;
+    for (; n < record->n_headers && !whole; n++) {
+        headers[n] = (struct broker_header){record->headers[n].name, record->headers[n].value};
+        whole = span_eq_text(headers[n].name, PUBLICATION_ID_HEADER);
+    }
+    if (corrected || !whole || !config_publishes_to(a->cfg, letter->facts.topic))
+        return admin_fail(a, OUTCOME_NOT_ALLOWED, NULL,
+                          "a task's message can only be sent unchanged, if it could be decrypted, "
+                          "to a topic of publish.topics");
+    const struct broker_message message = {.topic = letter->facts.topic.p,
+                                           .partition = BROKER_BY_KEY,
+                                           .key = record->key,
+                                           .value = record->value,
+                                           .headers = headers,
+                                           .header_count = n};
+    if (!send_message(a, &message))
+        return a->failure;
+    return admin_request_reply(a, value_with_text(a->arena, NULL, "outcome", SPAN_LIT("ok")));
 }
 
 static const char *id_field(const struct json_value *record)
@@ -153,6 +186,8 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     struct stored_letter letter;
     if (!admin_read_letter(a, id, &letter))
         return a->failure;
+    if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
+        return replay_publication(a, &letter, corrected != NULL);
     const struct json_value *record = corrected != NULL ? corrected : letter.parsed;
     if (!json_is(record, JSON_OBJECT))
         return admin_fail(a, OUTCOME_INVALID, pass_record, "the record is %s",

@@ -129,6 +129,7 @@ struct broker_message {
     struct span key, value;
     const struct broker_header *headers;
     size_t header_count;
+    int64_t timestamp_ms; /* Unix time; 0: now */
 };
 #define BROKER_BY_KEY (-1)
 

@@ -91,7 +91,7 @@ rd_kafka_resp_err_t broker_enqueue(rd_kafka_t *client, const struct broker_messa
         client, RD_KAFKA_V_TOPIC(message->topic),
         RD_KAFKA_V_PARTITION(message->partition == BROKER_BY_KEY ? RD_KAFKA_PARTITION_UA
                                                                  : message->partition),
-        RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY),
+        RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY), RD_KAFKA_V_TIMESTAMP(message->timestamp_ms),
         RD_KAFKA_V_KEY((void *)(uintptr_t)message->key.p, message->key.n),
         RD_KAFKA_V_VALUE((void *)(uintptr_t)message->value.p, message->value.n),
         RD_KAFKA_V_HEADERS(headers), RD_KAFKA_V_OPAQUE(opaque), RD_KAFKA_V_END);

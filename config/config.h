@@ -44,6 +44,7 @@ struct config {
     struct config_log log;
     struct config_failover failover;
     struct config_results results;
+    struct config_publish publish;
     struct config_encryption encryption;
     struct config_privacy privacy;
 
@@ -141,6 +142,18 @@ void config_print_example(struct text *t);
 
 /* Whether ingest.dedup_topics names this topic. Thread: any. */
 bool config_dedups_topic(const struct config *cfg, struct span topic);
+
+enum { CONFIG_ROUTES_MAX = 64, CONFIG_TOPIC_SIZE = 250 };
+
+/* A topic besides the results topic that the relay writes to. */
+struct config_route {
+    char topic[CONFIG_TOPIC_SIZE];
+    char selector[CONFIG_TOPIC_SIZE]; /* "tenant:NAME", "handler:NAME", or "" for publish.topics */
+};
+/* Returns the number of routes. Thread: any. */
+size_t config_routes(const struct config *cfg, struct config_route ret[CONFIG_ROUTES_MAX]);
+/* Whether publish.topics names this topic. Thread: any. */
+bool config_publishes_to(const struct config *cfg, struct span topic);
 
 /* Converts a duration with units, such as "30s" or "1h30m", to milliseconds. Returns false if it is
  * not a whole number of them. Thread: any. */

@@ -100,6 +100,7 @@ void config_apply_worker_tool(struct loading *l, struct config_tool *t);
 void config_apply_kafka(struct loading *l);
 /* A variable of the environment that the configuration names; NULL: not set. */
 const char *config_variable(const struct loading *l, const char *name);
+void config_check_routes(struct loading *l);    /* routes.c */
 void config_load_keys(struct loading *l);       /* keys.c: what the sections [key.NAME] refer to */
 void config_wipe_keys(struct config *cfg);      /* keys.c */
 void config_check_keys(struct loading *l);      /* keys.c */

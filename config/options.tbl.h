@@ -101,7 +101,7 @@ OPTION(dispatch, completions, BOOL, "false", 0, 0, "", 0,
 OPTION(relay, enabled, BOOL, "true", 0, 0, "", 0, "Publish result events from this pod")
 OPTION(relay, mode, CHOICE, "exactly_once", 0, 0, "exactly_once|at_least_once", 0,
        "exactly_once uses Kafka transactions. If `migrate` ran with this mode and relay.enabled, new work waits after each PostgreSQL restart until the relay has checked for lost writes. at_least_once can repeat an event, with the same event_id")
-OPTION(relay, lanes, INT, "2", 1, 64, "", 0, "Number of publishing threads, each with its own database connection")
+OPTION(relay, lanes, INT, "2", 1, 64, "", 0, "Number of publishing threads, each with its own database connection. Up to as many again serve publish.topics and routed results")
 OPTION(relay, batch, INT, "2000", 1, 10000, "", 0, "Maximum number of events in one Kafka transaction")
 OPTION(relay, shard_ttl_ms, INT, "2000", 100, 2000, "ms", 0, "Duration of a shard's lease")
 OPTION(relay, interval_ms, INT, "20", 1, 60000, "ms", 0, "Polling interval of an idle shard")
@@ -134,6 +134,13 @@ OPTION(failover, fencing, TEXT, "", 0, 0, "", 0,
        "Free-text description of how the old primary is fenced before a promotion. `doctor` warns if it is empty")
 
 OPTION(results, encoding, CHOICE, "json", 0, 0, "json|msgpack", 0, "Encoding of result events")
+OPTION(results, tenant_topics, TEXT, "", 0, 0, "", 0,
+       "Tenants, separated by commas, whose events go to the topic PREFIXresults.tenant.NAME instead of the results topic")
+OPTION(results, handler_topics, TEXT, "", 0, 0, "", 0,
+       "Handlers, separated by commas, whose events go to the topic PREFIXresults.handler.NAME. A tenant's topic takes precedence")
+
+OPTION(publish, topics, TEXT, "", 0, 0, "", 0,
+       "Full names of the topics that tasks may publish to, separated by commas. At most 64, counting results.tenant_topics and handler_topics")
 
 OPTION(encryption, write_key, TEXT, "", 0, 0, "", 0,
        "Name of the [key.NAME] section that encrypts new data. Empty: new data is not encrypted, and declared keys still decrypt existing data")

@@ -110,6 +110,7 @@ void config_check_rules(struct loading *l)
     check_lease(l);
     check_services(l);
     check_topics(l);
+    config_check_routes(l);
     config_check_dedup(l);
     check_redis(l);
     check_admin(l);

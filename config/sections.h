@@ -140,6 +140,12 @@ struct config_failover {
 enum config_encoding { ENCODING_JSON, ENCODING_MSGPACK };
 struct config_results {
     enum config_encoding encoding;
+    const char *tenant_topics;
+    const char *handler_topics;
+};
+
+struct config_publish {
+    const char *topics;
 };
 
 struct config_encryption {

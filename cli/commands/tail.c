@@ -6,9 +6,10 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "broker/routes.h"
 #include "schemas/messages/result.h"
 
-enum { POLL_MS = 200 };
+enum { POLL_MS = 200, METADATA_MS = 3000 };
 
 static volatile sig_atomic_t interrupted;
 
@@ -145,13 +146,19 @@ int command_tail(struct invocation *inv)
     struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, &hooks);
     if (broker == NULL)
         return EXIT_CANNOT_RUN;
-    char topic[256], group[64] = "holdfast-tail-";
+    char group[64] = "holdfast-tail-";
     uuid_format(uuid_v4(), group + strlen(group));
-    snprintf(topic, sizeof topic, "%sresults", cfg->topics.prefix);
-    const char *topics[] = {topic};
-    struct broker_consumer_options options = {.group = group, .topics = topics, .topic_count = 1};
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const char *results = arena_printf(arena, "%sresults", cfg->topics.prefix), **topics;
+    size_t n;
     struct broker_consumer *consumer;
     struct broker_error error;
+    if (broker_result_topics(broker, cfg->topics.prefix, METADATA_MS, arena, &topics, &n, &error) !=
+        BROKER_OK) {
+        topics = &results; // the consumer waits for Kafka, and reports why
+        n = 1;
+    }
+    struct broker_consumer_options options = {.group = group, .topics = topics, .topic_count = n};
     if (broker_consumer_open(broker, &options, &consumer, &error) != BROKER_OK) {
         say_error("check kafka.bootstrap.servers: holdfast doctor", "Kafka: %s", error.text);
         return EXIT_CANNOT_RUN;

@@ -1,4 +1,5 @@
 // holdfast topics …: the topics of an installation.
+#include "broker/routes.h"
 #include "cli/commands.h"
 #include "cli/session.h"
 #include "fence/calls/failover.h"
@@ -77,20 +78,20 @@ static int topics(const struct invocation *inv, bool apply)
     struct broker *broker CLEANUP(session_broker_drop) = session_broker(cfg, NULL);
     if (broker == NULL)
         return EXIT_CANNOT_RUN;
-    struct broker_topic wanted[BROKER_TOPIC_ROLES];
-    struct broker_topic_state states[BROKER_TOPIC_ROLES];
+    struct broker_topic wanted[BROKER_TOPICS_MAX];
+    struct broker_topic_state states[BROKER_TOPICS_MAX];
     struct broker_error error;
-    broker_topics_of(cfg->topics.prefix, (int32_t)cfg->topics.partitions, (int32_t)shards, wanted);
+    size_t n = broker_configured_topics(cfg, (int32_t)shards, false, wanted);
     enum broker_result result =
-        apply ? broker_topics_apply(broker, wanted, COUNT_OF(wanted),
+        apply ? broker_topics_apply(broker, wanted, n,
                                     (int)cfg->topics.replication_factor, ADMIN_MS, states, &error)
-              : broker_topics_check(broker, wanted, COUNT_OF(wanted), ADMIN_MS, states, &error);
+              : broker_topics_check(broker, wanted, n, ADMIN_MS, states, &error);
     if (result != BROKER_OK) {
         const char *fix = "check kafka.bootstrap.servers and the user's ACLs: holdfast doctor";
         say_error(error.has_fix ? NULL : fix, "Kafka: %s", error.text);
         return EXIT_CANNOT_RUN;
     }
-    return report(inv, wanted, states, COUNT_OF(wanted));
+    return report(inv, wanted, states, n);
 }
 
 int command_topics_apply(struct invocation *inv)

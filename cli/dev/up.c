@@ -18,6 +18,7 @@
 #include "base/arena.h"
 #include "base/clock.h"
 #include "base/text.h"
+#include "broker/routes.h"
 #include "console/api/api.h"
 #include "db/migrate.h"
 
@@ -67,13 +68,13 @@ static void keep_set(const char *value, void *opaque)
 
 static bool open_broker(struct up *up)
 {
-    struct broker_topic topics[BROKER_TOPIC_ROLES];
+    struct broker_topic topics[BROKER_TOPICS_MAX];
     struct broker_error error;
     up->bootstrap = invocation_value(up->inv, "broker");
     if (up->bootstrap != NULL)
         return true;
-    broker_topics_of(up->cfg->topics.prefix, (int32_t)up->cfg->topics.partitions, SHARDS, topics);
-    if (broker_mock_open(topics, COUNT_OF(topics), &up->mock, &error) != BROKER_OK) {
+    size_t n = broker_configured_topics(up->cfg, SHARDS, true, topics);
+    if (broker_mock_open(topics, n, &up->mock, &error) != BROKER_OK) {
         say_error("use a real one: --broker HOST:PORT", "the embedded broker: %s", error.text);
         return false;
     }
@@ -188,12 +189,12 @@ static bool make_topics(struct up *up)
     if (up->mock != NULL)
         return true;
     struct broker *broker CLEANUP(session_broker_drop) = NULL;
-    struct broker_topic topics[BROKER_TOPIC_ROLES];
-    struct broker_topic_state states[BROKER_TOPIC_ROLES];
+    struct broker_topic topics[BROKER_TOPICS_MAX];
+    struct broker_topic_state states[BROKER_TOPICS_MAX];
     struct broker_error error;
-    broker_topics_of(up->cfg->topics.prefix, (int32_t)up->cfg->topics.partitions, SHARDS, topics);
+    size_t n = broker_configured_topics(up->cfg, SHARDS, true, topics);
     if (broker_open_config(up->cfg, up->bootstrap, NULL, &broker, &error) == BROKER_OK &&
-        broker_topics_apply(broker, topics, COUNT_OF(topics), -1, ADMIN_MS, states, &error) ==
+        broker_topics_apply(broker, topics, n, -1, ADMIN_MS, states, &error) ==
             BROKER_OK)
         return true;
     say_error("check that Kafka is listening at the --broker address", "%s: %s", up->bootstrap, error.text);

@@ -43,10 +43,13 @@ struct ledger_shard shard_holder(const struct relay_lane *lane, const struct sha
 static void enter(struct relay_lane *lane, struct shard *s, enum shard_state state)
 {
     struct relay *relay = lane->relay;
-    atomic_fetch_add(&relay->shards_held, (state != SHARD_FREE) - (s->state != SHARD_FREE));
-    atomic_fetch_add(&relay->shards_starting,
-                     (state == SHARD_STARTING) - (s->state == SHARD_STARTING));
-    metric_set(METRIC_SHARDS_HELD, NO_LABELS, (double)atomic_load(&relay->shards_held));
+    if (!lane->routes) { // they count neither for the pod's share nor for its readiness
+        atomic_fetch_add(&relay->shards_held, (state != SHARD_FREE) - (s->state != SHARD_FREE));
+        atomic_fetch_add(&relay->shards_starting,
+                         (state == SHARD_STARTING) - (s->state == SHARD_STARTING));
+        metric_set(METRIC_SHARDS_HELD, NO_LABELS, (double)atomic_load(&relay->shards_held));
+    }
+    s->checked = false;
     s->again_us = 0;
     s->published_n = 0; // what was not deleted the start procedure finds
     s->mark = (struct relay_mark){0};
@@ -110,14 +113,23 @@ static void let_go(struct relay_lane *lane, struct shard *s)
               LOG_INT("share", atomic_load(&lane->relay->share)));
 }
 
+static bool route_leaves(const struct shard *s)
+{
+    return s->gives_up || !atomic_load(&s->to->wanted);
+}
+
 static void acquire(struct relay_lane *lane, struct shard *s)
 {
-    if (!relay_topic_is_good(lane->relay)) {
+    if (lane->routes && !atomic_load(&s->to->wanted)) {
+        return;
+    }
+    if (!lane->routes && !relay_topic_is_good(lane->relay)) {
         atomic_store(&lane->relay->failing, true); // it goes on not to count
         shard_later(s, CHECK_AGAIN_MS);
         return;
     }
-    if (atomic_load(&lane->relay->shards_held) >= atomic_load(&lane->relay->share)) {
+    if (!lane->routes &&
+        atomic_load(&lane->relay->shards_held) >= atomic_load(&lane->relay->share)) {
         shard_later(s, lane->relay->outbox->config->relay.shard_ttl_ms / 4);
         return;
     }
@@ -129,12 +141,13 @@ static void acquire(struct relay_lane *lane, struct shard *s)
     if (outcome != OUTCOME_OK || answer.outcome != OUTCOME_ACQUIRED) {
         uint32_t random = 0; // pods that wait for the same shard should not ask in step
         uuid_random_bytes(&random, sizeof random);
-        shard_later(s, config->shard_ttl_ms / 4 + (int64_t)(random % 256));
+        shard_later(s, config->shard_ttl_ms / (lane->routes ? 1 : 4) + (int64_t)(random % 256));
         return;
     }
     set_epoch(lane, s, answer.epoch);
     s->limit = config->batch < FIRST_LIMIT ? (int32_t)config->batch : FIRST_LIMIT;
     s->count_us = s->hidden_us = 0;
+    s->gives_up = false;
     shard_works(lane, s); // as far as is known
     enter(lane, s, SHARD_STARTING);
     log_event(LOG_INFO, "relay.shard_acquired", LOG_INT("shard", s->number),
@@ -160,6 +173,7 @@ static void give_back(struct relay_lane *lane, struct shard *s)
     if (s->state != SHARD_FREE) {
         release(lane, s);
     }
+    free(s->hiding.by_partition);
     free(s->omitted);
     free(s->published_seqs);
     free(s->published_ids);
@@ -178,7 +192,12 @@ static enum turn take_turn(struct relay_lane *lane, struct shard *s)
         return s->state == SHARD_FREE ? TURN_LATER : TURN_WORKED;
     case SHARD_STARTING:
     case SHARD_RUNNING:
-        if (begin_to_let_go(lane->relay)) {
+        if (lane->routes && route_leaves(s)) {
+            release(lane, s);
+            shard_later(s, 2 * lane->relay->outbox->config->relay.shard_ttl_ms);
+            return TURN_LATER;
+        }
+        if (!lane->routes && begin_to_let_go(lane->relay)) {
             let_go(lane, s);
             return TURN_LATER;
         }
@@ -223,7 +242,8 @@ static bool after_turn(struct relay_lane *lane, struct shard *s, enum shard_stat
 
 static bool publishes_now(const struct relay_lane *lane, const struct shard *s)
 {
-    return s->state == SHARD_RUNNING && s->again_us <= clock_mono_us() && !has_surplus(lane->relay);
+    return s->state == SHARD_RUNNING && s->again_us <= clock_mono_us() &&
+           !(lane->routes ? route_leaves(s) : has_surplus(lane->relay));
 }
 
 static bool turn(struct relay_lane *lane, struct shard *s)
@@ -289,6 +309,26 @@ static void wait_for_work(struct relay_lane *lane)
     }
 }
 
+static int by_max_age(const void *a, const void *b)
+{
+    const struct shard *x = ((const struct relay_batch *)a)->shard;
+    const struct shard *y = ((const struct relay_batch *)b)->shard;
+    int64_t p = relay_max_age(x).v, q = relay_max_age(y).v;
+    return p != q ? (p > q) - (p < q) : x->number - y->number;
+}
+
+// How many of the batches share one read, which has a single age limit.
+static size_t together(const struct relay_lane *lane, const struct relay_batch *batches, size_t n)
+{
+    size_t k = 1;
+    // An event that PostgreSQL cannot read or delete holds up its own shard only.
+    while (k < n && !fence_is_careful(lane->lane) &&
+           relay_max_age(batches[k].shard).v == relay_max_age(batches[0].shard).v) {
+        k++;
+    }
+    return k;
+}
+
 static void round_of(struct relay_lane *lane)
 {
     bool worked = false;
@@ -300,10 +340,12 @@ static void round_of(struct relay_lane *lane)
             worked = turn(lane, &lane->shards[i]) || worked;
         }
     }
-    // An event that PostgreSQL cannot read or delete holds up its own shard only.
-    size_t together = fence_is_careful(lane->lane) ? 1 : n;
-    for (size_t at = 0; at < n && !atomic_load(&lane->relay->stop); at += together) {
-        worked = publish_together(lane, lane->batches + at, together) || worked;
+    if (lane->routes) {
+        qsort(lane->batches, n, sizeof *lane->batches, by_max_age);
+    }
+    for (size_t at = 0, k; at < n && !atomic_load(&lane->relay->stop); at += k) {
+        k = together(lane, lane->batches + at, n - at);
+        worked = publish_together(lane, lane->batches + at, k) || worked;
     }
     if (worked) {
         lane->idle_us = IDLE_FIRST_US;
@@ -320,12 +362,13 @@ static void make_shards(struct relay_lane *lane, int32_t shards)
     struct relay *relay = lane->relay;
     lane->shards = memory_new((size_t)shards, sizeof *lane->shards);
     lane->batches = memory_new((size_t)shards, sizeof *lane->batches);
-    for (int32_t number = lane->index; number < shards; number += (int32_t)relay->lanes_n) {
+    for (int32_t number = lane->index; number < shards; number += (int32_t)relay->result_lanes_n) {
         struct shard *s = &lane->shards[lane->shards_n++];
-        s->number = number;
+        s->number = s->partition = number;
+        s->to = &relay->results;
         (void)snprintf(s->name, sizeof s->name, "shard:%d", (int)number);
-        (void)snprintf(s->transactional_id, sizeof s->transactional_id, "%s-%d", relay->relay_topic,
-                       (int)number);
+        (void)snprintf(s->transactional_id, sizeof s->transactional_id, "%s-%d",
+                       relay->results.state_topic, (int)number);
     }
 }
 
@@ -348,19 +391,43 @@ static bool open_shards(struct relay_lane *lane)
     if (span_eq_text(facts.failover_mode, "strict")) {
         atomic_store(&lane->relay->strict, true);
     }
-    relay_look_at_retention(lane->relay);
+    atomic_store(&lane->relay->facts_known, true);
+    relay_look_at_retention(lane->relay, &lane->relay->results);
     LOCK_SCOPE(&lane->lock);
     make_shards(lane, facts.shards);
     atomic_fetch_add(&lane->relay->lanes_connected, 1);
     return true;
 }
 
-static void wait_before_retry(struct relay_lane *lane)
+static void wait_before_retry(struct relay_lane *lane, int64_t wait_us)
 {
-    int64_t deadline = clock_deadline_us(CHECK_AGAIN_MS * CLOCK_MS);
+    int64_t deadline = clock_deadline_us(wait_us);
     LOCK_SCOPE(&lane->lock);
     while (!atomic_load(&lane->relay->stop) &&
            condition_wait_until(&lane->told, &lane->lock, deadline)) {
+    }
+}
+
+// Needs no database connection until it has a route.
+static void serve_routes(struct relay_lane *lane)
+{
+    struct relay *relay = lane->relay;
+    lock_take(&lane->lock);
+    lane->shards = memory_new(RELAY_ROUTES_MAX, sizeof *lane->shards);
+    lane->batches = memory_new(RELAY_ROUTES_MAX, sizeof *lane->batches);
+    while (!atomic_load(&relay->stop) &&
+           atomic_load(&relay->routes_n) <= (size_t)lane->index - relay->result_lanes_n) {
+        atomic_store(&lane->look, true); // spares it the wake-up of every commit
+        (void)condition_wait_until(&lane->told, &lane->lock, CLOCK_FOREVER);
+    }
+    lock_drop(&lane->lock);
+    // A lane of the results topic finds out first whether the installation is strict.
+    while (!atomic_load(&relay->stop) && !atomic_load(&relay->facts_known)) {
+        wait_before_retry(lane, IDLE_FIRST_US * 10);
+    }
+    while (!atomic_load(&relay->stop)) {
+        lane_adopt_routes(lane);
+        round_of(lane);
     }
 }
 
@@ -369,9 +436,12 @@ static void *lane_thread(void *argument)
     startup_wait();
     struct relay_lane *lane = argument;
     CHECK(fence_open(lane->relay->outbox->config, "relay", 0, &lane->lane) == OUTCOME_OK);
+    if (lane->routes) {
+        serve_routes(lane);
+    }
     while (!atomic_load(&lane->relay->stop) && !open_shards(lane)) {
         arena_reset(lane->arena);
-        wait_before_retry(lane);
+        wait_before_retry(lane, CHECK_AGAIN_MS * CLOCK_MS);
     }
     // With fewer shards than lanes, a spare lane ends here and frees its connection.
     while (lane->shards_n > 0 && !atomic_load(&lane->relay->stop)) {
@@ -405,6 +475,15 @@ void relay_notify(struct relay *relay)
     }
 }
 
+void relay_wake_route_lanes(struct relay *relay)
+{
+    for (size_t i = relay->result_lanes_n; i < relay->lanes_n; i++) {
+        LOCK_SCOPE(&relay->lanes[i].lock);
+        atomic_store(&relay->lanes[i].look, true);
+        condition_signal(&relay->lanes[i].told);
+    }
+}
+
 enum outcome relay_start(struct outbox *outbox, struct relay **ret, const char **ret_reason)
 {
     (void)ret_reason;
@@ -413,15 +492,18 @@ enum outcome relay_start(struct outbox *outbox, struct relay **ret, const char *
     relay->outbox = outbox;
     atomic_init(&relay->share, RELAY_SHARDS_MAX); // until it is known
     atomic_init(&relay->strict, config->failover.mode == FAILOVER_STRICT);
-    (void)snprintf(relay->results_topic, OUTBOX_TOPIC_SIZE, "%sresults", config->topics.prefix);
-    (void)snprintf(relay->relay_topic, OUTBOX_TOPIC_SIZE, "%srelay", config->topics.prefix);
+    (void)snprintf(relay->results.topic, OUTBOX_TOPIC_SIZE, "%sresults", config->topics.prefix);
+    (void)snprintf(relay->results.state_topic, OUTBOX_TOPIC_SIZE, "%srelay",
+                   config->topics.prefix);
     (void)snprintf(relay->source, OUTBOX_TOPIC_SIZE, "/holdfast/%s", config->postgres.schema);
-    relay->lanes_n = (size_t)config->relay.lanes;
+    relay->result_lanes_n = (size_t)config->relay.lanes;
+    relay->lanes_n = 2 * relay->result_lanes_n;
     relay->lanes = memory_new(relay->lanes_n, sizeof *relay->lanes);
     for (size_t i = 0; i < relay->lanes_n; i++) {
         struct relay_lane *lane = &relay->lanes[i];
         lane->relay = relay;
         lane->index = (int)i;
+        lane->routes = i >= relay->result_lanes_n;
         lane->arena = arena_new();
         lane->idle_us = IDLE_FIRST_US;
         lock_init(&lane->lock);
@@ -442,7 +524,7 @@ void relay_health(struct relay *relay, struct outbox_health *ret)
     if (relay == NULL) {
         return;
     }
-    ret->relay_connected = (size_t)atomic_load(&relay->lanes_connected) == relay->lanes_n;
+    ret->relay_connected = (size_t)atomic_load(&relay->lanes_connected) == relay->result_lanes_n;
     ret->shards_held = atomic_load(&relay->shards_held);
     ret->shards_recovering = atomic_load(&relay->shards_starting);
 }
@@ -467,10 +549,13 @@ void relay_stop(struct relay *relay)
         struct relay_lane *lane = &relay->lanes[i];
         arena_free(lane->arena);
         free(lane->batches);
-        lane_forget_hiding(lane);
+        free(lane->hiding.by_partition);
         free(lane->shards);
         condition_destroy(&lane->told);
         lock_destroy(&lane->lock);
+    }
+    for (size_t i = 0; i < atomic_load(&relay->routes_n); i++) {
+        free(relay->routes[i]);
     }
     free(relay->lanes);
     free(relay);

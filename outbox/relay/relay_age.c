@@ -14,9 +14,9 @@ enum {
     MARGIN_MAX_MS = 5 * 60 * 1000,
 };
 
-struct db_int relay_max_age(const struct relay *relay)
+struct db_int relay_max_age(const struct shard *s)
 {
-    int64_t ms = atomic_load(&relay->max_age_ms);
+    int64_t ms = atomic_load(&s->to->max_age_ms);
     return ms > 0 ? DB_INT(ms) : DB_INT_NULL;
 }
 
@@ -31,31 +31,32 @@ static int64_t max_age_of(int64_t retention_ms)
     return retention_ms - margin_ms > 0 ? retention_ms - margin_ms : 1;
 }
 
-void relay_look_at_retention(struct relay *relay)
+void relay_look_at_retention(struct relay *relay, struct relay_destination *to)
 {
     if (!relay_exactly_once(relay)) {
         return;
     }
     struct broker_topic topic = {.partitions = 1};
-    (void)snprintf(topic.name, sizeof topic.name, "%s", relay->results_topic);
+    (void)snprintf(topic.name, sizeof topic.name, "%s", to->topic);
     struct broker_topic_state state = {0};
     struct broker_error error = {.text = ""};
     if (broker_topics_check(relay->outbox->broker, &topic, 1, LOOK_MS, &state, &error) !=
         BROKER_OK) {
-        log_event(LOG_WARN, "relay.retention_unknown", LOG_TEXT("detail", error.text));
+        log_event(LOG_WARN, "relay.retention_unknown", LOG_TEXT("topic", to->topic),
+                  LOG_TEXT("detail", error.text));
         return;
     }
-    atomic_store(&relay->max_age_ms, max_age_of(state.retention_ms));
+    atomic_store(&to->max_age_ms, max_age_of(state.retention_ms));
 }
 
 // One lane looks for all.
-static void look_when_due(struct relay *relay, bool soon)
+static void look_when_due(struct relay *relay, struct relay_destination *to, bool soon)
 {
     int64_t now = clock_mono_us();
-    int64_t last = atomic_load(&relay->retention_us);
+    int64_t last = atomic_load(&to->retention_us);
     if (now - last >= (soon ? LOOK_SOON_US : LOOK_US) &&
-        atomic_compare_exchange_strong(&relay->retention_us, &last, now)) {
-        relay_look_at_retention(relay);
+        atomic_compare_exchange_strong(&to->retention_us, &last, now)) {
+        relay_look_at_retention(relay, to);
     }
 }
 
@@ -65,8 +66,8 @@ void shard_count_held_back(struct relay_lane *lane, struct shard *s)
     if (now < s->count_us) {
         return;
     }
-    look_when_due(lane->relay, s->held_back > 0);
-    struct db_int max_age_ms = relay_max_age(lane->relay);
+    look_when_due(lane->relay, s->to, s->held_back > 0);
+    struct db_int max_age_ms = relay_max_age(s);
     struct ledger_position position = {.held_back = 0};
     s->count_us = now + LOOK_SOON_US; // asked again then, not before each batch, when it fails
     if (!max_age_ms.is_null &&
@@ -79,8 +80,8 @@ void shard_count_held_back(struct relay_lane *lane, struct shard *s)
     if (position.held_back != s->held_back) {
         log_event(position.held_back > 0 ? LOG_ERROR : LOG_INFO, "relay.held_back",
                   LOG_INT("shard", s->number), LOG_INT("events", position.held_back),
-                  LOG_INT("max_age_ms", max_age_ms.v),
-                  LOG_TEXT("detail", "events older than the retention of the results topic are not "
+                  LOG_INT("max_age_ms", max_age_ms.v), LOG_TEXT("topic", s->to->topic),
+                  LOG_TEXT("detail", "events older than the retention of their topic are not "
                                      "published; raise its retention.ms above their age"));
         s->mark = (struct relay_mark){0}; // reads have passed them by
     }

@@ -29,22 +29,16 @@ enum {
 
 // ---- others' transactions ----
 
-void lane_forget_hiding(struct relay_lane *lane)
+bool lane_outlasted(struct relay_lane *lane, struct shard *s, int32_t partition, int64_t from)
 {
-    free(lane->hiding);
-    lane->hiding = NULL;
-    lane->hiding_n = 0;
-}
-
-bool lane_outlasted(struct relay_lane *lane, int32_t partition, int64_t from)
-{
+    struct relay_hidings *all = lane->routes ? &s->hiding : &lane->hiding;
     size_t n = (size_t)partition + 1;
-    if (n > lane->hiding_n) {
-        lane->hiding = memory_resize(lane->hiding, n, sizeof *lane->hiding);
-        memset(lane->hiding + lane->hiding_n, 0, (n - lane->hiding_n) * sizeof *lane->hiding);
-        lane->hiding_n = n;
+    if (n > all->n) {
+        all->by_partition = memory_resize(all->by_partition, n, sizeof *all->by_partition);
+        memset(all->by_partition + all->n, 0, (n - all->n) * sizeof *all->by_partition);
+        all->n = n;
     }
-    struct relay_hiding *h = &lane->hiding[partition];
+    struct relay_hiding *h = &all->by_partition[partition];
     int64_t now = clock_mono_us();
     if (h->since_us == 0 || h->from != from) {
         *h = (struct relay_hiding){.from = from, .since_us = now};
@@ -56,7 +50,7 @@ bool lane_outlasted(struct relay_lane *lane, int32_t partition, int64_t from)
     if (!h->told) {
         h->told = true;
         log_event(
-            LOG_ERROR, "relay.result_unreadable", LOG_TEXT("topic", lane->relay->results_topic),
+            LOG_ERROR, "relay.result_unreadable", LOG_TEXT("topic", s->to->topic),
             LOG_INT("partition", partition), LOG_INT("offset", from),
             LOG_TEXT("detail",
                      "a hanging transaction blocks consumers at this offset. kafka-transactions.sh "
@@ -69,12 +63,15 @@ bool lane_outlasted(struct relay_lane *lane, int32_t partition, int64_t from)
 
 static enum turn judge(struct relay_lane *lane, struct shard *s, const struct broker_open_end *end)
 {
-    bool result = strcmp(end->topic, lane->relay->results_topic) == 0;
+    bool result = strcmp(end->topic, s->to->topic) == 0;
+    if (strcmp(end->topic, lane->relay->outbox->dead_letters_topic) == 0) {
+        return TURN_WORKED; // a recovery does not read it, and would repeat the dead letter
+    }
     if (!result && s->hidden_us != 0) {
         return TURN_WORKED; // hidden for good, known since the start: Kafka's word is all there is
     }
     if (result && end->stable < end->first) {
-        if (!lane_outlasted(lane, end->partition, end->stable)) {
+        if (!lane_outlasted(lane, s, end->partition, end->stable)) {
             return TURN_LATER;
         }
         s->foreign = (struct relay_foreign){true, end->partition, end->stable};
@@ -174,8 +171,8 @@ static enum turn abort_forgotten(struct relay_lane *lane, struct shard *s, bool 
         }
         *ret_doubted = true;
     }
-    return broker_txn_end_forgotten(s->txn, lane->relay->relay_topic, s->number,
-                                    lane->relay->results_topic, ABORT_MS, &error) == BROKER_OK
+    return broker_txn_end_forgotten(s->txn, s->to->state_topic, s->partition,
+                                    s->to->topic, ABORT_MS, &error) == BROKER_OK
                ? TURN_WORKED
                : shard_start_failed(lane, s, "end_forgotten", &error);
 }
@@ -206,14 +203,14 @@ static enum turn while_hidden(struct relay_lane *lane, struct shard *s, bool und
 }
 
 // Not before the shard has ended its own, or knows it to be another's.
-static bool is_nobodys(struct relay_lane *lane, const struct shard *s,
+static bool is_nobodys(struct relay_lane *lane, struct shard *s,
                        const struct broker_error *error)
 {
     const struct relay_foreign *f = &s->foreign;
     bool foreign =
         f->known && f->partition == error->hidden_partition && f->from == error->hidden_from;
     return (s->settling.ended || foreign) &&
-           lane_outlasted(lane, error->hidden_partition, error->hidden_from);
+           lane_outlasted(lane, s, error->hidden_partition, error->hidden_from);
 }
 
 enum turn shard_settle(struct relay_lane *lane, struct shard *s, bool undeleted, bool *ret_doubted)
@@ -223,7 +220,7 @@ enum turn shard_settle(struct relay_lane *lane, struct shard *s, bool undeleted,
         return TURN_WORKED;
     }
     enum broker_result result =
-        broker_all_readable(lane->relay->outbox->broker, lane->relay->results_topic, WAIT_MS,
+        broker_all_readable(lane->relay->outbox->broker, s->to->topic, WAIT_MS,
                             &s->settling.ends, &error);
     if (result != BROKER_OK && !error.hidden) {
         return shard_start_failed(lane, s, "results", &error);

@@ -17,6 +17,11 @@ void shard_failed(struct relay_lane *lane, struct shard *s)
 {
     struct relay *relay = lane->relay;
     int64_t now = clock_mono_us();
+    if (lane->routes) { // one topic's trouble says nothing about the pod
+        s->failing_us = s->failing_us != 0 ? s->failing_us : now;
+        s->gives_up = now - s->failing_us >= GIVE_UP_US;
+        return;
+    }
     if (lane->failing_us == 0) {
         lane->failing_us = now;
     }
@@ -37,7 +42,7 @@ void shard_barred(struct relay_lane *lane, struct shard *s, const struct broker_
     shard_failed(lane, s);
     metric_add(METRIC_RELAY_BATCHES, LABELS("barred"), 1);
     log_event(LOG_ERROR, "relay.barred", LOG_INT("shard", s->number),
-              LOG_TEXT("detail", error->text));
+              LOG_TEXT("topic", s->to->topic), LOG_TEXT("detail", error->text));
     shard_later(s, BARRED_MS);
 }
 
@@ -62,7 +67,7 @@ bool relay_topic_is_good(struct relay *relay)
                                                     TOPIC_CHECK_MS, &state, &error);
     bool good = result == BROKER_OK && state.exists && state.ok;
     if (!good) {
-        log_event(LOG_ERROR, "relay.topic_refused", LOG_TEXT("topic", relay->relay_topic),
+        log_event(LOG_ERROR, "relay.topic_refused", LOG_TEXT("topic", relay->results.state_topic),
                   LOG_TEXT("detail", result == BROKER_OK ? state.detail : error.text));
     }
     atomic_store(&relay->topic_checked, good);

@@ -13,7 +13,17 @@
 #include "outbox/relay/relay_mark_int.h"
 #include "schemas/messages/intent.h"
 
-enum { RELAY_SHARDS_MAX = 256 };
+enum { RELAY_SHARDS_MAX = 256, RELAY_ROUTES_MAX = RELAY_SHARDS_MAX };
+
+// Where shards are published: the results topic, or the topic of a route.
+struct relay_destination {
+    char topic[OUTBOX_TOPIC_SIZE];
+    char state_topic[OUTBOX_TOPIC_SIZE]; // holds the identities of its batches
+    _Atomic int64_t max_age_ms;          // older rows are held back; 0: none is
+    _Atomic int64_t retention_us;        // when the topic's retention was looked at
+    int32_t shard;                       // a route's only shard
+    atomic_bool wanted;                  // a route is configured on some pod, or has events
+};
 
 enum shard_state {
     SHARD_FREE,     // somebody else's, as far as is known
@@ -44,10 +54,20 @@ struct relay_hiding {
     bool told;
 };
 
+struct relay_hidings {
+    struct relay_hiding *by_partition;
+    size_t n;
+};
+
 struct shard {
     int32_t number;
+    struct relay_destination *to;
+    int32_t partition;           // of to->state_topic
+    struct relay_hidings hiding; // of a route; the shards of the results topic share their lane's
+    bool checked;                // a route's topics exist, as of this start
+    bool gives_up;               // a route has failed for so long that another pod should try
     char name[24]; // of its lease
-    char transactional_id[OUTBOX_TOPIC_SIZE + 16];
+    char transactional_id[2 * OUTBOX_TOPIC_SIZE + 16];
     enum shard_state state; // written under the lane's lock: the keeper reads it
     int64_t epoch;          // of the lease; the same
     int64_t again_us;       // no turn before (back-off)
@@ -92,8 +112,8 @@ struct relay_lane {
     struct shard *shards;
     size_t shards_n;
     struct relay_batch *batches; // room for one of each shard
-    struct relay_hiding *hiding; // by partition of the result topic
-    size_t hiding_n;
+    struct relay_hidings hiding; // of the result topic
+    bool routes;                 // its shards are routes
     _Atomic int64_t alive_us; // when the lane said so last, or until when it waits for work
     struct lock lock;
     struct condition told; // notify or stop
@@ -109,11 +129,14 @@ struct relay_lane {
 
 struct relay {
     struct outbox *outbox;
-    char results_topic[OUTBOX_TOPIC_SIZE];
-    char relay_topic[OUTBOX_TOPIC_SIZE];
+    struct relay_destination results;
+    struct relay_destination *routes[RELAY_ROUTES_MAX]; // only the keeper appends
+    atomic_size_t routes_n;
+    int64_t declare_us; // when the keeper next declares the routes
     char source[OUTBOX_TOPIC_SIZE]; // ce_source
     struct relay_lane *lanes;
     size_t lanes_n;
+    size_t result_lanes_n; // the first ones; as many again serve routes
     pthread_t keeper;
     struct lock keeper_lock;
     struct condition keeper_told; // stop
@@ -123,11 +146,10 @@ struct relay {
     atomic_int shards_starting;
     atomic_int lanes_connected;
     atomic_bool topic_checked;
+    atomic_bool facts_known; // `strict` has its value
     atomic_int shards;          // of the installation
     atomic_int share;           // shards that this pod should hold at most
     atomic_bool failing;        // a shard could not be published for long, as the keeper is to say
-    _Atomic int64_t max_age_ms; // older rows are held back; 0: none is
-    _Atomic int64_t retention_us; // when the result topic's retention was looked at
     atomic_bool strict; // by the configuration or the installation: a barrier before each batch
 };
 
@@ -149,7 +171,7 @@ struct relay_batch {
 };
 
 bool relay_exactly_once(const struct relay *relay);
-struct db_int relay_max_age(const struct relay *relay);
+struct db_int relay_max_age(const struct shard *s);
 void shard_later(struct shard *s, int64_t ms);
 
 // relay_fail.c: Kafka took nothing of this shard, or all there was. A pod for which that stays so
@@ -170,10 +192,19 @@ void lane_rests(struct relay_lane *lane, int64_t until_us); // no sign of life i
 // relay_age.c: rows older than the result topic's retention. Kafka no longer remembers whether they
 // were published: they are counted, told and left where they are. A person who raises the retention
 // above their age has them published.
-void relay_look_at_retention(struct relay *relay);
+void relay_look_at_retention(struct relay *relay, struct relay_destination *to);
 void shard_count_held_back(struct relay_lane *lane, struct shard *s);
 
+// relay_routes.c
+// Declares the configured routes and updates relay->routes, every few seconds. Thread: the keeper.
+void relay_learn_routes(struct relay *relay, struct fence *fence, struct arena *arena);
+// Gives the lane a shard for each new route that belongs to it.
+void lane_adopt_routes(struct relay_lane *lane);
+// TURN_WORKED if the route's topics exist. A missing one would block the lane until a timeout.
+enum turn route_check(struct relay_lane *lane, struct shard *s);
+
 // relay.c
+void relay_wake_route_lanes(struct relay *relay);
 // The lease ran out (Kafka was slow). Taken again: TURN_WORKED when nobody held it in between,
 // which the epoch tells: then all that is known still holds. TURN_RESTART when somebody did.
 // TURN_LOST when somebody does.
@@ -216,9 +247,8 @@ void batches_await_ends(struct relay_lane *lane, struct relay_batch *batches, si
 enum turn shard_settle(struct relay_lane *lane, struct shard *s, bool undeleted, bool *ret_doubted);
 // Whether what hides the end of that partition of the result topic has been there for longer than
 // any transaction may last.
-bool lane_outlasted(struct relay_lane *lane, int32_t partition, int64_t from);
+bool lane_outlasted(struct relay_lane *lane, struct shard *s, int32_t partition, int64_t from);
 void shard_forget_settling(struct shard *s);
-void lane_forget_hiding(struct relay_lane *lane);
 
 // relay_batch.c: the batches of a round, each with rows to publish; sets what did not come to
 // TURN_WORKED.

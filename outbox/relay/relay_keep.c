@@ -53,7 +53,9 @@ static void renew_all(struct relay *relay, struct fence *lane, struct arena *are
     for (size_t i = 0; i < relay->lanes_n; i++) {
         size_t n = held_by(&relay->lanes[i], held);
         if (n > 0 && hangs(&relay->lanes[i])) { // let other pods have its shards
-            atomic_store(&relay->failing, true);
+            if (!relay->lanes[i].routes) {
+                atomic_store(&relay->failing, true);
+            }
             continue;
         }
         for (size_t k = 0; k < n && !atomic_load(&relay->stop); k++) {
@@ -101,6 +103,7 @@ void *relay_keeper(void *argument)
         int64_t next_us = clock_deadline_us(pause_us);
         renew_all(relay, lane, arena);
         learn_share(relay, lane, arena);
+        relay_learn_routes(relay, lane, arena);
         LOCK_SCOPE(&relay->keeper_lock);
         while (!atomic_load(&relay->stop) &&
                condition_wait_until(&relay->keeper_told, &relay->keeper_lock, next_us)) {

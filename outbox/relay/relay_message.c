@@ -4,7 +4,10 @@
 
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/memory.h"
+#include "schemas/messages/dead_letter.h"
+#include "schemas/messages/publication.h"
 #include "schemas/messages/result.h"
 
 enum {
@@ -37,9 +40,79 @@ void shard_forget_omitted(struct shard *s)
     s->omitted_n = 0;
 }
 
+static const struct broker_header *headers_of(const struct raw_header *raw, size_t n,
+                                              struct arena *arena)
+{
+    struct broker_header *headers = arena_array(arena, n + 1, sizeof *headers);
+    for (size_t i = 0; i < n; i++) {
+        headers[i] = (struct broker_header){.name = raw[i].name, .value = raw[i].value};
+    }
+    return headers;
+}
+
+// A message cannot go without its value, as an event can. It becomes a dead letter in the same
+// transaction, so that the messages behind it are not blocked.
+static struct broker_message dead_letter_of(struct relay_lane *lane, const struct shard *s,
+                                            const struct ledger_event *row,
+                                            const struct publication *p, const char *why)
+{
+    const struct raw_record record = {.topic = span_of(s->to->topic),
+                                      .offset = row->seq,
+                                      .timestamp_ms = row->at.us / 1000,
+                                      .key = p->key,
+                                      .value = p->value,
+                                      .headers = p->headers,
+                                      .n_headers = p->n_headers};
+    const char *detail = arena_printf(lane->arena, "task %.*s of tenant %.*s: %s",
+                                      SPAN_ARG(row->task_id), SPAN_ARG(row->tenant_id), why);
+    log_event(LOG_ERROR, "relay.not_published", LOG_TEXT("topic", s->to->topic),
+              LOG_TEXT("detail", detail));
+    struct dead_letter letter;
+    dead_letter_encode(&record, DEAD_NOT_PUBLISHED, span_of(detail), 1, VALUE_BYTES_MAX,
+                       lane->arena, &letter);
+    return (struct broker_message){
+        .topic = lane->relay->outbox->dead_letters_topic,
+        .partition = BROKER_BY_KEY,
+        .key = letter.key,
+        .value = letter.value,
+        .headers = headers_of(letter.headers, letter.n_headers, lane->arena),
+        .header_count = letter.n_headers,
+    };
+}
+
+static struct broker_message publication_of(struct relay_lane *lane, const struct shard *s,
+                                            const struct ledger_event *row)
+{
+    struct publication p;
+    if (!publication_decode(row->body.text, lane->arena, &p)) {
+        p = (struct publication){.value = row->body.text};
+        return dead_letter_of(lane, s, row, &p, "the stored message cannot be read");
+    }
+    char *id = arena_alloc(lane->arena, UUID_TEXT_SIZE);
+    p.headers[p.n_headers++] = (struct raw_header){SPAN_LIT(PUBLICATION_ID_HEADER),
+                                                   span_of(uuid_format(row->event_id, id))};
+    if (shard_omits(s, row->seq)) {
+        return dead_letter_of(lane, s, row, &p,
+                              "Kafka refused the message; it may exceed the topic's "
+                              "max.message.bytes, or lack the key that a compacted topic needs");
+    }
+    return (struct broker_message){
+        .topic = s->to->topic,
+        .partition = BROKER_BY_KEY,
+        .key = p.key,
+        .value = p.value,
+        .headers = headers_of(p.headers, p.n_headers, lane->arena),
+        .header_count = p.n_headers,
+        .timestamp_ms = row->at.us / 1000,
+    };
+}
+
 struct broker_message relay_message_of(struct relay_lane *lane, const struct shard *s,
                                        const struct ledger_event *row)
 {
+    if (lane->routes && span_starts_with(row->type, SPAN_LIT(PUBLICATION_TYPE))) {
+        return publication_of(lane, s, row);
+    }
     const struct relay *relay = lane->relay;
     const struct result_event event = {
         .event_id = row->event_id,
@@ -65,18 +138,14 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
     };
     struct result result;
     result_encode(&event, &options, lane->arena, &result);
-    struct broker_header *headers = arena_array(lane->arena, result.n_headers + 1, sizeof *headers);
-    for (size_t i = 0; i < result.n_headers; i++) {
-        headers[i] = (struct broker_header){.name = result.headers[i].name,
-                                            .value = result.headers[i].value};
-    }
     return (struct broker_message){
-        .topic = relay->results_topic,
+        .topic = s->to->topic,
         .partition = BROKER_BY_KEY,
         .key = result.key,
         .value = result.value,
-        .headers = headers,
+        .headers = headers_of(result.headers, result.n_headers, lane->arena),
         .header_count = result.n_headers,
+        .timestamp_ms = lane->routes ? row->at.us / 1000 : 0,
     };
 }
 
@@ -87,7 +156,7 @@ struct broker_message relay_identity_of(struct relay_lane *lane, const struct re
         pairs[i] = (struct relay_pair){.seq = b->rows[i].seq, .event_id = b->rows[i].event_id};
     }
     const struct relay_identity identity = {
-        .shard = b->shard->number,
+        .shard = b->shard->partition,
         .batch = b->shard->batch + 1,
         .system_identifier = b->rows[0].system_identifier,
         .timeline = b->rows[0].server_timeline,
@@ -96,9 +165,9 @@ struct broker_message relay_identity_of(struct relay_lane *lane, const struct re
         .n_pairs = b->n,
     };
     return (struct broker_message){
-        .topic = lane->relay->relay_topic,
-        .partition = b->shard->number,
-        .key = span_of(arena_printf(lane->arena, "%d", (int)b->shard->number)),
+        .topic = b->shard->to->state_topic,
+        .partition = b->shard->partition,
+        .key = span_of(arena_printf(lane->arena, "%d", (int)b->shard->partition)),
         .value = relay_identity_encode(&identity, lane->arena),
     };
 }

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/stop_point.h"
+#include "schemas/messages/publication.h"
 #include "schemas/messages/result.h"
 
 enum {
@@ -90,6 +91,12 @@ struct scan {
     struct shard *shard;
 };
 
+static bool publication_id(const struct raw_header *headers, size_t n, struct uuid *ret)
+{
+    return n > 0 && span_eq_text(headers[n - 1].name, PUBLICATION_ID_HEADER) &&
+           uuid_parse(headers[n - 1].value, ret);
+}
+
 static bool on_published(void *opaque, const struct broker_record *record)
 {
     struct scan *scan = opaque;
@@ -100,7 +107,7 @@ static bool on_published(void *opaque, const struct broker_record *record)
             (struct raw_header){.name = record->headers[i].name, .value = record->headers[i].value};
     }
     struct uuid event_id;
-    if (result_event_id(headers, n, &event_id)) {
+    if (publication_id(headers, n, &event_id) || result_event_id(headers, n, &event_id)) {
         relay_seen_mark(scan->shard->search->rows, event_id);
     }
     lane_alive(scan->lane);
@@ -128,17 +135,18 @@ static enum turn delete_seen(struct relay_lane *lane, struct shard *s)
 
 // From when on the result topic is read. Only the brokers' times can be searched by: the clock of a
 // pod that published may have been wrong by any amount, and where records bear that, all are read.
-static enum broker_result scan_since(const struct relay *relay,
+static enum broker_result scan_since(const struct relay_lane *lane, const struct shard *s,
                                      const struct ledger_position *position, int64_t *ret_ms,
                                      struct broker_error *ret_error)
 {
     struct broker_topic topic = {.partitions = 1};
-    (void)snprintf(topic.name, sizeof topic.name, "%s", relay->results_topic);
+    (void)snprintf(topic.name, sizeof topic.name, "%s", s->to->topic);
     struct broker_topic_state state = {0};
     enum broker_result result =
-        broker_topics_check(relay->outbox->broker, &topic, 1, CHECK_MS, &state, ret_error);
+        broker_topics_check(lane->relay->outbox->broker, &topic, 1, CHECK_MS, &state, ret_error);
     int64_t since_ms = 0;
-    if (state.log_append_time && !position->oldest_at.is_null) {
+    // The records of a route bear the database's time, unless the broker replaces it.
+    if ((state.log_append_time || lane->routes) && !position->oldest_at.is_null) {
         since_ms = position->oldest_at.us / 1000 - margin_ms;
     }
     *ret_ms = since_ms > 0 ? since_ms : 0;
@@ -153,13 +161,13 @@ static enum turn results_hidden(struct relay_lane *lane, struct shard *s,
 {
     int64_t now = clock_mono_us();
     shard_later(s, LATER_MS);
-    if (!lane_outlasted(lane, error->hidden_partition, error->hidden_from) ||
+    if (!lane_outlasted(lane, s, error->hidden_partition, error->hidden_from) ||
         now < s->search->tell_us) {
         return TURN_LATER;
     }
     s->search->tell_us = now + TELL_US;
     log_event(LOG_ERROR, "relay.results_hidden", LOG_INT("shard", s->number),
-              LOG_TEXT("topic", lane->relay->results_topic),
+              LOG_TEXT("topic", s->to->topic),
               LOG_INT("partition", error->hidden_partition), LOG_INT("offset", error->hidden_from),
               LOG_TEXT("detail",
                        "a hanging transaction blocks this shard's recovery. kafka-transactions.sh "
@@ -173,10 +181,10 @@ static enum turn search(struct relay_lane *lane, struct shard *s,
     struct scan scan = {.lane = lane, .shard = s};
     struct broker_error error = {.text = ""};
     int64_t since_ms = 0;
-    enum broker_result result = scan_since(lane->relay, position, &since_ms, &error);
+    enum broker_result result = scan_since(lane, s, position, &since_ms, &error);
     if (result == BROKER_OK) {
         result =
-            broker_try_read_since(lane->relay->outbox->broker, lane->relay->results_topic, since_ms,
+            broker_try_read_since(lane->relay->outbox->broker, s->to->topic, since_ms,
                                   SCAN_MS, &s->search->ends, on_published, &scan, &error);
     }
     if (result != BROKER_OK && error.hidden) {

@@ -183,7 +183,7 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
     size_t rows_n = 0;
     enum outcome outcome =
         ledger_events_read(lane->lane, lane->relay->outbox->session, reads, n,
-                           relay_max_age(lane->relay), lane->arena, &rows, &rows_n);
+                           relay_max_age(batches[0].shard), lane->arena, &rows, &rows_n);
     if (outcome == OUTCOME_OK && !share_out(batches, n, rows, rows_n)) {
         outcome = OUTCOME_DB_DRIFT;
     }
@@ -393,7 +393,7 @@ static void after_publishing(struct relay_lane *lane, const struct relay_batch *
     fit_limit(b->shard, b->rows, b->n, lane->relay->outbox->config->relay.batch);
     metric_add(METRIC_RELAY_BATCHES, LABELS("committed"), 1);
     count_published(lane, b->rows, b->n);
-    trace_results(b->rows, b->n, lane->relay->results_topic);
+    trace_results(b->rows, b->n, b->shard->to->topic);
 }
 
 static void publish_rows(struct relay_lane *lane, struct relay_batch *batches, size_t n)

@@ -37,6 +37,7 @@ enum turn shard_start_failed(struct relay_lane *lane, struct shard *s, const cha
 {
     broker_txn_close(s->txn); // it may be why
     s->txn = NULL;
+    s->checked = false;
     if (error->for_a_person) {
         shard_barred(lane, s, error);
         return TURN_LATER;
@@ -105,8 +106,8 @@ static enum turn wait_for_end(struct relay_lane *lane, struct shard *s,
             return turn;
         }
         struct broker_error left = {.text = ""};
-        if (broker_txn_end_forgotten(s->txn, lane->relay->relay_topic, s->number,
-                                     lane->relay->results_topic, LAST_MS, &left) != BROKER_OK) {
+        if (broker_txn_end_forgotten(s->txn, s->to->state_topic, s->partition,
+                                     s->to->topic, LAST_MS, &left) != BROKER_OK) {
             return shard_start_failed(lane, s, "end_forgotten", &left);
         }
         s->hidden_us = now;
@@ -115,7 +116,7 @@ static enum turn wait_for_end(struct relay_lane *lane, struct shard *s,
         return shard_start_later(s, "last_identity", error->text);
     }
     log_event(LOG_ERROR, "relay.end_hidden", LOG_INT("shard", s->number),
-              LOG_TEXT("topic", lane->relay->relay_topic),
+              LOG_TEXT("topic", s->to->state_topic),
               LOG_INT("partition", error->hidden_partition), LOG_INT("offset", error->hidden_from),
               LOG_TEXT("detail",
                        "hanging transaction on the relay topic; recovering from the results topic. "
@@ -127,9 +128,9 @@ static enum broker_result last_record(struct relay_lane *lane, struct shard *s, 
                                       struct broker_record **ret, struct broker_error *error)
 {
     struct broker *broker = lane->relay->outbox->broker;
-    const char *topic = lane->relay->relay_topic;
-    return hidden ? broker_last_written(broker, topic, s->number, LAST_MS, ret, error)
-                  : broker_last_of_partition(broker, topic, s->number, LAST_MS, ret, error);
+    const char *topic = s->to->state_topic;
+    return hidden ? broker_last_written(broker, topic, s->partition, LAST_MS, ret, error)
+                  : broker_last_of_partition(broker, topic, s->partition, LAST_MS, ret, error);
 }
 
 // Only after open_transactions: then no transaction of an earlier producer can still commit.
@@ -157,7 +158,7 @@ static enum turn remember(struct relay_lane *lane, struct shard *s, struct memor
         struct span value = arena_dup(lane->arena, record->value);
         broker_record_free(record);
         ret->found = relay_identity_decode(value, lane->arena, &ret->identity, &json_error) &&
-                     ret->identity.shard == s->number;
+                     ret->identity.shard == s->partition;
         if (!ret->found) { // somebody else wrote there: worth a recovery, and a person's look
             log_event(LOG_ERROR, "relay.identity_unreadable", LOG_INT("shard", s->number));
         }
@@ -374,6 +375,12 @@ static enum turn start_by_history(struct relay_lane *lane, struct shard *s, stru
 enum turn shard_start(struct relay_lane *lane, struct shard *s)
 {
     struct memory m = {.found = false};
+    if (lane->routes && !s->checked) {
+        s->checked = route_check(lane, s) == TURN_WORKED;
+        if (!s->checked) {
+            return TURN_LATER;
+        }
+    }
     if (!relay_exactly_once(
             lane->relay)) { // nothing to look for: what may be there twice is there twice
         if (ledger_position(lane->lane, s->number, DB_INT_NULL, lane->arena, &m.position) !=

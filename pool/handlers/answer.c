@@ -10,6 +10,7 @@
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/message.h"
+#include "schemas/messages/publication.h"
 
 /* The longest a run may sleep: a year. */
 #define SLEEP_MAX_MS (INT64_C(366) * 24 * 3600 * 1000)
@@ -109,6 +110,34 @@ static bool read_events(struct reading *r)
                           MESSAGE_MAX_EVENT, "A-Z a-z 0-9 _ . : -");
         r->d->events[r->d->event_n++] = (struct fence_event){.type = arena_dup(r->arena, type),
                                                              .body = {json_write(body, r->arena)}};
+    }
+    return true;
+}
+
+/* Messages are appended to the events, which commit with the step. */
+static bool read_publications(struct reading *r)
+{
+    const struct json_value *messages = optional(r->line, "publish");
+    if (messages == NULL)
+        return true;
+    if (!json_is(messages, JSON_ARRAY) || json_count(messages) > EVENTS_MAX)
+        return refuse(r, "\"publish\" must be an array of at most %d messages", EVENTS_MAX);
+    struct fence_event *events =
+        arena_array(r->arena, r->d->event_n + json_count(messages) + 1, sizeof(*events));
+    for (size_t i = 0; i < r->d->event_n; i++)
+        events[i] = r->d->events[i];
+    r->d->events = events;
+    for (struct json_iter it = json_iter(messages); json_next(&it);) {
+        struct publication p;
+        struct span why;
+        if (!publication_read(it.value, r->arena, &p, &why))
+            return refuse(r, "message %zu: %.*s", it.index, SPAN_ARG(why));
+        if (!config_publishes_to(r->pool->cfg, p.topic))
+            return refuse(r, "message %zu: publish.topics does not name the topic \"%.*s\"",
+                          it.index, SPAN_ARG(p.topic));
+        events[r->d->event_n++] = (struct fence_event){
+            .type = span_of(arena_printf(r->arena, PUBLICATION_TYPE "%.*s", SPAN_ARG(p.topic))),
+            .body = {publication_encode(&p, r->arena)}};
     }
     return true;
 }
@@ -478,10 +507,10 @@ static const struct kind {
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 7] = {
+    struct span names[FIELDS_MAX + 8] = {
         {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7},
-        {"journal", 7}, {"keep", 4}};
-    size_t n = 7;
+        {"journal", 7}, {"keep", 4}, {"publish", 7}};
+    size_t n = 8;
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
     return known_fields(r, r->line, kind->word.p, names, n);
@@ -497,7 +526,7 @@ static bool read_decision(struct reading *r)
         if (!span_eq(word, kind->word))
             continue;
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
-               read_flag(r, r->line, "keep", &r->d->keep) &&
+               read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
                signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }

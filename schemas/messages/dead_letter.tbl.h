@@ -13,5 +13,7 @@ DEAD_LETTER(DIGEST_MISMATCH, "digest_mismatch", "intents, completions",
             "its request differs from the one in the ledger")
 DEAD_LETTER(INTENT_CONFLICT, "intent_conflict", "intents",
             "its run or tool differs from the one in the ledger")
+DEAD_LETTER(NOT_PUBLISHED, "not_published", "publish.topics",
+            "Kafka refused a message of a task, or it could not be decrypted")
 DEAD_LETTER(NOT_STORABLE, "not_storable", "tasks, completions",
             "the database rejected its data; the detail names the constraint or type")

@@ -37,7 +37,7 @@ DECLARE
         "presence_join": "w", "presence_leave": "w", "presence_check": "w",
         "events_read": "w", "events_delete": "w", "relay_position": "wov", "relay_checked": "w",
         "relay_doubt": "w", "legacy_digests": "wo",
-        "relay_share": "w", "events_waiting": "w", "work_waiting": "w", "barrier": "w",
+        "relay_share": "w", "relay_routes": "w", "events_waiting": "w", "work_waiting": "w", "barrier": "w",
 
         "gate_status": "wov", "gate_close": "wo", "gate_open": "o",
         "failover_poll": "w", "failover_finish": "w",

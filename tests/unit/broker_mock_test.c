@@ -55,7 +55,7 @@ static void produce(struct broker_producer *p, const char *key, const char *valu
     const struct broker_header headers[] = {{SPAN_LIT("h"), SPAN_LIT("v")},
                                             {SPAN_LIT("none"), SPAN_NULL}};
     const struct broker_message message = {TOPIC,          BROKER_BY_KEY, span_of(key),
-                                           span_of(value), headers,       2};
+                                           span_of(value), headers,       2, 0};
     assert_int_equal(broker_produce(p, &message, NULL, NULL, NULL), BROKER_OK);
 }
 

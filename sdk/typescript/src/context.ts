@@ -3,6 +3,7 @@ import type { Action, Handle } from "./action.js";
 import type { Task, Tool } from "./app.js";
 import { around, stepMiddleware } from "./hooks.js";
 import type { Json } from "./json.js";
+import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js";
 import { race } from "./race.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
@@ -143,6 +144,18 @@ export class Context {
       throw new RangeError(`event type "${type}" is reserved`);
     const events = [{ type, body: plainObject(`event "${type}"`, data) }];
     this.run.start(this.run.create("event", `$event:${type}`), null, { events });
+  }
+
+  /**
+   * Publishes a message to a topic of `publish.topics`, exactly once. `value` is sent as it is if it is a Uint8Array,
+   * as a tombstone if it is null, and otherwise as JSON. Key, value and headers may have 450,000 bytes together.
+   * Throws a RangeError or TypeError before anything is recorded.
+   */
+  publish(topic: string, key: string | Uint8Array | null, value: unknown, headers: MessageHeaders = {}): void {
+    const item = publication(topic, key, value, headers);
+    const [action, id] = [this.run.create("event", PUBLISH + topic), digest(item)];
+    if (this.run.journal.publishedEarlier(id)) this.run.start(action, null);
+    else this.run.start(action, id, { publish: [item] });
   }
 
   /** Returns the database's current time, recorded for replay. */

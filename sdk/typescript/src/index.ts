@@ -19,6 +19,7 @@ export {
 export type { ResultEvent } from "./events.js";
 export type { Invocation, Middleware } from "./hooks.js";
 export type { Json } from "./json.js";
+export type { MessageHeaders, Published } from "./publish.js";
 export { Accepted } from "./tools.js";
 export type { Handle } from "./action.js";
 export type { Retry } from "./steps.js";

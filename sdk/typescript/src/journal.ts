@@ -1,12 +1,14 @@
 // What a run has recorded, and what it has yet to commit.
 import { inStoredOrder } from "./json.js";
 import type { AttemptEntry, Batch, DoneEntry, Entry, MarkEntry, StartEntry, StepContext } from "./protocol.js";
+import { PUBLISH } from "./publish.js";
 import { sortedJson } from "./values.js";
 
 export const PATCH = "$patch:";
 const FORMAT = 2;
 const MAX_ITEMS = [
   ["events", 100],
+  ["publish", 100],
   ["intents", 1000],
   ["journal", 2000],
 ] as const;
@@ -44,6 +46,8 @@ export class Journal {
   readonly timers = new Map<string, number>();
   /** The parts of each item are committed together. */
   unsaved: Batch[] = [];
+  /** Digests of what earlier runs published, also after the point from which this retry starts. */
+  private readonly published = new Map<unknown, number>();
   private loaded = 0;
   /** Of the first entry. Release 0.2.0 wrote none. */
   private format?: number;
@@ -58,6 +62,9 @@ export class Journal {
     let entries: Entry[] = [];
     context.journal?.forEach((row, i, rows) => {
       entries.push(...row.entries);
+      for (const entry of row.run_id === context.run_id ? [] : row.entries)
+        if (entry.type === "start" && entry.name.startsWith(PUBLISH))
+          this.published.set(entry.value, (this.published.get(entry.value) ?? 0) + 1);
       if (row.run_id !== context.run_id && row.run_id !== rows[i + 1]?.run_id) entries = inherit(entries);
     });
     this.load(entries);
@@ -110,6 +117,13 @@ export class Journal {
 
   add(entry: Entry, along: Batch = {}): void {
     this.unsaved.push({ journal: [entry], ...along });
+  }
+
+  /** Returns whether an earlier run published this message. Each such message answers one call. */
+  publishedEarlier(digest: string): boolean {
+    const count = this.published.get(digest) ?? 0;
+    if (count > 0) this.published.set(digest, count - 1);
+    return count > 0;
   }
 
   /** Removes and returns as much unsaved work as one commit accepts. */

@@ -1,4 +1,5 @@
 // Message bodies; see docs/WORKER-PROTOCOL.md.
+import type { Publication } from "./publish.js";
 
 /** `value` and `error` are JSON text. */
 export interface Result {
@@ -102,6 +103,7 @@ export interface Batch {
   journal?: Entry[];
   intents?: Intent[];
   events?: { type: string; body: unknown }[];
+  publish?: Publication[];
   consume?: string[];
 }
 

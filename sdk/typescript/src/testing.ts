@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { App, Task, Tool } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
+import { message, type Published } from "./publish.js";
 import { check, type History } from "./replay-check.js";
 import { Run } from "./replay.js";
 import { inStoredOrder, parse, stringify, withSortedKeys } from "./json.js";
@@ -84,6 +85,7 @@ class Execution extends Run {
 export class TestRun<Out = unknown> {
   status: "running" | "succeeded" | "failed" | "cancelled" = "running";
   readonly events: [type: string, data: unknown][] = [];
+  readonly published: Published[] = [];
   readonly calls = new Map<string, Call>();
   runId: string = randomUUID();
   /** @internal */
@@ -207,6 +209,7 @@ export class TestRun<Out = unknown> {
   private apply(decision: Decision): void {
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
     for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
+    this.published.push(...(decision.publish ?? []).map(message));
     this.signals = this.signals.filter((signal) => !decision.consume?.includes(signal.signal_id));
     this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
     this.awaitedCalls.push(...(decision.operations ?? []).map((id) => this.calls.get(id.split("/")[2]!)!));

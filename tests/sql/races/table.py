@@ -86,6 +86,7 @@ ELSEWHERE = {
     "story": "reads", "undo_due": "reads", "audit_runs": "reads", "audit_operations": "reads", "audit_pods": "reads",
     "events_waiting": "reads", "work_waiting": "reads",
     "relay_checked": "ledger/relay.sql: no run's rows", "relay_share": "ledger/relay.sql: no run's rows",
+    "relay_routes": "ledger/test_routes.py: no run's rows",
     "failover_poll": "no run's rows", "failover_finish": "ledger/auto_open.sql: calls gate_open or gate_close",
     "tool_pause": "no run's rows", "tool_hold": "no run's rows", "tool_pauses": "reads",
     "presence_join": "no run's rows", "presence_leave": "no run's rows", "presence_check": "runs/test_presence.py",

@@ -13,7 +13,7 @@ BOUNDED = {
     "one row": "control gauges purge_horizon failover_watch",
     "fixed by the release": "schema_version run_transition operation_transition",
     "pending work": "ready timers deadlines followups outbox_events run_notices build_waits",
-    "one row per shard or service": "relay_positions service_leases",
+    "one row per shard or service": "relay_positions relay_routes service_leases",
     "one row per recent pod": "relay_pods pod_presence pod_reports",
     "one row per handler, tool or schedule": "registry handler_limits tool_limits tool_pauses schedules",
     "one hour of samples": "claim_durations",

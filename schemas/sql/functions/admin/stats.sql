@@ -40,7 +40,8 @@ BEGIN
       INTO e
       FROM (SELECT n.shard, count(x.seq) AS rows,
                    coalesce(extract(epoch FROM t - min(x.at)), 0)::double precision AS oldest
-              FROM (SELECT generate_series(0, c.shards - 1) AS shard FROM @schema@.control c) n
+              FROM (SELECT generate_series(0, c.shards - 1) AS shard FROM @schema@.control c
+                    UNION ALL SELECT y.shard FROM @schema@.relay_routes y) n
               LEFT JOIN @schema@.outbox_events x ON x.shard = n.shard
              GROUP BY n.shard) g;
     RETURN QUERY

@@ -12,8 +12,7 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed(p_verb);
     SELECT * INTO STRICT c FROM @schema@.control;
-    IF NOT coalesce(p_name = 'sweep' OR (p_name ~ '^shard:(0|[1-9][0-9]{0,2})$'
-                                         AND substr(p_name, 7)::integer < c.shards), false) THEN
+    IF NOT coalesce(p_name = 'sweep' OR @schema@.is_shard(substring(p_name FROM '^shard:(0|[1-9][0-9]{0,8})$')::integer), false) THEN
         RAISE EXCEPTION '%: % is not a service of this installation', p_verb, quote_nullable(p_name)
             USING ERRCODE = '22023';
     END IF;
@@ -66,7 +65,7 @@ AS $$
 DECLARE
     v_n integer := @schema@.batch_check(p_verb, p_lengths);
 BEGIN
-    IF EXISTS (SELECT FROM unnest(p_shards) s (n), @schema@.control c WHERE coalesce(s.n NOT BETWEEN 0 AND c.shards - 1, true))
+    IF EXISTS (SELECT FROM unnest(p_shards) s (n), @schema@.control c WHERE coalesce(s.n NOT BETWEEN 0 AND c.shards - 1 AND NOT @schema@.is_shard(s.n), true))
        OR v_n <> (SELECT count(DISTINCT s.n) FROM unnest(p_shards) s (n)) THEN
         RAISE EXCEPTION '%: % must be distinct shards of this installation', p_verb, p_shards USING ERRCODE = '22023';
     END IF;

@@ -31,7 +31,7 @@ DECLARE
     v_held   integer := 0;
 BEGIN
     PERFORM @schema@.read_committed('relay_position');
-    IF NOT coalesce(p_shard BETWEEN 0 AND (SELECT c.shards - 1 FROM @schema@.control c), false) THEN
+    IF NOT @schema@.is_shard(p_shard) THEN
         RAISE EXCEPTION 'relay_position: there is no shard %', p_shard USING ERRCODE = '22023';
     END IF;
     IF v_oldest IS NOT NULL THEN

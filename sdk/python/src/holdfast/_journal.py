@@ -1,15 +1,16 @@
 """What a run has recorded, and what it has yet to commit. See docs/WORKER-PROTOCOL.md for the entries."""
 
 import itertools
-from collections import deque
+from collections import Counter, deque
 from typing import Any
 
+from . import _publish
 from ._json import stored
 from ._values import Object, dumps
 
 PATCH = "$patch:"
 _FORMAT = 2
-_MAX_ITEMS = {"events": 100, "intents": 1000, "journal": 2000}
+_MAX_ITEMS = {"events": 100, "publish": 100, "intents": 1000, "journal": 2000}
 MAX_BATCH_BYTES = 500_000  # leaves room for encryption under the default of max_body_bytes
 _SMALL_ITEM_BYTES = 200
 
@@ -32,6 +33,13 @@ class Journal:
         self.lost: set[str] = set()  # races whose losing branches were stopped at once
         self.timers: dict[str, int] = {}  # the deadlines of foreign timers
         self.unsaved: deque[tuple[int, Object]] = deque()
+        self._published = Counter(  # by earlier runs, also after the point from which this retry starts
+            entry["value"]
+            for row in context.get("journal") or ()
+            if row["run_id"] != context["run_id"]
+            for entry in row["entries"]
+            if entry["type"] == "start" and entry["name"].startswith(_publish.NAME)
+        )
         self._loaded = 0
         self._revision: int = context["revision"]
         self._written: list[Object] = []  # since that revision
@@ -75,6 +83,11 @@ class Journal:
                 self.results.append(entry)
                 if "error" in entry:
                     self.failed.add(entry["name"])
+
+    def published_earlier(self, digest: str) -> bool:
+        """Return whether an earlier run published this message. Each such message answers one call."""
+        self._published[digest] -= 1
+        return self._published[digest] >= 0
 
     def catch_up(self, context: Object) -> bool:
         """Load what other processes have recorded. Return False if our own entries were not committed."""

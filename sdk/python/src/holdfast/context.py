@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _annotations, _arguments, _loop, _race
+from . import _annotations, _arguments, _loop, _publish, _race
 from ._actions import Action, Retry
 from ._replay import Handle, Run
 from ._requests import operation_name
@@ -209,6 +209,21 @@ class Context(_Common):
         event = {"type": type, "body": plain_object(f'event "{type}"', data)}
         self._run.start(self._run.create("event", "$event:" + type), events=event)
 
+    def publish(
+        self, topic: str, key: str | bytes | None, value: object, headers: _publish.Headers | None = None
+    ) -> None:
+        """Publish a message to a topic of `publish.topics`, exactly once.
+
+        `value` is sent as it is if it is bytes, as a tombstone if it is None, and otherwise as JSON. Key, value and
+        headers may have 450,000 bytes together. Raises ValueError or TypeError before anything is recorded.
+        """
+        item = _publish.item(topic, key, value, headers)
+        action, digest = self._run.create("event", _publish.NAME + topic), _publish.digest(item)
+        if self._run.journal.published_earlier(digest):
+            self._run.start(action)
+        else:
+            self._run.start(action, digest, publish=item)
+
     def now(self) -> datetime:
         """Return the database's current time, recorded for replay."""
         return datetime.fromtimestamp(
@@ -353,6 +368,11 @@ class SyncContext(_Common):
 
     def emit(self, type: str, data: object = None) -> None:
         self.start.emit(type, data)
+
+    def publish(
+        self, topic: str, key: str | bytes | None, value: object, headers: _publish.Headers | None = None
+    ) -> None:
+        self.start.publish(topic, key, value, headers)
 
     def now(self) -> datetime:
         return self.start.now()

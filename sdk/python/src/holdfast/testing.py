@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import _loop, _replay, _replay_check, _tools, _worker
+from . import _loop, _publish, _replay, _replay_check, _tools, _worker
 from ._json import stored
 from ._requests import operation_name
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
@@ -80,6 +80,7 @@ class Run(Generic[Out]):
     def __init__(self, runner: "Runner", task: Task[Any, Out], input: object, task_id: str, max_attempts: int) -> None:
         self.task_id = task_id
         self.events: list[tuple[str, Object]] = []
+        self.published: list[_publish.Message] = []
         self._runner, self._task, self._max_attempts = runner, task, max_attempts
         self._input = stored(plain_input(task, input))
         self._journal: list[Object] = []
@@ -186,6 +187,7 @@ class Run(Generic[Out]):
             {"run_id": self._run_id, "revision": self._revision, "entries": decision.get("journal", [])}
         )
         self.events += [(event["type"], event["body"]) for event in decision.get("events", ())]
+        self.published += map(_publish.message, decision.get("publish", ()))
         self._signals = [s for s in self._signals if s["signal_id"] not in decision.get("consume", ())]
         for intent in decision.get("intents", ()):
             self._register(intent)
