@@ -24,6 +24,7 @@
 #include "fence/calls/ledger.h"
 #include "fence/prefilter.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/registry.h"
 
 enum { KAFKA_MS = 10000, ADMIN_MS = 30000, READABLE_MARGIN_MS = 5000, MIN_VERSION = 140000 };
 enum { CLOCK_WARN_MS = 500 };
@@ -599,6 +600,15 @@ static void check_topics(struct doctor *d, struct broker *broker)
         check_held_back(d, topics[BROKER_RESULTS].name, states[BROKER_RESULTS].retention_ms);
 }
 
+static void check_registry(struct doctor *d)
+{
+    if (*d->cfg->schema_registry.url == '\0')
+        return;
+    const char *problem = registry_check(d->cfg, d->arena);
+    must(d, problem == NULL, VERDICT_FAIL, "schema_registry", "connected", problem,
+         "start the registry, or correct [schema_registry]");
+}
+
 static void check_kafka(struct doctor *d)
 {
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
@@ -636,6 +646,7 @@ struct admin_reply admin_doctor(struct admin *a)
     check_postgres(&d);
     check_programs(&d);
     check_redis(&d);
+    check_registry(&d);
     check_kafka(&d);
     struct json_node *root = json_new_object(d.b);
     json_put_integer(d.b, root, "failed", (int64_t)d.failed);

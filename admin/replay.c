@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "pool/ingest/ingest.h"
+#include "pool/ingest/registry.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/publication.h"
 #include "schemas/messages/source.h"
@@ -156,6 +157,11 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
     event.partition = letter.facts.partition;
     event.offset = letter.facts.offset;
     event.timestamp_ms = letter.facts.timestamp_ms;
+    const struct raw_record original = event;
+    const char *problem = registry_convert(a->cfg, &original, a->arena, &event);
+    if (problem != NULL)
+        return admin_fail(a, OUTCOME_CHECK_FAILED, "check [schema_registry], then replay again",
+                          "Schema Registry: %s", problem);
     struct message message;
     struct reject reject;
     enum source_result result = source_decode(a->cfg, &event, a->arena, &message, &reject);
@@ -169,6 +175,7 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
             (struct raw_header){SPAN_LIT("content-type"), SPAN_LIT("application/json")};
         event.headers = headers;
         event.value = corrected;
+        event.undecodable = NULL;
         result = source_decode(a->cfg, &event, a->arena, &message, &reject);
     }
     if (result != SOURCE_ACCEPTED)
@@ -189,6 +196,10 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
         return replay_publication(a, &letter, corrected != NULL);
     const struct json_value *record = corrected != NULL ? corrected : letter.parsed;
+    bool is_binary = corrected == NULL && !letter.facts.omitted &&
+                     config_topic_format(a->cfg, letter.facts.topic) != SOURCE_FORMAT_JSON;
+    if (is_binary)
+        return replay_event(a, letter, SPAN_NULL);
     if (!json_is(record, JSON_OBJECT))
         return admin_fail(a, OUTCOME_INVALID, pass_record, "the record is %s",
                           letter.facts.omitted ? "too large to be in the dead letter"

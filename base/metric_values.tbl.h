@@ -8,5 +8,6 @@ VALUES(COMMIT, "ok lease_lost superseded revision_conflict not_running intent_co
 VALUES(SUBMIT, "created duplicate request_conflict task_active unsettled_operations invalid too_old")
 VALUES(SWEEP, "leases_expired timers_due deadlines exhausted claims_expired requests_missing tokens_pruned requests_pruned runs_purged")
 VALUES(PREFILTER, "won lost bypassed held")
+VALUES(SCHEMA_FETCHES, "ok missing failed")
 VALUES(RELAY_BATCHES, "committed aborted unknown fenced barred")
 VALUES(RELAY_RECOVERIES, "ordinary recovery")

@@ -205,6 +205,8 @@ void broker_pause_all_but(struct broker_consumer *consumer, const char *topic);
 void broker_resume_all(struct broker_consumer *consumer);
 void broker_pause(struct broker_consumer *consumer, const char *topic, int32_t partition);
 void broker_resume(struct broker_consumer *consumer, const char *topic, int32_t partition);
+/* A pause for another reason: the partition delivers only when neither applies. */
+void broker_hold(struct broker_consumer *consumer, const char *topic, int32_t partition, bool held);
 /* Handed out and not done. Thread: any. */
 size_t broker_outstanding(struct broker_consumer *consumer);
 /* Not recoverable (fatal client error, recreated topic): close and open again. */

@@ -617,6 +617,17 @@ void broker_resume(struct broker_consumer *consumer, const char *topic, int32_t 
     pause_one(consumer, topic, partition, false);
 }
 
+void broker_hold(struct broker_consumer *consumer, const char *topic, int32_t partition, bool held)
+{
+    struct pause_change change = {NULL, NULL};
+
+    LOCK_SCOPE(&consumer->pause_lock);
+    struct broker_part *part = broker_offsets_find(consumer->offsets, topic, partition);
+    if (part)
+        broker_offsets_hold(consumer->offsets, part, held, sort_out, &change);
+    tell_client(consumer, &change);
+}
+
 size_t broker_outstanding(struct broker_consumer *consumer)
 {
     return broker_offsets_outstanding(consumer->offsets);

@@ -18,7 +18,7 @@ struct broker_part {
     char *topic;
     int32_t partition;
     uint64_t generation;
-    bool assigned, paused;
+    bool assigned, paused, held;
     bool full; /* too many are out, or done behind one that is not: it waits for that one */
     struct out *outs;
     size_t first, count, capacity;
@@ -117,7 +117,7 @@ struct broker_part *broker_offsets_assign(struct broker_offsets *offsets, const 
     }
     begin_generation(offsets, part);
     part->assigned = true;
-    part->paused = false;
+    part->paused = part->held = false;
     return part;
 }
 
@@ -301,7 +301,7 @@ void broker_offsets_committed(struct broker_offsets *offsets, const char *topic,
 static bool is_paused(const struct broker_offsets *offsets, const struct broker_part *part)
 {
     bool spared = offsets->spared && strcmp(offsets->spared, part->topic) == 0;
-    return part->paused || part->full || (offsets->paused_all && !spared);
+    return part->paused || part->held || part->full || (offsets->paused_all && !spared);
 }
 
 bool broker_offsets_pause(struct broker_offsets *offsets, struct broker_part *part, bool paused)
@@ -309,6 +309,16 @@ bool broker_offsets_pause(struct broker_offsets *offsets, struct broker_part *pa
     LOCK_SCOPE(&offsets->lock);
     part->paused = paused;
     return is_paused(offsets, part);
+}
+
+void broker_offsets_hold(struct broker_offsets *offsets, struct broker_part *part, bool held,
+                         broker_offsets_pause_fn *changed, void *opaque)
+{
+    LOCK_SCOPE(&offsets->lock);
+    bool before = is_paused(offsets, part);
+    part->held = held;
+    if (is_paused(offsets, part) != before)
+        changed(opaque, part->topic, part->partition, !before);
 }
 
 size_t broker_offsets_bound(struct broker_offsets *offsets, broker_offsets_pause_fn *changed,

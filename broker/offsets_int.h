@@ -66,6 +66,9 @@ bool broker_offsets_pause(struct broker_offsets *offsets, struct broker_part *pa
  * not paused makes the client read again what it has delivered since the assignment. */
 typedef void broker_offsets_pause_fn(void *opaque, const char *topic, int32_t partition,
                                      bool paused);
+/* A second flag, independent of broker_offsets_pause(). */
+void broker_offsets_hold(struct broker_offsets *offsets, struct broker_part *part, bool held,
+                         broker_offsets_pause_fn *changed, void *opaque);
 /* `spared`: a topic (borrowed) that it does not hold for, or NULL. */
 void broker_offsets_pause_all(struct broker_offsets *offsets, bool paused, const char *spared,
                               broker_offsets_pause_fn *changed, void *opaque);

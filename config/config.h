@@ -31,6 +31,7 @@ struct config_kafka {
 struct config {
     struct config_postgres postgres;
     struct config_redis redis;
+    struct config_schema_registry schema_registry;
     struct config_topics topics;
     struct config_pod pod;
     struct config_lease lease;
@@ -154,6 +155,13 @@ struct config_route {
 size_t config_routes(const struct config *cfg, struct config_route ret[CONFIG_ROUTES_MAX]);
 /* Whether publish.topics names this topic. Thread: any. */
 bool config_publishes_to(const struct config *cfg, struct span topic);
+
+/* The format of the sources that read this topic; JSON if there are none. Thread: any. */
+enum config_source_format config_topic_format(const struct config *cfg, struct span topic);
+/* Whether one of the source's selectors reads the record's key. Thread: any. */
+bool config_source_selects_key(const struct config_topic_source *source);
+/* Takes the next item of a comma-separated list, without blanks around it. False: none is left. */
+bool config_next_item(const char **list, struct span *ret);
 
 /* Converts a duration with units, such as "30s" or "1h30m", to milliseconds. Returns false if it is
  * not a whole number of them. Thread: any. */

@@ -110,6 +110,7 @@ void config_read_masks(struct loading *l);      /* masks.c: the pointers of all 
 const char *config_place(const struct config *cfg, const char *section, const char *option);
 void config_check_rules(struct loading *l);
 void config_check_dedup(struct loading *l);
+void config_check_formats(struct loading *l); /* source_formats.c */
 bool config_lists_topic(const char *list, struct span topic);
 /* topic_sources.c; also sets start_ms. */
 void config_check_sources(struct loading *l, struct config_topic_source *sources, size_t n);

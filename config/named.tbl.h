@@ -176,6 +176,8 @@ NAMED(source, filter_value, TEXT, "", 0, 0, "", 0, "The value that selects an ev
 NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. Empty: start at the oldest event")
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
 NAMED(source, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails")
+NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
+      "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [FORMATS.md](FORMATS.md)")
 
 NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see SDK.md")
 NAMED(worker, env, TEXT, "", 0, 0, "", 0,

@@ -29,6 +29,19 @@ OPTION(redis, key_life, CHOICE, "short", 0, 0, "short|lease", 0,
 OPTION(redis, key_ttl_ms, INT, "5000", 100, 600000, "ms", 0, "Lifetime of a pre-filter key when key_life is short")
 OPTION(redis, prefix, TEXT, "holdfast:", 0, 0, "", 0, "Prefix of all keys")
 
+OPTION(schema_registry, url, TEXT, "", 0, 0, "", 0,
+       "Schema Registry for sources with format = avro; see [FORMATS.md](FORMATS.md). Several URLs, separated by commas, are tried in turn")
+OPTION(schema_registry, username, TEXT, "", 0, 0, "", 0, "User or API key for HTTP Basic authentication, or the OAuth2 client ID")
+OPTION(schema_registry, password, TEXT, "", 0, 0, "", SECRET, "Password, API secret or OAuth2 client secret")
+OPTION(schema_registry, token, TEXT, "", 0, 0, "", SECRET, "Bearer token, instead of username")
+OPTION(schema_registry, oauth_token_url, TEXT, "", 0, 0, "", 0, "OAuth2 endpoint that exchanges username and password for a bearer token (client credentials)")
+OPTION(schema_registry, oauth_scope, TEXT, "", 0, 0, "", 0, "OAuth2 scopes, separated by spaces")
+OPTION(schema_registry, headers, TEXT, "", 0, 0, "", SECRET, "Additional request headers, as name=value pairs separated by commas")
+OPTION(schema_registry, ca_file, TEXT, "", 0, 0, "", 0, "Certificate authorities (PEM) to trust. Empty: the system's")
+OPTION(schema_registry, cert_file, TEXT, "", 0, 0, "", 0, "Client certificate (PEM)")
+OPTION(schema_registry, key_file, TEXT, "", 0, 0, "", 0, "Key of the client certificate. Empty: it is in cert_file")
+OPTION(schema_registry, timeout_ms, INT, "10000", 100, 600000, "ms", 0, "Timeout of a request, after which it is repeated")
+
 OPTION(topics, prefix, TEXT, "holdfast.", 0, 0, "", 0,
        "Prefix of the topics tasks, intents, wakeups, results, dead-letters and relay, and of transactional ids")
 OPTION(topics, partitions, INT, "8", 1, 10000, "", 0,

@@ -113,6 +113,7 @@ void config_check_rules(struct loading *l)
     config_check_routes(l);
     config_check_dedup(l);
     check_redis(l);
+    config_check_formats(l);
     check_admin(l);
     config_check_tools(l);
     config_check_keys(l);

@@ -74,6 +74,16 @@ struct config_ingest {
 };
 
 /* [source.NAME] */
+struct config_schema_registry {
+    const char *url; /* one or more, separated by commas */
+    const char *username, *password, *token;
+    const char *oauth_token_url, *oauth_scope;
+    const char *headers;
+    const char *ca_file, *cert_file, *key_file;
+    int64_t timeout_ms;
+};
+
+enum config_source_format { SOURCE_FORMAT_JSON, SOURCE_FORMAT_AVRO, SOURCE_FORMAT_BYTES };
 struct config_topic_source {
     const char *name;
     const char *topic, *handler, *tenant;
@@ -82,6 +92,7 @@ struct config_topic_source {
     const char *start_time;
     int64_t start_ms; /* start_time as Unix time; 0 if it is not set */
     int64_t max_attempts;
+    enum config_source_format format;
 };
 
 struct config_sweep {

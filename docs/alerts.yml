@@ -139,6 +139,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Records of {{ $labels.topic }} were dropped as duplicates although their content differs: see record.duplicate_differs in the log"
+      - alert: HoldfastWaitingForSchema
+        expr: sum by (topic) (holdfast_schema_waiting_partitions) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "Partitions of {{ $labels.topic }} are waiting for the Schema Registry: see schema_registry.failed in the log"
       - alert: HoldfastKafkaLag
         expr: sum by (topic) (holdfast_kafka_consumer_lag) > 100000
         for: 15m

@@ -9,9 +9,11 @@
 #include "base/metric.h"
 #include "base/startup.h"
 #include "base/stop_point.h"
+#include "pool/ingest/held_int.h"
 #include "pool/ingest/ingest.h"
 #include "pool/ingest/peers_int.h"
 #include "pool/ingest/record_int.h"
+#include "pool/ingest/registry.h"
 #include "pool/pool_int.h"
 #include "schemas/messages/intent.h"
 #include "schemas/messages/source.h"
@@ -19,6 +21,7 @@
 enum {
     POLL_MS = 50,
     POLL_PAUSED_MS = 100,
+    POLL_REGISTRY_MS = 10, /* this thread also drives the requests to the Schema Registry */
     POLL_IDLE_MS = 200, /* a record ends the wait at once */
     CLUSTER_ID_SIZE = 128,
     POLL_MANY = 256,
@@ -36,6 +39,8 @@ enum intake { INTAKE_OPEN, INTAKE_SLOW, INTAKE_SHUT };
 struct ingest {
     struct pool *pool;
     struct broker_consumer *consumer;
+    struct registry *registry;
+    struct held held;
     char cluster[CLUSTER_ID_SIZE];
     enum intake intake;
     int64_t letters_us; /* when refused letters are offered again */
@@ -120,9 +125,10 @@ static void check_topic(const struct pool *p, struct task_record *r)
                                            message_type_word(r->message.type), r->raw->topic)));
 }
 
-/* To submit, or, if it is unusable, on its way as a dead letter. */
-static void take(struct ingest *in, struct broker_record *raw)
+/* To submit, or, if it is unusable, on its way as a dead letter. See held_take_fn. */
+static bool take(void *opaque, struct broker_record *raw)
 {
+    struct ingest *in = opaque;
     struct pool *p = in->pool;
     struct task_record *r = record_new(raw);
     struct raw_record bytes = record_raw(raw, span_of(in->cluster), r->arena);
@@ -130,12 +136,19 @@ static void take(struct ingest *in, struct broker_record *raw)
                                     .ignore_unknown_fields = p->cfg->ingest.ignore_unknown_fields};
     struct reject reject;
     r->origin = bytes;
+    const struct schema_lookup schemas = registry_lookup(in->registry);
+    enum source_result mapped =
+        peers_decode(p->peers, &schemas, &bytes, r->arena, &r->message, &reject);
+    if (mapped == SOURCE_PENDING) {
+        r->raw = NULL;
+        record_free(r);
+        return false;
+    }
     metric_add(METRIC_RECORDS, LABELS(raw->topic), 1);
-    enum source_result mapped = peers_decode(p->peers, &bytes, r->arena, &r->message, &reject);
     if (mapped == SOURCE_SKIPPED) {
         metric_add(METRIC_SOURCE_SKIPPED, LABELS(raw->topic), 1);
         record_done(r);
-        return;
+        return true;
     }
     bool fine = mapped == SOURCE_NONE
                     ? message_decode(&bytes, &limits, r->arena, &r->message, &reject)
@@ -150,12 +163,13 @@ static void take(struct ingest *in, struct broker_record *raw)
     } else {
         dead_send(p->dead, r, dead_reason_of(reject.reason), reject.detail);
         dead_hold_back(p->dead, in->consumer); /* at once: the next may be as large */
-        return;
+        return true;
     }
     r->run_id = uuid_v7();
     /* there is room, but for one that slipped through a pause */
     if (!queue_force_push(p->records, r))
         record_free(r);
+    return true;
 }
 
 /* ---- pausing ---- */
@@ -226,6 +240,13 @@ static void assigned(void *opaque, const char *topic, int32_t partition)
     dead_assigned(in->pool->dead, topic, partition);
 }
 
+static void revoked(void *opaque, const char *topic, int32_t partition, bool lost)
+{
+    struct ingest *in = opaque;
+    (void)lost;
+    held_drop(&in->held, topic, partition);
+}
+
 static bool open_consumer(struct ingest *in)
 {
     struct pool *p = in->pool;
@@ -236,7 +257,7 @@ static bool open_consumer(struct ingest *in)
         .topics = topics,
         .topic_count = ingest_topics(p->cfg, topics, arena),
         .monitored = true,
-        .callbacks = {.opaque = in, .assigned = assigned},
+        .callbacks = {.opaque = in, .assigned = assigned, .revoked = revoked},
     };
     struct broker_error error;
     while (!atomic_load(&p->stopping) && !peers_allow_reading(p->peers))
@@ -264,10 +285,15 @@ static void poll(struct ingest *in)
     int wait_ms = in->intake == INTAKE_SHUT ? POLL_PAUSED_MS : POLL_MS;
     if (in->intake == INTAKE_OPEN && atomic_load(&in->pool->record_bytes) == 0)
         wait_ms = POLL_IDLE_MS;
+    bool fetching = registry_poll(in->registry, 0) > 0;
+    if (in->held.first != NULL && in->intake != INTAKE_SHUT)
+        held_retry(&in->held, in->consumer, take, in);
+    if (fetching || (in->held.first != NULL && wait_ms > POLL_MS))
+        wait_ms = fetching ? POLL_REGISTRY_MS : POLL_MS;
     /* polled also without room: the group must see that we live */
     struct broker_record *raw = broker_poll(in->consumer, wait_ms);
     for (size_t n = 1; raw != NULL; n++) {
-        take(in, raw);
+        held_offer(&in->held, in->consumer, raw, take, in);
         raw = n < many && has_room(in->pool) ? broker_poll(in->consumer, 0) : NULL;
     }
     if (trickles(in))
@@ -311,6 +337,7 @@ void *ingest_run(void *pool)
     startup_wait();
     struct ingest in = {.pool = pool};
     struct pool *p = in.pool;
+    in.registry = registry_new(p->cfg);
     while (!atomic_load(&p->stopping) && open_consumer(&in)) {
         while (!atomic_load(&p->stopping) && !broker_consumer_failed(in.consumer)) {
             STOP_POINT("ingest.before_poll");
@@ -320,6 +347,7 @@ void *ingest_run(void *pool)
             look_around(&in);
         }
         atomic_store(&p->ingest_ready, false);
+        held_drop(&in.held, NULL, 0);
         if (atomic_load(&p->stopping))
             break;
         log_event(LOG_ERROR, "ingest.consumer_failed");
@@ -328,6 +356,7 @@ void *ingest_run(void *pool)
     }
     if (in.consumer != NULL)
         finish(&in);
+    registry_free(in.registry);
     queue_close(p->records);
     return NULL;
 }

@@ -50,6 +50,8 @@ static struct json_node *encode_sources(const struct config *cfg, struct json_bu
             json_put_text(b, item, text_fields[f].name, span_of(*field_of(&source, f)));
         json_put_integer(b, item, "start_ms", source.start_ms);
         json_put_integer(b, item, "max_attempts", source.max_attempts);
+        if (source.format != SOURCE_FORMAT_JSON) /* keeps the digest of earlier releases */
+            json_put_integer(b, item, "format", source.format);
         json_push(b, list, item);
     }
     return list;
@@ -64,6 +66,11 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
             return false;
         *field_of(ret, f) = arena_dup_text(arena, json_text(text));
     }
+    int64_t format = SOURCE_FORMAT_JSON;
+    if (json_integer(json_get(item, "format"), &format) &&
+        (format < SOURCE_FORMAT_JSON || format > SOURCE_FORMAT_BYTES))
+        return false;
+    ret->format = (enum config_source_format)format;
     return json_integer(json_get(item, "start_ms"), &ret->start_ms) &&
            json_integer(json_get(item, "max_attempts"), &ret->max_attempts);
 }
@@ -183,14 +190,25 @@ bool peers_allow_reading(struct peers *peers)
     return !reads_sources(peers->cfg) || (peers->admitted && clock_mono_us() < peers->until_us);
 }
 
-enum source_result peers_decode(struct peers *peers, const struct raw_record *record,
-                                struct arena *arena, struct message *ret, struct reject *ret_reject)
+static enum source_result decode(const struct config *cfg, const struct schema_lookup *schemas,
+                                 const struct raw_record *record, struct arena *arena,
+                                 struct message *ret, struct reject *ret_reject)
 {
-    enum source_result own = source_decode(peers->cfg, record, arena, ret, ret_reject);
+    struct raw_record event;
+    return format_convert(cfg, schemas, record, arena, &event)
+               ? source_decode(cfg, &event, arena, ret, ret_reject)
+               : SOURCE_PENDING;
+}
+
+enum source_result peers_decode(struct peers *peers, const struct schema_lookup *schemas,
+                                const struct raw_record *record, struct arena *arena,
+                                struct message *ret, struct reject *ret_reject)
+{
+    enum source_result own = decode(peers->cfg, schemas, record, arena, ret, ret_reject);
     if (own != SOURCE_SKIPPED)
         return own;
     LOCK_SCOPE(&peers->lock);
-    enum source_result other = source_decode(&peers->adopted, record, arena, ret, ret_reject);
+    enum source_result other = decode(&peers->adopted, schemas, record, arena, ret, ret_reject);
     if (other == SOURCE_REJECTED) /* it can point into the adopted source, which may be replaced */
         ret_reject->place = arena_dup(arena, ret_reject->place);
     return other == SOURCE_NONE ? SOURCE_SKIPPED : other;

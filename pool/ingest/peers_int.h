@@ -4,6 +4,7 @@
 #define HOLDFAST_POOL_INGEST_PEERS_INT_H
 
 #include "schemas/codec/json.h"
+#include "schemas/messages/format.h"
 #include "schemas/messages/source.h"
 
 struct peers;
@@ -21,9 +22,10 @@ bool peers_update(struct peers *peers, struct span reply, int64_t until_us);
 /* False until the other pods apply this pod's sources, and while its report has expired, because
  * new pods then no longer wait for it. Always true without sources. Thread: any. */
 bool peers_allow_reading(struct peers *peers);
-/* As source_decode(), with this pod's sources first and then those of the others. Thread: any. */
-MUST_CHECK enum source_result peers_decode(struct peers *peers, const struct raw_record *record,
-                                           struct arena *arena, struct message *ret,
-                                           struct reject *ret_reject);
+/* As format_convert() and source_decode(), with this pod's sources first and then those of the
+ * others. Thread: that of `schemas`. */
+MUST_CHECK enum source_result peers_decode(struct peers *peers, const struct schema_lookup *schemas,
+                                           const struct raw_record *record, struct arena *arena,
+                                           struct message *ret, struct reject *ret_reject);
 
 #endif

@@ -30,7 +30,9 @@ static bool refuse_json(struct reject *ret, const struct json_error *error)
 static bool refuse_format(struct reject *ret, struct arena *arena, const char *format)
 {
     return message_refuse(ret, arena, REJECT_CONTENT_TYPE, SPAN_LIT(""),
-                          "%s is not supported; send JSON or MessagePack", format);
+                          "%s is not supported here; send JSON or MessagePack, or use a source "
+                          "with format = avro or bytes",
+                          format);
 }
 
 /* Lower case, without blanks and quotes. */
@@ -106,19 +108,39 @@ static bool parse_bytes(struct span bytes, struct span content_type, struct aren
 /* Names the schema registry framing of a value that could not be parsed; NULL if there is none. */
 static const char *registry_framing(const struct raw_record *record)
 {
-    enum { GUID_BYTES = 16, GLUE_VERSION = 3, GLUE_PLAIN = 0, GLUE_ZLIB = 5 };
-    static const char *const headers[] = {"__value_schema_id", "apicurio.value.globalId",
-                                          "apicurio.value.contentId"};
+    enum { GUID_BYTES = 16 };
     struct span v = record->value;
     if (v.n > 1 + GUID_BYTES && v.p[0] == 1)
         return "Schema Registry framing with a schema GUID";
-    if (v.n > 2 + GUID_BYTES && v.p[0] == GLUE_VERSION &&
-        (v.p[1] == GLUE_PLAIN || v.p[1] == GLUE_ZLIB))
-        return "AWS Glue Schema Registry framing";
-    for (size_t i = 0; i < COUNT_OF(headers) && !span_starts_with(v, SPAN_LIT("{\"")); i++)
-        if (!span_is_null(record_header(record, headers[i])))
-            return "Avro or Protobuf with the schema ID in a header";
+    if (!span_starts_with(v, SPAN_LIT("{\"")) &&
+        !span_is_null(record_header(record, "__value_schema_id")))
+        return "Avro or Protobuf with the schema ID in a header";
     return NULL;
+}
+
+static bool parse_record(const struct raw_record *record, struct arena *arena,
+                         const struct json_value **ret, struct reject *ret_reject)
+{
+    struct json_error error;
+    if (record->converted)
+        return json_parse(record->value, NULL, arena, ret, &error) ||
+               refuse_json(ret_reject, &error);
+    const char *coding = normalized(record_header(record, "content-encoding"), arena);
+    if (*coding != '\0' && strcmp(coding, "identity") != 0 && strcmp(coding, "utf-8") != 0)
+        return message_refuse(
+            ret_reject, arena, REJECT_CONTENT_TYPE, SPAN_LIT("header content-encoding"),
+            "content-encoding \"%s\" is not supported; let the Kafka client compress",
+            message_shown(span_of(coding), arena));
+    bool ok = parse_bytes(record->value, record_header(record, "content-type"), arena, ret,
+                          ret_reject);
+    if (ok || *ret != NULL)
+        return ok;
+    const char *framing = registry_framing(record);
+    if (framing != NULL)
+        return refuse_format(ret_reject, arena, framing);
+    framing = framing_unsupported(record);
+    return framing != NULL &&
+           message_refuse(ret_reject, arena, REJECT_CONTENT_TYPE, SPAN_LIT(""), "%s", framing);
 }
 
 bool envelope_parse_string(const struct json_value **v, struct arena *arena,
@@ -177,6 +199,10 @@ bool envelope_open(const struct raw_record *record, size_t max_bytes, struct are
                    struct envelope *ret, struct reject *ret_reject)
 {
     *ret = (struct envelope){NULL, NULL};
+    if (record->undecodable != NULL) {
+        *ret_reject = *record->undecodable;
+        return false;
+    }
     if (record->value.n == 0)
         return message_refuse(ret_reject, arena, REJECT_EMPTY, SPAN_LIT(""),
                               "the record has no value");
@@ -184,17 +210,7 @@ bool envelope_open(const struct raw_record *record, size_t max_bytes, struct are
         return message_refuse(ret_reject, arena, REJECT_TOO_LARGE, SPAN_LIT(""),
                               "%zu bytes are more than the allowed %zu", record->value.n,
                               max_bytes);
-    const char *coding = normalized(record_header(record, "content-encoding"), arena);
-    if (*coding != '\0' && strcmp(coding, "identity") != 0 && strcmp(coding, "utf-8") != 0)
-        return message_refuse(
-            ret_reject, arena, REJECT_CONTENT_TYPE, SPAN_LIT("header content-encoding"),
-            "content-encoding \"%s\" is not supported; let the Kafka client compress",
-            message_shown(span_of(coding), arena));
-    bool ok = parse_bytes(record->value, record_header(record, "content-type"), arena, &ret->value,
-                          ret_reject);
-    const char *framing = ok || ret->value != NULL ? NULL : registry_framing(record);
-    if (framing != NULL)
-        return refuse_format(ret_reject, arena, framing);
+    bool ok = parse_record(record, arena, &ret->value, ret_reject);
     for (int i = 0; ok && i < MAX_ENVELOPES; i++) {
         if (json_is(ret->value, JSON_STRING))
             ok = envelope_parse_string(&ret->value, arena, ret_reject);

@@ -18,4 +18,9 @@ MUST_CHECK bool envelope_parse_string(const struct json_value **v, struct arena 
 /* The last header of this name, in any case; the null span if there is none. */
 struct span record_header(const struct raw_record *record, const char *name);
 
+/* Whether the value's schema ID is in one of Apicurio's own headers. */
+bool framing_is_apicurio(const struct raw_record *record);
+/* For a value in a known framing that cannot be decoded, a static message; otherwise NULL. */
+const char *framing_unsupported(const struct raw_record *record);
+
 #endif

@@ -34,6 +34,9 @@ struct raw_record {
     struct span value; /* null span: none */
     const struct raw_header *headers;
     size_t n_headers;
+    /* Set by format_convert(): */
+    bool converted; /* the value is now JSON, whatever the headers say */
+    const struct reject *undecodable;
 };
 
 struct message_limits {

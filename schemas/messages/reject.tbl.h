@@ -2,7 +2,7 @@
 REJECT(EMPTY, "empty", "the record has no value")
 REJECT(TOO_LARGE, "too_large", "the record, or a part of it, is larger than allowed")
 REJECT(CONTENT_TYPE, "content_type",
-       "the format or content encoding is not supported, for example Avro or Protobuf")
+       "the format or content encoding is not supported on this topic; the detail names it")
 REJECT(NOT_JSON, "not_json", "the value is not JSON")
 REJECT(NOT_MSGPACK, "not_msgpack", "the value is not MessagePack, or holds a type that JSON lacks")
 REJECT(TOO_DEEP, "too_deep", "arrays and objects are nested too deeply")
@@ -19,3 +19,5 @@ REJECT(BAD_IDENTIFIER, "bad_identifier",
        "an identifier is too long or contains a character that is not allowed")
 REJECT(BAD_TIME, "bad_time", "a time is invalid or has no zone")
 REJECT(TENANT, "tenant_not_allowed", "the topic belongs to another tenant")
+REJECT(NOT_AVRO, "not_avro", "a source's value or key does not match its Avro schema")
+REJECT(BAD_SCHEMA, "bad_schema", "a source's event names a schema that is missing, invalid or not Avro")

@@ -10,6 +10,7 @@ enum source_result {
     SOURCE_SKIPPED,  /* a tombstone, or an event that no source selects */
     SOURCE_ACCEPTED, /* *ret is a submission, in the arena */
     SOURCE_REJECTED, /* *ret_reject says why; it has no task */
+    SOURCE_PENDING,  /* from peers_decode() only: the event's schema is not known yet */
 };
 
 MUST_CHECK enum source_result source_decode(const struct config *cfg,

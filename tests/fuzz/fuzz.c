@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "tests/fuzz/answers.h"
+#include "tests/fuzz/avro.h"
 #include "tests/fuzz/config.h"
 #include "tests/fuzz/mcp.h"
 #include "tests/fuzz/plan.h"
@@ -21,7 +22,7 @@ static const struct {
     {"query", fuzz_query},   {"completion", fuzz_completion},
     {"plan", fuzz_plan},     {"config", fuzz_config},
     {"server", fuzz_server}, {"request", fuzz_request},
-    {"worker", fuzz_worker},
+    {"worker", fuzz_worker}, {"avro", fuzz_avro},
 };
 
 static fuzz_target *target;

@@ -71,6 +71,9 @@ HoldfastDeadLetters:
 HoldfastDuplicatesDiffer:
   fires: {'holdfast_duplicates_differing_total{topic="orders"}': _x30 49x10}
   quiet: {'holdfast_submit_total{outcome="duplicate"}': 0+1x40}
+HoldfastWaitingForSchema:
+  fires: {'holdfast_schema_waiting_partitions{topic="orders"}': 0x30 1x10}
+  quiet: {'holdfast_schema_waiting_partitions{topic="orders"}': 0x38 1x1}
 HoldfastRecordsLost:
   fires: {'holdfast_kafka_records_lost_total{topic="tasks"}': _x30 7x10}
   quiet: {'holdfast_kafka_records_lost_total{topic="tasks"}': 0x40}

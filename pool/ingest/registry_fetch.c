@@ -1,0 +1,296 @@
+#include "pool/ingest/registry_fetch_int.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "config/secret.h"
+#include "schemas/protect/seal.h"
+
+enum {
+    MAX_REFERENCES = 100,
+    MAX_RESPONSE_BYTES = 4 * AVRO_MAX_SCHEMA_BYTES, /* the schema is escaped as a string */
+    OWN_HEADERS = 4,
+};
+
+/* A schema whose references are being fetched. */
+struct open_schema {
+    struct open_schema *parent;
+    struct span text;
+    struct json_iter references;
+};
+
+struct fetch {
+    const struct config *cfg;
+    struct http_client *http;
+    struct arena *arena; /* holds this struct */
+    const char *url, *id, *authorization;
+    const char *target; /* of the request in progress */
+    fetch_done_fn *done;
+    void *opaque;
+    struct open_schema *open;
+    struct span names[MAX_REFERENCES];
+    struct span texts[MAX_REFERENCES + 1]; /* each after those that it refers to */
+    size_t n_names, n_texts, bytes;
+};
+
+static void finish(struct fetch *f, enum fetch_result result, struct schema schema,
+                   struct arena *arena)
+{
+    f->done(f->opaque, result, schema, arena);
+    arena_free(f->arena);
+}
+
+static PRINTF_LIKE(3, 4) void give_up(struct fetch *f, enum fetch_result result, const char *format,
+                                      ...)
+{
+    struct arena *arena = arena_new();
+    va_list args;
+    va_start(args, format);
+    char *problem = arena_vprintf(arena, format, args);
+    va_end(args);
+    text_make_utf8(problem);
+    finish(f, result, (struct schema){.state = SCHEMA_UNUSABLE, .problem = problem}, arena);
+}
+
+static const char *escaped(struct span text, struct arena *arena)
+{
+    struct text out CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t i = 0; i < text.n; i++) {
+        unsigned char c = (unsigned char)text.p[i];
+        if (isalnum(c) || c == '-' || c == '.' || c == '_')
+            text_add_char(&out, (char)c);
+        else
+            text_addf(&out, "%%%02X", c);
+    }
+    return arena_dup_text(arena, text_span(&out));
+}
+
+/* A secret from a file is read again, because it may have been rotated. */
+static const char *secret(const struct fetch *f, const char *option, const char *configured)
+{
+    char *current = config_secret_read(config_secret_file(f->cfg, "schema_registry", option));
+    if (current != NULL)
+        arena_defer(f->arena, free, current);
+    return current != NULL ? current : configured;
+}
+
+static const char *basic(const char *user, const char *password, struct arena *arena)
+{
+    struct span pair = span_of(arena_printf(arena, "%s:%s", user, password));
+    return arena_printf(arena, "Basic %s", to_base64(pair, arena).p);
+}
+
+/* A POST of `form` to the token endpoint, or with NULL a GET from the registry. */
+static void request(struct fetch *f, const char *url, const char *form, http_done_fn *done)
+{
+    const struct config_schema_registry *r = &f->cfg->schema_registry;
+    struct http_header *headers =
+        arena_array(f->arena, OWN_HEADERS + strlen(r->headers), sizeof(*headers));
+    size_t n = 0;
+    headers[n++] = (struct http_header){"User-Agent", "holdfast/" HOLDFAST_VERSION};
+    headers[n++] =
+        (struct http_header){"Accept", "application/vnd.schemaregistry.v1+json, application/json"};
+    if (f->authorization != NULL)
+        headers[n++] = (struct http_header){"Authorization", f->authorization};
+    if (form != NULL)
+        headers[n++] = (struct http_header){"Content-Type", "application/x-www-form-urlencoded"};
+    struct span item;
+    for (const char *list = r->headers; form == NULL && config_next_item(&list, &item);) {
+        char *name = arena_dup_text(f->arena, item), *value = strchr(name, '=') + 1;
+        name[strcspn(name, "= ")] = '\0';
+        headers[n++] = (struct http_header){name, value + strspn(value, " ")};
+    }
+    const struct http_request http = {
+        .method = form != NULL ? "POST" : "GET",
+        .url = url,
+        .headers = headers,
+        .headers_n = n,
+        .body = span_of(form),
+        .connect_timeout_ms = r->timeout_ms,
+        .timeout_ms = r->timeout_ms,
+        .send_before_us = CLOCK_FOREVER,
+        .late_after_us = CLOCK_FOREVER,
+        .max_response_bytes = MAX_RESPONSE_BYTES,
+        .own_connection = true, /* requests are rare, so an idle connection would be stale */
+        .ca_file = r->ca_file,
+        .cert_file = r->cert_file,
+        .key_file = r->key_file,
+        .allow_private = true,
+    };
+    f->target = url;
+    if (http_client_start(f->http, &http, done, f) != OUTCOME_OK)
+        give_up(f, FETCH_FAILED, "%s: the URL, a header or a credential is invalid", url);
+}
+
+static const struct json_value *parse_body(struct fetch *f, const struct http_answer *answer)
+{
+    const struct json_value *body = NULL;
+    struct json_error error;
+    if (answer->fault != HTTP_FAULT_NONE)
+        return NULL;
+    return json_parse(answer->body, NULL, f->arena, &body, &error) ? body : NULL;
+}
+
+/* The body is not quoted, because it may echo a credential. */
+static void request_failed(struct fetch *f, const struct http_answer *answer)
+{
+    if (answer->fault != HTTP_FAULT_NONE)
+        give_up(f, FETCH_FAILED, "%s: %s", f->target,
+                *answer->detail ? answer->detail : http_fault_word(answer->fault));
+    else
+        give_up(f, FETCH_FAILED, "%s returned status %d%s", f->target, answer->status,
+                answer->status == 401 || answer->status == 403 ? "; check the credentials"
+                : answer->status < 500 ? " and not the expected response; check the URL"
+                                       : "");
+}
+
+static void compile(struct fetch *f)
+{
+    struct arena *arena = arena_new();
+    const char *problem = NULL;
+    const struct avro_type *type = avro_type_parse(f->texts, f->n_texts, arena, &problem);
+    struct schema schema = {.state = type != NULL ? SCHEMA_AVRO : SCHEMA_UNUSABLE, .type = type};
+    if (type == NULL)
+        schema.problem = arena_printf(arena, "cannot be used: %s", problem);
+    finish(f, FETCH_DONE, schema, arena);
+}
+
+static void on_schema(void *opaque, const struct http_answer *answer);
+
+/* Depth first. A type that several schemas refer to is fetched and defined once. */
+static void next_reference(struct fetch *f)
+{
+    while (f->open != NULL) {
+        if (!json_next(&f->open->references)) {
+            f->texts[f->n_texts++] = f->open->text;
+            f->open = f->open->parent;
+            continue;
+        }
+        const struct json_value *reference = f->open->references.value;
+        struct span name = json_text(json_get(reference, "name"));
+        struct span subject = json_text(json_get(reference, "subject"));
+        int64_t version = 0;
+        if (name.n == 0 || subject.n == 0 ||
+            !json_integer(json_get(reference, "version"), &version)) {
+            give_up(f, FETCH_DONE, "has a reference without a name, subject or version");
+            return;
+        }
+        size_t i = 0;
+        while (i < f->n_names && !span_eq(f->names[i], name))
+            i++;
+        if (i < f->n_names)
+            continue;
+        if (i == MAX_REFERENCES) {
+            give_up(f, FETCH_DONE, "has more than %d references", MAX_REFERENCES);
+            return;
+        }
+        f->names[f->n_names++] = name;
+        /* Old records can depend on a version that has since been soft-deleted. */
+        request(f,
+                arena_printf(f->arena, "%s/subjects/%s/versions/%s?deleted=true", f->url,
+                             escaped(subject, f->arena),
+                             version < 0 ? "latest"
+                                         : arena_printf(f->arena, "%lld", (long long)version)),
+                NULL, on_schema);
+        return;
+    }
+    compile(f);
+}
+
+/* A wrong URL or a proxy also returns 404, but without one of the registry's codes 404xx. */
+static bool says_missing(const struct http_answer *answer, const struct json_value *body)
+{
+    int64_t code = 0;
+    return answer->status == 404 && json_integer(json_get(body, "error_code"), &code) &&
+           code / 100 == 404;
+}
+
+static void on_schema(void *opaque, const struct http_answer *answer)
+{
+    struct fetch *f = opaque;
+    const struct json_value *body = parse_body(f, answer);
+    struct span text = json_text(json_get(body, "schema"));
+    struct span type = json_text(json_get(body, "schemaType"));
+    bool ok = answer->status == 200;
+    f->bytes += answer->body.n;
+    if (says_missing(answer, body)) {
+        give_up(f, FETCH_MISSING, "%s in the registry",
+                f->open == NULL ? "is not" : "refers to a schema that is not");
+    } else if (ok && (answer->fault == HTTP_FAULT_TOO_LARGE || f->bytes > MAX_RESPONSE_BYTES)) {
+        give_up(f, FETCH_DONE, "is larger than %d bytes", AVRO_MAX_SCHEMA_BYTES);
+    } else if (!ok || span_is_null(text)) {
+        request_failed(f, answer);
+    } else if (f->open == NULL && span_eq_text(type, "JSON")) {
+        finish(f, FETCH_DONE, (struct schema){.state = SCHEMA_JSON}, arena_new());
+    } else if (type.n > 0 && !span_eq_text(type, "AVRO")) {
+        give_up(f, FETCH_DONE, "has the type %.20s; to pass it on undecoded, set format = bytes",
+                type.p);
+    } else {
+        struct open_schema *open = arena_alloc(f->arena, sizeof(*open));
+        *open = (struct open_schema){f->open, text, json_iter(json_get(body, "references"))};
+        f->open = open;
+        next_reference(f);
+    }
+}
+
+static bool is_guid(const char *id)
+{
+    return strchr(id + 1, '-') != NULL;
+}
+
+static void get_schema(struct fetch *f)
+{
+    request(
+        f,
+        arena_printf(f->arena, "%s/schemas/%s/%s", f->url, is_guid(f->id) ? "guids" : "ids", f->id),
+        NULL, on_schema);
+}
+
+static void on_token(void *opaque, const struct http_answer *answer)
+{
+    struct fetch *f = opaque;
+    struct span token = json_text(json_get(parse_body(f, answer), "access_token"));
+    if (answer->status != 200 || token.n == 0) {
+        request_failed(f, answer);
+        return;
+    }
+    f->authorization = arena_printf(f->arena, "Bearer %s", token.p);
+    get_schema(f);
+}
+
+void fetch_start(const struct config *cfg, struct http_client *http, struct span url,
+                 const char *id, fetch_done_fn *done, void *opaque)
+{
+    const struct config_schema_registry *r = &cfg->schema_registry;
+    struct arena *arena = arena_new();
+    struct fetch *f = arena_alloc(arena, sizeof(*f));
+    while (url.n > 0 && url.p[url.n - 1] == '/')
+        url.n--;
+    *f = (struct fetch){.cfg = cfg,
+                        .http = http,
+                        .arena = arena,
+                        .url = arena_dup_text(arena, url),
+                        .id = arena_dup_text(arena, span_of(id)),
+                        .done = done,
+                        .opaque = opaque};
+    const char *password = secret(f, "password", r->password);
+    if (url.n == 0) {
+        give_up(f, FETCH_FAILED, "schema_registry.url is not set");
+    } else if (*r->oauth_token_url) {
+        /* Schemas are fetched too rarely for a cached token to be worth its renewal. */
+        f->authorization =
+            basic(escaped(span_of(r->username), arena), escaped(span_of(password), arena), arena);
+        request(f, r->oauth_token_url,
+                arena_printf(arena, "grant_type=client_credentials%s%s",
+                             *r->oauth_scope ? "&scope=" : "",
+                             escaped(span_of(r->oauth_scope), arena)),
+                on_token);
+    } else {
+        if (*r->username)
+            f->authorization = basic(r->username, password, arena);
+        else if (*r->token)
+            f->authorization = arena_printf(arena, "Bearer %s", secret(f, "token", r->token));
+        get_schema(f);
+    }
+}
