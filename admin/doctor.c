@@ -102,8 +102,10 @@ static int64_t pod_max_connections(const struct config *cfg)
         n += 4 + cfg->pool.enabled + cfg->ingest.enabled; // 4: heartbeat, sweep, two for commits
     if (cfg->dispatch.enabled && cfg->n_tools + cfg->n_workers > 0)
         n += 3; // claim, settle, reconcile
-    if (cfg->relay.enabled)
-        n += cfg->relay.lanes + 1; // 1: renewal of shard leases
+    struct config_route routes[CONFIG_ROUTES_MAX];
+    int64_t routes_n = (int64_t)config_routes(cfg, routes);
+    if (cfg->relay.enabled) // 1: renewal of shard leases
+        n += cfg->relay.lanes + 1 + (routes_n < cfg->relay.lanes ? routes_n : cfg->relay.lanes);
     if (cfg->dispatch.enabled || cfg->relay.enabled)
         n += 1 + cfg->dispatch.completions; // 1: HTTP callbacks
     return n;

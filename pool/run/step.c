@@ -424,7 +424,7 @@ static void end_without_history(struct pool *p, struct session *s)
     }
     struct decision d = decision_fail(decision_failure(
         session_step(s), "context_too_large",
-        SPAN_LIT("the run's results and journal exceed 48 MB; store large values elsewhere")));
+        SPAN_LIT("the run's results and journal exceed 48 MiB; store large values elsewhere")));
     d.by_pool = true;
     s->step_started_us = clock_mono_us();
     step_commit(p, s, &d, answered);

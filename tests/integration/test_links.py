@@ -58,6 +58,10 @@ def test_pages_named_in_source_files_exist():
     assert [name for name in named if not (ROOT / name).exists()] == []
 
 
+def test_the_metrics_reference_is_current():
+    subprocess.run([ROOT / "scripts/metrics", "--check"], check=True)
+
+
 def test_troubleshooting_covers_every_alert():
     alerts = set(re.findall(r"- alert: (\w+)", read("docs/alerts.yml")))
     assert alerts
