@@ -1,1 +1,1 @@
-holdfast_room(admin DEPENDS base config schemas db broker fence pool)
+holdfast_room(admin DEPENDS base config schemas db broker fence pool LIBS csv)

@@ -26,6 +26,9 @@ MUST_CHECK bool admin_call(struct admin *a, const struct db_call *call, const vo
 // "TOPIC/PARTITION/OFFSET/" of the last record that Kafka accepted.
 const char *admin_submit_source(const struct submission *s);
 
+// An operation's idempotency key as the remote saw it. Null if that needs a missing key_secret.
+struct span admin_remote_key(const struct json_value *story, const struct admin *a);
+
 // For people: opened as far as the keys reach ("sealed with k2" elsewhere), and masked.
 struct span story_for_people(const struct config *cfg, struct span story, struct arena *arena);
 // For a request that is made of it: opened, not masked. False: *ret_why.

@@ -44,7 +44,7 @@ static const struct json_value *load_story(struct admin *a, struct span operatio
 
 // What the remote was told as the key (key_length). NULL: that needs the tool's secret, which is
 // not declared here, or has been changed.
-static struct span told_key(const struct json_value *story, const struct admin *a)
+struct span admin_remote_key(const struct json_value *story, const struct admin *a)
 {
     const struct json_value *declaration = json_get(story, "declaration");
     struct span key = json_text(json_get(story, "external_key"));
@@ -102,7 +102,7 @@ struct admin_reply admin_op_show(struct admin *a, struct span operation)
     if (reply.value == NULL)
         return a->failure;
     const struct json_value *sent = sent_story(reply.value, a);
-    reply.note = sent == NULL ? SPAN_NULL : told_key(sent, a);
+    reply.note = sent == NULL ? SPAN_NULL : admin_remote_key(sent, a);
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *shown = json_new_copy(b, reply.value);
     json_set(b, shown, SPAN_LIT("request"), visible_request(a, b, sent));
@@ -258,7 +258,7 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
     const struct json_value *sent = sent_story(story, a);
     if (sent == NULL)
         return false;
-    struct span key = told_key(sent, a), operation_id = json_text(json_get(sent, "operation_id"));
+    struct span key = admin_remote_key(sent, a), operation_id = json_text(json_get(sent, "operation_id"));
     bool hashed = !span_eq(key, json_text(json_get(sent, "external_key")));
     if (span_is_null(key)) {
         admin_fail(a, OUTCOME_INVALID, "declare it as the pods do, or pass the body with --request",

@@ -33,7 +33,7 @@ struct admin_reply admin_activity(struct admin *a, const struct json_value *quer
 
 struct admin_reply admin_operations(struct admin *a, const struct json_value *query)
 {
-    return admin_query(a, &query_operations, query);
+    return admin_resolve_times(a, &query) ? admin_query(a, &query_operations, query) : a->failure;
 }
 
 struct admin_reply admin_failed_compensations(struct admin *a, const struct json_value *query)

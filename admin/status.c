@@ -39,3 +39,19 @@ struct admin_reply admin_status(struct admin *a)
                                  ? value_with(a->arena, status.value, "lag", NULL)
                                  : value_with_integer(a->arena, status.value, "lag", a->lag));
 }
+
+void admin_report_failed_start(struct admin *a, struct span worker_errors)
+{
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *report = json_new_object(b);
+    json_put_text(b, report, "pod", span_of(a->cfg->pod.name));
+    json_put_text(b, report, "version", SPAN_LIT(HOLDFAST_VERSION));
+    json_put_node(b, report, "slots", json_new_object(b));
+    json_put_integer(b, report, "uptime_ms", 0);
+    json_put_integer(b, report, "ttl_ms", 0);
+    json_put_raw(b, report, "worker_errors", worker_errors);
+    const struct document_in in = {{json_build(b, report)}};
+    struct document_row *row;
+    bool stored = admin_call(a, &record_pod, &in, NULL, a->arena, (void *)&row, NULL);
+    (void)stored; // the pod has printed the error, and exits in either case
+}

@@ -397,7 +397,7 @@ static bool start_console(struct pod *pod)
 static int start(struct pod *pod, const sigset_t *signals)
 {
     if (pod->cfg->n_workers > 0) {
-        pod->workers = session_workers(pod->cfg);
+        pod->workers = session_pod_workers(pod->cfg);
         if (pod->workers == NULL)
             return EXIT_CANNOT_RUN;
         pod->cfg = workers_config(pod->workers);

@@ -67,12 +67,27 @@ struct config *session_config(const struct invocation *inv, unsigned needs)
     return session_config_with(inv, needs, NULL, 0);
 }
 
-struct workers *session_workers(const struct config *cfg)
+static struct workers *start_workers(const struct config *cfg, struct text *ret_report)
 {
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
-    struct workers *workers = workers_start(cfg, &errors);
+    struct workers *workers = workers_start_reporting(cfg, &errors, ret_report);
     if (workers == NULL)
         print_lines(&errors, "correct the application; its output is logged as worker.output");
+    return workers;
+}
+
+struct workers *session_workers(const struct config *cfg)
+{
+    return start_workers(cfg, NULL);
+}
+
+struct workers *session_pod_workers(const struct config *cfg)
+{
+    struct text report CLEANUP(text_free) = TEXT_EMPTY;
+    struct workers *workers = start_workers(cfg, &report);
+    struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new()};
+    if (report.n > 0)
+        admin_report_failed_start(&a, text_span(&report));
     return workers;
 }
 

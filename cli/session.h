@@ -25,6 +25,8 @@ MUST_CHECK struct config *session_config_with(const struct invocation *inv, unsi
 
 // Starts the configured workers, which declare their handlers and tools. NULL: errors are printed.
 MUST_CHECK struct workers *session_workers(const struct config *cfg);
+// The same for a pod: a failure is also stored for holdfast status.
+MUST_CHECK struct workers *session_pod_workers(const struct config *cfg);
 // Adds those declarations to a->cfg. The workers run until admin_close().
 MUST_CHECK bool session_add_workers(struct admin *a);
 

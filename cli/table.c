@@ -29,6 +29,12 @@
     {"status", 0, "STATUS", "pending, running, succeeded, failed or cancelled"}, OPTIONS_RUNS, \
     {"group", 'g', "ID", "only this group of holdfast failures"}, \
     {"run", 0, "RUN", "only this run; may be repeated"}
+#define OPTIONS_OPERATIONS \
+    {"tool", 't', "NAME", "only this tool"}, \
+    {"tenant", 0, "NAME", "only this tenant (default: all tenants)"}, \
+    {"task", 0, "TASK", "only this task"}, \
+    {"since", 0, "TIME", "first sent at or after TIME: RFC 3339, or an age such as 2h"}, \
+    {"until", 0, "TIME", "first sent before TIME"}
 #define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
 #define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
 #define OPTIONS_BULK OPTIONS_FILTER, \
@@ -250,6 +256,37 @@ const struct command command_table[] = {
              {"limit", 'n', "N", "at most N (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast op list", "find operations that need a decision"}),
      .section = "Unknown operations and dead letters"},
+    {"op export", "", 0, 0, command_op_export,
+     "export unknown operations with requests and keys (operator)",
+     "Masks apply. In CSV, an apostrophe precedes text that a spreadsheet would run as a formula.",
+     OPTIONS(OPTIONS_OPERATIONS, {"format", 'f', "FORMAT", "csv (default) or jsonl"}),
+     EXAMPLES_AND_JSON({"holdfast op export --tool payments > unknown.csv", "for the provider"})},
+    {"bulk resolve", "", 0, 0, command_bulk_resolve,
+     "resolve unknown operations by filter or statement (operator)",
+     "Without --statement, every operation that matches the filter gets the same verdict. With it,\n"
+     "an operation is resolved if exactly one row matches it. Ambiguous and absent ones stay\n"
+     "unknown. Needs --evidence and --reason. See docs/MANAGING-RUNS.md.",
+     OPTIONS(OPTIONS_OPERATIONS, {"all", 0, NULL, "proceed without a filter or statement"},
+             {"succeeded", 0, NULL, "every match succeeded"},
+             {"failed", 0, NULL, "every match failed, and never will succeed"},
+             {"result", 0, "JSON", "the response of a success; {\"$ref\": \"/COLUMN\"} inserts a cell"},
+             {"statement", 0, "FILE", "the provider's CSV or JSON Lines file (\"-\": standard input)"},
+             {"match", 'm', "FIELD=COLUMN",
+              "key, remote_id, operation_id, task_id or /request/field; may be repeated"},
+             {"succeeded-if", 0, "COLUMN=VALUE", "a row that shows a success; may be repeated"},
+             {"failed-if", 0, "COLUMN=VALUE", "a row that shows a failure; may be repeated"},
+             {"remote-id-column", 0, "COLUMN", "record this cell as the remote ID"},
+             {"absent-failed", 0, NULL, "the statement is complete, so absent calls failed (needs --tool)"},
+             {"evidence", 0, "TEXT", "what you checked, and where"},
+             {"dry-run", 0, NULL, "list the decisions and change nothing"}, OPTION_EXPECT,
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON(
+         {"holdfast bulk resolve --tool payments --statement bank.csv --match key=Reference "
+          "--succeeded-if Status=paid --result '{\"id\": {\"$ref\": \"/Charge\"}}' --dry-run",
+          "compare with a statement"},
+         {"holdfast bulk resolve --tool mail --since 2h --failed --evidence 'incident 7: none "
+          "accepted' --reason outage",
+          "fail every call of an outage"})},
     {"op show", "OPERATION", 1, 1, command_op_show, "show an operation and its evidence", NULL,
      NULL,
      EXAMPLES_AND_JSON({"holdfast op show default/01890a5d-ac96-774b-bcce-b302099a8057/pay/1",

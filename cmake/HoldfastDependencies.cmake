@@ -32,6 +32,14 @@ if(HOLDFAST_TESTS)
     holdfast_library(cmocka 1.1.5 libcmocka-dev cmocka)
 endif()
 
+# libcsv has no pkg-config file.
+find_library(CSV_LIBRARY csv)
+if(NOT CSV_LIBRARY)
+    message(FATAL_ERROR "libcsv is missing. Install it with: apt-get install libcsv-dev (or run scripts/deps)")
+endif()
+add_library(lib::csv UNKNOWN IMPORTED)
+set_target_properties(lib::csv PROPERTIES IMPORTED_LOCATION "${CSV_LIBRARY}")
+
 # yyjson: the system's where there is one, else the source that scripts/deps put into HOLDFAST_DEPS.
 set(HOLDFAST_DEPS "${CMAKE_SOURCE_DIR}/.deps" CACHE PATH "Where scripts/deps keeps what the distribution lacks")
 pkg_check_modules(yyjson QUIET IMPORTED_TARGET "yyjson>=0.8")

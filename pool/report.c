@@ -7,6 +7,7 @@
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
+#include "worker/worker.h"
 
 enum { REPORT_MS = 4000, MISSED_REPORTS = 3 };
 
@@ -36,6 +37,11 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     int64_t ttl_ms = stopping ? 0 : MISSED_REPORTS * (REPORT_MS + p->cfg->sweep.interval_ms);
     json_put_integer(b, report, "ttl_ms", ttl_ms);
     json_put_node(b, report, "config", peers_describe(p->peers, b, arena));
+    struct text errors CLEANUP(text_free) = TEXT_EMPTY;
+    if (p->sdk_workers != NULL && !stopping)
+        workers_errors(p->sdk_workers, &errors);
+    if (errors.n > 0)
+        json_put_raw(b, report, "worker_errors", text_span(&errors));
     const struct document_in in = {{json_build(b, report)}};
     struct document_row *rows;
     size_t n;

@@ -31,8 +31,9 @@ void worker_process_init(struct worker_process *p, struct worker *worker, bool o
     p->output_fd = p->exit_fd = -1;
 }
 
-static void log_output(const struct worker_process *p, struct span line)
+static void log_output(struct worker_process *p, struct span line)
 {
+    health_note_output(p, line);
     log_event(LOG_INFO, "worker.output", LOG_TEXT("worker", p->worker->config->name),
               LOG_SPAN("text", line));
 }
@@ -74,6 +75,8 @@ void worker_process_close(struct worker_process *p, int64_t deadline_us)
     if (p->child.pid > 0 && !child_reap(&p->child, left_us > 0 ? left_us : 0, &status))
         child_end(&p->child, 0);
     release(p);
+    text_free(&p->start_output);
+    p->greeted = false;
 }
 
 /* Input left in the pipe is certain to stay unread only once the pipe has no reader. */
@@ -114,6 +117,7 @@ static void fail(struct worker_process *p, const char *why)
             " before declaring its tasks; use python -m holdfast, or app.serve() in JavaScript");
     calls_lose(p, NULL, bytes_read, detail.p);
     release(p);
+    health_note_end(p, detail.p);
     log_event(LOG_ERROR, "worker.ended", LOG_TEXT("worker", p->worker->config->name),
               LOG_TEXT("detail", detail.p));
     if (p->worker->hello.n == 0 && p->worker->failure.n == 0)
@@ -156,6 +160,7 @@ static void greet(struct worker_process *p, struct span hello)
         return;
     }
     atomic_store(&p->ready, true);
+    health_note_start(p);
     log_event(LOG_INFO, "worker.started", LOG_TEXT("worker", worker->config->name),
               LOG_INT("pid", p->child.pid), LOG_BOOL("isolation", p->on_demand));
 }

@@ -102,6 +102,24 @@ void workers_build(struct workers *all, const char *worker, char ret[WORKER_BUIL
             memcpy(ret, w->build, WORKER_BUILD_SIZE);
 }
 
+static void add_errors(const struct workers *all, struct text *ret)
+{
+    const char *separator = "{";
+    for (const struct worker *w = all->workers; w < all->workers + all->n; w++)
+        if (w->last_error.n > 0 && !workers_available(all, w->config->name)) {
+            text_addf(ret, "%s\"%s\":%s", separator, w->config->name, w->last_error.p);
+            separator = ",";
+        }
+    if (*separator == ',')
+        text_add_char(ret, '}');
+}
+
+void workers_errors(struct workers *all, struct text *ret)
+{
+    LOCK_SCOPE(&all->lock);
+    add_errors(all, ret);
+}
+
 void workers_watch(struct workers *all, void (*fn)(void *), void *argument)
 {
     LOCK_SCOPE(&all->lock);
@@ -179,6 +197,12 @@ static struct config *await_declarations(struct workers *all, const struct confi
 
 struct workers *workers_start(const struct config *cfg, struct text *errors)
 {
+    return workers_start_reporting(cfg, errors, NULL);
+}
+
+struct workers *workers_start_reporting(const struct config *cfg, struct text *errors,
+                                        struct text *ret_report)
+{
     struct workers *all = memory_new(1, sizeof(*all));
     all->n = cfg->n_workers;
     all->workers = memory_new(all->n + 1, sizeof(*all->workers));
@@ -199,6 +223,8 @@ struct workers *workers_start(const struct config *cfg, struct text *errors)
     all->extended = await_declarations(all, cfg, errors);
     if (all->extended != NULL)
         return all;
+    if (ret_report != NULL)
+        workers_errors(all, ret_report);
     workers_stop(all);
     return NULL;
 }
@@ -218,6 +244,7 @@ void workers_stop(struct workers *all)
     for (size_t i = 0; i < all->n; i++) {
         text_free(&all->workers[i].hello);
         text_free(&all->workers[i].failure);
+        text_free(&all->workers[i].last_error);
     }
     close(all->wake_fd);
     queue_free(all->posted);

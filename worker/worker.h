@@ -50,6 +50,9 @@ struct worker_call {
 /* Starts the configured workers and waits for their declarations. `cfg` must outlive the result.
  * Returns NULL and appends lines to `errors` if a worker fails. */
 MUST_CHECK struct workers *workers_start(const struct config *cfg, struct text *errors);
+/* The same. A failure also appends the text of workers_errors() to `ret_report`, if not NULL. */
+MUST_CHECK struct workers *workers_start_reporting(const struct config *cfg, struct text *errors,
+                                                   struct text *ret_report);
 /* The configuration with the declared handlers and tools. Valid until workers_stop(). */
 const struct config *workers_config(const struct workers *all);
 /* Ends the processes. No call may be left. Accepts NULL. */
@@ -66,6 +69,8 @@ void workers_post(struct workers *all, void (*fn)(void *), void *argument);
 
 /* Copies the build ID of a configured worker. */
 void workers_build(struct workers *all, const char *worker, char ret[WORKER_BUILD_SIZE]);
+/* Appends {worker: {"detail", "output"}} for the workers that cannot start; nothing if none. */
+void workers_errors(struct workers *all, struct text *ret);
 /* Sets the callback for a process becoming available; NULL removes it. */
 void workers_watch(struct workers *all, void (*fn)(void *), void *argument);
 /* Runs what was posted, then reports every call with these `ops` as lost. */

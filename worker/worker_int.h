@@ -23,12 +23,15 @@ struct worker {
     int protocol;                     /* of `hello` */
     char build[WORKER_BUILD_SIZE];    /* of the process that started last */
     struct text failure;              /* why a process ended before the first hello */
+    struct text last_error;           /* JSON; empty unless the last process failed to start */
 };
 
 struct worker_process {
     struct worker *worker;
     bool on_demand; /* the isolation process */
     atomic_bool ready;
+    bool greeted;             /* it has been ready */
+    struct text start_output; /* the end of what it printed before that */
     struct child child;
     int output_fd, exit_fd;
     struct line_stream messages, output;
@@ -53,6 +56,11 @@ void worker_process_flush(struct worker_process *p);
 
 /* build.c. Adopts the build of a hello. Returns why the process must end, or NULL. */
 const char *worker_accept_hello(struct worker *worker, struct span hello);
+
+/* health.c */
+void health_note_output(struct worker_process *p, struct span line);
+void health_note_start(struct worker_process *p);
+void health_note_end(struct worker_process *p, const char *detail);
 
 /* calls.c */
 void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct span body);

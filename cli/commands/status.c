@@ -38,6 +38,8 @@ static void print_handlers(const struct json_value *handlers)
                field_integer(h.value, "ready"), field_integer(h.value, "running"),
                field_integer(h.value, "slots"), json_number(json_get(h.value, "oldest_seconds")),
                field_integer(h.value, "pods") == 0 ? "  no pod serves it" : "");
+        if (json_bool(json_get(h.value, "down")))
+            fputs("  DOWN on every pod", stdout);
         print_pause(h.value);
         putchar('\n');
     }
@@ -77,6 +79,18 @@ static void print_builds(const struct json_value *status)
                field_integer(status, "diverged_runs"));
 }
 
+static void print_workers_down(const struct json_value *workers)
+{
+    for (struct json_iter w = json_iter(workers); json_next(&w);) {
+        printf("\nAPPLICATION DOWN on every pod: %s\n", field_text(w.value, "detail"));
+        for (const char *line = field_text(w.value, "output"); *line != '\0';) {
+            size_t n = strcspn(line, "\n");
+            printf("  | %.*s\n", (int)n, line);
+            line += n + (line[n] != '\0');
+        }
+    }
+}
+
 static void print_status(const struct admin_reply *reply)
 {
     const struct json_value *s = reply->value, *gate = json_get(s, "gate"),
@@ -93,6 +107,7 @@ static void print_status(const struct admin_reply *reply)
     printf("Unpublished events  %lld\n", field_integer(s, "unpublished_events"));
     long long unknown = field_integer(s, "unknown_operations");
     printf("Unknown operations  %lld%s\n", unknown, unknown > 0 ? "; see holdfast op list" : "");
+    print_workers_down(json_get(s, "workers_down"));
     print_pods(json_get(s, "pods"));
     print_builds(s);
     print_handlers(json_get(s, "handlers"));

@@ -81,6 +81,7 @@ struct api *api_start(const struct config *cfg, const char **ret_error)
     struct json_error problem;
     CHECK(spec != NULL && json_parse((struct span){(const char *)spec->bytes, spec->size}, NULL,
                                      arena, &api->spec, &problem));
+    CHECK(api_check_spec(api->spec, arena) == NULL); // console_spec_test prints the cause
     const char *listen = cfg->api.listen;
     if (http_server_open_threaded(listen, serve, api, &api->server, ret_error) != OUTCOME_OK) {
         api_stop(api);

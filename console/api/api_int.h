@@ -17,6 +17,7 @@ struct api_call {
     struct admin_actor who;
     bool authenticated, is_operator;
     struct admin *admin;
+    const char *content_type; // of a success; NULL: JSON
 };
 
 // response.c
@@ -35,6 +36,9 @@ MUST_CHECK bool api_parse_request(struct api_call *call);
 // validate.c. Returns what is wrong with the value, or NULL. Writes no response.
 const char *api_validate(const struct json_value *spec, const struct json_value *schema,
                          const struct json_value *value, const char *name, struct arena *arena);
+
+// Names a request schema of the document that api_validate() would not enforce fully, or is NULL.
+const char *api_check_spec(const struct json_value *spec, struct arena *arena);
 
 // routes.c. Runs the operation with call->admin and writes the response.
 void api_dispatch(struct api_call *call);

@@ -50,7 +50,8 @@ void api_respond(struct api_call *call, struct admin_reply reply)
             call->answer->status = 201;
         if (reply.outcome == OUTCOME_WAITING && json_get(documented, "202") != NULL)
             call->answer->status = 202;
-        call->answer->content_type = "application/json";
+        call->answer->content_type =
+            call->content_type != NULL ? call->content_type : "application/json";
         text_add_span(call->answer->body, reply.json);
         return;
     }

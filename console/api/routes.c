@@ -3,8 +3,10 @@
 
 #include "admin/queries.h"
 #include "admin/schedule.h"
+#include "admin/unknown.h"
 #include "base/clock.h"
 #include "schemas/codec/canon.h"
+#include "schemas/protect/seal.h"
 
 enum { CONFIRM_SECONDS = 5 };
 
@@ -98,6 +100,23 @@ static struct admin_reply control(struct api_call *c)
 static struct admin_reply bulk(struct api_call *c)
 {
     return admin_bulk(c->admin, c->who, operation_starts_with(c, "bulkRetry"), c->body);
+}
+
+static struct admin_reply export_operations(struct api_call *c)
+{
+    c->content_type = span_eq_text(value_text(c->params, "format"), "jsonl")
+                          ? "application/jsonl"
+                          : "text/csv; charset=utf-8";
+    return admin_op_export(c->admin, c->params);
+}
+
+static struct admin_reply bulk_resolve(struct api_call *c)
+{
+    struct span encoded = value_text(c->body, "statement"), statement = SPAN_NULL;
+    if (!span_is_null(encoded) && !from_base64(encoded, c->arena, &statement))
+        return (struct admin_reply){.outcome = OUTCOME_INVALID,
+                                    .error = "statement must be a file in padded base64"};
+    return admin_bulk_resolve(c->admin, c->body, statement);
 }
 
 static struct admin_reply get_operation(struct api_call *c)
@@ -225,6 +244,7 @@ static const struct route {
     const char *id;
     struct admin_reply (*run)(struct api_call *);
     struct admin_reply (*query)(struct admin *, const struct json_value *params); // or this
+    bool shows_payloads; // refused for viewers
 } routes[] = {
     {"getSession", .run = get_session},
     {"getStatus", .run = get_status},
@@ -243,6 +263,8 @@ static const struct route {
     {"bulkCancel", .run = bulk},
     {"bulkRetry", .run = bulk},
     {"listOperations", .query = admin_operations},
+    {"exportOperations", .run = export_operations, .shows_payloads = true},
+    {"bulkResolve", .run = bulk_resolve},
     {"listFailedCompensations", .query = admin_failed_compensations},
     {"getOperation", .run = get_operation},
     {"resolveOperation", .run = resolve_operation},
@@ -275,7 +297,9 @@ void api_dispatch(struct api_call *c)
         route++;
         CHECK(route < routes + COUNT_OF(routes));
     }
-    if (route->query != NULL)
+    if (route->shows_payloads && !c->is_operator)
+        api_problem(c, 403, "forbidden", "viewers cannot read payloads");
+    else if (route->query != NULL)
         api_respond(c, route->query(c->admin, c->params));
     else if (c->body == NULL || (flag(c, "dry_run") && route->run != submit))
         api_respond(c, route->run(c));

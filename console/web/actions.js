@@ -8,7 +8,7 @@ const TOAST_MS = 6000;
 let toastTimer = 0;
 
 /** @param {string} message */
-function toast(message) {
+export function toast(message) {
   patch(byId("toast"), message);
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => patch(byId("toast"), null), TOAST_MS);
@@ -36,14 +36,15 @@ export function radios(name, options, initial) {
   return h("fieldset", { "aria-label": capitalize(name) }, inputs);
 }
 
-/** Leaves out empty fields. @param {HTMLFormElement} form */
-function readForm(form) {
+/** Leaves out empty fields and files. @param {HTMLFormElement} form @param {string[]} [optional] required fields that may be empty */
+export function readForm(form, optional = []) {
   /** @type {Record<string, unknown>} */
   const values = {};
   for (const [name, entry] of new FormData(form)) {
+    if (entry instanceof File) continue;
     const text = String(entry).trim();
     const { type, required } = /** @type {HTMLInputElement} */ (form.elements.namedItem(name));
-    if (!text && required) throw new Problem(400, `The ${name} must not be blank.`);
+    if (!text && required && !optional.includes(name)) throw new Problem(400, `The ${name} must not be blank.`);
     try {
       if (text) values[name] = type === "textarea" ? new JsonText(text) : type === "checkbox" || text;
     } catch (error) {

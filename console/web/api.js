@@ -75,10 +75,18 @@ export async function post(url, body) {
   return JSON.parse(await request(url, `{${fields.join(",")}}`));
 }
 
+/** Saves a response as a file. @param {string} url @param {Record<string, Parameter>} parameters @param {string} name */
+export async function download(url, parameters, name) {
+  const href = URL.createObjectURL(new Blob([await request(withQuery(url, parameters))]));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), TIMEOUT_MS);
+}
+
 /** @type {Session | null} */
 export let session = null;
 
 export const isOperator = () => session?.role === "operator";
+export const seesPayloads = () => Boolean(session) && session?.role !== "viewer";
 export const hasToken = () => TOKEN in sessionStorage;
 
 export async function loadSession() {

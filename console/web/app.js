@@ -3,6 +3,7 @@ import { Problem, get, hasToken, loadSession, session, setToken } from "./api.js
 import { errorNotice, link, notice } from "./components.js";
 import { byId, h, patch } from "./dom.js";
 import { clock } from "./format.js";
+import { outageBanners } from "./outage.js";
 import { signInPage } from "./pages/sign-in.js";
 import { currentLocation } from "./routes.js";
 import { drawSidebar, live } from "./sidebar.js";
@@ -77,10 +78,10 @@ async function refresh() {
     const [status, view] = await load();
     if (thisLoad !== latestLoad) return;
     const gateClosed = status && !status.gate.open && currentLocation().path !== "/gate";
-    patch(
-      byId("alerts"),
+    patch(byId("alerts"), [
       gateClosed && notice("bad", "The failover gate is closed, so no work starts.", link("#/gate", "Review the gate")),
-    );
+      status && outageBanners(status, currentLocation().path === "/"),
+    ]);
     drawSidebar(status);
     draw(view, Date.now());
   } catch (error) {

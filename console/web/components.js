@@ -1,5 +1,5 @@
 // Elements that several pages share.
-import { Problem, isOperator, path, withQuery } from "./api.js";
+import { Problem, isOperator, path, seesPayloads, withQuery } from "./api.js";
 import { h } from "./dom.js";
 import { capitalize, dateTime, relative, words } from "./format.js";
 
@@ -66,6 +66,9 @@ export const empty = (title, ...hint) => h("div.empty", {}, h("strong", {}, titl
 
 /** @param {string} tone @param {string} title @param {Child} [text] */
 export const notice = (tone, title, text) => h("div.notice", { class: tone }, h("strong", {}, title), text && h("p", {}, text));
+
+/** @param {ErrorSummary} error */
+export const errorText = ({ reason, message }) => message || words(reason ?? "failed");
 
 /** @param {unknown} error */
 export const errorNotice = (error) =>
@@ -147,4 +150,4 @@ export function json(value) {
 }
 
 /** A value that the server withholds from viewers. @param {string} title @param {Child} content */
-export const payload = (title, content) => card(title, isOperator() ? content : h("p.note", {}, "Hidden from viewers."));
+export const payload = (title, content) => card(title, seesPayloads() ? content : h("p.note", {}, "Hidden from viewers."));

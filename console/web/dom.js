@@ -40,6 +40,8 @@ function patchElement(old, next) {
   for (const name of old.getAttributeNames()) if (!next.hasAttribute(name) && name !== "open") old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) setAttribute(old, name, value);
   for (const name of HANDLERS) Reflect.set(old, name, Reflect.get(next, name));
+  // A refresh can move another row to this checkbox.
+  if ("controlled" in next.dataset) Reflect.set(old, "checked", next.hasAttribute("checked"));
   patch(old, [...next.childNodes]);
 }
 

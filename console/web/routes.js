@@ -1,5 +1,6 @@
 import { auditPage } from "./pages/audit.js";
 import { deadLetterPage, deadLettersPage } from "./pages/dead-letters.js";
+import { failuresPage } from "./pages/failures.js";
 import { gatePage } from "./pages/gate.js";
 import { operationPage, operationsPage } from "./pages/operations.js";
 import { overviewPage } from "./pages/overview.js";
@@ -21,6 +22,7 @@ import { schedulesPage } from "./pages/schedules.js";
 export const SECTIONS = [
   { path: "", name: "Overview", icon: "M3 3v14h14M6 12l3-4 3 3 5-6", index: overviewPage },
   { path: "runs", name: "Runs", icon: "M3 5h7M6 10h8M10 15h7", index: runsPage, item: runPage },
+  { path: "failures", name: "Failures", icon: "M10 3l8 14H2zM10 9v3M10 14.5h0", index: failuresPage, refreshMs: 10000 },
   {
     path: "operations",
     name: "Unknown operations",

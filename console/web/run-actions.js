@@ -1,11 +1,9 @@
-// Retry, cancel and signal, for one run or for all that match a filter.
+// Retry, cancel and signal, for one run.
 import { action, checkbox, field, jsonField, radios } from "./actions.js";
 import { path, post } from "./api.js";
 import { taskUrl } from "./components.js";
-import { h, patch } from "./dom.js";
-import { capitalize, count, plural } from "./format.js";
 
-const retryModes = () =>
+export const retryModes = () =>
   radios(
     "mode",
     {
@@ -17,7 +15,7 @@ const retryModes = () =>
   );
 
 /** @param {Record<string, unknown>} values */
-const withMode = ({ mode, ...values }) => (mode === "resume" || mode === "fresh" ? { ...values, [mode]: true } : values);
+export const withMode = ({ mode, ...values }) => (mode === "resume" || mode === "fresh" ? { ...values, [mode]: true } : values);
 
 /** @param {Task} task @param {Run} run */
 export function runActions(task, run) {
@@ -61,51 +59,4 @@ export function runActions(task, run) {
         post(`${url}/cancel`, { ...values, request_id: requestId }).then(() => "Cancelled the run."),
     })),
   ];
-}
-
-/**
- * Requests pages until the last one, or until the dialog is closed.
- * @param {string} verb @param {Record<string, unknown>} body @param {AbortSignal} closed @param {(matched: number) => void} progress
- */
-async function bulk(verb, body, closed, progress) {
-  const total = { matched: 0, applied: 0, refused: 0 };
-  let cursor = null;
-  do {
-    /** @type {BulkResult} */
-    const page = await post(`/bulk/${verb}`, { ...body, cursor });
-    total.matched += page.matched;
-    total.applied += page.applied;
-    total.refused += page.refused;
-    progress(total.matched);
-    cursor = page.next_cursor;
-  } while (cursor && !closed.aborted);
-  return total;
-}
-
-/** @param {"retry" | "cancel"} verb @param {Record<string, Parameter>} selection @param {string} now the server's time */
-export function bulkAction(verb, selection, now) {
-  // Runs created after the preview are not part of what the operator confirms.
-  const filter = { until: now, ...selection };
-  const past = verb === "retry" ? "retried" : "cancelled";
-  return action(`${capitalize(verb)} all matching`, () => {
-    const text = h("span", { role: "status" }, "Counting…");
-    return {
-      title: `${capitalize(verb)} all matching runs`,
-      text,
-      confirm: `${capitalize(verb)} runs`,
-      danger: verb === "cancel",
-      fields: verb === "retry" && retryModes(),
-      async prepare(closed) {
-        const preview = { filter, dry_run: true, limit: 1000, reason: "Preview" };
-        const { matched } = await bulk(verb, preview, closed, (n) => patch(text, `Counting… ${count(n)}`));
-        patch(text, `${plural(matched, "run")} will be ${past}. Only the latest run of a task is affected.`);
-        return matched > 0;
-      },
-      async run(values, { closed }) {
-        const progress = (/** @type {number} */ n) => patch(text, `${plural(n, "run")} processed. Close this dialog to stop.`);
-        const { applied, refused } = await bulk(verb, { ...withMode(values), filter }, closed, progress);
-        return `${plural(applied, "run")} ${past}${refused ? `, ${count(refused)} refused` : ""}.`;
-      },
-    };
-  });
 }

@@ -28,7 +28,8 @@ interface Status {
   diverged_runs: number;
   lag: number | null;
   pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
-  handlers: (Pausable & { ready: number; running: number; oldest_seconds: number; pods: number })[];
+  handlers: (Pausable & { ready: number; running: number; oldest_seconds: number; pods: number; down: boolean })[];
+  workers_down: { name: string; handlers: string[]; tools: string[]; detail: string; output: string | null }[];
   tools: (Pausable & {
     prepared: number;
     dispatching: number;
@@ -54,7 +55,14 @@ interface RunState {
   created_at: string;
 }
 
-type RunSummary = RunState & TaskReference & { is_last: boolean; ended_at: string | null };
+type ErrorSummary = { reason: string | null; step: string | null; message: string };
+type RunSummary = RunState & TaskReference & { is_last: boolean; ended_at: string | null; error: ErrorSummary | null };
+type FailureGroup = Record<"group" | "handler" | "first_at" | "last_at", string> & {
+  error: ErrorSummary | null;
+  count: number;
+  not_retried: number;
+};
+type FailureGroups = { items: FailureGroup[]; groups: number; runs: number; complete: boolean };
 
 interface Run extends RunState, Record<"input" | "output" | "failure" | "last_failure" | "checkpoint", unknown> {
   max_attempts: number;
@@ -121,6 +129,10 @@ type UnknownOperation = OperationSummary & {
   first_sent_at: string | null;
   escalated_at: string | null;
 };
+type Resolution = Record<"matched" | "ambiguous" | "absent" | "decided" | "applied" | "refused", number> & {
+  code: string;
+  items: (TaskReference & { match: string; line: number | null; verdict: string | null; note: string | null; result?: unknown })[];
+};
 type OperationDetail = Operation & UnknownOperation & { remote_key: string | null; request: unknown };
 
 interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at", string | null> {
@@ -147,6 +159,7 @@ type Schedule = {
 type Action = {
   at: string;
   by: string;
+  login: string;
   action: string;
   target: Record<string, unknown>;
   reason: string | null;

@@ -1,21 +1,25 @@
 import { get } from "../api.js";
 import { empty, pager, small, table, time } from "../components.js";
 import { h } from "../dom.js";
+import { listQuery } from "../filters.js";
 import { capitalize, words } from "../format.js";
+
+/** The IDs of a bulk action would fill the page. @param {string} key @param {unknown} value */
+const shorten = (key, value) => (key === "run" && Array.isArray(value) && value.length > 1 ? `${value.length} runs` : value);
 
 /** @param {Action} action */
 const target = (action) =>
   Object.entries(action.target).map(([name, value]) =>
-    small(`${name}: ${typeof value === "string" ? value : JSON.stringify(value)}`),
+    small(`${name}: ${typeof value === "string" ? value : JSON.stringify(value, shorten)}`),
   );
 
 /** @param {Route} route @returns {Promise<View>} */
 export async function auditPage(route) {
   /** @type {Page<Action>} */
-  const page = await get("/actions", { cursor: route.query.get("cursor") });
+  const page = await get("/actions", listQuery(route));
   const rows = table(page.items, {
     Action: (entry) => [capitalize(words(entry.action)), target(entry)],
-    By: (entry) => entry.by,
+    By: (entry) => [entry.by, small(`login ${entry.login}`)],
     Reason: (entry) => entry.reason,
     Outcome: (entry) => words(entry.outcome ?? "not recorded"),
     Time: (entry) => time(entry.at),

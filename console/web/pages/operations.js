@@ -1,5 +1,6 @@
-import { action, field, jsonField, radios } from "../actions.js";
-import { Problem, get, getExact, path, post } from "../api.js";
+import { action, field, jsonField, radios, toast } from "../actions.js";
+import { Problem, download, get, getExact, path, post, seesPayloads } from "../api.js";
+import { bulkResolveActions } from "../bulk-resolve.js";
 import {
   badge,
   card,
@@ -18,6 +19,7 @@ import {
   time,
 } from "../components.js";
 import { h } from "../dom.js";
+import { AGES, filterForm, filterOf, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { dateTime } from "../format.js";
 import { describeEvidence } from "../history.js";
 
@@ -70,13 +72,13 @@ export async function operationsPage(route) {
   const tool = route.query.get("tool");
   /** @type {[Page<UnknownOperation>, Page<OperationSummary>]} */
   const [page, compensations] = await Promise.all([
-    get("/operations", { tool, cursor: route.query.get("cursor") }),
-    get("/failed-compensations", { tool }),
+    get("/operations", listQuery(route)),
+    get("/failed-compensations", filterOf(route.query)),
   ]);
   const inbox = table(page.items, {
     Step: (operation) => link(operationUrl(operation), operation.step_id),
     Tool: (operation) => operation.tool_name,
-    Task: taskLink,
+    Task: (operation) => [taskLink(operation), operation.tenant_id !== "default" && small(operation.tenant_id)],
     State: (operation) => (operation.escalated_at ? badge("escalated", "bad") : badge("unknown")),
     Attempts: (operation) => operation.attempts,
     "First sent": (operation) => time(operation.first_sent_at),
@@ -87,11 +89,25 @@ export async function operationsPage(route) {
     Task: taskLink,
     Actions: (operation) => action("Record outcome", () => compensationDialog(operation)),
   });
+  const fields = [
+    textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" }),
+    textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
+    selectFilter(route, "First sent", "since", Object.entries(AGES)),
+    textFilter(route, "First sent before", "until", { maxlength: 40, placeholder: "2030-01-31T08:00:00Z" }),
+  ];
+  const save = () =>
+    download("/export/operations", shownFilter(route), "unknown-operations.csv").catch((error) => toast(error.message));
   return {
     title: "Unknown operations",
+    actions: inbox && [seesPayloads() && h("button", { onclick: save }, "Export CSV"), bulkResolveActions(() => shownFilter(route))],
     subtitle: `${tool ? `Calls to ${tool}` : "Tool calls"} that may or may not have taken effect, oldest first.`,
     body: [
-      h("div.card", {}, inbox ?? empty("Nothing to resolve", "A call appears here if its response is lost.")),
+      h(
+        "div.card",
+        {},
+        filterForm(route, fields),
+        inbox ?? empty("Nothing to resolve", "A call appears here if its response is lost."),
+      ),
       pager(route, page),
       failed && card("Failed compensations", failed, compensations.next_cursor && small("More appear as you record these.")),
     ],

@@ -4,6 +4,7 @@ import { chart } from "../chart.js";
 import { badge, card, code, empty, link, notice, small, table, tabs } from "../components.js";
 import { h } from "../dom.js";
 import { compact, count, duration, plural } from "../format.js";
+import { isDown } from "../outage.js";
 
 const WINDOWS = { "5 min": "300", "15 min": "", "1 h": "3600", "6 h": "21600", "24 h": "86400" };
 
@@ -71,12 +72,15 @@ function podTile({ name, version, running, handlers }) {
 const pausedState = (item) => item.paused && [badge("paused", "warn"), small(`${item.paused_by}: ${item.pause_reason}`)];
 
 /** @param {Status} status */
-function handlersAndTools({ handlers, tools, now }) {
+function handlersAndTools(status) {
+  const { handlers, tools, now } = status;
   const held = (/** @type {Status["tools"][number]} */ tool) => Date.parse(tool.held_until ?? now) > Date.parse(now);
   const handlerTable = table(handlers, {
     Handler: ({ name }) => link(withQuery("#/runs", { handler: name }), name),
     State: (handler) =>
-      pausedState(handler) || (handler.pods ? badge("active", "good") : badge("no pod", handler.ready ? "bad" : "neutral")),
+      pausedState(handler) ||
+      ((handler.down || isDown(status, "handlers", handler.name)) && badge("down", "bad")) ||
+      (handler.pods ? badge("active", "good") : badge("no pod", handler.ready ? "bad" : "neutral")),
     Running: ({ running }) => count(running),
     Queued: ({ ready }) => count(ready),
     "Longest wait": ({ ready, oldest_seconds }) => (ready ? duration(1000 * oldest_seconds) : "–"),
@@ -84,7 +88,10 @@ function handlersAndTools({ handlers, tools, now }) {
   });
   const toolTable = table(tools, {
     Tool: ({ name }) => name,
-    State: (tool) => pausedState(tool) || (held(tool) ? badge(tool.hold_reason ?? "held", "warn") : badge("active", "good")),
+    State: (tool) =>
+      pausedState(tool) ||
+      (isDown(status, "tools", tool.name) && badge("down", "bad")) ||
+      (held(tool) ? badge(tool.hold_reason ?? "held", "warn") : badge("active", "good")),
     "In flight": ({ dispatching }) => count(dispatching),
     Queued: ({ prepared }) => count(prepared),
     Unknown: ({ name, unknown }) => unknown && link(withQuery("#/operations", { tool: name }), count(unknown)),
@@ -118,7 +125,7 @@ export async function overviewPage(route) {
     stat("Running", status.runs.running, `on ${plural(status.pods.length, "pod")}`),
     stat("Queued", status.runs.ready, "for a free slot"),
     stat("Waiting", status.runs.waiting, "for an event or time"),
-    stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, "#/runs?status=failed", "bad"),
+    stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, `#/failures?ended_since=${seconds}s`, "bad"),
     stat("Unknown", status.unknown_operations, "operation outcomes", "#/operations", "warn"),
     stat("Kafka lag", status.lag, "records to read"),
   ];

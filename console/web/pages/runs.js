@@ -1,9 +1,9 @@
-import { field } from "../actions.js";
-import { get } from "../api.js";
-import { code, empty, here, labels, link, pager, runBadge, small, table, tabs, taskLink, time } from "../components.js";
-import { h, submitTo } from "../dom.js";
+import { get, isOperator } from "../api.js";
+import { bulkAction } from "../bulk-runs.js";
+import { code, empty, errorText, labels, link, pager, runBadge, small, table, tabs, taskLink, time } from "../components.js";
+import { h } from "../dom.js";
+import { AGES, filterForm, filterOf, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { duration, plural } from "../format.js";
-import { bulkAction } from "../run-actions.js";
 
 const STATUSES = {
   All: "",
@@ -13,93 +13,102 @@ const STATUSES = {
   Failed: "failed",
   Cancelled: "cancelled",
 };
-const AGES = { "": "Any time", "15m": "Last 15 minutes", "1h": "Last hour", "24h": "Last 24 hours", "7d": "Last 7 days" };
-const FILTERS = ["status", "search", "handler", "tenant", "label", "since", "until"];
 
-/** @param {Route} route @param {Status} status */
-function filterForm(route, status) {
-  const value = (/** @type {string} */ name) => route.query.get(name) ?? "";
-  const onchange = (/** @type {Event} */ event) => /** @type {HTMLSelectElement} */ (event.target).form?.requestSubmit();
-  /** @param {string} label @param {string} name @param {string[][]} choices */
-  function select(label, name, choices) {
-    const all = choices.some(([key]) => key === value(name)) ? choices : [...choices, [value(name), value(name)]];
-    return h(
-      "label.field",
-      {},
-      label,
-      h(
-        "select",
-        { name, onchange },
-        all.map(([key, text]) => h("option", { value: key, selected: key === value(name) }, text)),
-      ),
-    );
-  }
-  const onsubmit = submitTo((form) => {
-    location.hash = here(route, Object.fromEntries([...new FormData(form)].map(([name, text]) => [name, String(text).trim()])));
-  });
-  return h(
-    "form.filters",
-    { role: "search", onsubmit },
-    field("Search", "search", {
-      id: "search",
-      type: "search",
-      value: value("search"),
-      maxlength: 200,
-      placeholder: "Task ID or run ID",
-    }),
-    select("Handler", "handler", [["", "Any handler"], ...status.handlers.map(({ name }) => [name, name])]),
-    field("Tenant", "tenant", { value: value("tenant"), maxlength: 64, placeholder: "Any tenant" }),
-    field("Label", "label", { value: value("label"), maxlength: 400, placeholder: "key=value" }),
-    select("Created", "since", Object.entries(AGES)),
-    h("button", {}, "Apply"),
-  );
-}
+/** The IDs of the ticked runs. They belong to one URL. */
+const ticked = { hash: "", ids: new Set() };
 
-/** @param {Record<string, Parameter>} filter @param {string | null} cursor @returns {Promise<Page<RunSummary>>} */
+/** @param {Route} route @param {Status} [status] */
+const fields = (route, status) => [
+  textFilter(route, "Search", "search", { id: "search", type: "search", maxlength: 200, placeholder: "Task ID or run ID" }),
+  status
+    ? selectFilter(route, "Handler", "handler", [["", "Any handler"], ...status.handlers.map(({ name }) => [name, name])])
+    : textFilter(route, "Handler", "handler", { maxlength: 200, placeholder: "Any handler" }),
+  textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
+  textFilter(route, "Label", "label", { maxlength: 400, placeholder: "key=value" }),
+  selectFilter(route, "Created", "since", Object.entries(AGES)),
+  selectFilter(route, "Ended", "ended_since", Object.entries(AGES)),
+  selectFilter(route, "Replaced runs", "latest", [
+    ["", "Show"],
+    ["true", "Hide"],
+  ]),
+];
+
+/** @param {import("../filters.js").Filter} filter @param {string | null} cursor @returns {Promise<Page<RunSummary>>} */
 async function findRuns(filter, cursor) {
   /** @type {Page<RunSummary>} */
   const page = await get("/runs", { ...filter, cursor });
-  if (cursor || !filter.search || !page.next_cursor || page.items.some(({ task_id }) => task_id === filter.search)) return page;
+  const search = filter.search?.[0];
+  if (cursor || !search || filter.task || !page.next_cursor || page.items.some(({ task_id }) => task_id === search)) return page;
   // A substring search reads recent runs first. An exact ID is indexed, so it is found at any age.
   /** @type {Page<RunSummary>} */
-  const exact = await get("/runs", { ...filter, search: null, task: filter.search });
+  const exact = await get("/runs", { ...filter, search: null, task: search });
   return { ...page, items: [...exact.items, ...page.items] };
+}
+
+/** @param {RunSummary} run */
+function tick({ run_id, task_id }) {
+  function onchange() {
+    if (!ticked.ids.delete(run_id)) ticked.ids.add(run_id);
+    dispatchEvent(new Event("refresh"));
+  }
+  const checked = ticked.ids.has(run_id);
+  return h("input.tick", { type: "checkbox", "aria-label": `Select ${task_id}`, "data-controlled": true, checked, onchange });
+}
+
+/** @param {Route} route @param {Page<RunSummary>} page @param {boolean} filtered */
+function nothing(route, page, filtered) {
+  if (page.next_cursor) return empty("No match so far", "The next page searches older runs.");
+  if (!filtered) return empty("No runs yet", "Submit a task: ", code(`holdfast submit --task hello --input '{"steps":[]}'`));
+  return empty(
+    "No run matches",
+    link(`#${route.path}`, "Clear the filters"),
+    ", or look for a rejected submission in ",
+    link("#/dead-letters", "dead letters"),
+    ".",
+  );
 }
 
 /** @param {Route} route @returns {Promise<View>} */
 export async function runsPage(route) {
-  const { query } = route;
-  const used = FILTERS.filter((name) => query.get(name));
-  const filter = Object.fromEntries(used.map((name) => [name, name === "label" ? query.getAll(name) : query.get(name)]));
-  const [status, page] = await Promise.all([route.status, findRuns(filter, query.get("cursor"))]);
+  const filter = filterOf(route.query);
+  const [status, page] = await Promise.all([route.status.catch(() => undefined), findRuns(filter, route.query.get("cursor"))]);
+  const now = status ? Date.parse(status.now) : Date.now();
+  const filtered = Object.keys(filter).length > 0;
+  const verb = ["failed", "cancelled"].includes(filter.status?.[0]) ? "retry" : "cancel";
+  const eligible = page.items.filter((run) => run.is_last && (verb === "retry" || run.condition !== "ended"));
+  const stillTicked = eligible.map(({ run_id }) => run_id).filter((id) => ticked.hash === location.hash && ticked.ids.has(id));
+  Object.assign(ticked, { hash: location.hash, ids: new Set(stillTicked) });
 
-  function nothing() {
-    if (page.next_cursor) return empty("No match so far", "The next page searches older runs.");
-    if (!used.length) return empty("No runs yet", "Submit a task: ", code(`holdfast submit --task hello --input '{"steps":[]}'`));
-    return empty(
-      "No run matches",
-      link("#/runs", "Clear the filters"),
-      ", or look for a rejected submission in ",
-      link("#/dead-letters", "dead letters"),
-      ".",
-    );
-  }
   const rows = table(page.items, {
-    Task: (run) => [taskLink(run), run.tenant_id !== "default" && small(run.tenant_id)],
+    Task: (run) => [
+      isOperator() && eligible.includes(run) && tick(run),
+      taskLink(run),
+      run.tenant_id !== "default" && small(run.tenant_id),
+    ],
     Status: (run) => [
       runBadge(run),
       !run.is_last ? small("has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
     ],
+    ...(page.items.some((run) => run.error) && {
+      Error: (run) => run.error && [errorText(run.error), run.error.step && small(`step ${run.error.step}`)],
+    }),
     Handler: (run) => run.handler,
     Labels: labels,
     Created: (run) => time(run.created_at),
-    Duration: (run) => duration(Date.parse(run.ended_at ?? status.now) - Date.parse(run.created_at)),
+    Duration: (run) => duration((run.ended_at ? Date.parse(run.ended_at) : now) - Date.parse(run.created_at)),
   });
-  const canRetry = filter.status === "failed" || filter.status === "cancelled";
-  const canCancel = used.length > 0 && page.items.some(({ condition }) => condition !== "ended");
+  const label = verb === "retry" ? "Retry" : "Cancel";
+  const anyEligible = eligible.length > 0 || (verb === "retry" && Boolean(page.next_cursor));
   return {
     title: "Runs",
-    actions: [rows && canRetry && bulkAction("retry", filter, status.now), canCancel && bulkAction("cancel", filter, status.now)],
-    body: [tabs(route, "status", STATUSES), h("div.card", {}, filterForm(route, status), rows ?? nothing()), pager(route, page)],
+    actions: [
+      ticked.ids.size > 0 && bulkAction(verb, `${label} ${ticked.ids.size} selected`, () => ({ ...filter, run: [...ticked.ids] })),
+      filtered && anyEligible && bulkAction(verb, `${label} all matching`, () => shownFilter(route)),
+    ],
+    body: [
+      tabs(route, "status", STATUSES),
+      h("div.card", {}, filterForm(route, fields(route, status), ["status"]), rows ?? nothing(route, page, filtered)),
+      pager(route, page),
+    ],
   };
 }

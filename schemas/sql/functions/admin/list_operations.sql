@@ -1,7 +1,13 @@
+-- first_sent_within: whether a time meets the filters since and until. Internal.
+CREATE OR REPLACE FUNCTION @schema@.first_sent_within(p_at timestamptz, p_query jsonb) RETURNS boolean
+LANGUAGE sql STABLE
+RETURN p_at >= coalesce((p_query ->> 'since')::timestamptz, '-infinity') AND p_at < coalesce((p_query ->> 'until')::timestamptz, 'infinity');
+
 -- admin_operations(p_query) → document                                  interface; worker, operator, viewer
 --
--- One page of unknown operations, oldest first, or of failed compensations if "compensations" is true. Filter: tool.
--- Errors: 22023, 25001. Locks: none.
+-- One page of unknown operations, oldest first, or of failed compensations if "compensations" is true. Filters: tool,
+-- tenant, task, since and until (when first sent). "details" adds the request as JSON text and the key, for operators.
+-- Errors: 22023, 25001, 42501. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_operations(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -12,22 +18,34 @@ SET enable_seqscan = off
 SET jit = off
 AS $$
 DECLARE
-    v_page record := @schema@.page_request(p_query, '-infinity');
+    v_page    record := @schema@.page_request(p_query, '-infinity');
+    v_details boolean := p_query @> '{"details": true}';
 BEGIN
     PERFORM @schema@.read_committed('admin_operations');
-    IF p_query @> '{"compensations": true}' THEN
+    IF v_details AND NOT pg_has_role(session_user, '@role@operator', 'USAGE') THEN
+        RAISE EXCEPTION 'the requests of operations need a login with the operator role' USING ERRCODE = '42501';
+    ELSIF p_query @> '{"compensations": true}' THEN
         RETURN QUERY
         SELECT @schema@.page_response(array_agg(to_jsonb(x)), array_agg(@schema@.page_cursor('epoch', x.operation_id)), v_page.size)
           FROM (SELECT * FROM @schema@.failed_undos f
                  WHERE f.operation_id > v_page.id AND f.tool_name = coalesce(p_query ->> 'tool', f.tool_name)
+                   AND f.tenant_id = coalesce(p_query ->> 'tenant', f.tenant_id) AND f.task_id = coalesce(p_query ->> 'task', f.task_id)
+                   AND (NOT p_query ?| '{since,until}' OR @schema@.first_sent_within(
+                            (SELECT o.first_sent_at FROM @schema@.tool_operations o WHERE o.operation_id = f.operation_id), p_query))
                  ORDER BY f.operation_id LIMIT v_page.size + 1) x;
         RETURN;
     END IF;
     RETURN QUERY
-    SELECT @schema@.page_response(array_agg(to_jsonb(x) - 'at'), array_agg(@schema@.page_cursor(x.at, x.operation_id)), v_page.size)
+    SELECT @schema@.page_response(array_agg(to_jsonb(x) - 'at' || CASE WHEN v_details THEN (
+               SELECT jsonb_build_object('request', d.request_body::text, 'external_key', @schema@.remote_key(d), 'remote_id', d.remote_id,
+                                         'declaration', d.declaration, 'compensates', d.compensates)
+                 FROM @schema@.tool_operations d WHERE d.operation_id = x.operation_id) ELSE '{}' END),
+               array_agg(@schema@.page_cursor(x.at, x.operation_id)), v_page.size)
       FROM (SELECT o.operation_id, o.tenant_id, o.task_id, o.run_id, o.run_status, o.step_id, o.tool_name, o.capability,
                    o.attempts, o.revision, o.first_sent_at, o.escalated_at, s.at
               FROM @schema@.unknown_operations o, coalesce(o.first_sent_at, 'epoch') s (at)
              WHERE (s.at, o.operation_id) > (v_page.at, v_page.id) AND o.tool_name = coalesce(p_query ->> 'tool', o.tool_name)
+               AND o.tenant_id = coalesce(p_query ->> 'tenant', o.tenant_id) AND o.task_id = coalesce(p_query ->> 'task', o.task_id)
+               AND (NOT p_query ?| '{since,until}' OR @schema@.first_sent_within(o.first_sent_at, p_query))
              ORDER BY s.at, o.operation_id LIMIT v_page.size + 1) x;
 END $$;

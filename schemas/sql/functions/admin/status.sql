@@ -45,7 +45,8 @@ BEGIN
         SELECT b.handler AS name, b.ready, b.oldest_seconds, u.*, coalesce(m.paused, false) AS paused, m.paused_by, m.pause_reason
           FROM @iface@.handler_backlog() b
           LEFT JOIN @iface@.handler_limits() m ON m.handler = b.handler,
-               LATERAL (SELECT count(*) AS pods, coalesce(sum(s.slots), 0) AS slots, coalesce(sum(s.running), 0) AS running
+               LATERAL (SELECT count(*) AS pods, coalesce(sum(s.slots), 0) AS slots, coalesce(sum(s.running), 0) AS running,
+                               coalesce(bool_and(s.slots IS NOT DISTINCT FROM 0), false) AS down
                           FROM slots s WHERE s.handler = b.handler) u),
     tools AS (
         SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
@@ -59,7 +60,7 @@ BEGIN
                                    'waiting', (SELECT count(*) FROM @schema@.agent_runs r
                                                 WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL)) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
-               'builds', @schema@.build_status(),
+               'builds', @schema@.build_status(), 'workers_down', @schema@.workers_down(),
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),

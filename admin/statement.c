@@ -1,0 +1,178 @@
+// Detects the encoding and format of a statement, and reads JSON.
+#include "admin/statement_int.h"
+
+#include <ctype.h>
+#include <iconv.h>
+
+#include "schemas/codec/json_stream.h"
+
+enum { ROW_BYTES = 1 << 20, FIRST_ROWS = 64 };
+
+static bool is_name_byte(char c)
+{
+    return isalnum((unsigned char)c) || (unsigned char)c >= 0x80;
+}
+
+bool statement_same_name(struct span a, struct span b)
+{
+    for (size_t i = 0, j = 0;; i++, j++) {
+        while (i < a.n && !is_name_byte(a.p[i]))
+            i++;
+        while (j < b.n && !is_name_byte(b.p[j]))
+            j++;
+        if (i == a.n || j == b.n)
+            return i == a.n && j == b.n;
+        if (tolower((unsigned char)a.p[i]) != tolower((unsigned char)b.p[j]))
+            return false;
+    }
+}
+
+struct span statement_trim(struct span text)
+{
+    // Also no-break space, zero-width space and byte-order mark.
+    static const char *const blanks[] = {" ",        "\t",           "\r",          "\n",
+                                         "\xC2\xA0", "\xE2\x80\x8B", "\xEF\xBB\xBF"};
+    for (size_t before = SIZE_MAX; text.n != before;) {
+        before = text.n;
+        for (size_t i = 0; i < COUNT_OF(blanks); i++) {
+            size_t n = strlen(blanks[i]);
+            if (span_starts_with(text, span_of(blanks[i])))
+                text = (struct span){text.p + n, text.n - n};
+            if (text.n >= n && memcmp(text.p + text.n - n, blanks[i], n) == 0)
+                text.n -= n;
+        }
+    }
+    return text;
+}
+
+const struct json_value *statement_cell(const struct json_value *row, struct span column)
+{
+    const struct json_value *cell = json_get_span(row, column);
+    if (cell == NULL && span_starts_with(column, SPAN_LIT("/")))
+        cell = json_pointer(row, column, NULL);
+    if (cell != NULL)
+        return cell;
+    for (struct json_iter it = json_iter(row); json_next(&it);) {
+        if (!statement_same_name(it.key, column))
+            continue;
+        if (cell != NULL)
+            return NULL; // two columns fit
+        cell = it.value;
+    }
+    return cell;
+}
+
+struct span statement_text(const struct json_value *value, struct arena *arena)
+{
+    if (json_kind(value) == JSON_NULL)
+        return SPAN_LIT("");
+    return json_is(value, JSON_STRING) ? statement_trim(json_text(value))
+                                       : json_write(value, arena);
+}
+
+const char *statement_add_row(struct statement *s, const struct json_value *value, size_t line,
+                              struct arena *arena)
+{
+    if (s->n == STATEMENT_MAX_ROWS)
+        return arena_printf(arena, "it has more than %d rows; split it", STATEMENT_MAX_ROWS);
+    if (s->n == 0 || (s->n >= FIRST_ROWS && (s->n & (s->n - 1)) == 0)) {
+        struct statement_row *rows =
+            arena_array(arena, s->n == 0 ? FIRST_ROWS : 2 * s->n, sizeof *rows);
+        if (s->n > 0)
+            memcpy(rows, s->rows, s->n * sizeof *rows);
+        s->rows = rows;
+    }
+    s->rows[s->n++] = (struct statement_row){value, line};
+    return NULL;
+}
+
+static bool is_utf8(struct span bytes)
+{
+    size_t at = 0;
+    for (size_t n = 1; at < bytes.n && n > 0; at += n)
+        n = utf8_length((const unsigned char *)bytes.p + at, bytes.n - at);
+    return at == bytes.n;
+}
+
+// NULL for UTF-8. Spreadsheets on Windows save UTF-16 or the ANSI code page.
+static const char *encoding_of(struct span file)
+{
+    if (span_starts_with(file, SPAN_LIT("\xFF\xFE")) || (file.n >= 2 && file.p[1] == '\0'))
+        return "UTF-16LE";
+    if (span_starts_with(file, SPAN_LIT("\xFE\xFF")) || (file.n >= 2 && file.p[0] == '\0'))
+        return "UTF-16BE";
+    return is_utf8(file) ? NULL : "WINDOWS-1252";
+}
+
+static const char *decode(struct span *file, struct arena *arena)
+{
+    if (span_starts_with(*file, SPAN_LIT("PK\x03\x04")) ||
+        span_starts_with(*file, SPAN_LIT("\xD0\xCF\x11\xE0")))
+        return "it is a workbook or an archive; save the sheet as CSV";
+    const char *encoding = encoding_of(*file);
+    if (encoding != NULL) {
+        size_t in_left = file->n, size = 3 * file->n, out_left = size;
+        char *in = arena_dup_text(arena, *file), *text = arena_alloc(arena, size + 1), *out = text;
+        iconv_t converter = iconv_open("UTF-8", encoding);
+        if ((intptr_t)converter == -1)
+            return "this system cannot convert its encoding; save it as UTF-8";
+        size_t converted = iconv(converter, &in, &in_left, &out, &out_left);
+        iconv_close(converter);
+        if (converted == (size_t)-1)
+            return "it is not UTF-8, UTF-16 or Windows-1252 text; save it as UTF-8";
+        *file = (struct span){text, size - out_left};
+    }
+    if (span_starts_with(*file, SPAN_LIT("\xEF\xBB\xBF")))
+        *file = (struct span){file->p + 3, file->n - 3};
+    if (file->n > 0 && file->p[file->n - 1] == '\x1A') // the end-of-file mark of DOS
+        file->n--;
+    return memchr(file->p, '\0', file->n) != NULL ? "it is not a text file" : NULL;
+}
+
+static const char *read_records(struct json_stream *in, struct arena *arena, struct statement *ret)
+{
+    const char *error = NULL;
+    while (error == NULL && json_stream_next(in)) {
+        const struct json_value *row;
+        struct json_error problem;
+        if (!json_parse(text_span(&in->record), NULL, arena, &row, &problem))
+            return arena_printf(arena, "line %zu: %s", in->line, problem.detail.p);
+        if (!json_is(row, JSON_OBJECT))
+            return arena_printf(arena, "line %zu: a row must be a JSON object", in->line);
+        error = statement_add_row(ret, row, in->line, arena);
+    }
+    return in->error != NULL ? arena_printf(arena, "line %zu: %s", in->line, in->error) : error;
+}
+
+static const char *read_json(struct span text, const struct span *columns, size_t n,
+                             struct arena *arena, struct statement *ret)
+{
+    struct json_stream in CLEANUP(json_stream_free) = {
+        .file = fmemopen(arena_dup_text(arena, text), text.n, "r"), .max_bytes = ROW_BYTES};
+    CHECK(in.file != NULL);
+    const char *error = read_records(&in, arena, ret);
+    (void)fclose(in.file);
+    for (size_t c = 0; error == NULL && c < n; c++) {
+        size_t i = 0;
+        while (i < ret->n && statement_cell(ret->rows[i].value, columns[c]) == NULL)
+            i++;
+        if (i == ret->n)
+            error = arena_printf(arena, "no row has the field \"%.*s\"", SPAN_ARG(columns[c]));
+    }
+    return error;
+}
+
+const char *statement_read(struct span file, const struct span *columns, size_t n,
+                           struct arena *arena, struct statement *ret)
+{
+    *ret = (struct statement){0};
+    const char *error = decode(&file, arena);
+    if (error != NULL)
+        return error;
+    struct span content = statement_trim(file);
+    if (content.n == 0)
+        return "it is empty";
+    return content.p[0] == '{' || content.p[0] == '['
+               ? read_json(file, columns, n, arena, ret)
+               : statement_read_csv(file, columns, n, arena, ret);
+}

@@ -1,0 +1,194 @@
+// Reads CSV as spreadsheets save it. The header is the first row that has the required columns,
+// which also settles the delimiter and skips titles.
+#include "admin/statement_int.h"
+
+#include <csv.h>
+
+#include "base/text.h"
+
+enum { MAX_COLUMNS = 1000, HEADER_WITHIN = 100, SAMPLE_BYTES = 200, MAX_CELLS = 5000000 };
+
+struct reader {
+    struct arena *arena;
+    const struct span *required;
+    size_t n_required;
+    bool strict, malformed;
+    const char *error;
+    size_t line, row_line, cells_read;
+    struct span cells[MAX_COLUMNS];
+    size_t n_cells;
+    struct span *header; // a null name: the column is unnamed, or its name is not unique
+    size_t n_header;
+    struct statement table;
+};
+
+bool csv_starts_formula(struct span text, size_t at)
+{
+    // A spreadsheet that expects another delimiter starts a cell after it, even inside quotes.
+    if (at > 0 && strchr(";\t\r\n", text.p[at - 1]) == NULL)
+        return false;
+    while (at < text.n && strchr(" '\"", text.p[at]) != NULL)
+        at++;
+    return at < text.n && strchr("=+-@\t\r", text.p[at]) != NULL;
+}
+
+// Removes what keeps a spreadsheet from interpreting a cell: ="007" and '=1.
+static struct span plain_cell(struct span cell, struct arena *arena)
+{
+    cell = statement_trim(cell);
+    if (cell.n >= 3 && span_starts_with(cell, SPAN_LIT("=\"")) && cell.p[cell.n - 1] == '"')
+        return arena_dup(arena, (struct span){cell.p + 2, cell.n - 3});
+    char *plain = arena_alloc(arena, cell.n + 1);
+    size_t n = 0;
+    for (size_t i = 0; i < cell.n; i++)
+        if (cell.p[i] != '\'' || !csv_starts_formula(cell, i))
+            plain[n++] = cell.p[i];
+    return (struct span){plain, n};
+}
+
+static void fail(struct reader *r, const char *problem)
+{
+    if (r->error == NULL)
+        r->error = arena_printf(r->arena, "line %zu: %s", r->row_line, problem);
+}
+
+static void on_cell(void *bytes, size_t n, void *opaque)
+{
+    struct reader *r = opaque;
+    struct span cell = {n > 0 ? bytes : "", n};
+    if (!r->strict && (memchr(cell.p, '\n', n) != NULL || memchr(cell.p, '\r', n) != NULL))
+        fail(r, "unbalanced quotes may have joined rows; correct the quotes");
+    if (++r->cells_read > MAX_CELLS)
+        fail(r, "the file has more than 5,000,000 cells; split it");
+    if (r->error != NULL)
+        return;
+    if (r->n_cells < MAX_COLUMNS)
+        r->cells[r->n_cells++] = plain_cell(cell, r->arena);
+    else if (n > 0)
+        fail(r, "the row has more than 1000 columns");
+}
+
+static size_t count_named(const struct reader *r, struct span name, bool exactly)
+{
+    size_t found = 0;
+    for (size_t i = 0; i < r->n_cells; i++)
+        found += exactly ? span_eq(r->cells[i], name)
+                         : r->cells[i].n > 0 && statement_same_name(r->cells[i], name);
+    return found;
+}
+
+static bool is_header(const struct reader *r)
+{
+    for (size_t i = 0; i < r->n_required; i++)
+        if (count_named(r, r->required[i], false) == 0)
+            return false;
+    return true;
+}
+
+static void take_header(struct reader *r)
+{
+    for (size_t i = 0; i < r->n_required; i++)
+        if (count_named(r, r->required[i], false) > 1 && count_named(r, r->required[i], true) != 1)
+            fail(r, arena_printf(r->arena, "two columns are named \"%.*s\"; rename one",
+                                 SPAN_ARG(r->required[i])));
+    r->header = arena_array(r->arena, r->n_cells, sizeof *r->header);
+    r->n_header = r->n_cells;
+    for (size_t i = 0; i < r->n_cells; i++)
+        if (r->cells[i].n > 0 && count_named(r, r->cells[i], true) == 1)
+            r->header[i] = r->cells[i];
+}
+
+static void take_row(struct reader *r)
+{
+    while (r->n_cells > 0 && r->cells[r->n_cells - 1].n == 0)
+        r->n_cells--;
+    if (r->n_cells > r->n_header)
+        fail(r, "the row has more cells than the header; quote cells that contain the delimiter");
+    if (r->n_cells == 0 || r->error != NULL || is_header(r))
+        return;
+    r->cells_read += r->n_header - r->n_cells;
+    struct json_builder *b = json_builder_new(r->arena);
+    struct json_node *row = json_new_object(b);
+    for (size_t i = 0; i < r->n_header; i++)
+        if (!span_is_null(r->header[i]))
+            json_put(b, row, r->header[i],
+                     json_new_text(b, i < r->n_cells ? r->cells[i] : SPAN_LIT("")));
+    r->error = statement_add_row(&r->table, json_seal(b, row), r->row_line, r->arena);
+}
+
+static void on_row(int terminator, void *opaque)
+{
+    (void)terminator;
+    struct reader *r = opaque;
+    if (r->error == NULL && r->header != NULL)
+        take_row(r);
+    else if (r->error == NULL && r->n_cells > 0 && is_header(r))
+        take_header(r);
+    r->n_cells = 0;
+    r->row_line = r->line + 1;
+}
+
+static size_t line_length(struct span text)
+{
+    size_t n = 0;
+    while (n < text.n && text.p[n] != '\n' && text.p[n] != '\r')
+        n++;
+    if (n + 1 < text.n && text.p[n] == '\r' && text.p[n + 1] == '\n')
+        n++;
+    return n < text.n ? n + 1 : n;
+}
+
+// Feeds libcsv by lines, because it does not count them.
+static void parse(struct reader *r, struct span text, char delimiter)
+{
+    struct csv_parser parser;
+    CHECK(csv_init(&parser, CSV_REPALL_NL | (r->strict ? CSV_STRICT : 0)) == 0);
+    csv_set_delim(&parser, (unsigned char)delimiter);
+    r->row_line = 1;
+    while (text.n > 0 && r->error == NULL && !r->malformed &&
+           (r->header != NULL || r->line < HEADER_WITHIN)) {
+        size_t n = line_length(text);
+        r->line++;
+        r->malformed = csv_parse(&parser, text.p, n, on_cell, on_row, r) != n;
+        text = (struct span){text.p + n, text.n - n};
+    }
+    csv_set_opts(&parser, CSV_STRICT | CSV_STRICT_FINI);
+    if (!r->malformed && csv_fini(&parser, on_cell, on_row, r) != 0)
+        fail(r, "a quoted cell is never closed");
+    csv_free(&parser);
+}
+
+static const char *no_header(struct span text, const struct span *columns, size_t n,
+                             struct arena *arena)
+{
+    struct text names CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t i = 0; i < n; i++)
+        text_addf(&names, "%s\"%.*s\"", i > 0 ? " and " : "", SPAN_ARG(columns[i]));
+    text = statement_trim(text);
+    struct span first = statement_trim((struct span){text.p, line_length(text)});
+    return arena_printf(arena, "no header with %s is in its first %d lines; the first is: %.*s",
+                        names.p, HEADER_WITHIN,
+                        first.n < SAMPLE_BYTES ? (int)first.n : SAMPLE_BYTES, first.p);
+}
+
+const char *statement_read_csv(struct span text, const struct span *columns, size_t n,
+                               struct arena *arena, struct statement *ret)
+{
+    const struct reader *best = NULL;
+    for (const char *delimiter = ",;\t|"; *delimiter != '\0'; delimiter++) {
+        struct reader *r = arena_alloc(arena, sizeof *r);
+        // Strict quoting first. Exports often have a bare quote, as in 5" disk.
+        for (bool strict = true; strict || r->malformed; strict = false) {
+            *r = (struct reader){
+                .arena = arena, .required = columns, .n_required = n, .strict = strict};
+            parse(r, text, *delimiter);
+            CHECK(strict || !r->malformed);
+        }
+        if (r->header != NULL && (best == NULL || r->n_header > best->n_header))
+            best = r;
+    }
+    if (best == NULL)
+        return no_header(text, columns, n, arena);
+    *ret = best->table;
+    return best->error;
+}

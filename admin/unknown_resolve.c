@@ -1,0 +1,333 @@
+// Decides about every operation first, then applies the decisions.
+#include "admin/unknown_int.h"
+
+#include <strings.h>
+
+#include "schemas/codec/canon.h"
+#include "schemas/codec/json_ref.h"
+
+enum { MAX_OPERATIONS = 10000, MAX_CONDITIONS = 16 };
+
+struct row_condition {
+    struct span column, value;
+    const char *verdict;
+};
+
+struct resolution {
+    struct admin *admin;
+    const struct json_value *request;
+    const char *verdict; // of every operation that matches, or NULL
+    struct span file, fields[MAX_MATCH_FIELDS];
+    // The columns to match, then the other required ones.
+    struct span columns[MAX_MATCH_FIELDS + MAX_CONDITIONS + 1];
+    size_t n_fields, n_columns;
+    struct row_condition conditions[MAX_CONDITIONS];
+    size_t n_conditions;
+    struct statement statement;
+    size_t other_rows;
+    struct candidate *candidates;
+    size_t n;
+};
+
+static bool refuse(struct resolution *r, const char *problem)
+{
+    admin_fail(r->admin, OUTCOME_INVALID, NULL, "%s", problem);
+    return false;
+}
+
+// Splits "LEFT=RIGHT". Without "=", both are the whole text.
+static bool split(struct span text, struct span *ret_left, struct span *ret_right)
+{
+    size_t at = strcspn(text.p, "=");
+    *ret_left = statement_trim((struct span){text.p, at});
+    *ret_right = at < text.n ? statement_trim(span_of(text.p + at + 1)) : *ret_left;
+    return at < text.n;
+}
+
+static bool read_fields(struct resolution *r)
+{
+    const struct json_value *match = json_get(r->request, "match");
+    if (json_count(match) == 0 || json_count(match) > MAX_MATCH_FIELDS)
+        return refuse(r, "a statement needs 1 to 8 fields to match, such as key=Reference");
+    for (struct json_iter it = json_iter(match); json_next(&it); r->n_fields++) {
+        struct span *field = &r->fields[r->n_fields];
+        split(json_text(it.value), field, &r->columns[r->n_columns++]);
+        if (!span_starts_with(*field, SPAN_LIT("/")) && !span_eq_text(*field, "key") &&
+            !span_eq_text(*field, "remote_id") && !span_eq_text(*field, "operation_id") &&
+            !span_eq_text(*field, "task_id"))
+            return refuse(r, "match takes FIELD=COLUMN, where FIELD is key, remote_id, "
+                             "operation_id, task_id, or a request field such as /order_id");
+    }
+    if (!span_is_null(value_text(r->request, "remote_id_column")))
+        r->columns[r->n_columns++] = value_text(r->request, "remote_id_column");
+    return true;
+}
+
+static bool read_conditions(struct resolution *r, const char *name, const char *verdict)
+{
+    for (struct json_iter it = json_iter(json_get(r->request, name)); json_next(&it);) {
+        struct row_condition c = {.verdict = verdict};
+        if (r->n_conditions == MAX_CONDITIONS || !split(json_text(it.value), &c.column, &c.value))
+            return refuse(r, "give at most 16 conditions of the form COLUMN=VALUE");
+        r->conditions[r->n_conditions++] = c;
+        r->columns[r->n_columns++] = c.column;
+    }
+    return true;
+}
+
+static bool read_request(struct resolution *r)
+{
+    static const char *const for_statements[] = {"match", "succeeded_if", "failed_if",
+                                                 "remote_id_column"};
+    const struct json_value *request = r->request;
+    bool absent_failed = json_bool(json_get(request, "absent_failed"));
+    r->verdict = value_text(request, "verdict").p;
+    if (span_is_null(r->file)) {
+        bool misplaced = absent_failed;
+        for (size_t i = 0; i < COUNT_OF(for_statements); i++)
+            misplaced |= json_get(request, for_statements[i]) != NULL;
+        if (misplaced)
+            return refuse(r, "matching, conditions and absence apply only to a statement");
+    } else if (r->file.n > STATEMENT_MAX_BYTES) {
+        return refuse(r, "the statement exceeds 16 MiB; split it");
+    } else if (!read_fields(r) || !read_conditions(r, "succeeded_if", "succeeded") ||
+               !read_conditions(r, "failed_if", "failed")) {
+        return false;
+    }
+    if ((r->verdict != NULL) == (r->n_conditions > 0))
+        return refuse(r, "give either one verdict (succeeded or failed) for all matches, or "
+                         "conditions on a statement's rows (succeeded if, failed if)");
+    if (absent_failed && json_get(json_get(request, "filter"), "tool") == NULL)
+        return refuse(r, "absence proves something only about one provider: filter by tool");
+    if ((span_eq_text(span_of(r->verdict), "succeeded") ||
+         json_count(json_get(request, "succeeded_if")) > 0) &&
+        json_get(request, "result") == NULL)
+        return refuse(r, "a success needs the result that the runs receive: null, a value, or "
+                         "cells of the row as in {\"id\": {\"$ref\": \"/COLUMN\"}}");
+    return true;
+}
+
+static bool add_candidate(void *opaque, const struct unknown_op *op)
+{
+    static const char *const kept[] = {"operation_id", "tenant_id", "task_id", "revision"};
+    struct resolution *r = opaque;
+    if (r->n == MAX_OPERATIONS)
+        return refuse(r, "more than 10,000 operations match; narrow the filter");
+    struct candidate *c = &r->candidates[r->n++];
+    struct json_builder *b = json_builder_new(r->admin->arena);
+    struct json_node *summary = json_new_object(b);
+    for (size_t i = 0; i < COUNT_OF(kept); i++)
+        json_put_copy(b, summary, kept[i], json_get(op->row, kept[i]));
+    c->summary = json_seal(b, summary);
+    for (size_t i = 0; i < r->n_fields; i++) {
+        struct span field = r->fields[i];
+        const struct json_value *value = field.p[0] == '/' ? json_pointer(op->request, field, NULL)
+                                                           : json_get_span(op->row, field);
+        c->values[i] = json_seal(b, span_eq_text(field, "key") ? json_new_text(b, op->key)
+                                                               : json_new_copy(b, value));
+    }
+    return true;
+}
+
+// Sets the verdict, or makes the candidate ambiguous.
+static void apply_conditions(const struct resolution *r, struct candidate *c)
+{
+    struct arena *arena = r->admin->arena;
+    bool conflict = false;
+    for (const struct row_condition *k = r->conditions; k < r->conditions + r->n_conditions; k++) {
+        struct span cell = statement_text(statement_cell(c->row->value, k->column), arena);
+        if (cell.n != k->value.n || strncasecmp(cell.p, k->value.p, cell.n) != 0)
+            continue;
+        conflict |= c->verdict != NULL && strcmp(c->verdict, k->verdict) != 0;
+        c->verdict = k->verdict;
+    }
+    if (c->verdict != NULL && !conflict)
+        return;
+    struct span column = r->conditions[0].column;
+    struct span cell = statement_text(statement_cell(c->row->value, column), arena);
+    c->match = MATCH_AMBIGUOUS;
+    c->verdict = NULL;
+    c->note = conflict ? "the row meets conditions for success and for failure"
+                       : arena_printf(arena, "the row meets no condition: %.*s is \"%.*s\"",
+                                      SPAN_ARG(column), SPAN_ARG(cell));
+}
+
+struct row_source {
+    struct json_builder *b;
+    const struct json_value *row;
+};
+
+static struct json_node *fill_cell(void *opaque, const struct json_value *ref, struct span place,
+                                   struct json_ref_fault *ret_fault)
+{
+    const struct row_source *source = opaque;
+    const struct json_value *cell = statement_cell(source->row, json_ref_pointer(ref));
+    if (cell != NULL && !span_is_null(json_ref_pointer(ref)))
+        return json_new_copy(source->b, cell);
+    *ret_fault = (struct json_ref_fault){place, value_text(ref, "$ref")};
+    return NULL;
+}
+
+static bool decide(struct resolution *r, struct candidate *c)
+{
+    struct arena *arena = r->admin->arena;
+    if (c->match == MATCH_ABSENT && json_bool(json_get(r->request, "absent_failed")))
+        c->verdict = "failed";
+    if (c->match != MATCH_FOUND)
+        return true;
+    c->verdict = r->verdict;
+    if (r->n_conditions > 0)
+        apply_conditions(r, c);
+    struct span column = value_text(r->request, "remote_id_column");
+    if (!span_is_null(column))
+        c->remote_id = statement_text(statement_cell(c->row->value, column), arena);
+    if (c->remote_id.n == 0)
+        c->remote_id = SPAN_NULL;
+    if (!span_eq_text(span_of(c->verdict), "succeeded"))
+        return true;
+    struct row_source source = {json_builder_new(arena), c->row != NULL ? c->row->value : NULL};
+    struct json_ref_fault fault = {0};
+    struct json_node *result = json_ref_fill(source.b, json_get(r->request, "result"), SPAN_LIT(""),
+                                             fill_cell, &source, arena, &fault);
+    if (result == NULL)
+        return refuse(r, arena_printf(arena,
+                                      "the result refers to %.*s, which is not a column of the "
+                                      "statement's row for %s",
+                                      SPAN_ARG(fault.detail),
+                                      value_text(c->summary, "operation_id").p));
+    c->result = canon_write(json_seal(source.b, result), arena);
+    return true;
+}
+
+static bool plan(struct resolution *r)
+{
+    struct admin *a = r->admin;
+    if (!read_request(r))
+        return false;
+    const char *problem = span_is_null(r->file) ? NULL
+                                                : statement_read(r->file, r->columns, r->n_columns,
+                                                                 a->arena, &r->statement);
+    if (problem != NULL)
+        return refuse(r, arena_printf(a->arena, "cannot read the statement: %s", problem));
+    r->candidates = arena_array(a->arena, MAX_OPERATIONS, sizeof *r->candidates);
+    if (!unknown_each(a, json_get(r->request, "filter"), add_candidate, r) ||
+        (r->n_fields > 0 && !statement_match(a, &r->statement, r->columns, r->n_fields,
+                                             r->candidates, r->n, &r->other_rows)))
+        return false;
+    for (size_t i = 0; i < r->n; i++)
+        if (!decide(r, &r->candidates[i]))
+            return false;
+    return true;
+}
+
+// A failure includes the revision, because a call that was sent again may have succeeded since.
+static struct span plan_code(const struct resolution *r)
+{
+    struct text all CLEANUP(text_free) = TEXT_EMPTY;
+    for (const struct candidate *c = r->candidates; c < r->candidates + r->n; c++)
+        if (c->verdict != NULL)
+            text_addf(&all, "%s %s %.0f %.*s %.*s\n", value_text(c->summary, "operation_id").p,
+                      c->verdict,
+                      span_is_null(c->result) ? json_number(json_get(c->summary, "revision")) : 0,
+                      SPAN_ARG(c->result), SPAN_ARG(c->remote_id));
+    return admin_preview_code(text_span(&all), r->admin->arena);
+}
+
+static struct admin_reply resolve(struct resolution *r, const struct candidate *c,
+                                  struct span file_digest)
+{
+    struct admin *a = r->admin;
+    const char *seen = value_text(r->request, "evidence").p;
+    if (c->row != NULL)
+        seen = arena_printf(a->arena, "%s (line %zu of %s)", seen, c->row->line, file_digest.p);
+    else if (c->match == MATCH_ABSENT)
+        seen = arena_printf(a->arena, "%s (absent from %s)", seen, file_digest.p);
+    const struct op_act act = {
+        .operation_id = value_text(c->summary, "operation_id"),
+        .revision = (int64_t)json_number(json_get(c->summary, "revision")),
+        .verdict = span_of(strcmp(c->verdict, "failed") == 0 ? "failed_final" : c->verdict),
+        .who = span_of(a->actor.by),
+        .why = span_of(a->actor.reason),
+        .remote_id = c->remote_id,
+        .result = {c->result}};
+    return admin_op_decide(a, &op_resolve, act, seen);
+}
+
+static struct json_node *item_of(struct json_builder *b, const struct candidate *c,
+                                 struct admin_reply done, struct arena *arena)
+{
+    static const char *const words[] = {
+        [MATCH_FOUND] = "matched", [MATCH_AMBIGUOUS] = "ambiguous", [MATCH_ABSENT] = "absent"};
+    struct json_node *item = json_new_copy(b, c->summary);
+    const struct json_value *result = NULL;
+    struct json_error problem;
+    json_put_text(b, item, "match", span_of(words[c->match]));
+    json_put_node(b, item, "line",
+                  c->row != NULL ? json_new_integer(b, (int64_t)c->row->line) : json_new_null(b));
+    json_put_text(b, item, "verdict", span_of(c->verdict));
+    if (!span_is_null(c->result) && json_parse(c->result, NULL, arena, &result, &problem))
+        json_put_copy(b, item, "result", result);
+    struct span detail = done.error != NULL ? span_of(done.error) : value_text(done.value, "detail");
+    json_put_text(b, item, "note", value_utf8(arena, c->note != NULL ? span_of(c->note) : detail));
+    json_put_text(b, item, "outcome",
+                  done.error != NULL ? span_of(outcome_word(done.outcome))
+                                     : value_text(done.value, "outcome"));
+    return item;
+}
+
+static struct admin_reply apply(struct resolution *r, bool dry_run)
+{
+    struct admin *a = r->admin;
+    struct span file_digest = span_is_null(r->file) ? SPAN_NULL : digest_span(r->file, a->arena);
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *reply = json_new_object(b), *items = json_new_array(b);
+    int64_t matches[MATCH_ABSENT + 1] = {0}, decided = 0;
+    for (const struct candidate *c = r->candidates; c < r->candidates + r->n; c++) {
+        struct admin_reply done = {0};
+        matches[c->match]++;
+        decided += c->verdict != NULL;
+        if (c->verdict != NULL && !dry_run) {
+            done = resolve(r, c, file_digest);
+            enum outcome_class class = outcome_class(done.outcome);
+            if (done.error != NULL && class != CLASS_REFUSED)
+                return admin_fail(a, done.outcome, "repeat the request for the others",
+                                  "%s; %lld operations were resolved before", done.error,
+                                  (long long)a->audit.applied);
+            a->audit.applied += class == CLASS_DONE;
+            a->audit.refused += class != CLASS_DONE;
+        }
+        json_push(b, items, item_of(b, c, done, a->arena));
+    }
+    json_put_bool(b, reply, "dry_run", dry_run);
+    json_put_text(b, reply, "code", plan_code(r));
+    json_put_integer(b, reply, "matched", matches[MATCH_FOUND]);
+    json_put_integer(b, reply, "ambiguous", matches[MATCH_AMBIGUOUS]);
+    json_put_integer(b, reply, "absent", matches[MATCH_ABSENT]);
+    json_put_integer(b, reply, "other_rows", (int64_t)r->other_rows);
+    json_put_integer(b, reply, "decided", decided);
+    json_put_integer(b, reply, "applied", dry_run ? 0 : a->audit.applied);
+    json_put_integer(b, reply, "refused", dry_run ? 0 : a->audit.refused);
+    json_put_node(b, reply, "items", items);
+    return admin_reply(OUTCOME_OK, b, reply, SPAN_NULL);
+}
+
+struct admin_reply admin_bulk_resolve(struct admin *a, const struct json_value *request,
+                                      struct span statement)
+{
+    struct resolution r = {.admin = a, .request = request, .file = statement};
+    bool dry_run = json_bool(json_get(request, "dry_run"));
+    if (!dry_run && value_text(request, "evidence").n == 0)
+        return admin_fail(a, OUTCOME_INVALID, NULL,
+                          "evidence is required: describe what you checked, and where");
+    if (!plan(&r))
+        return a->failure;
+    if (dry_run)
+        return apply(&r, true);
+    struct span expected = value_text(request, "expect");
+    if (!span_is_null(expected) && !span_eq(expected, plan_code(&r)))
+        return admin_fail(a, OUTCOME_STALE, "repeat the dry run",
+                          "the decisions differ from those of the dry run; nothing was done");
+    if (!admin_audit_begin(a, a->actor, "bulkResolve", admin_audit_target(a, NULL, request)))
+        return a->failure;
+    return admin_audit_end(a, apply(&r, false));
+}

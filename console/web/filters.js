@@ -1,0 +1,82 @@
+// Filters of list pages. The URL holds them, and the server validates them, so none is ever dropped.
+import { field } from "./actions.js";
+import { here } from "./components.js";
+import { h, submitTo } from "./dom.js";
+import { words } from "./format.js";
+
+/** @typedef {Record<string, string[]>} Filter */
+
+export const AGES = { "": "Any time", "15m": "Last 15 minutes", "1h": "Last hour", "24h": "Last 24 hours", "7d": "Last 7 days" };
+
+/** Every parameter that has a value, except the cursor. @param {Iterable<[string, unknown]>} entries @returns {Filter} */
+export function filterOf(entries) {
+  const filter = new Map();
+  for (const [name, entry] of entries) {
+    const value = String(entry).trim();
+    if (value && name !== "cursor") filter.set(name, [...(filter.get(name) ?? []), value]);
+  }
+  return Object.fromEntries(filter);
+}
+
+/** The parameters for the request of a list. @param {Route} route */
+export const listQuery = (route) => ({ ...filterOf(route.query), cursor: route.query.get("cursor") });
+
+/** The filter that the page shows, including what was typed but not applied yet. @param {Route} route */
+export function shownFilter(route) {
+  const form = /** @type {HTMLFormElement | null} */ (document.querySelector("form.filters"));
+  const controlled = [...(form?.elements ?? [])].map((element) => element.getAttribute("name"));
+  return filterOf([...[...route.query].filter(([name]) => !controlled.includes(name)), ...(form ? new FormData(form) : [])]);
+}
+
+/** The filter as a request body has it. @param {Filter} filter @returns {Record<string, unknown>} */
+export const bodyFilter = (filter) =>
+  Object.fromEntries(
+    Object.entries(filter).map(([name, values]) => [
+      name,
+      name === "label" || name === "run" ? values : name === "latest" ? values[0] === "true" : values[0],
+    ]),
+  );
+
+/** @param {Filter} filter */
+export function describeFilter(filter) {
+  const terms = Object.entries({ tenant: ["any"], ...filter }).flatMap(([name, values]) =>
+    name === "run" ? `${values.length} selected` : values.map((value) => `${words(name)}: ${value}`),
+  );
+  return h(
+    "p.terms",
+    {},
+    "Filter ",
+    terms.map((term) => h("span.chip", {}, term)),
+  );
+}
+
+const apply = (/** @type {Event} */ event) => /** @type {HTMLSelectElement} */ (event.target).form?.requestSubmit();
+
+/** @param {Route} route @param {string} label @param {string} name @param {string[][]} choices value and text */
+export function selectFilter(route, label, name, choices) {
+  const value = route.query.get(name) ?? "";
+  const all = choices.some(([key]) => key === value) ? choices : [...choices, [value, value]];
+  const options = all.map(([key, text]) => h("option", { value: key, selected: key === value }, text));
+  return h("label.field", {}, label, h("select", { name, onchange: apply }, options));
+}
+
+/** One field for each value in the URL. @param {Route} route @param {string} label @param {string} name @param {Attributes} attributes */
+export const textFilter = (route, label, name, attributes) =>
+  (route.query.has(name) ? route.query.getAll(name) : [""]).map((value) => field(label, name, { value, ...attributes }));
+
+/** Filters without a field are listed below the fields. @param {Route} route @param {Child} fields @param {string[]} [shownElsewhere] */
+export function filterForm(route, fields, shownElsewhere = []) {
+  const onsubmit = submitTo(() => {
+    const cleared = Object.fromEntries([...route.query.keys()].map((name) => [name, null]));
+    location.hash = here(route, { ...cleared, ...shownFilter(route) });
+  });
+  const form = h("form.filters", { role: "search", onsubmit }, fields, h("button", {}, "Apply"));
+  const names = [...shownElsewhere, ...[...form.querySelectorAll("[name]")].map((element) => element.getAttribute("name"))];
+  const others = Object.entries(filterOf(route.query))
+    .filter(([name]) => !names.includes(name))
+    .map(([name, values]) =>
+      h("a.chip", { href: here(route, { [name]: null }), title: "Remove this filter" }, `${words(name)}: ${values.join(", ")} ×`),
+    );
+  if (others.length) form.append(h("p.terms", {}, others));
+  return form;
+}

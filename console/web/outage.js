@@ -1,0 +1,28 @@
+// Banners for applications and handlers that no pod can run.
+import { block, link, notice } from "./components.js";
+import { h } from "./dom.js";
+
+/** @param {Status} status @param {"handlers" | "tools"} kind @param {string} name */
+export const isDown = (status, kind, name) => status.workers_down.some((worker) => worker[kind].includes(name));
+
+/** @param {Status} status @param {boolean} detailed whether to show the application's output */
+export function outageBanners(status, detailed) {
+  const others = status.handlers.filter(({ name, down }) => down && !isDown(status, "handlers", name));
+  return [
+    status.workers_down.map(({ name, detail, output }) =>
+      h(
+        "div.notice.bad",
+        {},
+        h("strong", {}, `Application ${name} is down on every pod.`),
+        h("p", {}, `Last error: ${detail}. `, !detailed && output && link("#/", "Show its output")),
+        detailed && output && block(output),
+      ),
+    ),
+    others.length > 0 &&
+      notice(
+        "bad",
+        `No pod can run ${others.map(({ name }) => name).join(", ")}.`,
+        "Look for handler.cannot_start or worker.ended in the logs of the pods.",
+      ),
+  ];
+}

@@ -1,0 +1,61 @@
+"""Status while an SDK application cannot start."""
+
+import os
+import signal
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from tests.integration.api_stack import VIEWER, running_stack
+from tests.lib.stack import ROOT, wait_until
+
+APP = """\
+import os, pathlib, holdfast
+here = pathlib.Path(__file__).parent
+assert not (here / "broken").exists(), "the settings are wrong"
+app = holdfast.App()
+@app.tool()
+def refund(op: holdfast.Operation, request: dict, result: int) -> int:
+    return 1
+@app.tool(compensate=refund)
+def charge(op: holdfast.Operation) -> int:
+    return 1
+@app.task
+async def order(ctx, _):
+    await ctx.call("charge", charge)
+    return os.getpid()
+"""
+
+
+@pytest.fixture(scope="module")
+def shop(build):
+    with tempfile.TemporaryDirectory(prefix="holdfast-api-") as name:
+        folder = Path(name)
+        folder.chmod(0o755)  # under root, PostgreSQL runs as another user
+        (folder / "shop.py").write_text(APP)
+        command = f"PYTHONPATH={folder}:{ROOT}/sdk/python/src exec {sys.executable} -B -m holdfast shop"
+        with running_stack(build, None, folder, f"worker.shop.command={command}") as stack:
+            stack.worker = f"worker.shop.command={command}"
+            stack.submit("first", handler="order")
+            yield stack, folder, stack.await_run("first", "succeeded")
+
+
+def test_status_has_the_last_error_until_the_application_is_back(shop):
+    stack, folder, first = shop
+    (folder / "broken").touch()
+    stack.cli("run", "--name", "p2", f"--set={stack.worker}", code=2)
+    assert stack.call("getStatus")["workers_down"] == [], "one pod still runs it"
+
+    os.kill(first["output"], signal.SIGKILL)
+    [down] = wait_until(lambda: stack.call("getStatus")["workers_down"], 60, "the report")
+    assert (down["name"], down["pods"], down["handlers"]) == ("shop", ["p1", "p2"], ["order"])
+    assert down["output"].endswith("AssertionError: the settings are wrong\n")
+    assert [h["name"] for h in stack.call("getStatus")["handlers"] if h["down"]] == ["order"]
+    assert stack.call("getStatus", token=VIEWER)["workers_down"][0]["output"] is None
+    text = stack.cli("status").stdout
+    assert "APPLICATION DOWN" in text and "| AssertionError: the settings are wrong" in text
+
+    (folder / "broken").unlink()
+    wait_until(lambda: not stack.call("getStatus")["workers_down"], 60, "the recovery")
