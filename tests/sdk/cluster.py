@@ -88,3 +88,9 @@ def replace_worker(pod):
     pid = worker_pid(pod)
     os.kill(pid, signal.SIGKILL)
     wait_until(lambda: worker_pid(pod) != pid, PATIENCE, "a new worker process")
+
+
+def node_tests(project, pattern, env=None, cwd=None, file="client.test.mjs"):
+    """Runs the tests whose names start with `pattern`. The process must also exit by itself."""
+    printed = run("node", f"--test-name-pattern=^{pattern}", project / file, cwd=cwd or project, env=os.environ | (env or {}))
+    assert "# pass 0" not in printed, printed

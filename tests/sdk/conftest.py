@@ -11,6 +11,7 @@ from tests.integration.conftest import build, kafka, postgres  # noqa: F401
 from tests.sdk.cluster import APPS, PIP_OFFLINE, ROOT, run
 
 NODE_MODULES = Path(os.environ.get("HOLDFAST_DEPS", ROOT / ".deps"), "typescript/node_modules").resolve()
+TEST_MODULES = NODE_MODULES.parents[1] / "sdk/node_modules"
 
 
 @pytest.fixture(scope="session")
@@ -31,8 +32,8 @@ def node_project(tmp_path_factory):
     run("npm", "pack", "--offline", cwd=source)
     project = shutil.copytree(APPS, folder / "project")
     (project / "package.json").write_text('{"type": "module"}')
-    kafkajs = shutil.make_archive(folder / "kafkajs", "gztar", NODE_MODULES, "kafkajs")
-    run("npm", "install", "--offline", "--no-audit", "--ignore-scripts", kafkajs, *source.glob("*.tgz"), cwd=project)
+    run("npm", "install", "--offline", "--no-audit", "--ignore-scripts", *source.glob("*.tgz"), cwd=project)
     for name in ("tsx", "typescript", "@types"):
         (project / "node_modules" / name).symlink_to(NODE_MODULES / name)
+    (project / "node_modules/fast-check").symlink_to(TEST_MODULES / "fast-check")
     return project

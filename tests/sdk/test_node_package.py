@@ -34,14 +34,13 @@ def test_a_commonjs_project_compiles_and_runs_without_requiring_modules(node_pro
     assert run("node", "--no-experimental-require-module", "legacy.cjs", cwd=node_project) == "1\n"
 
 
-def test_the_decoders_refuse_damaged_input(node_project):
-    run("node", "codecs.mjs", cwd=node_project)
-
-
 @pytest.mark.parametrize(
     ("codec", "by_broker"),
-    [("lz4", True), ("snappy", False)]
-    + [pytest.param(*case, marks=pytest.mark.full) for case in [("lz4", False), ("snappy", True), ("gzip", False)]],
+    [("lz4", True), ("snappy", False), ("zstd", True)]
+    + [
+        pytest.param(*case, marks=pytest.mark.full)
+        for case in [("lz4", False), ("snappy", True), ("gzip", False), ("gzip", True), ("zstd", False)]
+    ],
 )
 def test_compressed_results_are_found_after_partitions_are_added(kafka, node_project, codec, by_broker):
     prefix = uuid.uuid4().hex + "."

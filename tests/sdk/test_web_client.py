@@ -13,7 +13,7 @@ from fastapi.testclient import TestClient
 
 import holdfast
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import PATIENCE, ROOT, run
+from tests.sdk.cluster import PATIENCE, ROOT, node_tests, run
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -92,3 +92,8 @@ client.close()
 def test_a_wait_for_an_unknown_task_ends(stack):
     with holdfast.Client() as client, pytest.raises(holdfast.TaskNotFound, match="nobody"):
         client.task("nobody").result()
+
+
+@pytest.mark.parametrize("tests", ["up:", pytest.param("slow up:", marks=pytest.mark.full)])
+def test_the_typescript_client(stack, node_project, tests):
+    node_tests(node_project, tests, cwd=stack)

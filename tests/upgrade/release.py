@@ -41,6 +41,8 @@ def build_binary(version: str, target: Path) -> None:
 
 def compile_typescript(package: Path) -> None:
     subprocess.run(["node", "node_modules/typescript/bin/tsc", "--noCheck"], cwd=package, check=True)
+    if (package / "bundle.mjs").exists():
+        subprocess.run(["node", "bundle.mjs"], cwd=package, check=True)
 
 
 def build_clients(version: str, target: Path) -> None:

@@ -1,18 +1,24 @@
-// Submits tasks and reads their results through Kafka.
+// Submits tasks through Kafka, and reads their results from Kafka or the HTTP API.
 import { randomUUID } from "node:crypto";
-import { EventEmitter, on } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import kafkajs, { type Kafka, type KafkaConfig, type KafkaMessage, type Producer } from "kafkajs";
+import { Api, ResultGone, type RunFilter, type RunInfo, type Schedule, type ScheduleOptions, TaskNotFound } from "./api.js";
 import type { Task } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { parseEvent, type ResultEvent } from "./events.js";
-import { type Offsets, POLL_MS, TopicReader } from "./reader.js";
-import { Results, Wait } from "./results.js";
+import type { Json } from "./json.js";
+import { Connection, type OutgoingRecord } from "./kafka/connection.js";
+import { GroupMember } from "./kafka/group.js";
+import { type KafkaOptions, warn } from "./kafka/options.js";
+import { type Message, type Offsets, POLL_MS, TopicReader } from "./kafka/reader.js";
+import { Poller } from "./poller.js";
+import { Results } from "./results.js";
 import { type Duration, encode, identifier, optionalMs, plainObject, snakeCase } from "./values.js";
+import { type SentRequest, Wait } from "./wait.js";
 
-const HEARTBEAT_MS = 1000;
+const STATUS_GRACE_MS = 2000;
 const STACK_FILE = ".holdfast/stack.json";
+const REASON = "SDK client"; // for the audit log
 
 export interface ClientOptions {
   /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then the stack of `holdfast up APP` in this directory. */
@@ -23,8 +29,12 @@ export interface ClientOptions {
   tasksTopic?: string;
   /** The pods' ingest.control_topic. Default: HOLDFAST_INGEST_CONTROL_TOPIC. */
   controlTopic?: string;
-  /** KafkaJS settings, for example for TLS and SASL. */
-  kafka?: Partial<KafkaConfig>;
+  /** For example for TLS and SASL. */
+  kafka?: KafkaOptions;
+  /** URL of `holdfast serve`. Default: HOLDFAST_CLIENT_API, then the stack of `holdfast up APP`. */
+  api?: string;
+  /** For the API. Default: HOLDFAST_CLIENT_TOKEN. */
+  token?: string;
 }
 
 export interface SubmitOptions {
@@ -36,6 +46,7 @@ export interface SubmitOptions {
   deadline?: Date;
   concurrencyKey?: string;
   concurrencyLimit?: number;
+  /** Starts a new run even if the task has had one. If a run is active, it is cancelled or the submission is rejected. */
   onActive?: "reject" | "cancel_previous";
   labels?: Record<string, string>;
   traceparent?: string;
@@ -43,11 +54,18 @@ export interface SubmitOptions {
 
 export interface Submission<Out> {
   readonly taskId: string;
-  /** Waits for the output. Throws TaskFailed, or a TimeoutError while the task continues. */
+  /** Waits for the output. Throws TaskFailed, TaskNotFound, ResultGone, or a TimeoutError while the task continues. */
   result(options?: { timeout?: Duration }): Promise<Out>;
 }
 
-function locate(options: ClientOptions): { bootstrap: string; topic_prefix: string; control_topic?: string } {
+interface Stack {
+  bootstrap: string;
+  topic_prefix: string;
+  control_topic?: string;
+  console_url?: string;
+}
+
+function locate(options: ClientOptions): Stack {
   const bootstrap = options.brokers ?? process.env.HOLDFAST_KAFKA_BOOTSTRAP_SERVERS;
   if (bootstrap) return { bootstrap, topic_prefix: process.env.HOLDFAST_TOPICS_PREFIX ?? "holdfast." };
   if (existsSync(STACK_FILE)) return JSON.parse(readFileSync(STACK_FILE, "utf8"));
@@ -56,84 +74,136 @@ function locate(options: ClientOptions): { bootstrap: string; topic_prefix: stri
   );
 }
 
-/** A method that sends resolves once Kafka has stored the record. Call close() to let the process exit. */
+function checkTaskId(taskId: string): string {
+  if (typeof taskId === "string" && /^[^\p{Cc}\p{Cs}]{1,200}$/u.test(taskId)) return taskId;
+  throw new RangeError(`taskId "${taskId}" must be a string of 1 to 200 printable characters`);
+}
+
+const nameOf = (task: { name: string } | string) => (typeof task === "string" ? task : task.name);
+
+/**
+ * A method that sends resolves once Kafka has stored the record, or throws KafkaError. Connections are opened on
+ * first use. Call close() to let the process exit.
+ */
 export class Client {
   readonly tenantId: string;
-  private readonly prefix: string;
   private readonly tasksTopic: string;
   private readonly controlTopic: string;
-  private readonly kafka: Kafka;
-  private readonly producer: Producer;
+  private readonly connection: Connection;
   private readonly reader: TopicReader;
   private readonly results: Results;
-  private connected?: Promise<void>;
+  private readonly members = new Set<GroupMember>();
+  private readonly sending = new Set<Promise<unknown>>();
+  private readonly api?: Api;
+  private readonly poller?: Poller;
+  private closed = false;
 
   constructor(options: ClientOptions = {}) {
     const stack = locate(options);
-    const brokers = stack.bootstrap.split(/\s*,\s*/);
+    const prefix = options.topicPrefix ?? stack.topic_prefix;
+    const kafka = { ...options.kafka, brokers: options.kafka?.brokers ?? stack.bootstrap.split(/\s*,\s*/) };
+    const url = options.api || process.env.HOLDFAST_CLIENT_API || stack.console_url;
     this.tenantId = identifier("tenantId", options.tenantId ?? "default");
-    this.prefix = options.topicPrefix ?? stack.topic_prefix;
-    this.tasksTopic = options.tasksTopic ?? `${this.prefix}tasks`;
+    this.tasksTopic = options.tasksTopic ?? `${prefix}tasks`;
     this.controlTopic =
       (options.controlTopic ?? process.env.HOLDFAST_INGEST_CONTROL_TOPIC ?? stack.control_topic) || this.tasksTopic;
-    this.kafka = new kafkajs.Kafka({
-      clientId: "holdfast-client",
-      brokers,
-      logLevel: kafkajs.logLevel.WARN,
-      ...options.kafka,
-    });
-    this.producer = this.kafka.producer({
-      allowAutoTopicCreation: false,
-      createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
-    });
-    this.reader = new TopicReader(this.kafka, `${this.prefix}results`);
-    this.results = new Results(this.reader);
+    this.api = url ? new Api(url, options.token || process.env.HOLDFAST_CLIENT_TOKEN, this.tenantId) : undefined;
+    this.connection = new Connection(kafka);
+    this.reader = new TopicReader(this.connection, `${prefix}results`);
+    this.results = new Results(this.reader, (wait) => this.findEarlier(wait));
+    this.poller = this.api && new Poller(this.api, this.search.bind(this), (message) => warn(kafka, message));
   }
 
+  /** Finishes sending. Waits that are in progress throw HoldfastError, and loops over events() end. */
   async close(): Promise<void> {
-    await Promise.all([this.producer.disconnect(), this.reader.close()]);
+    this.closed = true;
+    this.poller?.close();
+    this.api?.close();
+    await Promise.allSettled([...this.sending, ...[...this.members].map((member) => member.leave())]);
+    await this.connection.close();
   }
 
+  /** Submits a task. A second submission with the same `taskId` joins the first, unless it has `onActive`. */
   async submit<In, Out>(
     task: Task<In, Out> | string,
     input?: NoInfer<In>,
     options: SubmitOptions = {},
-  ): Promise<Submission<Out>> {
+  ): Promise<Submission<Json<Out>>> {
     const { taskId = randomUUID(), ...fields } = options;
-    if (typeof taskId !== "string" || !/^\P{Cc}{1,200}$/u.test(taskId))
-      throw new RangeError(`taskId "${taskId}" must be a string of 1 to 200 printable characters`);
-    const handler = typeof task === "string" ? task : task.name;
     return this.request(taskId, {
-      handler,
+      handler: nameOf(task),
       input: plainObject("the input", input),
-      dedup: "task_id",
+      dedup: options.onActive ? "none" : "task_id",
       ...snakeCase(fields),
     });
   }
 
-  /** Refers to a task that was submitted earlier. Its result is available while Kafka retains the event. */
+  /** Refers to a task that was submitted earlier. Without the API, its result is searched for in Kafka. */
   task<Out = unknown>(taskId: string): Submission<Out> {
     return { taskId, result: (options) => this.result(taskId, options?.timeout) };
   }
 
-  /** Pass `signalId` to make it safe to resend. */
+  /** Returns the task's latest run. Throws TaskNotFound if no pod has stored it within two seconds, or ApiError. */
+  async status(taskId: string): Promise<RunInfo> {
+    const deadline = performance.now() + STATUS_GRACE_MS;
+    for (;;) {
+      try {
+        return await this.needApi().latest(checkTaskId(taskId));
+      } catch (error) {
+        if (!(error instanceof TaskNotFound) || performance.now() > deadline) throw error;
+      }
+      await delay(100);
+    }
+  }
+
+  /** Returns the tenant's runs, newest first. Throws ApiError. */
+  async list(filter: RunFilter = {}): Promise<RunInfo[]> {
+    return this.needApi().runs(filter);
+  }
+
+  /** Creates or replaces a schedule. Throws ApiError. */
+  async setSchedule<In>(
+    name: string,
+    cron: string,
+    task: Task<In, unknown> | string,
+    input?: NoInfer<In>,
+    options: ScheduleOptions = {},
+  ): Promise<void> {
+    const schedule = { cron, handler: nameOf(task), input: plainObject("the input", input), ...snakeCase(options) };
+    await this.needApi().request(["schedules", name], { body: { reason: REASON, schedule } });
+  }
+
+  /** Throws ApiError. */
+  async changeSchedule(name: string, action: "pause" | "resume" | "delete"): Promise<void> {
+    await this.needApi().request(["schedules", name, action], { body: { reason: REASON } });
+  }
+
+  /** Returns the tenant's schedules. Throws ApiError. */
+  async schedules(): Promise<Schedule[]> {
+    return (await this.needApi().request(["schedules"])).items;
+  }
+
+  /** Pass `signalId` to make it safe to resend, and `runId` to address only that run. */
   async signal(
     taskId: string,
     name: string,
     payload: unknown = null,
     options: { signalId?: string; runId?: string } = {},
   ): Promise<void> {
-    await this.send(taskId, {
+    const record = this.record(taskId, {
       type: "signal",
       name: identifier("signal name", name),
       payload,
       run_id: options.runId,
       signal_id: options.signalId ?? randomUUID(),
     });
+    await this.track(() => this.connection.send(record));
   }
 
-  cancel(taskId: string, reason?: string): Promise<void> {
-    return this.send(taskId, { type: "cancel", reason, request_id: randomUUID() });
+  /** Ends the task's active run at once. */
+  async cancel(taskId: string, reason?: string): Promise<void> {
+    const record = this.record(taskId, { type: "cancel", reason, request_id: randomUUID() });
+    await this.track(() => this.connection.send(record));
   }
 
   /** Continues an ended task from its recorded steps. With `fresh`, repeats every step and effect. */
@@ -142,16 +212,28 @@ export class Client {
   }
 
   /**
-   * Iterates over the tenant's events without end, from the oldest that Kafka retains.
+   * Iterates over the tenant's events until close(), from the oldest that Kafka retains.
    * With `group`, continues where that consumer group stopped. An event counts as handled when the next is requested.
    */
   async *events(options: { taskId?: string; group?: string } = {}): AsyncGenerator<ResultEvent> {
-    for await (const message of options.group ? this.readGroup(options.group) : this.readAll())
-      yield* this.decode([message], options.taskId);
+    this.checkOpen();
+    const member = options.group ? new GroupMember(this.reader, options.group) : undefined;
+    if (member) this.members.add(member);
+    try {
+      for await (const message of member?.messages() ?? this.readAll()) {
+        if (this.closed) return;
+        if (options.taskId !== undefined && message.key !== options.taskId) continue;
+        const event = parseEvent(message.value);
+        if (event.tenant_id === this.tenantId) yield event;
+      }
+    } catch (error) {
+      if (!this.closed) throw error;
+    } finally {
+      if (member) this.members.delete(member);
+    }
   }
 
-  private async *readAll(): AsyncGenerator<KafkaMessage> {
-    await this.connect();
+  private async *readAll(): AsyncGenerator<Message> {
     const cursor: Offsets = new Map();
     for (;;) {
       const reads = await this.reader.read(cursor);
@@ -160,97 +242,66 @@ export class Client {
     }
   }
 
-  private async *readGroup(groupId: string): AsyncGenerator<KafkaMessage> {
-    const consumer = this.kafka.consumer({ groupId, allowAutoTopicCreation: false, maxWaitTimeInMs: 500 });
-    const source = new EventEmitter();
-    const messages = on(source, "message");
-    let release = () => {};
-    let open = true;
-    consumer.on(
-      consumer.events.CRASH,
-      ({ payload }) => open && !payload.restart && source.emit("error", payload.error),
-    );
-    try {
-      await consumer.connect();
-      await consumer.subscribe({ topic: `${this.prefix}results`, fromBeginning: true });
-      await consumer.run({
-        eachBatchAutoResolve: false,
-        eachBatch: async ({ batch, resolveOffset, heartbeat, commitOffsetsIfNecessary, uncommittedOffsets }) => {
-          for (const message of batch.messages) {
-            // Without heartbeats the group would expel a slow caller and deliver its event again.
-            // A failure recurs in the heartbeat below, where KafkaJS handles it.
-            const timer = setInterval(() => void heartbeat().catch(() => {}), HEARTBEAT_MS);
-            if (open)
-              await new Promise<void>((resolve) => {
-                release = resolve;
-                source.emit("message", message);
-              });
-            clearInterval(timer);
-            if (!open) return commitOffsetsIfNecessary(uncommittedOffsets());
-            resolveOffset(message.offset);
-            await heartbeat();
-          }
-        },
-      });
-      for await (const [message] of messages) {
-        yield message;
-        release();
-      }
-    } finally {
-      open = false;
-      release();
-      await consumer.disconnect();
-    }
+  private checkOpen(): void {
+    if (this.closed) throw new HoldfastError("the client is closed");
   }
 
-  private connect(): Promise<void> {
-    return (this.connected ??= this.producer
-      .connect()
-      .then(() => this.reader.connect())
-      .catch((error) => {
-        this.connected = undefined;
-        throw error;
-      }));
+  private track<T>(send: () => Promise<T>): Promise<T> {
+    this.checkOpen();
+    const sent = send().finally(() => this.sending.delete(sent));
+    this.sending.add(sent);
+    return sent;
   }
 
-  private async send(taskId: string, { traceparent, ...fields }: Record<string, unknown>): Promise<void> {
-    const value = encode("the record", { tenant_id: this.tenantId, task_id: taskId, ...fields });
-    // Submissions that share a concurrency key keep their order only within one partition.
-    const key = String(fields.concurrency_key ?? taskId);
-    await this.connect();
-    await this.producer.send({
+  private needApi(): Api {
+    this.checkOpen();
+    if (this.api) return this.api;
+    throw new HoldfastError('this method needs the HTTP API: pass "api", or run "holdfast up APP" here');
+  }
+
+  private record(taskId: string, { traceparent, ...fields }: Record<string, unknown>): OutgoingRecord {
+    return {
       topic: fields.type ? this.controlTopic : this.tasksTopic,
-      messages: [{ key, value, headers: traceparent ? { traceparent: String(traceparent) } : {} }],
+      // Submissions that share a concurrency key keep their order only within one partition.
+      key: String(fields.concurrency_key ?? taskId),
+      value: encode("the record", { tenant_id: this.tenantId, task_id: taskId, ...fields }),
+      traceparent: traceparent ? String(traceparent) : undefined,
+    };
+  }
+
+  private async request<Out>(taskId: string, fields: Record<string, unknown>): Promise<Submission<Out>> {
+    const id = randomUUID();
+    const record = this.record(checkTaskId(taskId), { ...fields, request_id: id });
+    const request = await this.track(async () => {
+      const sent = { id, start: await this.reader.endOffsets(), replaces: fields.dedup === "none" };
+      await this.connection.send(record);
+      if (sent.replaces) await this.connection.send(record);
+      return sent;
     });
+    return { taskId, result: (options) => this.result(taskId, options?.timeout, request) };
   }
 
-  private async request<Out>(taskId: string, fields: object): Promise<Submission<Out>> {
-    const requestId = randomUUID();
-    await this.connect();
-    const start = await this.reader.endOffsets();
-    await this.send(taskId, { ...fields, request_id: requestId });
-    return { taskId, result: (options) => this.result(taskId, options?.timeout, start, requestId) };
+  private findEarlier(wait: Wait): void {
+    if (this.poller && !this.closed) this.poller.add(wait);
+    else this.search(wait, false);
   }
 
-  private decode(messages: KafkaMessage[], taskId?: string): ResultEvent[] {
-    return messages
-      .filter((message) => taskId === undefined || String(message.key) === taskId)
-      .map((message) => parseEvent(String(message.value)))
-      .filter((event) => event.tenant_id === this.tenantId);
-  }
-
-  /** Waits until the task's most recent run has ended. Without `start`, searches the whole topic. */
-  private async result<Out>(taskId: string, timeout?: Duration, start?: Offsets, requestId?: string): Promise<Out> {
-    const deadline = performance.now() + (optionalMs(timeout) ?? Infinity);
-    await this.connect();
-    const wait = new Wait(this.tenantId, taskId, deadline, new Map(start), requestId);
+  private search(wait: Wait, hasEnded: boolean): void {
+    wait.search(hasEnded);
     this.results.add(wait);
-    const event = await wait.ending;
-    if (event.type !== "run.succeeded") {
-      const failure = "failure" in event ? event.failure : undefined;
-      throw new TaskFailed(taskId, event.type.split(".")[1] as TaskFailed["status"], failure ?? event.omitted);
-    }
-    if (!event.omitted) return event.output as Out;
-    throw new HoldfastError(`the output was too large for Kafka; read it with: ${event.omitted.fetch}`);
+  }
+
+  private async result<Out>(taskId: string, timeout?: Duration, request?: SentRequest): Promise<Out> {
+    this.checkOpen();
+    const wait = new Wait(this.tenantId, checkTaskId(taskId), optionalMs(timeout), request);
+    if (request) this.results.add(wait);
+    else this.findEarlier(wait);
+    let event = await wait.ending;
+    const status = event.type.split(".")[1] as TaskFailed["status"] | "succeeded";
+    if (event.omitted && event.run_id && status !== "rejected")
+      event = (await this.api?.ending({ taskId, runId: event.run_id, status }).catch(() => undefined)) ?? event;
+    if (status !== "succeeded") throw new TaskFailed(taskId, status, "failure" in event ? event.failure : event.omitted);
+    if (!event.omitted) return (event as { output: unknown }).output as Out;
+    throw new ResultGone(`the output was too large for Kafka; read it with: ${event.omitted.fetch}`);
   }
 }

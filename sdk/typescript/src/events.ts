@@ -1,6 +1,7 @@
 // Events on the results topic. Field names are those of the record; see docs/MESSAGES.md.
 import { parse } from "./json.js";
 import { HoldfastError } from "./errors.js";
+import { library } from "./kafka/connection.js";
 
 interface Envelope {
   event_id: string;
@@ -25,7 +26,8 @@ interface OperationState {
 /** Narrow it by `type`. An event from ctx.emit() has the type "emitted", and its own type in `name`. */
 export type ResultEvent = Envelope &
   (
-    | { type: "run.started" | "run.taken_over" | "submission.duplicate" }
+    | { type: "run.started" | "run.taken_over" }
+    | { type: "submission.duplicate"; submission?: { request_id?: string; first_outcome: string } }
     | { type: "run.succeeded"; output: unknown }
     | { type: "run.failed" | "run.cancelled"; failure: unknown }
     | { type: "submission.rejected"; failure: { reason: string; detail?: string; request_id?: string } }
@@ -36,9 +38,13 @@ export type ResultEvent = Envelope &
     | { type: "emitted"; name: string; data: unknown }
   );
 
-export function parseEvent(value: string): ResultEvent {
-  if (!value.startsWith("{"))
-    throw new HoldfastError("a results record is not JSON; the client needs results.encoding = json");
-  const record = parse(value);
+export function parseEvent(value: Buffer): ResultEvent {
+  let record;
+  try {
+    record = value[0] === "{".charCodeAt(0) ? parse(String(value)) : library().unpack(value);
+    if (typeof record.type !== "string") throw new TypeError("it has no type");
+  } catch (cause) {
+    throw new HoldfastError(`a record on the results topic is not an event: ${(cause as Error).message}`, { cause });
+  }
   return /^(run|operation|submission)\./.test(record.type) ? record : { ...record, type: "emitted", name: record.type };
 }

@@ -1,3 +1,5 @@
+export { ApiError, ResultGone, TaskNotFound } from "./api.js";
+export type { RunFilter, RunInfo, RunStatus, Schedule, ScheduleOptions } from "./api.js";
 export { App } from "./app.js";
 export type { Operation, Schema, Task, TaskOptions, Tool, ToolOptions } from "./app.js";
 export { Client } from "./client.js";
@@ -20,6 +22,8 @@ export type { ResultEvent } from "./events.js";
 export type { Invocation, Middleware } from "./hooks.js";
 export type { Json } from "./json.js";
 export type { MessageHeaders, Published } from "./publish.js";
+export { KafkaError } from "./kafka/connection.js";
+export type { KafkaOptions } from "./kafka/options.js";
 export { Accepted } from "./tools.js";
 export type { Handle } from "./action.js";
 export type { Retry } from "./steps.js";

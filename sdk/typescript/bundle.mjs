@@ -1,0 +1,40 @@
+// Bundles the client's libraries into dist/kafka/library.js, after tsc has run.
+// @platformatic/kafka is an ES module for Node.js 22 that reads a WebAssembly file from its folder. Bundled, it also
+// loads in Node.js 20, in Jest and in an application's own bundle.
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { build } from "esbuild";
+
+/** @type {import("esbuild").Plugin} */
+const adapt = {
+  name: "adapt",
+  setup(plugin) {
+    plugin.onLoad({ filter: /confluent-schema-registry\.js$/ }, () => ({ contents: "export {}" }));
+    plugin.onResolve({ filter: /^node:tls$/ }, ({ importer }) =>
+      /network.connection\.js$/.test(importer) ? { path: resolve("src/kafka/shims.ts") } : undefined,
+    );
+  },
+};
+
+const { metafile } = await build({
+  entryPoints: ["src/kafka/library.ts"],
+  outfile: "dist/kafka/library.js",
+  bundle: true,
+  platform: "node",
+  target: "node20",
+  alias: { "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled" },
+  inject: ["src/kafka/shims.ts"],
+  define: { "import.meta.url": "undefined", "Promise.withResolvers": "withResolvers" },
+  plugins: [adapt],
+  metafile: true,
+  logLevel: "warning",
+});
+rmSync("dist/kafka/shims.js");
+
+const folders = Object.keys(metafile.inputs).flatMap((path) => path.match(/.*node_modules\/(?:@[^/]+\/)?[^/]+/) ?? []);
+const notices = [...new Set(folders)].sort().map((folder) => {
+  const { name, version, license } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
+  const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+  return [`== ${name} ${version} (${license})`, ...files.map((file) => readFileSync(`${folder}/${file}`))].join("\n\n");
+});
+writeFileSync("dist/THIRD-PARTY-NOTICES.txt", notices.join("\n\n"));

@@ -1,0 +1,181 @@
+// The client's requests to the HTTP API of `holdfast serve`.
+import http from "node:http";
+import https from "node:https";
+import { text } from "node:stream/consumers";
+import { HoldfastError } from "./errors.js";
+import type { ResultEvent } from "./events.js";
+import { parse, stringify } from "./json.js";
+import { encode } from "./values.js";
+
+const TIMEOUT_MS = 15_000;
+const MAX_SOCKETS = 4; // the server has few database sessions
+const WITHHELD = ['"[masked]"', '"sealed with ', '"not shown: ']; // what the API puts in place of a value
+
+/** The HTTP API refused a request. `status` is undefined if it did not answer. */
+export class ApiError extends HoldfastError {
+  constructor(
+    detail: string,
+    readonly status?: number,
+    options?: ErrorOptions,
+  ) {
+    super(detail, options);
+  }
+}
+
+/** The task does not exist, was rejected or purged, or its submission is still in Kafka. */
+export class TaskNotFound extends HoldfastError {}
+
+/** The task exists, but neither Kafka nor the API can supply its result. */
+export class ResultGone extends HoldfastError {}
+
+export type RunStatus = "pending" | "running" | "succeeded" | "failed" | "cancelled";
+
+/** A run, without its payloads. */
+export interface RunInfo {
+  taskId: string;
+  runId: string;
+  handler: string;
+  status: RunStatus;
+  labels: Record<string, string>;
+  createdAt: Date;
+  endedAt?: Date;
+}
+
+export interface RunFilter {
+  status?: RunStatus;
+  handler?: string;
+  /** KEY=VALUE, or KEY for any value. */
+  label?: string[];
+  /** An RFC 3339 time, or an age such as "2h". */
+  since?: string;
+  until?: string;
+  /** Default 100. */
+  limit?: number;
+}
+
+export interface ScheduleOptions {
+  timeZone?: string;
+  missed?: "latest" | "all" | "skip";
+  overlap?: "allow" | "skip" | "queue";
+  priority?: number;
+  maxAttempts?: number;
+}
+
+/** Has the fields of `holdfast schedule list --json`. */
+export interface Schedule {
+  name: string;
+  cron: string;
+  handler: string;
+  paused: boolean;
+  [field: string]: unknown;
+}
+
+type Query = Record<string, string | number | string[] | undefined>;
+
+/** Redirects are not followed, so the token goes nowhere else. */
+export class Api {
+  private readonly url: URL;
+  private readonly transport: typeof http | typeof https;
+  private readonly agent: http.Agent;
+  private readonly requests = new Set<http.ClientRequest>();
+
+  constructor(
+    url: string,
+    private readonly token: string | undefined,
+    private readonly tenantId: string,
+  ) {
+    if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw new RangeError(`api "${url}" must be an http or https URL`);
+    this.url = new URL(url);
+    this.transport = this.url.protocol === "https:" ? https : http;
+    this.agent = new this.transport.Agent({ maxSockets: MAX_SOCKETS });
+  }
+
+  close(): void {
+    for (const request of this.requests) request.destroy(new Error("the client is closed"));
+  }
+
+  async request(path: string[], { body, query }: { body?: object; query?: Query } = {}): Promise<ReturnType<typeof parse>> {
+    const pairs = Object.entries(path[0] === "session" ? {} : { tenant: this.tenantId, ...query });
+    const search = pairs.flatMap(([name, value]) => [value ?? []].flat().map((item) => `${name}=${encodeURIComponent(item)}`));
+    const target = [this.url.pathname.replace(/\/$/, ""), "api/v1", ...path.map(encodeURIComponent)].join("/");
+    const data = body && encode("the request", body);
+    const request = this.transport.request(this.url, {
+      agent: this.agent,
+      method: data ? "POST" : "GET",
+      path: search.length ? `${target}?${search.join("&")}` : target,
+      headers: {
+        ...(this.token && { authorization: `Bearer ${this.token}` }),
+        ...(data && { "content-type": "application/json" }),
+      },
+    });
+    this.requests.add(request);
+    let timer, status, answer;
+    try {
+      [status, answer] = await new Promise<[number, ReturnType<typeof parse>]>((resolve, reject) => {
+        timer = setTimeout(() => reject(new Error(`it took more than ${TIMEOUT_MS} ms`)), TIMEOUT_MS);
+        request.on("error", reject).on("response", (response) => {
+          text(response)
+            .then((content) => resolve([response.statusCode!, parse(content)]))
+            .catch((error) => reject(new Error(`status ${response.statusCode}: ${error.message}`)));
+        });
+        request.end(data);
+      });
+    } catch (cause) {
+      request.destroy();
+      const { message, code } = cause as NodeJS.ErrnoException;
+      throw new ApiError(`no usable answer from the API at ${this.url.host}: ${message || code}`, undefined, { cause });
+    } finally {
+      clearTimeout(timer);
+      this.requests.delete(request);
+    }
+    if (status >= 300) throw new ApiError(String(answer?.detail ?? `status ${status}`), status);
+    return answer;
+  }
+
+  async runs({ limit = 100, ...filter }: RunFilter & { task?: string }): Promise<RunInfo[]> {
+    const runs: RunInfo[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await this.request(["runs"], { query: { ...filter, limit: Math.min(limit, 1000), cursor } });
+      for (const item of page.items)
+        runs.push({
+          taskId: item.task_id,
+          runId: item.run_id,
+          handler: item.handler,
+          status: item.status,
+          labels: item.labels ?? {},
+          createdAt: new Date(item.created_at),
+          endedAt: item.ended_at ? new Date(item.ended_at) : undefined,
+        });
+      cursor = page.next_cursor;
+    } while (cursor && runs.length < limit);
+    return runs.slice(0, limit);
+  }
+
+  /** Throws TaskNotFound with the server's explanation. */
+  async latest(taskId: string): Promise<RunInfo> {
+    const find = async () => (await this.runs({ task: taskId, limit: 1 }))[0];
+    const found = await find();
+    if (found) return found;
+    await this.task(taskId);
+    const stored = await find(); // between the two requests
+    if (stored) return stored;
+    throw new TaskNotFound(`there is no task ${taskId}`);
+  }
+
+  private task(taskId: string): Promise<ReturnType<typeof parse>> {
+    return this.request(["tasks", taskId]).catch((error) => {
+      throw error.status === 404 ? new TaskNotFound(error.message) : error;
+    });
+  }
+
+  /** Returns an ended run as a result event, or undefined if its payload is not certain to be the original. */
+  async ending({ taskId, runId, status }: Pick<RunInfo, "taskId" | "runId" | "status">): Promise<ResultEvent | undefined> {
+    const stored = (await this.task(taskId)).runs.find((run: { run_id: string }) => run.run_id === runId);
+    if (!stored || (await this.request(["session"])).role !== "operator") return undefined;
+    const name = status === "succeeded" ? "output" : "failure";
+    const payload = stringify(stored[name] ?? null);
+    if (WITHHELD.some((mark) => payload.includes(mark))) return undefined;
+    return { type: `run.${status}`, run_id: runId, [name]: stored[name] ?? null } as unknown as ResultEvent;
+  }
+}

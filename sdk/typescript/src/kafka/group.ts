@@ -1,0 +1,142 @@
+// Reads a topic as a member of a consumer group. The library sends heartbeats however long the caller takes.
+import { setTimeout as delay } from "node:timers/promises";
+import { causes } from "./connection.js";
+import type { Consumer } from "./library.js";
+import { type Message, type Offsets, POLL_MS, type TopicReader } from "./reader.js";
+
+const COMMIT_MS = 1000;
+const SESSION_MS = 30_000;
+const EMBEDDED_SESSION_MS = 6000; // the embedded broker waits for nearly a session before it moves partitions
+const REBALANCE_MS = 60_000;
+// The second is the name that the clients of 0.2.0 use, which may be in the group during an upgrade.
+const PROTOCOLS = ["roundrobin", "RoundRobinAssigner"].map((name) => ({ name, version: 0 }));
+
+export class GroupMember {
+  private consumer?: Consumer;
+  /** "joining" while the library rejoins by itself. */
+  private state: "outside" | "joining" | "member" = "outside";
+  /** Counts joins. Records that were fetched before a join may belong to another member. */
+  private joins = 0;
+  private partitionCount = 0;
+  /** Resolves when the caller has finished with its current record. */
+  private handling: Promise<void> = Promise.resolve();
+  private readonly handled: Offsets = new Map();
+  private readonly uncommitted: Offsets = new Map();
+  private commits: Promise<void> = Promise.resolve();
+  private left?: Promise<void>;
+
+  constructor(
+    private readonly reader: TopicReader,
+    private readonly groupId: string,
+  ) {}
+
+  /** A record counts as handled when the next is requested. */
+  async *messages(): AsyncGenerator<Message> {
+    const timer = setInterval(() => void this.commit(), COMMIT_MS).unref();
+    let done = () => {};
+    try {
+      while (!this.left) {
+        if (this.state === "outside") await this.join();
+        const { joins } = this;
+        const current = () => this.state === "member" && this.joins === joins && !this.left;
+        const partitions = this.consumer!.assignments?.flatMap((assignment) => assignment.partitions) ?? [];
+        const cursor = current() ? await this.positions(partitions) : undefined;
+        while (cursor && current()) {
+          const reads = await this.reader.read(cursor, partitions);
+          for (const message of reads.flatMap((read) => read.messages)) {
+            if (!current()) break;
+            this.handling = new Promise((resolve) => (done = resolve));
+            yield message;
+            for (const offsets of [this.handled, this.uncommitted]) offsets.set(message.partition, message.offset + 1n);
+            done();
+          }
+          if (current() && (await this.reader.partitionCount()) > this.partitionCount) this.state = "outside";
+          if (reads.every((read) => read.atEnd)) await delay(POLL_MS);
+        }
+        await delay(POLL_MS);
+      }
+    } finally {
+      clearInterval(timer);
+      done();
+      await this.leave();
+    }
+  }
+
+  /** Commits the handled records and gives up the partitions. */
+  leave(): Promise<void> {
+    const committed = () => Promise.race([this.commit(), delay(5000, undefined, { ref: false })]);
+    return (this.left ??= committed().then(() => this.consumer && this.reader.connection.release(this.consumer)));
+  }
+
+  private open(): Consumer {
+    const consumer = this.reader.connection.consumer({
+      groupId: this.groupId,
+      protocols: PROTOCOLS,
+      heartbeatInterval: 1000,
+      rebalanceTimeout: REBALANCE_MS,
+      requestTimeout: REBALANCE_MS + SESSION_MS, // a join is answered when every member has joined
+      // Runs before each join. Another member must not receive the record that the caller is working on.
+      protocolsMetadata: async () => {
+        this.state = "joining";
+        await this.handling;
+        await this.commit();
+        return Buffer.alloc(0);
+      },
+    });
+    consumer.topics.track(this.reader.topic);
+    consumer.on("error", () => (this.state = "outside"));
+    consumer.on("consumer:group:join", () => {
+      this.state = "member";
+      this.joins++;
+      this.uncommitted.clear();
+    });
+    return consumer;
+  }
+
+  private async join(): Promise<void> {
+    this.partitionCount = await this.reader.partitionCount();
+    await this.call(async () => {
+      this.consumer ??= this.open();
+      const embedded = (await this.consumer.metadata({ topics: [] })).id?.startsWith("mockCluster");
+      await this.consumer.joinGroup({ sessionTimeout: embedded ? EMBEDDED_SESSION_MS : SESSION_MS }).catch((error) => {
+        throw causes(error).some((cause) => cause.needsRejoin) ? Object.assign(new Error(error.message), { canRetry: true }) : error;
+      });
+    });
+  }
+
+  /** A join may have to wait for a rebalance, but an unreachable broker has failed partitionCount() by then. */
+  private call<T>(request: () => Promise<T>): Promise<T> {
+    return this.reader.connection.call(`reading as group ${this.groupId}`, request, 2 * REBALANCE_MS);
+  }
+
+  /** Skips the records that this member has handled, even if their commit failed. */
+  private async positions(partitions: number[]): Promise<Offsets> {
+    const { topic } = this.reader;
+    const cursor: Offsets = new Map();
+    if (!partitions.length) return cursor;
+    const committed = await this.call(() => this.consumer!.listCommittedOffsets({ topics: [{ topic, partitions }] }));
+    for (const partition of partitions) {
+      const stored = committed.get(topic)?.[partition] ?? -1n;
+      const handled = this.handled.get(partition) ?? -1n;
+      if (handled > stored) this.uncommitted.set(partition, handled);
+      if (stored >= 0n || handled >= 0n) cursor.set(partition, handled > stored ? handled : stored);
+    }
+    return cursor;
+  }
+
+  /** Never rejects: the next commit repeats the offsets. */
+  private commit(): Promise<void> {
+    return (this.commits = this.commits.then(async () => {
+      const { topic } = this.reader;
+      const offsets = [...this.uncommitted].map(([partition, offset]) => ({ topic, partition, offset, leaderEpoch: -1 }));
+      if (!offsets.length) return;
+      try {
+        await this.consumer!.commit({ offsets });
+      } catch {
+        return;
+      }
+      for (const { partition, offset } of offsets)
+        if (this.uncommitted.get(partition) === offset) this.uncommitted.delete(partition);
+    }));
+  }
+}

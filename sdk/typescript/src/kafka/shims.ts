@@ -1,0 +1,23 @@
+// bundle.mjs gives these to the Kafka library in place of Promise.withResolvers and node:tls. No global is changed.
+import type { Socket } from "node:net";
+import tls from "node:tls";
+
+/** Node.js 20 lacks Promise.withResolvers. */
+export function withResolvers(): object {
+  let functions = {};
+  const promise = new Promise((resolve, reject) => (functions = { resolve, reject }));
+  return { promise, ...functions };
+}
+
+/** `open` carries the option socketFactory, which the library lacks. */
+export type SocketOptions = tls.ConnectionOptions & { open?(host: string, port: number, ready: () => void): Socket };
+
+export function connect(port: number, host: string, options: SocketOptions): Socket {
+  if (!options.open) return tls.connect(port, host, options);
+  let announced = false;
+  const socket = options.open(host, port, () => {
+    if (!announced) process.nextTick(() => socket.emit("secureConnect"));
+    announced = true;
+  });
+  return socket;
+}

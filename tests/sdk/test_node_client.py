@@ -1,0 +1,119 @@
+"""Both clients with a control topic, a tenant topic and MessagePack, and the TypeScript client on prepared topics."""
+
+import json
+import os
+import uuid
+
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from tests.sdk.cluster import APPS, PATIENCE, Cluster, node_tests, python_worker, run
+from tests.sdk.conftest import NODE_MODULES, TEST_MODULES
+
+pytestmark = pytest.mark.timeout(600)
+PROGRAM = """
+const { Client } = require("holdfast-sdk");
+async function echo() {
+  const client = new Client();
+  const task = await client.submit("echo", { id: 2n ** 60n, list: [{ at: new Date(0) }] });
+  const output = await task.result({ timeout: "120s" }).finally(() => client.close());
+  return `${output.id} ${output.list[0].at}`;
+}
+"""
+ECHOED = f"{2**60} 1970-01-01T00:00:00.000Z"
+
+
+def create_topic(kafka, name, partitions=1):
+    admin = AdminClient({"bootstrap.servers": kafka.bootstrap})
+    admin.create_topics([NewTopic(name, partitions)])[name].result(PATIENCE)
+
+
+def address(kafka, prefix):
+    return {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": prefix}
+
+
+@pytest.fixture(scope="module")
+def cluster(build, postgres, kafka, python_site, tmp_path_factory):
+    made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("pod"), python_worker(python_site, APPS / "clients.py"))
+    made.control, made.acme = made.prefix + "control", made.prefix + "acme"
+    create_topic(kafka, made.control)
+    create_topic(kafka, made.acme)
+    made.env = address(kafka, made.prefix) | {"HOLDFAST_INGEST_CONTROL_TOPIC": made.control}
+    settings = {"ingest.control_topic": made.control, "ingest.tenants": f"{made.acme}=acme", "results.encoding": "msgpack"}
+    made.start(settings).await_events("pod.running", PATIENCE)
+    yield made
+    made.finish()
+
+
+def test_the_client_on_a_pod(cluster, node_project):
+    node_tests(node_project, "pod:", cluster.env)
+
+
+def test_the_client_works_from_a_bundle(cluster, node_project, tmp_path):
+    flags = ["--bundle", "--minify", "--platform=node", f"--outfile={tmp_path}/app.cjs"]
+    run(NODE_MODULES / ".bin/esbuild", *flags, input=PROGRAM + "echo().then(console.log);", cwd=node_project)
+    assert run("node", "app.cjs", cwd=tmp_path, env=os.environ | cluster.env).strip() == ECHOED
+
+
+def test_the_package_works_in_jest(cluster, node_project):
+    (node_project / "jest").mkdir()
+    (node_project / "jest/sdk.test.cjs").write_text(
+        PROGRAM
+        + f'test("client", async () => expect(await echo()).toBe("{ECHOED}"), 150000);'
+        + """
+        test("runner", async () => {
+          const app = new (require("holdfast-sdk").App)();
+          const task = app.task("one", (ctx) => ctx.step("one", () => structuredClone({ list: [{}] })));
+          const run = await new (require("holdfast-sdk/testing").Runner)(app).start(task);
+          expect(await run.result()).toEqual({ list: [{}] });
+        }, 150000);"""
+    )
+    config = json.dumps({"roots": ["jest"], "testRegex": "cjs$", "transform": {}, "cacheDirectory": "jest/cache"})
+    run("node", TEST_MODULES / "jest/bin/jest.js", "-i", "--config", config, cwd=node_project, env=os.environ | cluster.env)
+
+
+def test_a_worker_does_not_load_the_kafka_library(node_project):
+    program = 'new (require("holdfast-sdk").App)(); console.log(Object.keys(require.cache).join())'
+    loaded = run("node", "--input-type=commonjs", "-e", program, cwd=node_project)
+    assert "dist/app.js" in loaded and "library.js" not in loaded
+
+
+def succeeded(task_id, output):
+    event = {"type": "run.succeeded", "tenant_id": "default", "task_id": task_id, "output": output}
+    return {"key": task_id, "value": json.dumps(event | {"time": "2030-01-01T00:00:00Z"})}
+
+
+def test_aborted_records_are_skipped(kafka, node_project):
+    prefix = uuid.uuid4().hex + "."
+    topic = prefix + "results"
+    create_topic(kafka, topic)
+    one, other = (Producer({"bootstrap.servers": kafka.bootstrap, "transactional.id": prefix + name}) for name in "ab")
+    for producer in one, other:
+        producer.init_transactions(PATIENCE)
+    for n in range(3):
+        committing, aborting = (one, other) if n % 2 else (other, one)
+        for producer in one, other:
+            producer.begin_transaction()
+        committing.produce(topic, **succeeded("t", f"committed {n}"))
+        committing.flush(PATIENCE)
+        for _ in range(4):  # more than one fetch holds
+            aborting.produce(topic, **succeeded("t", "aborted " * 50_000))
+        aborting.flush(PATIENCE)
+        committing.commit_transaction(PATIENCE)
+        aborting.abort_transaction(PATIENCE)
+    one.begin_transaction()
+    one.produce(topic, **succeeded("last", "end"))
+    one.commit_transaction(PATIENCE)
+    node_tests(node_project, "aborted:", address(kafka, prefix))
+
+
+@pytest.mark.full
+def test_a_rebalance_repeats_no_event(kafka, node_project):
+    prefix = uuid.uuid4().hex + "."
+    create_topic(kafka, prefix + "results", 4)
+    producer = Producer({"bootstrap.servers": kafka.bootstrap})
+    for n in range(60):
+        producer.produce(prefix + "results", **succeeded(f"t{n}", n))
+    assert producer.flush(PATIENCE) == 0
+    node_tests(node_project, "group:", address(kafka, prefix))
