@@ -112,6 +112,7 @@ def await_operation(house, task, status):
 
 
 def test_a_completion_by_http_from_end_to_end(house):
+    house.db.sql("UPDATE @schema@.control SET max_body_bytes = 150000")
     remote = house.remote()
     remote.script("/pay", *["close_after"] * 3)
     pod = CallbackPod(house, section("pay", remote.url + "/pay"))

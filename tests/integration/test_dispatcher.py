@@ -236,12 +236,13 @@ def test_an_empty_success_and_one_that_jsonb_cannot_hold(house, remote):
     pod.stop()
 
 
-# 12 bytes an element in jsonb, 2 as text: within max_response_bytes, and larger than max_body_bytes.
+# Within max_response_bytes, and larger than the max_body_bytes of these tests.
 ONES = "[" + ",".join("1" * 100000) + "]"
 
 
 @pytest.mark.parametrize("status,verdict", [(200, "succeeded"), (422, "failed_final")])
 def test_an_answer_that_the_ledger_cannot_hold_keeps_its_verdict(house, remote, status, verdict):
+    house.db.sql("UPDATE @schema@.control SET max_body_bytes = 150000")
     remote.script("/pay", {"status": status, "body": '{"id":"p-1","all":%s}' % ONES})
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote))
@@ -264,6 +265,7 @@ def test_a_name_that_is_too_long_is_no_name(house, remote):
 
 
 def test_what_a_query_finds_settles_though_the_ledger_cannot_hold_it(house, remote):
+    house.db.sql("UPDATE @schema@.control SET max_body_bytes = 150000")
     remote.script("/pay", "close_after")
     remote.script("/asked", {"status": 200, "body": '{"id":"p-1","all":%s}' % ONES})
     [operation] = house.register(house.run_of("t1"), ["a"], capability="query", declaration={"capability": "query"})

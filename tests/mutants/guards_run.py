@@ -100,7 +100,7 @@ HOLDER = (
            without("commit_step", "IF 'succeeded' = ANY (p_finish) AND", "IF false AND"),
            sql(COMMITS + "success_with_open_operations", COMMITS + "success_with_an_intent_of_the_same_commit")),
     Mutant("event_too_large", "event size", "an event is stored that Kafka will not take",
-           without("commit_problems", "octet_length(p_bodies[n]::text) > p_max_bytes", "false"),
+           without("commit_problems", "@schema@.json_bytes(p_bodies[n]) > p_max_bytes", "false"),
            sql(COMMITS + "an_event_too_large_refuses_the_whole_commit")),
     Mutant("system_events", "event names", "a handler says that its run has ended",
            without("commit_problems", r" OR p_types[n] ~* '^(run|operation|submission)\.'"),

@@ -136,10 +136,15 @@ def test_no_payload_is_stored_or_logged_in_plaintext(site):
 
 
 @pytest.mark.full
-def test_the_largest_step_result_can_be_encrypted(site):
+def test_the_largest_values_can_be_encrypted(site):
     site.full_pod(site.configure("pod", ["k1"]))
     site.produce("tasks", "largest", {"task_id": "largest", "handler": "largest", "max_attempts": 1})
     site.await_run("largest", "succeeded", PATIENCE)
+    site.produce("tasks", "request", {"task_id": "request", "handler": "largest_request", "max_attempts": 1})
+    site.produce(
+        "tasks", "request", {"type": "signal", "task_id": "request", "name": "large", "payload": "x" * 799_000}
+    )
+    site.await_run("request", "succeeded", PATIENCE)
 
 
 @pytest.mark.full

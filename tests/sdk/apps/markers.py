@@ -62,3 +62,13 @@ async def stuck(ctx, request: dict):
 @app.task
 async def largest(ctx):
     return len(await ctx.step("big", lambda: "x" * 799_000))
+
+
+mirror = app.tool("mirror", timeout="60s", max_response_bytes=800_000)(lambda op, text: text)
+
+
+@app.task
+async def largest_request(ctx):
+    text = "x" * 799_000
+    ctx.emit("large", {"text": text})
+    assert await ctx.call("big", mirror, text) == text == await ctx.signal("large")

@@ -32,7 +32,7 @@ BEGIN
         RAISE EXCEPTION '%: an operation is named twice', p_verb USING ERRCODE = '22023';
     END IF;
     SELECT c.max_body_bytes INTO v_max FROM @schema@.control c;
-    IF EXISTS (SELECT FROM unnest(p_bodies) u (body) WHERE pg_column_size(u.body) > v_max) THEN
+    IF EXISTS (SELECT FROM unnest(p_bodies) u (body) WHERE @schema@.payload_bytes(u.body, v_max) > v_max) THEN
         RAISE EXCEPTION '%: a result or its evidence is larger than % bytes', p_verb, v_max USING ERRCODE = '54000';
     END IF;
 END $$;

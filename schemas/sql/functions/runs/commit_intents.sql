@@ -45,8 +45,8 @@ BEGIN
         SELECT FROM generate_series(1, v_n) n LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[p_item[n]]
         WHERE p_version[n] <> 1 OR p_compensates[n] IS NOT NULL OR r.prev_run_id IS NOT NULL
            OR @schema@.intent_problem(r.tenant_id, r.run_id, r.first_run_id, p_operation_id[n], p_step[n], p_version[n], p_tool[n],
-                  p_digest[n], pg_column_size(p_body[n]), p_capability[n], pg_column_size(p_declaration[n]), p_external_key[n],
-                  p_max_bytes) IS NOT NULL
+                  p_digest[n], @schema@.payload_bytes(p_body[n], p_max_bytes), p_capability[n], pg_column_size(p_declaration[n]),
+                  p_external_key[n], p_max_bytes) IS NOT NULL
            OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND o.step_id = p_step[n] OFFSET 0)
            OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.operation_id = p_operation_id[n] OFFSET 0));
     IF o_ordinary THEN
@@ -101,7 +101,8 @@ BEGIN
                              WHERE r.prev_run_id IS NOT NULL AND a.adopted IS NULL AND NOT r.fresh) m ON true
           CROSS JOIN LATERAL (SELECT coalesce(
               @schema@.intent_problem(r.tenant_id, r.run_id, r.first_run_id, k.operation_id, k.step, k.version, k.tool, k.digest,
-                  pg_column_size(k.body), k.capability, pg_column_size(k.declaration), k.external_key, p_max_bytes), CASE
+                  @schema@.payload_bytes(k.body, p_max_bytes), k.capability, pg_column_size(k.declaration), k.external_key,
+                  p_max_bytes), CASE
               WHEN v_times ? (k.item || '/' || k.step) THEN 'the step is planned twice in one commit'
               WHEN e.operation_id IS NULL AND p.newest > k.version THEN 'the higher effect_version ' || p.newest || ' is already registered'
               WHEN k.compensates IS NOT NULL AND NOT EXISTS (

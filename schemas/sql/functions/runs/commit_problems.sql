@@ -62,9 +62,9 @@ BEGIN
         p_problems[p_items[n]] := coalesce(p_problems[p_items[n]], CASE
             WHEN coalesce(p_types[n], '') = '' OR p_types[n] ~* '^(run|operation|submission)\.' OR p_bodies[n] IS NULL
                 THEN @schema@.commit_problem('invalid', 'missing body, or empty or reserved event type: ' || coalesce(p_types[n], 'NULL'))
-            WHEN octet_length(p_bodies[n]::text) > p_max_bytes
+            WHEN @schema@.json_bytes(p_bodies[n]) > p_max_bytes
                 THEN @schema@.commit_problem('event_too_large',
-                         'the event has ' || octet_length(p_bodies[n]::text) || ' bytes; the limit is ' || p_max_bytes) END);
+                         'the event has ' || @schema@.json_bytes(p_bodies[n]) || ' bytes; the limit is ' || p_max_bytes) END);
     END LOOP;
     RETURN p_problems;
 END $$;
