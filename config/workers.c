@@ -45,8 +45,4 @@ void config_apply_worker_tool(struct loading *l, struct config_tool *t)
 {
     const char *section = arena_printf(l->arena, "tool.%s", t->name);
     t->worker = owner(l, section, t->kind == TOOL_WORKER);
-    if (t->kind == TOOL_WORKER && t->absent_is_final_after_ms != 0)
-        config_error(
-            l, section,
-            "absent_is_final_after_ms is unsafe for a function, which may send at any later time");
 }

@@ -39,6 +39,11 @@ int worker_protocol(const struct worker_call *call)
     return call->process->worker->protocol;
 }
 
+void worker_kill(struct worker_call *call, const char *why)
+{
+    call->process->kill_reason = why;
+}
+
 void worker_finish(struct worker_call *call)
 {
     struct worker_process *p = call->process;

@@ -64,6 +64,7 @@ static void release(struct worker_process *p)
     text_free(&p->input);
     p->input_written = 0;
     p->input_total = 0;
+    p->kill_reason = NULL;
     p->ping_pending = false;
 }
 
@@ -218,7 +219,9 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
     calls_tick(p, now_us);
     if (p->active.n + p->queued.n > 0)
         p->used_us = now_us;
-    if (p->child.pid == 0) {
+    if (p->kill_reason != NULL) {
+        fail(p, p->kill_reason);
+    } else if (p->child.pid == 0) {
         if (now_us >= p->restart_us && (!p->on_demand || p->queued.n > 0))
             spawn(p, now_us);
     } else if (!atomic_load(&p->ready)) {

@@ -84,6 +84,9 @@ void worker_submit(struct workers *all, struct worker_call *call);
 void worker_send(struct worker_call *call, const char *verb, struct span body);
 /* The protocol version of the call's process. Valid from begin() until worker_finish(). */
 int worker_protocol(const struct worker_call *call);
+/* Kills the process of a call that has begun. Its calls are lost after this round of ticks.
+ * `why` is static and continues "worker NAME ". */
+void worker_kill(struct worker_call *call, const char *why);
 /* Stops callbacks for this call. May be repeated. */
 void worker_finish(struct worker_call *call);
 

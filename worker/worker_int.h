@@ -42,6 +42,7 @@ struct worker_process {
     /* Monotonic times. */
     int64_t started_us, restart_us, ping_us, used_us;
     bool ping_pending;
+    const char *kill_reason; /* set by worker_kill() */
     struct call_list queued, active;
     struct worker_call *buckets[CALL_BUCKETS]; /* active calls by ID */
 };

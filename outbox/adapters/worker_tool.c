@@ -18,6 +18,7 @@ struct invocation {
     struct worker_call call; /* first, so that a call converts to its invocation */
     struct dispatch *d;      /* after the timeout, a copy that waits for a late result */
     int64_t started_us, deadline_us;
+    bool begun;
 };
 
 static void add_evidence(struct invocation *in, struct evidence_output seen)
@@ -90,6 +91,7 @@ static void on_begin(struct worker_call *call)
     json_put_integer(b, o, "attempt", c->attempt);
     json_put_text(b, o, "traceparent", c->traceparent);
     json_put_integer(b, o, "start_before_ms", (wall_us + left_us) / CLOCK_MS);
+    in->begun = true;
     worker_send(call, "invoke", json_build(b, o));
 }
 
@@ -151,15 +153,23 @@ static void on_tick(struct worker_call *call, int64_t now_us)
     struct invocation *in = (struct invocation *)call;
     if (now_us < in->deadline_us)
         return;
+    /* The ledger will trust "not found" and send the call again, so this attempt must be over. */
+    bool must_end = in->begun && in->d->declared->absent_is_final_after_ms > 0;
+    if (must_end && in->d->is_copy) {
+        worker_kill(call, "was killed, because a tool function with absent_is_final_after_ms ran "
+                          "far past its timeout");
+        return;
+    }
     judge_fault(in, "timeout", "the function did not return within the tool's timeout", true);
     if (in->d->is_copy) {
         finish(in);
         return;
     }
+    in->deadline_us = must_end ? dispatch_until_us(in->d) + in->d->declared->timeout_ms * CLOCK_MS
+                               : now_us + LATE_RESULT_US;
     struct dispatch *copy = dispatch_copy(in->d);
     settle(in);
     in->d = copy;
-    in->deadline_us = now_us + LATE_RESULT_US;
 }
 
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)

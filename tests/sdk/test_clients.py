@@ -119,7 +119,7 @@ def hello(**fields):
         (hello(tasks=[]), {}, "must map names to objects"),
         (hello(tools={"pay": {"capability": "idempotency_key"}}), {}, "needs retention_ms"),
         (hello(tools={"pay": {"timeot_ms": 1}}), {}, "did you mean tool.pay.timeout_ms"),
-        (hello(tools={"pay": {"absent_is_final_after_ms": 1}}), {}, "unsafe for a function"),
+        (hello(tools={"pay": {"absent_is_final_after_ms": 1}}), {}, "requires a status query"),
         (hello(tasks={"a": {"mask": "/x"}}), {}, "set mask in the configuration file"),
         (hello(tasks={"a": {}}), {"worker.b.command": hello(tasks={"a": {}})}, "workers app and b both declare"),
         (hello(tasks={"a": {}}), {"handler.a.command": "true"}, "takes no command"),

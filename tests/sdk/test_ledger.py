@@ -4,14 +4,17 @@ import pytest
 
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker
 
+pytestmark = pytest.mark.timeout(300)
 
-@pytest.mark.timeout(300)
-@pytest.mark.parametrize("language", ["python", "typescript"])
-def test_an_accepted_call_is_looked_up(language, request, build, postgres, kafka, tmp_path):
-    if language == "python":
-        command = python_worker(request.getfixturevalue("python_site"), APPS / "ledger.py")
-    else:
-        command = f"exec node {request.getfixturevalue('node_project')}/ledger.mjs"
+
+@pytest.fixture(params=["python", "typescript"])
+def command(request):
+    if request.param == "python":
+        return python_worker(request.getfixturevalue("python_site"), APPS / "ledger.py")
+    return f"exec node {request.getfixturevalue('node_project')}/ledger.mjs"
+
+
+def test_an_accepted_call_is_looked_up(command, build, postgres, kafka, tmp_path):
     cluster, account = Cluster(build, postgres, kafka, tmp_path, command), 1234567890123456789
     try:
         cluster.start().await_events("pod.running", PATIENCE)
@@ -24,3 +27,15 @@ def test_an_accepted_call_is_looked_up(language, request, build, postgres, kafka
     finally:
         cluster.finish()
     assert (tmp_path / "stopped").exists()
+
+
+@pytest.mark.full
+def test_an_absent_call_is_sent_again_only_after_its_function_has_ended(command, build, postgres, kafka, tmp_path):
+    cluster = Cluster(build, postgres, kafka, tmp_path, command)
+    try:
+        pod = cluster.start()
+        pod.await_events("pod.running", PATIENCE)
+        assert cluster.client.submit("absent").result(PATIENCE) == {"first_is_alive": False}
+        assert "absent_is_final_after_ms" in pod.events("worker.ended")[0]["detail"]
+    finally:
+        cluster.finish()

@@ -1,5 +1,5 @@
 // Tools that use the whole ledger. ledger.py is the same application.
-import { writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { Accepted, App } from "holdfast-sdk";
 
 const app = new App();
@@ -12,6 +12,15 @@ const lookup = (op, { account }) => ({ remote: op.remoteId, account, epoch: op.e
 const order = app.tool("order", { capability: "query", lookup }, (op, { account }) => new Accepted(`r${account}`));
 const echo = app.tool("echo", () => ({ "\0": '\\"\ud83d😀' }));
 const broken = app.tool("broken", { capability: "safe_to_repeat", maxAttempts: 1 }, () => BigInt("boom"));
+
+const options = { capability: "query", timeout: "1s", absentIsFinalAfterMs: 1, lookup: () => null };
+const stuck = app.tool("stuck", options, (op) => {
+  const first = `${process.env.D}/first`;
+  if (op.attempt > 1) return { first_is_alive: existsSync(`/proc/${readFileSync(first)}`) };
+  writeFileSync(first, String(process.pid));
+  return new Promise(() => {});
+});
+app.task("absent", (ctx) => ctx.call("stuck", stuck));
 
 app.task("ledger", async (ctx, input) => {
   const account = await ctx.step("keep", () => input.account);

@@ -1,6 +1,7 @@
 """Tools that use the whole ledger. ledger.mjs is the same application."""
 
 import os
+import time
 from pathlib import Path
 
 import holdfast
@@ -28,6 +29,24 @@ def find(op, account):
 
 echo = app.tool("echo")(lambda op: {"\0": '\\"\ud83d😀'})
 broken = app.tool("broken", capability="safe_to_repeat", max_attempts=1)(lambda op: int("boom"))
+
+
+@app.tool(capability="query", timeout="1s", absent_is_final_after_ms=1)
+def stuck(op):
+    """The first attempt is still running when the lookup's answer becomes final, unless the pod ends it."""
+    first = Path(os.environ["D"], "first")
+    if op.attempt == 1:
+        first.write_text(str(os.getpid()))
+        time.sleep(600)
+    return {"first_is_alive": Path("/proc", first.read_text()).exists()}
+
+
+stuck.lookup(lambda op: None)
+
+
+@app.task
+async def absent(ctx):
+    return await ctx.call("stuck", stuck)
 
 
 @app.task
