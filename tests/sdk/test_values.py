@@ -86,7 +86,33 @@ def test_models_round_trip(seed):
     }
     charge = Charge(**dict(rng.sample(sorted(fields.items()), rng.randrange(9))))
     seen = arrivals(Charge, charge)
-    assert seen == [charge] * 3 and seen[0].model_fields_set == charge.model_fields_set
+    assert seen == [charge] * 3 and all(arrived.model_fields_set == charge.model_fields_set for arrived in seen)
+
+
+class Patch(BaseModel):
+    name: str | None = None
+    email: str | None = None
+
+
+def test_unset_fields_reach_the_model_and_other_readers_get_every_field():
+    app, patches = holdfast.App(), [Patch(name="a"), Patch(email=None)]
+    sparse, full = [{"name": "a"}, {"email": None}], [patch.model_dump() for patch in patches]
+
+    @app.tool
+    def load(op) -> list[Patch]:
+        return patches
+
+    @app.task(exclude_unset=True)
+    async def inner(ctx) -> list[Patch]:
+        return await ctx.call("typed", load)
+
+    @app.task
+    async def outer(ctx):
+        arrived = await ctx.child("inner", inner)
+        assert [patch.model_dump(exclude_unset=True) for patch in arrived] == sparse
+        return [arrived, await ctx.call("by-name", "load")]
+
+    assert Runner(app).start(outer, max_attempts=1).result() == [full, full]
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 // Registration of tasks and tools.
 import type { Context } from "./context.js";
 import type { Middleware } from "./hooks.js";
+import type { Known, Receiving } from "./json.js";
 import { type Duration, optionalMs, snakeCase } from "./values.js";
 import { serve } from "./worker.js";
 
@@ -66,6 +67,11 @@ export interface ToolOptions<In> {
   ratePerS?: number;
   rateBurst?: number;
   escalateAfterMs?: number;
+  /**
+   * Lets the call be sent again if `lookup` still returns null this long after the last attempt could have arrived.
+   * The pod then kills a worker process in which the function runs far past its timeout.
+   */
+  absentIsFinalAfterMs?: number;
   replaysErrors?: boolean;
   keyScope?: "run" | "submission";
   /** Any other option of [tool.NAME], in camelCase. */
@@ -136,6 +142,13 @@ export class App {
     }
   }
 
+  /** Registers a task. Its input arrives as JSON, unless the option `input` converts it. */
+  task<In, Out>(name: string & Known<In>, run: Task<In, Out>["run"]): Receiving<In, Task<In, Out>>;
+  task<In, Out>(
+    name: string & Known<In>,
+    options: TaskOptions<In> & { input?: undefined },
+    run: Task<In, Out>["run"],
+  ): Receiving<In, Task<In, Out>>;
   task<In, Out>(name: string, run: Task<In, Out>["run"]): Task<In, Out>;
   task<In, Out>(name: string, options: TaskOptions<In>, run: Task<In, Out>["run"]): Task<In, Out>;
   task(name: string, ...args: [Task["run"]] | [TaskOptions<unknown>, Task["run"]]): Task {
@@ -144,6 +157,13 @@ export class App {
     return add(this.tasks, { name, run, input, middleware: this.wrappers, options: declared });
   }
 
+  /** Registers a side effect. Its request arrives as JSON, unless the option `input` converts it. */
+  tool<In, Out>(name: string & Known<In>, run: Tool<In, Out>["run"]): Receiving<In, Tool<In, Out>>;
+  tool<In, Out>(
+    name: string & Known<In>,
+    options: ToolOptions<NoInfer<In>> & { input?: undefined },
+    run: Tool<In, Out>["run"],
+  ): Receiving<In, Tool<In, Out>>;
   tool<In, Out>(name: string, run: Tool<In, Out>["run"]): Tool<In, Out>;
   tool<In, Out>(name: string, options: ToolOptions<NoInfer<In>>, run: Tool<In, Out>["run"]): Tool<In, Out>;
   tool(name: string, ...args: [Tool["run"]] | [ToolOptions<never>, Tool["run"]]): Tool {

@@ -6,7 +6,7 @@ import { Api, ResultGone, type RunFilter, type RunInfo, type Schedule, type Sche
 import type { Task } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { parseEvent, type ResultEvent } from "./events.js";
-import type { Json } from "./json.js";
+import type { Json, Known } from "./json.js";
 import { Connection, type OutgoingRecord } from "./kafka/connection.js";
 import { GroupMember } from "./kafka/group.js";
 import { type KafkaOptions, warn } from "./kafka/options.js";
@@ -124,11 +124,13 @@ export class Client {
   }
 
   /** Submits a task. A second submission with the same `taskId` joins the first, unless it has `onActive`. */
-  async submit<In, Out>(
-    task: Task<In, Out> | string,
+  submit<In, Out>(
+    task: Task<In, Out> & Known<Out>,
     input?: NoInfer<In>,
-    options: SubmitOptions = {},
-  ): Promise<Submission<Json<Out>>> {
+    options?: SubmitOptions,
+  ): Promise<Submission<Json<Out>>>;
+  submit<In, Out>(task: Task<In, Out> | string, input?: NoInfer<In>, options?: SubmitOptions): Promise<Submission<Out>>;
+  async submit(task: Task | string, input?: unknown, options: SubmitOptions = {}): Promise<Submission<unknown>> {
     const { taskId = randomUUID(), ...fields } = options;
     return this.request(taskId, {
       handler: nameOf(task),

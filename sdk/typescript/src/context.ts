@@ -2,8 +2,8 @@ import { randomUUID } from "node:crypto";
 import type { Action, Handle } from "./action.js";
 import type { Task, Tool } from "./app.js";
 import { around, stepMiddleware } from "./hooks.js";
-import type { Json } from "./json.js";
 import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js";
+import { type Json, type Known, withIntegers } from "./json.js";
 import { race } from "./race.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
@@ -63,7 +63,13 @@ export class Context {
    * Runs a function and records its result. It can run again if a crash comes before the record.
    * `signal` aborts on a timeout or cancellation. Throws StepFailed.
    */
-  step<T>(name: string, execute: (signal: AbortSignal) => T, options: StepOptions = {}): Handle<Json<Awaited<T>>> {
+  step<T>(
+    name: string & Known<Awaited<T>>,
+    execute: (signal: AbortSignal) => T,
+    options?: StepOptions,
+  ): Handle<Json<Awaited<T>>>;
+  step<T>(name: string, execute: (signal: AbortSignal) => T, options?: StepOptions): Handle<Awaited<T>>;
+  step(name: string, execute: (signal: AbortSignal) => unknown, options: StepOptions = {}): Handle<unknown> {
     if (typeof name !== "string" || typeof execute !== "function")
       throw new TypeError('a step takes a name and a function, as in ctx.step("load", () => load(id))');
     if (/[\0\p{Surrogate}]/u.test(name))
@@ -79,7 +85,14 @@ export class Context {
    * Causes a side effect through the ledger. Waits while the outcome is unknown. Throws CallFailed.
    * `tool` comes from app.tool() or names a configured tool. `name` must be unique within the run.
    */
-  call<In, Out>(name: string, tool: Tool<In, Out>, request: NoInfer<In>, options?: CallOptions): Handle<Json<Out>>;
+  call<In, Out>(
+    name: string & Known<Out>,
+    tool: Tool<In, Out>,
+    request: NoInfer<In>,
+    options?: CallOptions,
+  ): Handle<Json<Out>>;
+  call<In, Out>(name: string, tool: Tool<In, Out>, request: NoInfer<In>, options?: CallOptions): Handle<Out>;
+  call<Out>(name: string & Known<Out>, tool: Tool<void, Out>): Handle<Json<Out>>;
   call<Out = unknown>(
     name: string,
     tool: Tool<void, Out> | string,
@@ -90,21 +103,21 @@ export class Context {
     if (typeof tool === "function")
       throw new TypeError(`call "${name}" needs the result of app.tool(), or the name of a configured tool`);
     const id = operationName("a call name", name);
-    const value = {
-      tool: typeof tool === "string" ? tool : tool.name,
-      request: plain(`the request of "${name}"`, request),
-    };
+    const copy = plain(`the request of "${name}"`, request);
+    const value = typeof tool === "string" ? { tool, request: withIntegers(copy) } : { tool: tool.name, request: copy };
     const checked = intentOptions(options);
     return this.run.begin(() => this.run.addCall("call", id, new Request(value, { request }), checked));
   }
 
   /** Runs another task exactly once. It is cancelled if this run fails or is cancelled. Throws ChildFailed. */
   child<In, Out>(
-    name: string,
+    name: string & Known<Out>,
     task: Task<In, Out> | string,
     input?: NoInfer<In>,
-    options: ChildOptions = {},
-  ): Handle<Json<Out>> {
+    options?: ChildOptions,
+  ): Handle<Json<Out>>;
+  child<In, Out>(name: string, task: Task<In, Out> | string, input?: NoInfer<In>, options?: ChildOptions): Handle<Out>;
+  child(name: string, task: Task | string, input?: unknown, options: ChildOptions = {}): Handle<unknown> {
     const request = {
       handler: typeof task === "string" ? task : task.name,
       input: plainObject(`the input of "${name}"`, input),
@@ -132,7 +145,9 @@ export class Context {
   }
 
   /** Waits for the next signal of this name, which may have arrived already, and returns its payload. Throws SignalTimeout. */
-  signal<T = unknown>(name: string, options: { timeout?: Duration } = {}): Handle<T> {
+  signal<T = unknown>(name: string & Known<T>, options?: { timeout?: Duration }): Handle<Json<T>>;
+  signal<T = unknown>(name: string, options?: { timeout?: Duration }): Handle<T>;
+  signal(name: string, options: { timeout?: Duration } = {}): Handle<unknown> {
     const ms = optionalMs(options.timeout);
     identifier("signal name", name);
     return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, name));

@@ -24,16 +24,26 @@ export type Json<T> = unknown extends T
                 : { [K in keyof T as 0 extends 1 & T[K] ? K : T[K] extends Method ? never : K]: Field<T[K]> };
 type Field<T> = T extends undefined ? T : Json<T>;
 
+/** Keeps an overload from matching in generic code, where Json<T> cannot be evaluated and the next overload uses T. */
+export type Known<T> = [Json<T>] extends [{ unmatched: symbol }] ? never : unknown;
+
+/** Registered, unless a parameter of type In would receive something else, such as a string for a Date. */
+export type Receiving<In, Registered> = [Json<In & {}>] extends [In]
+  ? Registered
+  : { error: "the parameter's type is not what JSON delivers; use Json<T>, or convert it with the option input" };
+
 const ESCAPED = "\ufdd0"; // starts a string that the pod has escaped; see docs/WORKER-PROTOCOL.md
 const UNSTORABLE = /[\0\p{Surrogate}]|^\ufdd0/u;
-const MARK = `bigint:${randomUUID()}:`;
-const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, "g");
+const UNSET = "$holdfast_unset"; // in the result of a Python tool
+const MARK = `number:${randomUUID()}:`;
+const MARKED = new RegExp(`"${MARK}([-.\\d]+)"`, "g");
+const LONG_DIGITS = /(?:^|[[:,\s-])\d{16}/;
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
 
 /** JSON.parse, except that an integer beyond 2^53 becomes a bigint. */
 export function parse(text: string): ReturnType<typeof JSON.parse> {
-  if (!/[[:,\s-]\d{16}|^\d{16}/.test(text)) return JSON.parse(text);
+  if (!LONG_DIGITS.test(text)) return JSON.parse(text);
   const marked = text.replace(TOKEN, (token) =>
     /^-?\d{16,}$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${MARK}${token}"` : token,
   );
@@ -42,14 +52,33 @@ export function parse(text: string): ReturnType<typeof JSON.parse> {
   );
 }
 
-/** JSON.stringify for checked values, which may contain a bigint. */
+/** JSON.stringify would write it as an integer, and parse() would return a bigint. */
+function isLarge(value: unknown): value is number {
+  return typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < 1e21;
+}
+
+function marked(value: unknown): unknown {
+  if (typeof value === "bigint") return MARK + value;
+  return isLarge(value) ? `${MARK}${value}.0` : value;
+}
+
+/** JSON.stringify for checked values. parse() restores each bigint and number beyond 2^53 with its type. */
 export function stringify(value: unknown): string {
+  const exact = () => JSON.stringify(value, (_key, item) => marked(item)).replace(MARKED, "$1");
   try {
-    return JSON.stringify(value);
+    const text = JSON.stringify(value);
+    return LONG_DIGITS.test(text) ? exact() : text;
   } catch {
-    const text = JSON.stringify(value, (_key, item) => (typeof item === "bigint" ? MARK + item : item));
-    return text.replace(MARKED, "$1");
+    return exact();
   }
+}
+
+/** Returns a copy in which large numbers are written as integers, for a service that refuses a fraction. */
+export function withIntegers(value: unknown): unknown {
+  if (isLarge(value)) return BigInt(String(value));
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(withIntegers);
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, withIntegers(item)]));
 }
 
 function loss(value: unknown, anyText: boolean): string | undefined {
@@ -58,6 +87,7 @@ function loss(value: unknown, anyText: boolean): string | undefined {
     return !anyText && UNSTORABLE.test(value) ? "contains U+0000, U+FDD0 or half a surrogate pair" : undefined;
   if (typeof value === "bigint") return String(value).length > 400 ? "has more than 400 digits" : undefined;
   if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+  if (Symbol.iterator in value && "next" in value) return "is an iterator; copy its items into an array";
   if (value instanceof Map || value instanceof Set) return "is a Map or Set";
   if (typeof (value as { then?: unknown }).then === "function") return "is a promise; is an await missing?";
   const prototype = Object.getPrototypeOf(value);
@@ -67,10 +97,10 @@ function loss(value: unknown, anyText: boolean): string | undefined {
   return undefined;
 }
 
-/** Returns JSON text, or throws a TypeError that names the field. Text with a bigint starts with a space. */
+/** Returns JSON text, or throws a TypeError that names the field. Text with a bigint or large number starts with a space. */
 export function checked(root: unknown, anyText: boolean): string {
   const open: { value: unknown; key: string }[] = [];
-  let hasBigint = false;
+  let exact = false;
   const text = JSON.stringify(root, function (this: Record<string, unknown>, key, value: unknown) {
     while (open.length && open.at(-1)!.value !== this) open.pop();
     const problem =
@@ -83,11 +113,11 @@ export function checked(root: unknown, anyText: boolean): string {
       throw new TypeError(`${JSON.stringify(path).slice(1, -1) || "the value"} ${problem}`);
     }
     if (typeof value === "object") open.push({ value, key });
-    if (typeof value !== "bigint") return value;
-    hasBigint = true;
-    return MARK + value;
+    if (typeof value !== "bigint" && !isLarge(value)) return value;
+    exact = true;
+    return marked(value);
   });
-  return hasBigint ? ` ${text.replace(MARKED, "$1")}` : (text ?? "null");
+  return exact ? ` ${text.replace(MARKED, "$1")}` : (text ?? "null");
 }
 
 /** Reads a result of checked(). Without the space, large integers were numbers, as in every journal of 0.2.0. */
@@ -106,7 +136,8 @@ export function unescape(value: unknown): unknown {
   }
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map(unescape);
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [unescape(key), unescape(item)]));
+  const fields = Object.entries(value).filter(([key]) => key !== UNSET);
+  return Object.fromEntries(fields.map(([key, item]) => [unescape(key), unescape(item)]));
 }
 
 /** Returns a copy of a JSON value with the keys of each object sorted. */

@@ -9,7 +9,7 @@ import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepCon
 import { message, type Published } from "./publish.js";
 import { check, type History } from "./replay-check.js";
 import { Run } from "./replay.js";
-import { inStoredOrder, parse, stringify, withSortedKeys } from "./json.js";
+import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys } from "./json.js";
 import { operationName } from "./requests.js";
 import { runLookup, runTool } from "./tools.js";
 import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainObject } from "./values.js";
@@ -353,6 +353,16 @@ export class Runner {
     return new Date(this.nowMs);
   }
 
+  start<In, Out>(
+    task: Task<In, Out> & Known<Out>,
+    input?: NoInfer<In>,
+    options?: { taskId?: string; maxAttempts?: number },
+  ): Promise<TestRun<Json<Out>>>;
+  start<In, Out>(
+    task: Task<In, Out> | string,
+    input?: NoInfer<In>,
+    options?: { taskId?: string; maxAttempts?: number },
+  ): Promise<TestRun<Out>>;
   async start<In, Out>(
     task: Task<In, Out> | string,
     input?: NoInfer<In>,

@@ -18,6 +18,7 @@ from ._json import Path, Unstorable
 
 T = TypeVar("T")
 TAG = "$holdfast"
+UNSET = "$holdfast_unset"  # lists the fields of a model that hold their defaults because nobody set them
 PURE_FACTORIES = (list, dict, set, frozenset, tuple, str, int, float, bool, bytes, deque)
 _JSON_TYPES = (str, int, float, bool, type(None), list, dict)
 _SEQUENCES = (list, tuple, deque)
@@ -62,6 +63,15 @@ def revive(value: Any) -> Any:
             return _decoders[value[TAG]](revive(value["value"]))
         return {key: revive(item) for key, item in value.items()}
     return [revive(item) for item in value] if isinstance(value, list) else value
+
+
+def unmarked(value: Any, *, omit: bool) -> Any:
+    """Remove the UNSET lists from a JSON value, and with `omit` the fields that they name."""
+    if isinstance(value, dict):
+        listed = value.get(UNSET)
+        dropped = [UNSET, *(listed if omit else ())] if isinstance(listed, list) else []
+        return {key: unmarked(item, omit=omit) for key, item in value.items() if key not in dropped}
+    return [unmarked(item, omit=omit) for item in value] if isinstance(value, list) else value
 
 
 def without_iterators(value: Any, depth: int = 0) -> Any:
@@ -118,8 +128,9 @@ class Form:
     """One way to write values as JSON. Calling it raises Unstorable."""
 
     aliases: Literal["serialization", "validation"] = "serialization"
-    unset: Literal["keep", "omit_defaults", "omit"] = "keep"
-    """Of unset fields, "omit_defaults" keeps those that the receiver would fill with another value."""
+    unset: Literal["keep", "mark", "omit_defaults", "omit"] = "keep"
+    """Of unset fields, "omit_defaults" keeps those that the receiver would fill with another value.
+    "mark" keeps all, for readers that do not know the model, and lists the others under UNSET."""
     secrets: Literal["reveal", "mask", "refuse"] = "reveal"
     tags: bool = True
     """Whether the receiver is this SDK, which can revive binary data and converted instances."""
@@ -235,7 +246,10 @@ class Form:
             return True
         if (exclude_if := getattr(field, "exclude_if", None)) and exclude_if(getattr(model, name)):
             return True
-        if self.unset == "keep" or name in model.model_fields_set:
+        return self.unset not in ("keep", "mark") and self._is_implied(model, name, field)
+
+    def _is_implied(self, model: pydantic.BaseModel, name: str, field: FieldInfo) -> bool:
+        if name in model.model_fields_set:
             return False
         if get_origin(field.annotation) is Literal:  # it may discriminate a union
             return False
@@ -250,7 +264,7 @@ class Form:
         names = {name for name in fields if name in own or not self._is_walked(model, getattr(model, name))}
         if isinstance(model, pydantic.RootModel):
             return self(self._dump(model, path, None) if names else model.root, path)
-        computed = cls.model_computed_fields if self.aliases == "serialization" and self.unset == "keep" else {}
+        computed = cls.model_computed_fields if self.aliases == "serialization" and "omit" not in self.unset else {}
         dumped = self._dump(model, path, names | set(computed)) if names or computed else {}
         result: dict[str, Any] = {}
         for name, field in fields.items():
@@ -260,6 +274,8 @@ class Form:
             )
             place = functools.reduce(lambda outer, part: outer.setdefault(part, {}), parents, result)
             place[key] = self(dumped[name] if name in dumped else getattr(model, name), (*path, name))
+            if self.unset == "mark" and self._is_implied(model, name, field):
+                place.setdefault(UNSET, []).append(key)
         result |= {info.alias or name: dumped[name] for name, info in computed.items() if name in dumped}
         return result | self._mapping(model.model_extra or {}, path)
 

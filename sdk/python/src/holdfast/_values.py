@@ -1,5 +1,6 @@
 """Conversion and validation of names, durations and payloads."""
 
+import dataclasses
 import json
 import logging
 import re
@@ -57,8 +58,9 @@ _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=
 # The forms to try for a receiver with an annotation. The last is also for one without.
 PRIVATE = (Form("validation", "omit_defaults"), Form("validation"), Form())
 """For requests, inputs and step results, which only their receiver reads."""
-_RESULT = (Form(), Form("validation"), Form())
+_RESULT = (Form(unset="mark"), Form("validation", "mark"), Form(), Form("validation"), Form())
 _OUTPUT = (Form(secrets="refuse"), Form("validation", secrets="refuse"), Form(secrets="refuse"))
+_SPARSE_OUTPUT = tuple(dataclasses.replace(form, unset="omit_defaults") for form in _OUTPUT)
 _PUBLISHED = (Form(secrets="mask", tags=False),)
 FOREIGN = (Form(tags=False),)
 
@@ -68,9 +70,15 @@ def dumps(value: object) -> str:
     return _json.escape_surrogates(_encode(value))
 
 
-def decode(declared: Declared | None, value: Any, *, escaped: bool = False) -> Any:
-    """Convert a JSON value. `escaped` says that it may come from a tool's reply. Raises ValueError."""
+def decode(declared: Declared | None, value: Any, *, escaped: bool = False, own_type: bool = False) -> Any:
+    """Convert a JSON value. Raises ValueError.
+
+    `escaped` says that it may come from a tool's reply, and `own_type` that `declared` is the type it was written for.
+    """
     text = _encode(value)
+    if (escaped or own_type) and _forms.UNSET in text:
+        value = _forms.unmarked(value, omit=own_type and declared is not None)
+        text = _encode(value)
     if (escaped and _json.ESCAPED in text) or _forms.TAG in text or _json.escape_surrogates(text) != text:
         value = _forms.revive(_json.unescape(value) if escaped else value)
         return value if declared is None else declared.adapter.validate_python(value, strict=False)
@@ -85,7 +93,7 @@ def choose(value: Any, declared: Declared | None, forms: tuple[Form, ...], path:
     for form in dict.fromkeys(forms):
         try:
             candidate = form(value, path)
-            _forms.check_same(value, decode(declared, candidate), declared.exact, path)
+            _forms.check_same(value, decode(declared, candidate, own_type=form.unset == "mark"), declared.exact, path)
             return form, candidate
         except Unstorable as error:
             refusals.append((form.aliases, error))
@@ -145,9 +153,10 @@ def plain_payload(value: object) -> Any:
     return plain("the payload", value, None, PRIVATE)
 
 
-def plain_output(function: Callable[..., Any] | None, value: object) -> Any:
+def plain_output(function: Callable[..., Any] | None, value: object, *, exclude_unset: bool = False) -> Any:
     """Return a task's output, which is published."""
-    return plain("the task's output", value, _annotations.of(function, "return"), _OUTPUT)
+    forms = _SPARSE_OUTPUT if exclude_unset else _OUTPUT
+    return plain("the task's output", value, _annotations.of(function, "return"), forms)
 
 
 def encode_result(function: Callable[..., Any] | None, value: object) -> str:
@@ -189,7 +198,7 @@ def convert_result(function: Callable[..., Any] | None, value: Any, *, escaped: 
         return None
     declared = _annotations.of(function, "return")
     try:
-        return decode(declared, value, escaped=escaped)
+        return decode(declared, value, escaped=escaped, own_type=escaped)
     except Exception as error:
         # The work is done, so a wrong annotation must not make it look like a failure.
         log.warning(
@@ -198,7 +207,7 @@ def convert_result(function: Callable[..., Any] | None, value: Any, *, escaped: 
             declared.name if declared else "its converter",
             problems(error),
         )
-        return _json.unescape(value) if escaped else value
+        return _json.unescape(_forms.unmarked(value, omit=False)) if escaped else value
 
 
 def problems(error: Exception) -> str:

@@ -30,7 +30,8 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     args = _inputs.arguments(task, run)
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
     enter = functools.partial(_loop.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)
-    return plain_output(task.function, await around_task(task.hooks, task.name, run.context, enter))
+    output = await around_task(task.hooks, task.name, run.context, enter)
+    return plain_output(task.function, output, exclude_unset=task.exclude_unset)
 
 
 class Worker:

@@ -57,6 +57,8 @@ class _Registered:
 class Task(_Registered, Generic[In, Out]):
     """A registered task. Pass it to Client.submit(), ctx.child() or Runner.start()."""
 
+    exclude_unset = False
+
 
 class Tool(_Registered, Generic[P, Out]):
     """A registered side effect. Pass it to ctx.call()."""
@@ -69,6 +71,7 @@ class Tool(_Registered, Generic[P, Out]):
         It takes `op` and any of the tool's parameters. It returns the call's result, or None if the remote system does
         not know the call. It raises Accepted if the work is unfinished, or Rejected if it definitely failed.
         After None, Accepted or any other exception it is called again later. It must have no side effects.
+        If the tool has `absent_is_final_after_ms`, None after that time lets the call be sent again.
         The tool's capability must be "query", "deterministic_id" or "idempotency_key".
         """
         capability = self.options.get("capability")
@@ -168,6 +171,7 @@ class App:
                 function,
                 without_none(timeout_ms=_optional_ms(timeout)) | dict(options),
             )
+            task.exclude_unset = bool(task.options.pop("exclude_unset", False))
             if len(task.signature.parameters) > 1:
                 raise TypeError(
                     f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"

@@ -14,6 +14,8 @@ class TaskOptions(TypedDict, total=False):
     retry_max_ms: int
     signals: Literal["next_decision", "until_waited"]
     on_diverged: Literal["fail", "wait"]
+    exclude_unset: bool
+    """Leave a model's unset fields out of the published output, so that they arrive unset. The SDK applies it."""
 
 
 class ToolOptions(TypedDict, total=False):
@@ -26,6 +28,7 @@ class ToolOptions(TypedDict, total=False):
     timeout_ms: int
     retention_ms: int
     escalate_after_ms: int
+    absent_is_final_after_ms: int
     scope: Literal["endpoint", "account"]
     key_scope: Literal["run", "submission"]
     key_field: str

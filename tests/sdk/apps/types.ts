@@ -1,0 +1,58 @@
+// Compiled, never run: the types say what arrives, and generic helpers still compile.
+import { App, type Client, type Context, type Json, type Task, type Tool } from "holdfast-sdk";
+import type { Runner } from "holdfast-sdk/testing";
+
+interface Order {
+  at: Date;
+  id: bigint;
+}
+interface Tree {
+  name: string;
+  note?: string;
+  children: Tree[];
+}
+type Stored = { at: string; id: bigint | number };
+type Same<A, B> = [A, B] extends [B, A] ? (0 extends 1 & A ? false : true) : false;
+declare function is<Expected>(): <T>(value: T, ...mismatch: Same<T, Expected> extends true ? [] : [never]) => void;
+declare const order: Order;
+declare const schema: { parse(value: unknown): Order };
+
+const app = new App();
+const load = app.task("load", () => order);
+const fetchOrder = app.tool("fetch", async () => order);
+const convertedTask = app.task("converted", { input: schema }, (_ctx, input) => input.at.getTime());
+const convertedTool = app.tool("converted", { input: schema }, (_op, request: Order) => request.at.getTime());
+const honest = app.task("honest", { timeout: "1s" }, (_ctx, input: Json<Order>) => input.at.length);
+const optional = app.task("optional", (_ctx, input?: Tree) => input);
+const lyingTask = app.task("lying", (_ctx, input: Order) => input.at.getTime());
+const lyingTool = app.tool("lying", { timeout: "1s" }, (_op, request: { id: bigint }) => request.id + 1n);
+
+export async function results(ctx: Context, client: Client, runner: Runner) {
+  is<Stored>()(await ctx.step("step", async (signal) => (signal.throwIfAborted(), order)));
+  is<Stored>()(await ctx.call("call", fetchOrder, {}));
+  is<Stored>()(await ctx.child("child", load));
+  is<Stored>()(await ctx.signal<Order>("signal"));
+  is<Stored>()(await (await client.submit(load)).result());
+  is<Stored>()(await (await runner.start(load)).result());
+  is<number>()(await ctx.child("converted", convertedTask, order));
+  is<number>()(await ctx.call("converted", convertedTool, order));
+  is<number>()(await ctx.child("honest", honest, { at: "", id: 1 }));
+  await ctx.child("optional", optional);
+  // @ts-expect-error the task would receive a string for its Date
+  await client.submit(lyingTask, order);
+  // @ts-expect-error a small bigint arrives as a number
+  await ctx.call("lying", lyingTool, { id: 1n });
+}
+
+export async function generic<In, Out>(ctx: Context, client: Client, run: (input: In) => Promise<Out>, input: In) {
+  const task: Task<In, Out> = app.task("task", (_ctx, value: In) => run(value));
+  const tool: Tool<In, Out> = app.tool("tool", { timeout: "1s" }, (_op, value: In) => run(value));
+  const outputs: Out[] = [
+    await ctx.step("step", () => run(input)),
+    await ctx.call("call", tool, input),
+    await ctx.child("child", task, input),
+    await ctx.signal<Out>("signal"),
+    await (await client.submit(task, input)).result(),
+  ];
+  return outputs;
+}
