@@ -92,5 +92,7 @@ def replace_worker(pod):
 
 def node_tests(project, pattern, env=None, cwd=None, file="client.test.mjs"):
     """Runs the tests whose names start with `pattern`. The process must also exit by itself."""
-    printed = run("node", f"--test-name-pattern=^{pattern}", project / file, cwd=cwd or project, env=os.environ | (env or {}))
+    printed = run(
+        "node", f"--test-name-pattern=^{pattern}", project / file, cwd=cwd or project, env=os.environ | (env or {})
+    )
     assert "# pass 0" not in printed, printed

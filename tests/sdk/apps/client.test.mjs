@@ -1,10 +1,11 @@
-// The client against real services. test_node_client.py and test_web_client.py select the tests by name.
+// The client against real services. The Python tests set them up and select these tests by name.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import test from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import tls from "node:tls";
 import { ApiError, Client, KafkaError, TaskNotFound } from "holdfast-sdk";
 
 const result = async (submission) => (await submission).result({ timeout: "120s" });
@@ -133,7 +134,10 @@ test("group: a member that joins does not repeat a slow event", async (t) => {
   async function consume(client) {
     for await (const event of client.events({ group })) {
       seen.push(event.output);
-      if (!second) await delay(4000, (second = consume(clients[1])));
+      if (!second) {
+        second = consume(clients[1]);
+        await delay(35_000); // longer than the session
+      }
       await delay(20);
       if (new Set(seen).size === 60) await Promise.all(clients.map((each) => each.close()));
     }
@@ -141,6 +145,35 @@ test("group: a member that joins does not repeat a slow event", async (t) => {
   await consume(clients[0]);
   await second;
   assert.equal(seen.length, 60);
+});
+
+test("secured: TLS, each way to log in, and refusals", async (t) => {
+  const ssl = { ca: [readFileSync(process.env.CA)] };
+  const plain = { mechanism: "plain", username: "client", password: "sesame" };
+  const claims = [{ alg: "none" }, { sub: "client", exp: Date.now() / 1000 + 3600 }];
+  const value = claims.map((part) => `${Buffer.from(JSON.stringify(part)).toString("base64url")}.`).join("");
+  const request = { encode: () => Buffer.from("\0\0\0\x0e\0client\0sesame") };
+  const authenticationProvider = ({ saslAuthenticate }) => ({ authenticate: () => saslAuthenticate({ request }) });
+  const socketFactory = ({ host, port, ssl, onConnect }) => tls.connect({ host, port, ...ssl }, onConnect);
+  for (const kafka of [
+    { sasl: plain },
+    { sasl: plain, socketFactory },
+    { sasl: { ...plain, mechanism: "scram-sha-512" } },
+    { sasl: { mechanism: "oauthbearer", oauthBearerProvider: async () => ({ value }) } },
+    { sasl: { mechanism: "PLAIN", authenticationProvider } },
+  ]) {
+    const client = open(t, { kafka: { ssl, ...kafka } });
+    await client.submit("echo");
+    assert.equal(await result(client.task("t")), 7);
+  }
+  const client = open(t, { tasksTopic: "holdfast.results", kafka: { ssl, sasl: plain } });
+  for await (const event of client.events({ group: "billing" })) if (event.output === 7) break;
+  await assert.rejects(client.events({ group: "other" }).next(), /GROUP_AUTHORIZATION_FAILED/);
+  await assert.rejects(client.submit("echo"), /TOPIC_AUTHORIZATION_FAILED/);
+  const refused = (kafka, message) => assert.rejects(open(t, { kafka }).submit("echo"), message);
+  await refused({ ssl, sasl: { ...plain, password: "wrong" } }, /failed: .*SASL authentication failed/);
+  await refused({ ssl, sasl: { mechanism: "oauthbearer", oauthBearerProvider: async () => ({ value: "x" }) } }, /SASL/);
+  await refused({ ssl: true, sasl: plain, retry: { retries: 0 } }, /self-signed certificate/);
 });
 
 test("up: status, lists and earlier results", async (t) => {

@@ -63,6 +63,8 @@ class Connection:
         _connections.add(self)
 
     def close(self) -> None:
+        if self.poller:
+            self.poller.close()
         self.reader.close()
         with self._offsets_lock:
             if self._lookup is not None:

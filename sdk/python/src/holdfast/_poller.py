@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from . import events
 from ._reader import Reader, Wait, settle
 from .api import Api, ApiError, ResultGone, TaskNotFound
+from .errors import HoldfastError
 
 _NOT_FOUND_SECONDS = 5  # another process may have submitted the task a moment ago
 _GONE_SECONDS = 60
@@ -32,16 +33,31 @@ class Poller:
         self._due: list[tuple[float, int, Poll]] = []
         self._order = itertools.count()
         self._changed = threading.Condition()
-        self._running = False
+        self._running = self._closed = False
 
     def add(self, poll: Poll, delay: float = 0) -> None:
         with self._changed:
+            if self._closed:
+                self._abandon(poll)
+                return
             # A first request goes before repeated ones, so a web request does not queue behind long waits.
             heapq.heappush(self._due, (delay and time.monotonic() + delay, next(self._order), poll))
             self._changed.notify()
             if not self._running:
                 self._running = True
                 threading.Thread(target=self._run, name="holdfast-api", daemon=True).start()
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            for _, _, poll in self._due:
+                self._abandon(poll)
+            self._due.clear()
+            self._changed.notify()
+
+    @staticmethod
+    def _abandon(poll: Poll) -> None:
+        settle(poll.wait.future, HoldfastError("the client was closed during the wait"))
 
     def _run(self) -> None:
         while True:
@@ -60,7 +76,7 @@ class Poller:
         wait, age = poll.wait, time.monotonic() - poll.began
         try:
             # Until a request proves to be a duplicate, the database may still show the state before it.
-            if (wait.request_id is None or wait.duplicate) and (event := self._ending(poll)):
+            if wait.joined and (event := self._ending(poll)):
                 for other in same:
                     settle(other.wait.future, event)
         except TaskNotFound as error:
@@ -86,9 +102,9 @@ class Poller:
         run = self._api.latest(poll.wait.task_id)
         if run.status in ("pending", "running"):
             return None
-        if record := self._api.ending(run):
+        if record := self._api.ending(run.task_id, run.run_id, run.status):
             return events.parse(record)
-        poll.withheld_since = time.monotonic()
+        poll.withheld_since, poll.wait.has_timeout = time.monotonic(), True
         self._read_kafka(poll)
         return None
 

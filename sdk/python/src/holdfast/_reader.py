@@ -1,25 +1,30 @@
 """One thread and one consumer that read the results topic for all waits of a client."""
 
 import contextlib
+import itertools
 import json
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, InvalidStateError
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import msgpack  # type: ignore[import-untyped]
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from . import events
+from .api import ResultGone, TaskNotFound
 from .errors import HoldfastError
 from .events import Event
 
 Offsets = dict[int, int]
 """By partition. A missing partition is read from its beginning."""
 REFRESH_SECONDS = 5
+SEARCH_SECONDS = 60
+_QUEUED_SECONDS = 86_400
+_CONNECT_SECONDS = 30
 _IDLE_SECONDS = 10
-_ENDS = (events.RunSucceeded, events.RunFailed, events.RunCancelled, events.SubmissionRejected)
+_ENDS = (events.RunSucceeded, events.RunFailed, events.RunCancelled)
 
 
 def decode(message: Message) -> Event:
@@ -55,8 +60,16 @@ class Wait:
     request_id: str | None
     start: Offsets
     future: Future[Event] = field(default_factory=Future)
-    duplicate: bool = False
-    latest: dict[int, Event] = field(default_factory=dict)
+    replaces: bool = False
+    """The task may have other runs. The record was sent twice, and the duplicate's event names its own run."""
+    has_timeout: bool = False
+    """The caller or the API will end the wait."""
+    run_id: str | None = None
+    """The run that holdfast named when it reported the request as a duplicate."""
+    began: float = field(default_factory=time.monotonic)
+    partitions: set[int] = field(default_factory=set)
+    seen: dict[int | str | None, Event] = field(default_factory=dict)
+    """The last event by partition, or by run if the request replaces one."""
 
     def see(self, message: Message, partition: int, offset: int) -> None:
         if offset < self.start.get(partition, 0):
@@ -66,15 +79,41 @@ class Wait:
         if event.tenant_id != self.tenant_id:
             return
         if isinstance(event, events.SubmissionDuplicate):
-            self.duplicate = True
-        elif event.type.startswith("run.") or self._is_refusal(event):
-            self.latest[partition] = event
+            if self.request_id and event.raw.get("submission", {}).get("request_id") == self.request_id:
+                self.run_id = event.run_id
+        elif self._is_refusal(event):
+            settle(self.future, event)
+        elif event.type.startswith("run."):
+            self.partitions.add(partition)
+            self.seen[event.run_id if self.replaces else partition] = event
 
     def _is_refusal(self, event: Event) -> bool:
         if not isinstance(event, events.SubmissionRejected) or self.request_id is None:
             return False
         request_id = event.failure.get("request_id")
-        return bool(request_id == self.request_id or (request_id is None and not self.latest))
+        return bool(request_id == self.request_id or (request_id is None and not self.seen))
+
+    def latest(self) -> Event | None:
+        if self.replaces:
+            return self.seen.get(self.run_id)
+        return max(self.seen.values(), key=lambda event: event.time, default=None)
+
+    @property
+    def joined(self) -> bool:
+        """Whether the wait is for a task that existed before it."""
+        return self.request_id is None or (self.run_id is not None and not self.replaces)
+
+    def give_up(self) -> None:
+        """End a fruitless search without a timeout. Kafka alone cannot tell a queued task from an unknown one."""
+        if self.has_timeout or self.request_id or self.seen or time.monotonic() - self.began < SEARCH_SECONDS:
+            return
+        task, advice = f'task "{self.task_id}"', "pass a timeout to wait longer, or give the client the HTTP API"
+        if self.run_id is None:
+            problem = "has had no event in Kafka for a minute: it is unknown, expired or still queued"
+            settle(self.future, TaskNotFound(f"{task} {problem}; {advice}"))
+        elif time.time() - int(self.run_id.replace("-", "")[:12], 16) / 1000 > _QUEUED_SECONDS:  # UUIDv7
+            problem = "is over a day old and has no event in Kafka: its result has expired, or it is still queued"
+            settle(self.future, ResultGone(f"{task} {problem}; {advice}"))
 
 
 class Reader:
@@ -123,11 +162,17 @@ class Reader:
                 consumer.close()
 
     def _follow(self, consumer: Consumer) -> None:
-        count, refreshed, busy = 0, 0.0, time.monotonic()
+        count, refreshed = 0, 0.0
+        opened = busy = time.monotonic()
         while not self._closing:
             now, known = time.monotonic(), count
             if not count or now - refreshed > REFRESH_SECONDS:
                 count, refreshed = max(count, self._partition_count(consumer)), now
+                if not count and now - opened > _CONNECT_SECONDS:
+                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"no answer from Kafka about {self._topic}"))
+                if not self._scanning:
+                    for wait in itertools.chain(*self._waits.values()):
+                        wait.give_up()
             self._waits = {
                 key: left for key, waits in self._waits.items() if (left := [w for w in waits if not w.future.done()])
             }
@@ -186,11 +231,11 @@ class Reader:
 
     def _decide(self) -> None:
         # An end counts only at the end of its partition, because a retry may follow it.
-        for wait in [wait for wait in self._changed if self._behind.isdisjoint(wait.latest)]:
+        for wait in [wait for wait in self._changed if self._behind.isdisjoint(wait.partitions)]:
             self._changed.remove(wait)
-            latest = max(wait.latest.values(), key=lambda event: event.time, default=None)
+            latest = wait.latest()
             if isinstance(latest, _ENDS):
                 settle(wait.future, latest)
-            elif latest is None and wait.duplicate and wait.request_id and not wait.future.done():
+            elif latest is None and wait.request_id and wait.joined and not wait.future.done():
                 self._waits[wait.task_id.encode()].remove(wait)
-                self.add(Wait(wait.tenant_id, wait.task_id, None, {}, wait.future))  # it may have ended long ago
+                self.add(replace(wait, request_id=None, start={}))  # it may have ended long ago

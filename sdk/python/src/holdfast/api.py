@@ -29,7 +29,7 @@ class TaskNotFound(HoldfastError):
 
 
 class ResultGone(HoldfastError):
-    """The task has ended, but the API withholds its result and Kafka no longer has it."""
+    """The task exists, but neither Kafka nor the API can supply its result."""
 
 
 @dataclass(frozen=True)
@@ -119,13 +119,13 @@ class Api:
             return run
         raise TaskNotFound(f"there is no task {task_id}")
 
-    def ending(self, run: RunInfo) -> Object | None:
+    def ending(self, task_id: str, run_id: str | None, status: str) -> Object | None:
         """Return the ended run as a result event, or None if its payload is not certain to be the original."""
-        task = self.request("tasks", run.task_id)
-        stored = next((item for item in task["runs"] if item["run_id"] == run.run_id), None)
+        task = self.request("tasks", task_id)
+        stored = next((item for item in task["runs"] if item["run_id"] == run_id), None)
         if stored is None or self.request("session")["role"] != "operator":
             return None
-        name = "output" if run.status == "succeeded" else "failure"
+        name = "output" if status == "succeeded" else "failure"
         if any(mark in json.dumps(stored[name]) for mark in _WITHHELD):
             return None
-        return {"type": f"run.{run.status}", "time": stored["updated_at"], "run_id": run.run_id, name: stored[name]}
+        return {"type": f"run.{status}", "time": stored["updated_at"], "run_id": run_id, name: stored[name]}

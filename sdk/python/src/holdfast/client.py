@@ -32,7 +32,7 @@ from ._values import (
     plain_payload,
     without_none,
 )
-from .api import Api, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
+from .api import Api, ApiError, ResultGone, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
 from .app import Task
 from .errors import HoldfastError, TaskFailed
 from .events import Event
@@ -55,6 +55,7 @@ class SubmitOptions(TypedDict, total=False):
     concurrency_key: str
     concurrency_limit: int
     on_active: Literal["reject", "cancel_previous"]
+    """Starts a new run even if the task has had one. If a run is active, it is cancelled or the submission rejected."""
     labels: dict[str, str]
     traceparent: str
 
@@ -83,11 +84,12 @@ class Submission(Generic[Out]):
     _start: Offsets = field(repr=False, hash=False)  # the events that this request causes come later
     _request_id: str | None = field(default=None, repr=False)
     _function: Callable[..., Any] | None = field(default=None, repr=False)
+    _replaces: bool = field(default=False, repr=False)
 
     def result(self, timeout: Duration | None = None) -> Out:
         """Wait for the output. Raises TaskFailed, TaskNotFound, ResultGone, or TimeoutError if the time is up."""
         seconds = None if timeout is None else milliseconds(timeout) / 1000
-        future = self._watch()
+        future = self._watch(has_timeout=timeout is not None)
         try:
             return self._output(future.result(seconds))
         except TimeoutError:
@@ -97,14 +99,16 @@ class Submission(Generic[Out]):
 
     def __await__(self) -> Generator[Any, None, Out]:
         async def wait() -> Out:
-            return self._output(await asyncio.wrap_future(self._watch()))
+            event = await asyncio.wrap_future(self._watch(has_timeout=False))
+            return await asyncio.to_thread(self._output, event) if event.omitted else self._output(event)
 
         return wait().__await__()
 
-    def _watch(self) -> Future[Event]:
+    def _watch(self, *, has_timeout: bool) -> Future[Event]:
         client, submitted = self._client, self._request_id is not None
-        wait = Wait(client.tenant_id, self.task_id, self._request_id, dict(self._start))
+        wait = Wait(client.tenant_id, self.task_id, self._request_id, dict(self._start), replaces=self._replaces)
         connection = client._connection()
+        wait.has_timeout = has_timeout or (submitted and connection.poller is not None)
         if submitted or connection.poller is None:
             connection.reader.add(wait)
         if connection.poller:
@@ -112,10 +116,14 @@ class Submission(Generic[Out]):
         return wait.future
 
     def _output(self, event: Event) -> Out:
+        if event.omitted and event.run_id and (api := self._client._api):
+            with contextlib.suppress(ApiError):
+                if record := api.ending(self.task_id, event.run_id, event.type.partition(".")[2]):
+                    event = events.parse(record)
         if not isinstance(event, events.RunSucceeded):
             raise TaskFailed(self.task_id, event.type.partition(".")[2], event.raw.get("failure", event.omitted))
         if event.omitted:
-            raise HoldfastError(f"the output was too large for Kafka; read it with: {event.omitted['fetch']}")
+            raise ResultGone(f"the output was too large for Kafka; read it with: {event.omitted['fetch']}")
         return cast(Out, convert_result(self._function, event.output))
 
 
@@ -157,7 +165,7 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Release the connections. Waits that are reading Kafka raise HoldfastError."""
+        """Release the connections. Waits that are in progress raise HoldfastError."""
         if connection := self._connections.pop(os.getpid(), None):
             connection.close()
 
@@ -194,7 +202,11 @@ class Client:
     def submit(
         self, task: Task[Any, Any] | str, input: object = None, **options: Unpack[SubmitOptions]
     ) -> Submission[Any]:
-        """Submit a task. A second submission with the same `task_id` joins the first; the default ID is random."""
+        """Submit a task, by default under a random ID.
+
+        A second submission with the same `task_id` joins the first, unless it has `on_active`.
+        """
+        replaces = bool(options.get("on_active"))
         request_id = str(uuid.uuid4())
         task_id = options.setdefault("task_id", request_id)
         if not isinstance(task_id, str) or not 0 < len(task_id) <= 200 or not task_id.isprintable():
@@ -203,13 +215,14 @@ class Client:
         record = {
             "handler": name,
             "input": plain_input(task, input),
-            "dedup": "task_id",
+            "dedup": "none" if replaces else "task_id",
             "request_id": request_id,
             **options,
         }
         start = self._connection().end_offsets(_POSITION_SECONDS)
-        self._send(record)
-        return Submission(task_id, self, start, request_id, function)
+        for _ in range(2 if replaces else 1):  # see Wait.replaces
+            self._send(dict(record))
+        return Submission(task_id, self, start, request_id, function, replaces)
 
     def task(self, task_id: str) -> Submission[Any]:
         """Refer to a task that was submitted earlier. Without the API, its result is searched for in Kafka."""
@@ -268,6 +281,7 @@ class Client:
         )
 
     def cancel(self, task_id: str, reason: str | None = None) -> None:
+        """End the task's active run at once."""
         self._send(without_none(type="cancel", task_id=task_id, reason=reason))
 
     def retry(self, task_id: str, *, fresh: bool = False) -> Submission[Any]:
@@ -291,11 +305,10 @@ class Client:
         properties = {"group.id": group, "enable.auto.commit": True, "enable.auto.offset.store": False} if group else {}
         connection = self._connection()
         with contextlib.closing(connection.consumer(properties)) as consumer:
-            count, refreshed = 0, time.monotonic()
+            count, refreshed = connection.partition_count(), time.monotonic()
             if group:
                 consumer.subscribe([self._results])
             else:
-                count = connection.partition_count()
                 consumer.assign([TopicPartition(self._results, p, OFFSET_BEGINNING) for p in range(count)])
             yield None
             while True:

@@ -7,7 +7,8 @@ import { type Message, type Offsets, POLL_MS, type TopicReader } from "./reader.
 const COMMIT_MS = 1000;
 const SESSION_MS = 30_000;
 const EMBEDDED_SESSION_MS = 6000; // the embedded broker waits for nearly a session before it moves partitions
-const REBALANCE_MS = 60_000;
+const HEARTBEAT_MS = 1000;
+const REBALANCE_MS = 300_000; // how long the group waits for a member that is working on a record
 // The second is the name that the clients of 0.2.0 use, which may be in the group during an upgrade.
 const PROTOCOLS = ["roundrobin", "RoundRobinAssigner"].map((name) => ({ name, version: 0 }));
 
@@ -69,16 +70,18 @@ export class GroupMember {
   }
 
   private open(): Consumer {
-    const consumer = this.reader.connection.consumer({
+    const consumer: Consumer = this.reader.connection.consumer({
       groupId: this.groupId,
       protocols: PROTOCOLS,
-      heartbeatInterval: 1000,
+      heartbeatInterval: HEARTBEAT_MS,
       rebalanceTimeout: REBALANCE_MS,
       requestTimeout: REBALANCE_MS + SESSION_MS, // a join is answered when every member has joined
       // Runs before each join. Another member must not receive the record that the caller is working on.
       protocolsMetadata: async () => {
         this.state = "joining";
+        const timer = setInterval(() => consumer.keepSession(), HEARTBEAT_MS).unref();
         await this.handling;
+        clearInterval(timer);
         await this.commit();
         return Buffer.alloc(0);
       },
@@ -95,18 +98,21 @@ export class GroupMember {
 
   private async join(): Promise<void> {
     this.partitionCount = await this.reader.partitionCount();
-    await this.call(async () => {
+    const attempt = async () => {
       this.consumer ??= this.open();
       const embedded = (await this.consumer.metadata({ topics: [] })).id?.startsWith("mockCluster");
-      await this.consumer.joinGroup({ sessionTimeout: embedded ? EMBEDDED_SESSION_MS : SESSION_MS }).catch((error) => {
-        throw causes(error).some((cause) => cause.needsRejoin) ? Object.assign(new Error(error.message), { canRetry: true }) : error;
-      });
-    });
+      try {
+        await this.consumer.joinGroup({ sessionTimeout: embedded ? EMBEDDED_SESSION_MS : SESSION_MS });
+      } catch (error) {
+        if (!causes(error).some((cause) => cause.needsRejoin)) throw error;
+        throw Object.assign(new Error("the group is rebalancing"), { canRetry: true });
+      }
+    };
+    await this.call(attempt, REBALANCE_MS + SESSION_MS);
   }
 
-  /** A join may have to wait for a rebalance, but an unreachable broker has failed partitionCount() by then. */
-  private call<T>(request: () => Promise<T>): Promise<T> {
-    return this.reader.connection.call(`reading as group ${this.groupId}`, request, 2 * REBALANCE_MS);
+  private call<T>(request: () => Promise<T>, deadlineMs?: number): Promise<T> {
+    return this.reader.connection.call(`reading as group ${this.groupId}`, request, deadlineMs);
   }
 
   /** Skips the records that this member has handled, even if their commit failed. */

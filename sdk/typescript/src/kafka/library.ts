@@ -46,6 +46,14 @@ export class Consumer extends kafka.Consumer {
     listApis(this, callback);
   }
 
+  /** The library stops its heartbeats as soon as a rebalance begins. This sends one and ignores the answer. */
+  keepSession(): void {
+    const coordinator = this.currentMetadata?.brokers.get(this.coordinatorId ?? -1);
+    this[kafka.kGetConnection](coordinator!, (error, connection) => {
+      if (!error) kafka.heartbeatV3.api(connection!, this.groupId, this.generationId, this.memberId!, null, () => {});
+    });
+  }
+
   /** Declines fetch sessions. A session has one position per partition, and a client reads at several. */
   override [kafka.kGetApi]<In extends unknown[], Out>(name: string, callback: kafka.Callback<kafka.API<In, Out>>): void {
     super[kafka.kGetApi]<In, Out>(name, (error, api) => {

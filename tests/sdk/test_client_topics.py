@@ -1,13 +1,18 @@
 """Both clients with a control topic, a tenant topic and MessagePack, and the TypeScript client on prepared topics."""
 
+import contextlib
 import json
 import os
+import socket
 import uuid
+from datetime import UTC, datetime, timedelta
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+import holdfast
+from holdfast import _reader
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, node_tests, python_worker, run
 from tests.sdk.conftest import NODE_MODULES, TEST_MODULES
 
@@ -35,12 +40,18 @@ def address(kafka, prefix):
 
 @pytest.fixture(scope="module")
 def cluster(build, postgres, kafka, python_site, tmp_path_factory):
-    made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("pod"), python_worker(python_site, APPS / "clients.py"))
+    made = Cluster(
+        build, postgres, kafka, tmp_path_factory.mktemp("pod"), python_worker(python_site, APPS / "clients.py")
+    )
     made.control, made.acme = made.prefix + "control", made.prefix + "acme"
     create_topic(kafka, made.control)
     create_topic(kafka, made.acme)
     made.env = address(kafka, made.prefix) | {"HOLDFAST_INGEST_CONTROL_TOPIC": made.control}
-    settings = {"ingest.control_topic": made.control, "ingest.tenants": f"{made.acme}=acme", "results.encoding": "msgpack"}
+    settings = {
+        "ingest.control_topic": made.control,
+        "ingest.tenants": f"{made.acme}=acme",
+        "results.encoding": "msgpack",
+    }
     made.start(settings).await_events("pod.running", PATIENCE)
     yield made
     made.finish()
@@ -48,6 +59,40 @@ def cluster(build, postgres, kafka, python_site, tmp_path_factory):
 
 def test_the_client_on_a_pod(cluster, node_project):
     node_tests(node_project, "pod:", cluster.env)
+
+
+def test_the_python_client_on_a_pod(cluster, monkeypatch):
+    options = {"topic_prefix": cluster.prefix, "control_topic": cluster.control}
+    with holdfast.Client(cluster.kafka.bootstrap, tenant_id="acme", tasks_topic=cluster.acme, **options) as client:
+        first = client.submit("hold", {"n": 1}, task_id="t")
+        with contextlib.closing(client.events(task_id="t")) as stream:
+            next(event for event in stream if event.type == "holding")
+        with pytest.raises(holdfast.TaskFailed, match="task_active"):
+            client.submit("echo", task_id="t", on_active="reject").result(PATIENCE)
+        later = datetime.now(UTC) + timedelta(seconds=1)  # the old run's end is the task's last event until then
+        second = client.submit("hold", {"n": 2}, task_id="t", on_active="cancel_previous", not_before=later)
+        with pytest.raises(holdfast.TaskFailed, match="cancelled"):
+            first.result(PATIENCE)
+        client.signal("t", "go", 3)
+        assert second.result(PATIENCE) == [{"n": 2}, 3]
+
+        monkeypatch.setattr(_reader, "SEARCH_SECONDS", 0)
+        monkeypatch.setattr(_reader, "REFRESH_SECONDS", 0.2)
+        with pytest.raises(holdfast.TaskNotFound, match="nobody.*pass a timeout"):
+            client.task("nobody").result()
+        with pytest.raises(TimeoutError):
+            client.task("nobody").result("500ms")
+
+
+def test_a_python_wait_ends_if_kafka_never_answers(monkeypatch):
+    monkeypatch.setattr(_reader, "_CONNECT_SECONDS", 0)
+    monkeypatch.setattr(_reader, "REFRESH_SECONDS", 0.1)
+    with (
+        socket.create_server(("127.0.0.1", 0)) as silent,
+        holdfast.Client(f"127.0.0.1:{silent.getsockname()[1]}") as client,
+    ):
+        with pytest.raises(KafkaException, match="no answer from Kafka"):
+            client.task("t").result()
 
 
 def test_the_client_works_from_a_bundle(cluster, node_project, tmp_path):
@@ -70,7 +115,15 @@ def test_the_package_works_in_jest(cluster, node_project):
         }, 150000);"""
     )
     config = json.dumps({"roots": ["jest"], "testRegex": "cjs$", "transform": {}, "cacheDirectory": "jest/cache"})
-    run("node", TEST_MODULES / "jest/bin/jest.js", "-i", "--config", config, cwd=node_project, env=os.environ | cluster.env)
+    run(
+        "node",
+        TEST_MODULES / "jest/bin/jest.js",
+        "-i",
+        "--config",
+        config,
+        cwd=node_project,
+        env=os.environ | cluster.env,
+    )
 
 
 def test_a_worker_does_not_load_the_kafka_library(node_project):
