@@ -84,7 +84,8 @@ export class Api {
     private readonly token: string | undefined,
     private readonly tenantId: string,
   ) {
-    if (!/^https?:\/\//.test(url) || !URL.canParse(url)) throw new RangeError(`api "${url}" must be an http or https URL`);
+    if (!/^https?:\/\//.test(url) || !URL.canParse(url))
+      throw new RangeError(`api "${url}" must be an http or https URL`);
     this.url = new URL(url);
     this.transport = this.url.protocol === "https:" ? https : http;
     this.agent = new this.transport.Agent({ maxSockets: MAX_SOCKETS });
@@ -94,9 +95,14 @@ export class Api {
     for (const request of this.requests) request.destroy(new Error("the client is closed"));
   }
 
-  async request(path: string[], { body, query }: { body?: object; query?: Query } = {}): Promise<ReturnType<typeof parse>> {
+  async request(
+    path: string[],
+    { body, query }: { body?: object; query?: Query } = {},
+  ): Promise<ReturnType<typeof parse>> {
     const pairs = Object.entries(path[0] === "session" ? {} : { tenant: this.tenantId, ...query });
-    const search = pairs.flatMap(([name, value]) => [value ?? []].flat().map((item) => `${name}=${encodeURIComponent(item)}`));
+    const search = pairs.flatMap(([name, value]) =>
+      [value ?? []].flat().map((item) => `${name}=${encodeURIComponent(item)}`),
+    );
     const target = [this.url.pathname.replace(/\/$/, ""), "api/v1", ...path.map(encodeURIComponent)].join("/");
     const data = body && encode("the request", body);
     const request = this.transport.request(this.url, {
@@ -170,7 +176,11 @@ export class Api {
   }
 
   /** Returns an ended run as a result event, or undefined if its payload is not certain to be the original. */
-  async ending({ taskId, runId, status }: Pick<RunInfo, "taskId" | "runId" | "status">): Promise<ResultEvent | undefined> {
+  async ending({
+    taskId,
+    runId,
+    status,
+  }: Pick<RunInfo, "taskId" | "runId" | "status">): Promise<ResultEvent | undefined> {
     const stored = (await this.task(taskId)).runs.find((run: { run_id: string }) => run.run_id === runId);
     if (!stored || (await this.request(["session"])).role !== "operator") return undefined;
     const name = status === "succeeded" ? "output" : "failure";

@@ -2,7 +2,15 @@
 import { randomUUID } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { Api, ResultGone, type RunFilter, type RunInfo, type Schedule, type ScheduleOptions, TaskNotFound } from "./api.js";
+import {
+  Api,
+  ResultGone,
+  type RunFilter,
+  type RunInfo,
+  type Schedule,
+  type ScheduleOptions,
+  TaskNotFound,
+} from "./api.js";
 import type { Task } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { parseEvent, type ResultEvent } from "./events.js";
@@ -302,7 +310,8 @@ export class Client {
     const status = event.type.split(".")[1] as TaskFailed["status"] | "succeeded";
     if (event.omitted && event.run_id && status !== "rejected")
       event = (await this.api?.ending({ taskId, runId: event.run_id, status }).catch(() => undefined)) ?? event;
-    if (status !== "succeeded") throw new TaskFailed(taskId, status, "failure" in event ? event.failure : event.omitted);
+    if (status !== "succeeded")
+      throw new TaskFailed(taskId, status, "failure" in event ? event.failure : event.omitted);
     if (!event.omitted) return (event as { output: unknown }).output as Out;
     throw new ResultGone(`the output was too large for Kafka; read it with: ${event.omitted.fetch}`);
   }

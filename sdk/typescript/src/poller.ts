@@ -92,7 +92,8 @@ export class Poller {
       error = thrown;
     }
     const open = polls.filter((poll) => !poll.wait.done);
-    if (error instanceof ApiError && open.length) this.warn(`reading task "${taskId}" from Kafka instead: ${error.message}`);
+    if (error instanceof ApiError && open.length)
+      this.warn(`reading task "${taskId}" from Kafka instead: ${error.message}`);
     for (const poll of open) {
       const { wait } = poll;
       const mayArrive = error instanceof TaskNotFound && performance.now() - poll.began < NOT_FOUND_MS;

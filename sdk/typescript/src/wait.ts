@@ -87,14 +87,18 @@ export class Wait {
     this.request = undefined;
     this.start = new Map();
     if (hasEnded) {
-      const problem = "has ended, but the API withholds its result (a mask or a viewer token) and Kafka does not have it";
+      const problem =
+        "has ended, but the API withholds its result (a mask or a viewer token) and Kafka does not have it";
       giveUp(SEARCH_MS, () => new ResultGone(`${task} ${problem}`));
     } else if (this.deadline < Infinity) {
       return;
     } else if (this.runId) {
       const created = parseInt(this.runId.replace("-", "").slice(0, 12), 16); // UUIDv7
       const problem = "is over a day old and has no event in Kafka: its result has expired, or it is still queued";
-      giveUp(Math.max(SEARCH_MS, created + QUEUED_MS - Date.now()), () => new ResultGone(`${task} ${problem}; ${advice}`));
+      giveUp(
+        Math.max(SEARCH_MS, created + QUEUED_MS - Date.now()),
+        () => new ResultGone(`${task} ${problem}; ${advice}`),
+      );
     } else {
       const problem = "has had no event in Kafka for a minute: it is unknown, expired or still queued";
       giveUp(SEARCH_MS, () => new TaskNotFound(`${task} ${problem}; ${advice}`));

@@ -24,7 +24,9 @@ test("pod: signals and cancels use the control topic", async (t) => {
   const client = open(t);
   const [first, second] = [await client.submit("hold"), await client.submit("hold")];
   const { run_id: runId } = await until(client, first.taskId, "emitted");
-  await client.signal(first.taskId, "go", "for another run", { runId: (await until(client, second.taskId, "emitted")).run_id });
+  await client.signal(first.taskId, "go", "for another run", {
+    runId: (await until(client, second.taskId, "emitted")).run_id,
+  });
   await client.signal(first.taskId, "go", "for this run", { runId });
   assert.deepEqual(await result(first), [{}, "for this run"]);
   await client.cancel(second.taskId);
@@ -45,22 +47,35 @@ test("pod: onActive starts a run of its own", async (t) => {
   await until(client, taskId, "emitted");
   await assert.rejects(result(client.submit("echo", {}, { taskId, onActive: "reject" })), /task_active/);
   const notBefore = new Date(Date.now() + 1000); // the old run's end is the task's last event until then
-  assert.deepEqual(await result(client.submit("echo", { n: 2 }, { taskId, onActive: "cancel_previous", notBefore })), { n: 2 });
+  assert.deepEqual(await result(client.submit("echo", { n: 2 }, { taskId, onActive: "cancel_previous", notBefore })), {
+    n: 2,
+  });
   assert.deepEqual(await result(client.submit("echo", { n: 3 }, { taskId, onActive: "reject" })), { n: 3 });
 });
 
 test("pod: MessagePack results keep their values", async (t) => {
   const text = `\ufeff${"é".repeat(300)}`;
-  const value = { ...JSON.parse('{"__proto__": [1.5, null]}'), id: 2n ** 63n - 1n, safe: -(2 ** 40), text, [text]: true };
+  const value = {
+    ...JSON.parse('{"__proto__": [1.5, null]}'),
+    id: 2n ** 63n - 1n,
+    safe: -(2 ** 40),
+    text,
+    [text]: true,
+  };
   assert.deepEqual(await result(open(t).submit("echo", value)), value);
 });
 
 test("pod: a thousand waits share one reader", async (t) => {
   const client = open(t);
   const tasks = await Promise.all(Array.from({ length: 50 }, (_, n) => client.submit("hold", { n })));
-  const waits = Array.from({ length: 1000 }, (_, n) => result(n % 3 ? tasks[n % 50] : client.task(tasks[n % 50].taskId)));
+  const waits = Array.from({ length: 1000 }, (_, n) =>
+    result(n % 3 ? tasks[n % 50] : client.task(tasks[n % 50].taskId)),
+  );
   await Promise.all(tasks.map((task) => client.signal(task.taskId, "go")));
-  assert.deepEqual((await Promise.all(waits)).map(([{ n }]) => n), waits.map((_, n) => n % 50));
+  assert.deepEqual(
+    (await Promise.all(waits)).map(([{ n }]) => n),
+    waits.map((_, n) => n % 50),
+  );
   assert.ok(readdirSync("/proc/self/task").length < 40);
   assert.ok(process.memoryUsage.rss() < 200e6);
   assert.ok(process.getActiveResourcesInfo().filter((kind) => kind === "TCPSocketWrap").length <= 2);
@@ -105,7 +120,12 @@ test("pod: every call ends if nothing answers", async (t) => {
   await Promise.all(calls().map((call) => assert.rejects(call, KafkaError)));
   silent.close();
   await Promise.all(calls().map((call) => assert.rejects(call, /no answer from Kafka/)));
-  await assert.rejects(open(t, { brokers, kafka: { logLevel: 0 } }).task("t").result({ timeout: 1 }), { name: "TimeoutError" });
+  await assert.rejects(
+    open(t, { brokers, kafka: { logLevel: 0 } })
+      .task("t")
+      .result({ timeout: 1 }),
+    { name: "TimeoutError" },
+  );
   await assert.rejects(open(t, { brokers, api: `http://${brokers}` }).list(), ApiError);
 });
 
@@ -200,7 +220,10 @@ test("up: schedules", async (t) => {
   const client = open(t, { tenantId: "node" });
   await client.setSchedule("yearly", "@yearly", "count_words", { text: "" }, { timeZone: "Europe/Paris" });
   await client.changeSchedule("yearly", "pause");
-  assert.deepEqual((await client.schedules()).map((s) => [s.name, s.paused]), [["yearly", true]]);
+  assert.deepEqual(
+    (await client.schedules()).map((s) => [s.name, s.paused]),
+    [["yearly", true]],
+  );
   await client.changeSchedule("yearly", "delete");
   assert.deepEqual(await client.schedules(), []);
   await assert.rejects(client.setSchedule("bad", "never", "count_words"), ApiError);
@@ -208,7 +231,9 @@ test("up: schedules", async (t) => {
 
 test("slow up: an unknown task", async (t) => {
   const client = open(t);
-  await Promise.all([client.task("nobody").result(), client.status("nobody")].map((call) => assert.rejects(call, TaskNotFound)));
+  await Promise.all(
+    [client.task("nobody").result(), client.status("nobody")].map((call) => assert.rejects(call, TaskNotFound)),
+  );
 });
 
 test("slow up: a group continues on the embedded broker", async (t) => {

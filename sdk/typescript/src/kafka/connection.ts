@@ -111,7 +111,10 @@ export class Connection {
     return new Promise<T>((resolve, reject) => {
       const fail = (problem: string, cause: unknown) => end(new KafkaError(`${what} failed: ${problem}`, { cause }));
       const timer = setTimeout(() => {
-        fail(`no answer from Kafka in ${deadlineMs} ms${attempts.last ? `: ${explain(attempts.last)}` : ""}`, attempts.last);
+        fail(
+          `no answer from Kafka in ${deadlineMs} ms${attempts.last ? `: ${explain(attempts.last)}` : ""}`,
+          attempts.last,
+        );
       }, deadlineMs);
       const finish = () => {
         attempts.over = true;
@@ -135,7 +138,12 @@ export class Connection {
   }
 
   private async repeat<T>(what: string, request: () => Promise<T>, attempts: { over: boolean; last?: unknown }) {
-    const { retries = Infinity, initialRetryTime = 100, maxRetryTime = 1000, multiplier = 2 } = this.options.retry ?? {};
+    const {
+      retries = Infinity,
+      initialRetryTime = 100,
+      maxRetryTime = 1000,
+      multiplier = 2,
+    } = this.options.retry ?? {};
     if (!this.base) {
       this.base = await settings(this.options);
       const mechanisms: string[] = library().allowedSASLMechanisms;

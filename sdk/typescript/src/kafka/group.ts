@@ -134,7 +134,12 @@ export class GroupMember {
   private commit(): Promise<void> {
     return (this.commits = this.commits.then(async () => {
       const { topic } = this.reader;
-      const offsets = [...this.uncommitted].map(([partition, offset]) => ({ topic, partition, offset, leaderEpoch: -1 }));
+      const offsets = [...this.uncommitted].map(([partition, offset]) => ({
+        topic,
+        partition,
+        offset,
+        leaderEpoch: -1,
+      }));
       if (!offsets.length) return;
       try {
         await this.consumer!.commit({ offsets });

@@ -55,7 +55,10 @@ export class Consumer extends kafka.Consumer {
   }
 
   /** Declines fetch sessions. A session has one position per partition, and a client reads at several. */
-  override [kafka.kGetApi]<In extends unknown[], Out>(name: string, callback: kafka.Callback<kafka.API<In, Out>>): void {
+  override [kafka.kGetApi]<In extends unknown[], Out>(
+    name: string,
+    callback: kafka.Callback<kafka.API<In, Out>>,
+  ): void {
     super[kafka.kGetApi]<In, Out>(name, (error, api) => {
       if (error || name !== "Fetch") return callback(error, api);
       const fetch = (...args: unknown[]) => {
