@@ -8,7 +8,7 @@ import pytest
 
 import holdfast
 from holdfast.testing import Blocked, Runner, each_crash, replay
-from tests.sdk.cluster import run
+from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
 from tests.sdk.test_replay import TOOLS, app_of, start
 
 
@@ -52,7 +52,7 @@ def test_composed_waits_are_not_taken_for_external_ones(monkeypatch):
 
         async with asyncio.TaskGroup() as group:
             group.create_task(ctx.race(a=wait("a"), b=ctx.all(wait("b"), ctx.signal("c"))))
-            await asyncio.gather(asyncio.wait_for(wait("d"), 3600), asyncio.sleep(3600))
+            await asyncio.gather(asyncio.wait_for(wait("d"), 3600), asyncio.sleep(3600), asyncio.shield(wait("e")))
 
     monkeypatch.setattr(holdfast._replay.Run, "_hold", lambda _: pytest.fail("the run kept its lease"))
     assert start(task).status == "running"
@@ -124,6 +124,26 @@ def test_a_lookup_settles_an_accepted_or_lost_call():
     runner.inject_unknown("it")
     with pytest.raises(holdfast.TaskFailed, match="no page 7"):
         runner.start("task").result()
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("language", ["python", "typescript"])
+def test_late_futures_and_the_configured_timeout_on_a_pod(request, build, postgres, kafka, tmp_path, language):
+    if language == "python":
+        command = python_worker(request.getfixturevalue("python_site"), APPS / "waits.py")
+    else:
+        command = f"exec node {request.getfixturevalue('node_project')}/waits.mjs"
+    cluster = Cluster(build, postgres, kafka, tmp_path, command)
+    cluster.settings |= {"handler.hangs.kind": "worker", "handler.hangs.timeout_ms": 6000}
+    try:
+        cluster.start().await_events("pod.running", PATIENCE)
+        late, hangs = cluster.client.submit("late"), cluster.client.submit("hangs")
+        with pytest.raises(holdfast.TaskFailed, match="timeout of 6000 ms"):
+            hangs.result(PATIENCE)
+        assert late.result(PATIENCE) == "outside" and (tmp_path / "starts").read_text() == "x"
+    finally:
+        cluster.finish()
 
 
 def test_typescript(node_project):

@@ -5,6 +5,7 @@ A run must not park or report a divergence while one of them may still let the f
 
 import asyncio
 import contextvars
+import inspect
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any
@@ -39,15 +40,23 @@ def _awaited_by(task: Any) -> list[Any]:
     return list(awaited) if isinstance(awaited, Collection) else [awaited]
 
 
+def _parts(future: Any) -> list[Any]:
+    """Return the futures that complete the result of gather() or shield()."""
+    for callback, _ in future._callbacks or ():
+        if getattr(callback, "__qualname__", "").startswith("shield."):
+            return list(inspect.getclosurevars(callback).nonlocals.values())
+    return getattr(future, "_children", [])
+
+
 def awaits_external(tasks: Collection[asyncio.Future[Any]]) -> bool:
     """Return whether one of a run's tasks waits for a future that code outside the run may have to resolve."""
     futures = [future for task in tasks for future in _awaited_by(task)]
     for future in futures:
         if not asyncio.isfuture(future) or future.done() or future in tasks:
             continue
-        if not hasattr(future, "_children"):
+        if not (parts := _parts(future)):
             return True
-        futures += future._children  # gather()
+        futures += parts
     return False
 
 

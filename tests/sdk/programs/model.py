@@ -1,0 +1,161 @@
+"""What a program must do, without journals, crashes or an event loop.
+
+Real timing decides which of several pending results comes first. The model therefore takes that order from the run's
+trace, checks that each entry was possible, and computes everything else.
+"""
+
+import collections
+from dataclasses import dataclass
+
+from tests.sdk.programs.generate import NEVER_MS, SIGNALS
+
+KEYS = "b,c,aa"  # of a call's result
+REASONS = {"step": "step_failed", "call": "call_failed", "child": "child_failed"}
+
+
+@dataclass
+class Pending:
+    node: dict
+    branches: tuple  # the race branches that it is in
+    done: object
+    turn: int
+
+    @property
+    def timer_ms(self):
+        return self.node.get("ms", self.node.get("timeout_ms"))
+
+
+class Model:
+    """One run. A result is ["ok", VALUE] or ["error", LABEL]."""
+
+    def __init__(self, program, path, traces, virtual_time):
+        self.traces, self.virtual_time = traces, virtual_time
+        self.pending, self.trace, self.children = {}, [], {}
+        self.calls, self.events, self.steps = {}, [], {}
+        self.consumed = collections.Counter()
+        self.result = None
+        self.start(program, path, (), lambda result: setattr(self, "result", result))
+        assert path in traces, f"the run {path!r} did not report"
+        for entry in traces[path]:
+            self.complete(entry)
+        assert self.result, f"the run {path!r} ended while it waited for {list(self.pending)}"
+
+    def start(self, node, path, branches, done):
+        op, name = node["op"], node.get("id", "") + path
+        if op == "emit":
+            self.events.append(name)
+            done(["ok", None])
+        elif op == "fail":
+            done(["error", "failed"])
+        elif op == "seq":
+            self.sequence([(item, path) for item in node["items"]], [], branches, done)
+        elif op == "loop":
+            self.sequence([(node["body"], f"{path}.{i}") for i in range(node["times"])], [], branches, done)
+        elif op == "try":
+            self.start(node["body"], path, branches, lambda result: self.recover(result, node, path, branches, done))
+        elif op == "all":
+            self.all(node["items"], path, branches, done)
+        elif op == "race":
+            self.race(node["items"], path, branches, done)
+        else:
+            self.pending[name] = Pending(node, branches, done, len(self.trace))
+            if op == "call":
+                self.calls[name] = self.trace[-1] if self.trace else None
+            elif op == "step":
+                self.steps[name] = 0
+            elif op == "child":
+                self.children[name] = Model(node["body"], f"_{name}", self.traces, self.virtual_time)
+
+    def sequence(self, rest, values, branches, done):
+        def then(result):
+            return done(result) if result[0] == "error" else self.sequence(rest[1:], [*values, result[1]], branches, done)
+
+        return self.start(*rest[0], branches, then) if rest else done(["ok", values])
+
+    def recover(self, result, node, path, branches, done):
+        if result[0] == "ok":
+            return done(result)
+        return self.sequence([(node["handler"], path)], [result[1]], branches, done)
+
+    def all(self, items, path, branches, done):
+        results = {}
+
+        def finish(index, result):
+            results[index] = result
+            if len(results) == len(items):
+                failure = next((result for result in results.values() if result[0] == "error"), None)
+                done(failure or ["ok", [results[index][1] for index in range(len(items))]])
+
+        for index, item in enumerate(items):
+            self.start(item, path, branches, lambda result, index=index: finish(index, result))
+
+    def race(self, items, path, branches, done):
+        race = object()
+
+        def finish(index, result):
+            self.pending = {name: pending for name, pending in self.pending.items() if race not in pending.branches}
+            done(result if result[0] == "error" else ["ok", [index, result[1]]])
+
+        for index, item in enumerate(items):
+            self.start(item, path, (*branches, race), lambda result, index=index: finish(index, result))
+
+    def complete(self, entry):
+        name, failed = entry.removesuffix("!"), entry.endswith("!")
+        assert name in self.pending, f"{name} finished after {self.trace}, but only {list(self.pending)} could"
+        pending = self.pending.pop(name)
+        node, op = pending.node, pending.node["op"]
+        if op == "sleep" or (op == "signal" and failed):
+            self.check_timer(name, pending)
+            result = ["error", "signal_timeout"] if op == "signal" else ["ok", None]
+        elif op == "signal":
+            result = ["ok", self.consumed[node["name"]]]
+            self.consumed[node["name"]] += 1
+        elif op == "child":
+            result = self.children[name].result
+        else:
+            result = ["error" if node["outcome"] == "fails" else "ok", name if op == "step" else [name, KEYS]]
+        if op == "step":
+            self.steps[name] = 1 if node["outcome"] == "ok" else 2
+        if result[0] == "error" and op in REASONS:
+            result = ["error", f"{REASONS[op]} {name}"]
+        assert failed == (result[0] == "error"), f"{entry} should be {result}"
+        self.trace.append(entry)
+        pending.done(result)
+
+    def check_timer(self, name, timer):
+        assert timer.timer_ms not in (None, NEVER_MS), f"{name} cannot have expired"
+        for other, pending in self.pending.items() if self.virtual_time else ():
+            # The runners skip time, so a call that succeeds at once takes none. Steps take real time.
+            takes_ms = 0 if (pending.node["op"], pending.node.get("outcome")) == ("call", "ok") else pending.timer_ms
+            sooner = takes_ms is not None and pending.turn <= timer.turn and takes_ms < timer.timer_ms
+            assert not sooner, f"{name} expired before {other} finished"
+
+    def runs(self):
+        yield self
+        for child in self.children.values():
+            yield from child.runs()
+
+
+def check(case, log, outcome, events, *, virtual_time, crashes):
+    """Compare an execution with the model. `outcome` is ["ok", OUTPUT] or ["error", the failure's detail]."""
+    reports = {line["report"]: line for line in log if "report" in line}
+    model = Model(case["program"], "", {path: report["trace"] for path, report in reports.items()}, virtual_time)
+    runs = list(model.runs())
+    assert outcome == model.result
+    assert len(reports) == len(runs), "a child ran that the model does not start"
+    assert sorted(events) == sorted(model.events)
+
+    sent = [signal for signals in case["rounds"] for signal in signals]
+    left = {name: [n for other, n in sent if other == name][model.consumed[name] :] for name in SIGNALS}
+    assert reports[""]["left"] == left, "the unconsumed signals differ"
+
+    # A key identifies one effect, however often it is sent.
+    effects = {(line["call"], line["after"], line["key"]) for line in log if "call" in line}
+    assert sorted(effect[:2] for effect in effects) == sorted(call for run in runs for call in run.calls.items())
+
+    executions = collections.Counter(line["step"] for line in log if "step" in line)
+    steps = {name: count for run in runs for name, count in run.steps.items()}
+    assert executions.keys() <= steps.keys(), "a step ran that the model does not start"
+    for name, count in steps.items():
+        assert executions[name] >= count and (crashes or executions[name] <= (count or 2)), f"executions of {name}"
+    return model
