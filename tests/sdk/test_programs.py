@@ -64,7 +64,9 @@ def in_runner(command, folder, batch):
     return map(json.loads, run(*command, input=lines, env=os.environ | {"D": str(folder)}).splitlines())
 
 
-@pytest.mark.parametrize("seeds", [range(16), pytest.param(range(16, 300), marks=pytest.mark.full)], ids=["few", "many"])
+@pytest.mark.parametrize(
+    "seeds", [range(16), pytest.param(range(16, 300), marks=pytest.mark.full)], ids=["few", "many"]
+)
 def test_the_runner_matches_the_model(interpreter, tmp_path, seeds):
     batch = [
         case | {"crash_at": random.Random(case["seed"]).randrange(30) if case["seed"] % 2 else None}
@@ -104,7 +106,9 @@ def await_calm(cluster):
 def outcomes(cluster, batch):
     """Return the outcome and the events of each case."""
     found, events = {}, collections.defaultdict(dict)
-    ended = "SELECT count(*) FROM @schema@.agent_runs WHERE task_id LIKE 'seed-%%' AND status IN ('succeeded', 'failed')"
+    ended = (
+        "SELECT count(*) FROM @schema@.agent_runs WHERE task_id LIKE 'seed-%%' AND status IN ('succeeded', 'failed')"
+    )
     wait_until(lambda: cluster.db.one(ended) == len(batch), PATIENCE * 3, "every program has ended")
     with contextlib.closing(cluster.client.events()) as stream:
         while len(found) < len(batch):

@@ -83,7 +83,9 @@ class Interpreter:
         style, items = node["style"] % 4, node["items"]
         direct = [style == 0 and cannot_fail(item) for item in items]
         compose = [lambda branch: branch, lambda branch: branch, asyncio.create_task, self.shielded][style]
-        branches = [self.start(item, path) if direct[i] else compose(self.run(item, path)) for i, item in enumerate(items)]
+        branches = [
+            self.start(item, path) if direct[i] else compose(self.run(item, path)) for i, item in enumerate(items)
+        ]
         key, value = await self.ctx.race(**{str(index): branch for index, branch in enumerate(branches)})
         index = int(key)
         return [index, self.finished(items[index], path, value) if direct[index] else value]

@@ -68,7 +68,9 @@ class Model:
 
     def sequence(self, rest, values, branches, done):
         def then(result):
-            return done(result) if result[0] == "error" else self.sequence(rest[1:], [*values, result[1]], branches, done)
+            return (
+                done(result) if result[0] == "error" else self.sequence(rest[1:], [*values, result[1]], branches, done)
+            )
 
         return self.start(*rest[0], branches, then) if rest else done(["ok", values])
 
