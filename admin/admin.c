@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "db/migrate.h"
+#include "fence/reasons.h"
 
 struct admin_reply admin_fail(struct admin *a, enum outcome outcome, const char *fix,
                               const char *format, ...)
@@ -122,9 +123,14 @@ bool admin_call(struct admin *a, const struct db_call *call, const void *scalars
 {
     if (!admin_connect(a))
         return false;
+    struct seal *seal CLEANUP(seal_drop) = a->cfg->n_keys > 0 ? seal_new(a->cfg) : NULL;
+    if (seal != NULL)
+        reasons_seal(seal, call, &scalars, &groups, arena);
     size_t n = 1;
     enum outcome outcome =
         db_call(a->db, call, scalars, groups, arena, ret_rows, ret_n != NULL ? ret_n : &n);
+    if (seal != NULL && outcome == OUTCOME_OK)
+        reasons_open(seal, call, ret_rows, ret_n != NULL ? *ret_n : n, arena);
     return db_succeeded(a, outcome == OUTCOME_OK && n != 1 ? OUTCOME_DB_DRIFT : outcome);
 }
 

@@ -1,6 +1,8 @@
 // The log of operator actions.
 #include "admin/query_int.h"
 
+#include "schemas/protect/seal_text.h"
+
 const struct json_value *admin_audit_target(struct admin *a, const struct json_value *target,
                                             const struct json_value *request)
 {
@@ -31,7 +33,9 @@ bool admin_audit_begin(struct admin *a, struct admin_actor who, const char *acti
     entry = value_with_text(a->arena, entry, "id", span_of(uuid_format(uuid_v7(), a->audit.id)));
     entry = value_with_text(a->arena, entry, "action", span_of(action));
     entry = value_with_text(a->arena, entry, "by", span_of(who.by != NULL ? who.by : "unknown"));
-    entry = value_with_text(a->arena, entry, "reason", span_of(who.reason));
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    entry = value_with_text(a->arena, entry, "reason",
+                            seal_reason(seal, span_of(who.reason), a->arena));
     a->audit.depth = admin_query(a, &record_action, entry).error == NULL;
     return a->audit.depth > 0;
 }

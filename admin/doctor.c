@@ -543,7 +543,12 @@ static void check_positions(struct doctor *d, struct broker *broker, const char 
     size_t n = ingest_topics(d->cfg, topics, d->arena);
     bool allowed = check_group(d, broker, d->cfg->ingest.group, topics[0]);
     for (size_t i = 0; allowed && i < n; i++)
-        check_position(d, broker, d->cfg->ingest.group, topics[i]);
+        if (broker_topic_is_denied(broker, d->cfg->ingest.group, topics[i], KAFKA_MS))
+            found(d, VERDICT_FAIL, arena_printf(d->arena, "topic access %s", topics[i]),
+                  "allow the login of the pods to READ the topic",
+                  "Kafka denies this login the topic, so a pod cannot read it");
+        else
+            check_position(d, broker, d->cfg->ingest.group, topics[i]);
     const char *group = arena_printf(d->arena, "%s-completions", d->cfg->dispatch.group);
     if (d->cfg->dispatch.completions && check_group(d, broker, group, completions))
         check_position(d, broker, group, completions);

@@ -2,7 +2,7 @@
 #include "fence/calls/rekey.h"
 #include "admin/query_int.h"
 
-#include "schemas/protect/seal.h"
+#include "schemas/protect/seal_text.h"
 
 enum { PAGE_ROWS = 200, TRIES = 20 };
 
@@ -18,29 +18,42 @@ struct rekey {
 
 static const char *const parts[] = {"input",   "output",  "failure",  "checkpoint",
                                     "request", "result",  "evidence", "signal",
-                                    "event",   "journal", "schedule"};
+                                    "event",   "journal", "schedule", "reason"};
 
 static bool is_document(const char *part)
 {
     return strcmp(part, "evidence") == 0 || strcmp(part, "event") == 0;
 }
 
+// Takes and returns a JSON string.
+static enum seal_result reseal_reason(struct rekey *r, struct span json, struct span *ret,
+                                      struct span *ret_why)
+{
+    struct opened_texts opened = seal_open_texts(r->seal, json, SEAL_TEXT_JSON, r->arena);
+    const struct json_value *reason;
+    struct json_error error;
+    if (opened.left > 0 || !json_parse(opened.text, NULL, r->arena, &reason, &error)) {
+        *ret_why = SPAN_LIT("a reason cannot be decrypted with the declared keys");
+        return SEAL_NO_KEY;
+    }
+    struct span sealed = seal_text(r->seal, json_text(reason), r->arena);
+    *ret = span_of(arena_printf(r->arena, "\"%.*s\"", SPAN_ARG(sealed)));
+    return SEAL_OPENED;
+}
+
 // The value sealed anew; what cannot be opened stays as it is.
 static enum seal_result reseal(struct rekey *r, const char *part, const struct sealed_page_row *row,
                                struct span *ret, struct span *ret_why)
 {
-    struct span plain;
+    if (strcmp(part, "reason") == 0)
+        return reseal_reason(r, row->value.text, ret, ret_why);
     if (is_document(part)) {
         struct seal_scope scope = {0};
         *(strcmp(part, "event") == 0 ? &scope.run : &scope.operation) = row->place;
         return seal_document(r->seal, SEAL_ACT_RESEAL, row->value.text, &scope, r->arena, ret,
                              ret_why);
     }
-    enum seal_result result =
-        seal_open(r->seal, row->value.text, row->place, r->arena, &plain, ret_why);
-    if (result == SEAL_OPENED)
-        *ret = seal_value(r->seal, plain, row->place, r->arena);
-    return result;
+    return seal_again(r->seal, row->value.text, row->place, r->arena, ret, ret_why);
 }
 
 static void leave(struct rekey *r, struct span why)

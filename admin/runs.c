@@ -125,6 +125,8 @@ static struct admin_reply bulk_targets(struct admin *a, bool retry,
                           retry ? "failed, cancelled or succeeded to retry"
                                 : "pending or running to cancel");
     query = value_with_text(a->arena, query, "bulk", span_of(retry ? "retry" : "cancel"));
+    if (json_bool(json_get(request, "dry_run")))
+        query = value_with_true(a->arena, query, "dry_run");
     int64_t limit;
     if (!json_integer(json_get(request, "limit"), &limit))
         limit = BULK_PAGE;

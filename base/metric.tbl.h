@@ -64,6 +64,7 @@ METRIC(GAUGE, OUTBOX_ROWS, "holdfast_outbox_rows", "", "Events not yet published
 METRIC(GAUGE, OUTBOX_OLDEST_AGE, "holdfast_outbox_oldest_age_seconds", "", "Age of the oldest event not yet published.")
 METRIC(GAUGE, SCHEDULE_FAILING, "holdfast_schedule_failing", "tenant,schedule", "1 for a schedule that an error has paused, or whose time zone no longer exists.")
 METRIC(GAUGE, SCHEDULE_SKIPPED, "holdfast_schedule_skipped_firings", "tenant,schedule", "Firings skipped for overlap since the schedule was created; at most 100 schedules.")
+METRIC(GAUGE, SCHEDULE_MISSED, "holdfast_schedule_missed_firings", "tenant,schedule", "Missed firings that were dropped since the schedule was created; at most 100 schedules.")
 METRIC(GAUGE, FOLLOWUPS_FAILING, "holdfast_followups_failing", "kind", "Child starts, results and cancellations, and concurrency key admissions, that fail with an error.")
 METRIC(GAUGE, GATE_OPEN, "holdfast_gate_open", "", "1 while the failover gate is open.")
 

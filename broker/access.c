@@ -1,4 +1,4 @@
-/* Whether the login may use a consumer group. */
+/* Whether the login may use a consumer group and read a topic. */
 #include "base/clock.h"
 #include "broker/broker_int.h"
 
@@ -7,6 +7,11 @@ enum { POLL_MS = 20 };
 bool broker_has_denied_consumer(const struct broker *broker)
 {
     return atomic_load(&broker->denied) > 0;
+}
+
+bool broker_has_denied_topic(const struct broker *broker)
+{
+    return atomic_load(&broker->denied_topics) > 0;
 }
 
 /* A denied coordinator lookup is reported to the consumer's queue, while the commit keeps waiting.
@@ -31,15 +36,15 @@ static rd_kafka_resp_err_t await_commit(rd_kafka_t *rk, rd_kafka_queue_t *queue,
     return RD_KAFKA_RESP_ERR__TIMED_OUT;
 }
 
-/* Commits to a partition that cannot exist: Kafka checks the group's ACL before the partition. */
-bool broker_group_is_denied(struct broker *broker, const char *group, const char *topic,
-                            int timeout_ms)
+/* Commits to a partition that cannot exist: Kafka checks the ACLs before the partition. */
+rd_kafka_resp_err_t broker_probe_read(struct broker *broker, const char *group, const char *topic,
+                                      int timeout_ms)
 {
     const struct broker_setting fixed[] = {{"group.id", group}, {NULL, NULL}};
     struct broker_client client = {.released = true}; /* the expected failure is not logged */
     rd_kafka_t *rk = NULL;
     if (broker_client_new(broker, RD_KAFKA_CONSUMER, fixed, NULL, &client, &rk, NULL) != BROKER_OK)
-        return false;
+        return RD_KAFKA_RESP_ERR__FAIL;
     rd_kafka_queue_t *queue = rd_kafka_queue_new(rk);
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
     rd_kafka_topic_partition_list_add(list, topic, INT32_MAX)->offset = 0;
@@ -49,5 +54,19 @@ bool broker_group_is_denied(struct broker *broker, const char *group, const char
     rd_kafka_topic_partition_list_destroy(list);
     rd_kafka_queue_destroy(queue);
     rd_kafka_destroy_flags(rk, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
-    return err == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED;
+    return err;
+}
+
+bool broker_group_is_denied(struct broker *broker, const char *group, const char *topic,
+                            int timeout_ms)
+{
+    return broker_probe_read(broker, group, topic, timeout_ms) ==
+           RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED;
+}
+
+bool broker_topic_is_denied(struct broker *broker, const char *group, const char *topic,
+                            int timeout_ms)
+{
+    return broker_probe_read(broker, group, topic, timeout_ms) ==
+           RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
 }

@@ -369,6 +369,10 @@ bool broker_group_is_denied(struct broker *broker, const char *group, const char
                             int timeout_ms);
 /* Whether Kafka currently denies a monitored consumer its group. Thread: any. */
 bool broker_has_denied_consumer(const struct broker *broker);
+/* The same two for the READ privilege on a topic. */
+bool broker_topic_is_denied(struct broker *broker, const char *group, const char *topic,
+                            int timeout_ms);
+bool broker_has_denied_topic(const struct broker *broker);
 
 /* ---- Topics ---- */
 

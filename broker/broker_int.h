@@ -36,6 +36,7 @@ struct broker {
     _Atomic uint64_t counts[COUNT_KINDS];
     _Atomic size_t waiting; /* partitions, of all consumers */
     _Atomic int denied;     /* monitored consumers that may not join their group */
+    _Atomic int denied_topics; /* monitored consumers that may not read one of their topics */
     struct lock lock;       /* cluster_id */
     char cluster_id[128];
     atomic_bool has_abandoned_client; /* it points here, so the broker is never freed */
@@ -48,6 +49,7 @@ struct broker_client {
     struct broker *broker;
     _Atomic bool failed;  /* a fatal error was reported */
     atomic_bool denied;   /* a consumer that may not join its group */
+    atomic_bool topic_refused; /* reported since the monitor last looked */
     char *trouble;        /* TROUBLE_SIZE bytes for what was reported last. NULL: nobody asks */
     atomic_bool released; /* logs nothing more: the log hook's owner may be gone */
     struct broker_client *next_abandoned;
@@ -120,5 +122,9 @@ struct broker_owned_record {
     struct broker_part *part;
 };
 struct broker_owned_record *broker_record_of(const rd_kafka_message_t *message);
+
+/* The error of a commit that changes nothing: it tells which READ privilege is missing, if any. */
+rd_kafka_resp_err_t broker_probe_read(struct broker *broker, const char *group, const char *topic,
+                                      int timeout_ms);
 
 #endif

@@ -509,6 +509,8 @@ static void report(struct broker_consumer *c, const rd_kafka_message_t *message)
         if (c->assigned)
             atomic_store(&c->client.failed, true);
     }
+    if (message->err == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED)
+        atomic_store(&c->client.topic_refused, true);
     metric_add(METRIC_KAFKA_ERRORS, LABELS(rd_kafka_err2name(message->err)), 1);
     if (hooks->error)
         hooks->error(hooks->opaque, rd_kafka_message_errstr(message),

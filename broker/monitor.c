@@ -33,6 +33,8 @@ struct broker_monitor {
     rd_kafka_t *rk;
     void (*commit)(struct broker_client *client);
     int64_t interval_us;
+    char *group;
+    bool topic_denied;
     pthread_t thread;
     struct lock lock; /* guards the fields below; never held during a request */
     struct condition changed;
@@ -232,6 +234,33 @@ static void measure_lag(struct broker_monitor *m)
     }
 }
 
+/* ---- Denied topics ---- */
+
+static void set_topic_denied(struct broker_monitor *m, bool denied)
+{
+    if (m->topic_denied != denied)
+        atomic_fetch_add(&m->client->broker->denied_topics, denied ? 1 : -1);
+    m->topic_denied = denied;
+}
+
+/* librdkafka reports a denial once, and not its end, so the monitor asks until it has ended. */
+static void check_topic_access(struct broker_monitor *m)
+{
+    if (atomic_exchange(&m->client->topic_refused, false))
+        set_topic_denied(m, true);
+    for (size_t i = 0; m->topic_denied; i++) {
+        lock_take(&m->lock);
+        const char *topic = i < m->topic_count ? m->topics[i].name : NULL;
+        lock_drop(&m->lock);
+        if (topic == NULL)
+            set_topic_denied(m, false);
+        else if (broker_probe_read(m->client->broker, m->group, topic,
+                                   broker_wait_ms(LAG_TIMEOUT_MS)) !=
+                 RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
+            return;
+    }
+}
+
 /* ---- The thread ---- */
 
 static bool await_turn(struct broker_monitor *m)
@@ -255,9 +284,11 @@ static void *monitor_run(void *opaque)
         m->commit(m->client);
         if (clock_mono_us() >= next_lag_us) {
             measure_lag(m);
+            check_topic_access(m);
             next_lag_us = clock_deadline_us(LAG_INTERVAL_MS * CLOCK_MS);
         }
     }
+    set_topic_denied(m, false);
     return NULL;
 }
 
@@ -271,6 +302,7 @@ struct broker_monitor *broker_monitor_start(struct broker_client *client, rd_kaf
     *m = (struct broker_monitor){.client = client,
                                  .rk = rk,
                                  .commit = commit,
+                                 .group = memory_copy_text(options->group),
                                  .interval_us = interval_us,
                                  .next_commit_us = CLOCK_FOREVER};
     lock_init(&m->lock);
@@ -302,6 +334,7 @@ void broker_monitor_free(struct broker_monitor *m)
         free(m->topics[i].partitions);
     }
     free(m->topics);
+    free(m->group);
     condition_destroy(&m->changed);
     lock_destroy(&m->lock);
     free(m);

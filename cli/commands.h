@@ -45,6 +45,7 @@ int command_purge(struct invocation *inv);
 int command_erase(struct invocation *inv);
 int command_replay(struct invocation *inv);
 int command_rekey(struct invocation *inv);
+int command_decrypt(struct invocation *inv);
 int command_doctor(struct invocation *inv);
 int command_config_print(struct invocation *inv);
 int command_config_check(struct invocation *inv);

@@ -28,6 +28,7 @@
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
 #include "pool/pool.h"
+#include "schemas/protect/seal_log.h"
 #include "worker/worker.h"
 
 enum {
@@ -104,6 +105,10 @@ static bool pod_ready(void *opaque, struct text *why)
         ready = workers_ready(pod->workers, why) && ready;
         if (broker_has_denied_consumer(pod->broker)) {
             text_add_str(why, "Kafka denies this pod its consumer group: holdfast doctor\n");
+            ready = false;
+        }
+        if (broker_has_denied_topic(pod->broker)) {
+            text_add_str(why, "Kafka denies this pod a topic that it reads: holdfast doctor\n");
             ready = false;
         }
         struct outbox_health health = {.ledger_connected = true, .relay_connected = true};
@@ -424,6 +429,7 @@ int pod_run(const struct config *cfg)
 {
     log_set_level((enum log_level)cfg->log.level);
     log_set_pod(cfg->pod.name);
+    seal_log_start(cfg);
     stop_point_pod(cfg->pod.name);
     if (*cfg->log.file != '\0' && !log_open(cfg->log.file)) {
         say_error("create its folder, or leave log.file empty for standard error",

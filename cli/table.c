@@ -447,6 +447,10 @@ const struct command command_table[] = {
              {"count", 0, NULL, "only count the values per key"}),
      EXAMPLES_AND_JSON({"holdfast rekey", "after encryption.write_key was set to a new key"},
                        {"holdfast rekey --count", "check whether an old key is still needed"})},
+    {"decrypt", "", 0, 0, command_decrypt, "decrypt program output and reasons in a log",
+     "Copies standard input to standard output. Needs only the keys. Exits with 1 if some text\n"
+     "cannot be decrypted.",
+     NULL, EXAMPLES({"holdfast decrypt < pod.log", "read a worker's tracebacks"})},
     {"drill", "LETTER...|all|none", 0, 15, command_drill,
      "run fault experiments against your own servers",
      "For a staging environment. Creates its own schema, roles, topics and groups under one\n"

@@ -98,7 +98,9 @@ NAMED(tool, error_code, TEXT, "/error/code", 0, 0, "", 0, "JSON pointer to the c
 NAMED(tool, final_errors, TEXT, "", 0, 0, "", 0,
       "kind = http: comma-separated error codes that make any 4xx response a definite refusal")
 NAMED(tool, rate_limit_attempts, INT, "0", 0, 1000000, "", 0,
-      "A rate-limited call fails once this many of its attempts were not executed. 0: it waits without limit")
+      "A rate-limited call fails once this many of its attempts were not executed. 0: no limit")
+NAMED(tool, rate_limit_timeout_ms, INT, "86400000", 0, 31536000000, "ms", 0,
+      "A call fails once it has only been rate-limited for this long, and at least ten times. 0: no limit")
 NAMED(tool, final_exits, STATUSES, "64,65", 1, 255, "", DECLARED, "kind = exec: exit codes that are a definite refusal")
 NAMED(tool, not_acted_exits, STATUSES, "75", 1, 255, "", DECLARED,
       "kind = exec: exit codes that mean the call was not executed. Other non-zero codes are an unknown outcome")

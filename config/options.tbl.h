@@ -157,6 +157,8 @@ OPTION(publish, topics, TEXT, "", 0, 0, "", 0,
 
 OPTION(encryption, write_key, TEXT, "", 0, 0, "", 0,
        "Name of the [key.NAME] section that encrypts new data. Empty: new data is not encrypted, and declared keys still decrypt existing data")
+OPTION(encryption, program_output, BOOL, "true", 0, 0, "", 0,
+       "With write_key, also encrypt what handlers and workers print before it is logged; read it with holdfast decrypt")
 
 OPTION(privacy, mask, TEXT, "", 0, 0, "", 0,
        "JSON pointers, separated by commas, to values that are hidden from operators and omitted from evidence, for all tools and handlers. A * segment matches every item or field")

@@ -161,6 +161,7 @@ struct config_publish {
 
 struct config_encryption {
     const char *write_key; /* "" : nothing is sealed */
+    bool program_output;
 };
 
 /* JSON pointers; a part that is * stands for every item or member. */
@@ -284,6 +285,7 @@ struct config_tool {
     const char *error_code;
     const char *final_errors;
     int64_t rate_limit_attempts;
+    int64_t rate_limit_timeout_ms;
     struct config_statuses final_exits;
     struct config_statuses not_acted_exits;
     int64_t max_in_flight;

@@ -103,6 +103,7 @@ static const enum metric_id gauges[] = {
     METRIC_HANDLER_OLDEST_WAIT,
     METRIC_SCHEDULE_FAILING,
     METRIC_SCHEDULE_SKIPPED,
+    METRIC_SCHEDULE_MISSED,
     METRIC_FOLLOWUPS_FAILING,
 };
 
@@ -151,6 +152,8 @@ static void set_problem(const struct problem_row *row, struct arena *arena)
         metric_set(METRIC_SCHEDULE_FAILING, labels, 1);
     if (row->count > 0)
         metric_set(METRIC_SCHEDULE_SKIPPED, labels, (double)row->count);
+    if (row->missed > 0)
+        metric_set(METRIC_SCHEDULE_MISSED, labels, (double)row->missed);
 }
 
 static void set_gauges(const struct answer *answer)

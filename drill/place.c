@@ -134,9 +134,9 @@ static bool is_ours(struct drill *d, bool *ret_left)
     int64_t roles =
         ask_number(d,
                    "select count(*) from pg_roles where rolname in ('%sowner', "
-                   "'%sworker', '%soperator', '%sviewer', '%ssubmitter', '%spod')",
+                   "'%sworker', '%soperator', '%sviewer', '%ssubmitter', '%sreplayer', '%spod')",
                    d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix, d->role_prefix,
-                   d->role_prefix);
+                   d->role_prefix, d->role_prefix);
     return roles == 0 ||
            drill_fail(d, "roles %s… were not created by a drill: choose another --prefix",
                       d->role_prefix);
@@ -147,7 +147,7 @@ static bool is_ours(struct drill *d, bool *ret_left)
 static void remove_roles(struct drill *d)
 {
     static const char *const roles[] = {"pod",    "operator_login", "worker", "operator",
-                                        "viewer", "submitter",      "owner"};
+                                        "viewer", "submitter", "replayer", "owner"};
     for (size_t i = 0; i < COUNT_OF(roles); i++) {
         if (ask_number(d, "select count(*) from pg_roles where rolname = '%s%s'", d->role_prefix,
                        roles[i]) != 1)

@@ -10,6 +10,7 @@
 #include "base/metric.h"
 #include "db/migrate.h"
 #include "fence/fence_int.h"
+#include "fence/reasons.h"
 
 /* 40001 and 40P01 roll a short transaction back: it is offered again this often, after a short
  * random pause. */
@@ -26,6 +27,7 @@ struct fence {
     int64_t again_us; /* when the next connection may be tried */
     int64_t pause_us; /* of the next fence_again(); 0: the first */
     int64_t careful_until_us;
+    bool short_task_waits;
     uint64_t generation;
     char error[1024];
     struct lock lock;
@@ -275,10 +277,12 @@ enum outcome fence_call(struct fence *f, const struct db_call *call, const void 
     enum outcome o = try_connect(f);
     if (o != OUTCOME_OK)
         return o;
+    reasons_seal(f->seal, call, &scalars, &groups, arena);
     for (int attempt = 0;; attempt++) {
         o = db_call(f->db, call, scalars, groups, arena, ret_rows, ret_n);
         if (o == OUTCOME_OK) {
             f->pause_us = 0;
+            reasons_open(f->seal, call, ret_rows, *ret_n, arena);
             return o;
         }
         keep_error(f);
@@ -379,6 +383,20 @@ static void observe_lock_wait(struct db_int us)
 
 /* ---- verbs ---- */
 
+void fence_shorten_task_waits(struct fence *f)
+{
+    f->short_task_waits = true;
+}
+
+/* After a timeout, records are offered one by one, and the waits of all blocked ones add up. */
+static int64_t task_wait_ms(const struct fence *f, size_t n)
+{
+    enum { BATCH_MS = 250, ALONE_MS = 10 };
+    if (!f->short_task_waits)
+        return 0;
+    return n == 1 && fence_is_careful(f) ? ALONE_MS : BATCH_MS;
+}
+
 enum outcome fence_submit(struct fence *f, const struct fence_submit_item *items, size_t n,
                           struct arena *arena, struct fence_submit_result **ret_results)
 {
@@ -391,10 +409,12 @@ enum outcome fence_submit_leased(struct fence *f, const struct fence_session *s,
 {
     struct fence_submit_item *sealed = sealed_submit(f->seal, items, n, arena);
     struct db_group group = {sealed, n};
+    struct fence_session in = *s;
+    in.task_wait_ms = task_wait_ms(f, n);
     void *rows = NULL;
     enum outcome o = legacy_match_records(f, &sealed->of, sizeof(*sealed), n, arena);
     if (o == OUTCOME_OK)
-        o = call_items(f, &call_submit, s, &group, n, arena, &rows);
+        o = call_items(f, &call_submit, &in, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
         *ret_results = rows;
     return o;
@@ -404,8 +424,9 @@ enum outcome fence_cancel(struct fence *f, const struct fence_cancel_item *items
                           struct arena *arena, struct fence_cancel_result **ret_results)
 {
     struct db_group group = {sealed_cancel(f->seal, items, n, arena), n};
+    const struct fence_session in = {.task_wait_ms = task_wait_ms(f, n)};
     void *rows;
-    enum outcome o = call_items(f, &call_cancel, NULL, &group, n, arena, &rows);
+    enum outcome o = call_items(f, &call_cancel, &in, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
         *ret_results = rows;
     return o;
@@ -415,11 +436,12 @@ enum outcome fence_signal(struct fence *f, const struct fence_signal_item *items
                           struct arena *arena, struct fence_signal_result **ret_results)
 {
     struct fence_signal_item *sealed = sealed_signal(f->seal, items, n, arena);
+    const struct fence_session in = {.task_wait_ms = task_wait_ms(f, n)};
     struct db_group group = {sealed, n};
     void *rows = NULL;
     enum outcome o = legacy_match_records(f, &sealed->of, sizeof(*sealed), n, arena);
     if (o == OUTCOME_OK)
-        o = call_items(f, &call_signal, NULL, &group, n, arena, &rows);
+        o = call_items(f, &call_signal, &in, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
         *ret_results = rows;
     return o;
@@ -429,8 +451,9 @@ enum outcome fence_retry(struct fence *f, const struct fence_retry_item *items, 
                          struct arena *arena, struct fence_retry_result **ret_results)
 {
     struct db_group group = {items, n};
+    const struct fence_session in = {.task_wait_ms = task_wait_ms(f, n)};
     void *rows;
-    enum outcome o = call_items(f, &call_retry, NULL, &group, n, arena, &rows);
+    enum outcome o = call_items(f, &call_retry, &in, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
         *ret_results = rows;
     return o;

@@ -261,8 +261,11 @@ struct fence_session {
     int32_t suspects;
     const struct uuid *except; /* fence_claim: runs that are left to others */
     size_t except_n;
-    int64_t task_wait_ms; /* fence_submit_leased: for a task's lock; 0: the default of 5 s */
+    int64_t task_wait_ms; /* set by the fence; see fence_shorten_task_waits() */
 };
+/* From now on, submit, cancel, signal and retry wait at most 250 ms instead of 5 s for a task that
+ * another transaction holds, such as an open enqueue(). For a caller that defers such records. */
+void fence_shorten_task_waits(struct fence *f);
 /* As fence_submit(), and leases new runs to the session's owner for its ttl_ms (see submit.sql). */
 MUST_CHECK enum outcome fence_submit_leased(struct fence *f, const struct fence_session *s,
                                             const struct fence_submit_item *items, size_t n,

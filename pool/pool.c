@@ -341,7 +341,7 @@ bool pool_ready(struct pool *p, struct text *why)
          "PostgreSQL is not accepting commits"},
         {db_waits_for_standby(), "PostgreSQL waits for a synchronous standby"},
     };
-    bool ready = true;
+    bool ready = exec_ready(p, why);
     for (size_t i = 0; i < COUNT_OF(reasons); i++) {
         if (!reasons[i].bad)
             continue;

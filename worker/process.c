@@ -9,6 +9,7 @@
 #include "base/environment.h"
 #include "base/log.h"
 #include "base/process.h"
+#include "schemas/protect/seal_log.h"
 #include "worker/worker_int.h"
 
 #define RESTART_US CLOCK_SECOND
@@ -34,8 +35,9 @@ void worker_process_init(struct worker_process *p, struct worker *worker, bool o
 static void log_output(struct worker_process *p, struct span line)
 {
     health_note_output(p, line);
+    struct text sealed CLEANUP(text_free) = TEXT_EMPTY;
     log_event(LOG_INFO, "worker.output", LOG_TEXT("worker", p->worker->config->name),
-              LOG_SPAN("text", line));
+              LOG_SPAN("text", seal_log_line(line, &sealed)));
 }
 
 static void read_output(struct worker_process *p, bool last)

@@ -61,6 +61,9 @@ static void print_list(const struct admin_reply *r)
         if (field_integer(it.value, "skipped") > 0)
             printf("  firings skipped because of overlap: %lld\n",
                    (long long)field_integer(it.value, "skipped"));
+        if (field_integer(it.value, "missed_firings") > 0)
+            printf("  firings missed and dropped: %lld\n",
+                   (long long)field_integer(it.value, "missed_firings"));
         if (*field_text(it.value, "error") != '\0')
             printf("  paused by an error: %s\n", field_text(it.value, "error"));
     }

@@ -88,7 +88,7 @@ const struct db_call call_handlers = DB_CALL_BARE("handler_backlog", handler_col
 static const struct db_column problem_columns[] = {
     DB_COLUMN(struct problem_row, kind),  DB_COLUMN(struct problem_row, tenant_id),
     DB_COLUMN(struct problem_row, name),  DB_COLUMN(struct problem_row, error),
-    DB_COLUMN(struct problem_row, count),
+    DB_COLUMN(struct problem_row, count), DB_COLUMN(struct problem_row, missed),
 };
 const struct db_call call_problems = DB_CALL_BARE("workflow_problems", problem_columns, DB_READ);
 

@@ -89,7 +89,7 @@ struct handler_row {
 };
 struct problem_row { /* see workflow/problems.sql */
     struct span kind, tenant_id, name, error;
-    int64_t count;
+    int64_t count, missed;
 };
 extern const struct db_call call_stats, call_handlers, call_problems;
 

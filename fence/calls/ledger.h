@@ -340,6 +340,9 @@ struct ledger_hold {
 };
 MUST_CHECK enum outcome ledger_hold_tool(struct fence *lane, const struct ledger_hold *hold,
                                          struct arena *arena);
+// Whether the call has only been rate-limited for that many milliseconds. False on any error.
+bool ledger_rate_limited_since(struct fence *lane, struct span operation_id, int64_t ms,
+                               struct arena *arena);
 
 // ledger_seal.c: the values of these calls. Not opened: why, else NULL.
 MUST_CHECK struct span ledger_open(const struct fence *lane, struct span operation_id,

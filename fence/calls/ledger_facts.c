@@ -141,5 +141,29 @@ enum outcome ledger_hold_tool(struct fence *lane, const struct ledger_hold *hold
     return fence_call(lane, &tool_hold, hold, NULL, arena, &rows, &n);
 }
 
-const struct db_call *const ledger_fact_calls[] = {&claim_queries, &record_query, &converge, &tool_hold};
+struct limited_in {
+    struct span operation_id;
+    int64_t ms;
+};
+struct limited_row {
+    bool limited;
+};
+static const struct db_param limited_params[] = {DB_SCALAR(struct limited_in, operation_id),
+                                                 DB_SCALAR(struct limited_in, ms)};
+static const struct db_column limited_columns[] = {DB_COLUMN(struct limited_row, limited)};
+static const struct db_call rate_limited_since =
+    DB_CALL("rate_limited_since", limited_params, limited_columns, DB_READ);
+
+bool ledger_rate_limited_since(struct fence *lane, struct span operation_id, int64_t ms,
+                               struct arena *arena)
+{
+    const struct limited_in in = {operation_id, ms};
+    struct limited_row *rows = NULL;
+    size_t n = 0;
+    return fence_call(lane, &rate_limited_since, &in, NULL, arena, &rows, &n) == OUTCOME_OK &&
+           n == 1 && rows->limited;
+}
+
+const struct db_call *const ledger_fact_calls[] = {&claim_queries, &record_query, &converge,
+                                                   &tool_hold, &rate_limited_since};
 const size_t ledger_fact_call_n = COUNT_OF(ledger_fact_calls);

@@ -1,6 +1,7 @@
 // fence/calls/ledger_seal.c: what the calls of the ledger store is sealed, what they answer is
 // opened.
 #include "fence/calls/ledger.h"
+#include "schemas/protect/seal_text.h"
 
 struct span ledger_open(const struct fence *lane, struct span operation_id, const char *what,
                         struct span *value, struct arena *arena)
@@ -21,7 +22,15 @@ void ledger_open_event(const struct fence *lane, struct ledger_event *row, struc
     if (!row->run_id.is_null) {
         scope.run = span_of(uuid_format(row->run_id.v, run));
     }
-    row->sealed = seal_document(fence_seal(lane), SEAL_ACT_OPEN, row->body.text, &scope, arena,
+    struct opened_texts texts =
+        seal_open_texts(fence_seal(lane), row->body.text, SEAL_TEXT_JSON, arena);
+    // Without encryption, user data can look like an encrypted reason.
+    if (!span_is_null(texts.missing_key) && seal_is_on(fence_seal(lane))) {
+        row->sealed = SEAL_NO_KEY;
+        row->sealed_why = texts.missing_key;
+        return;
+    }
+    row->sealed = seal_document(fence_seal(lane), SEAL_ACT_OPEN, texts.text, &scope, arena,
                                 &row->body.text, &row->sealed_why);
 }
 

@@ -73,6 +73,7 @@ static const struct db_param cancel_params[] = {
     CANCEL(run_id),
     CANCEL(reason),
     CANCEL(record),
+    DB_SCALAR(struct fence_session, task_wait_ms),
 };
 #define CANCELLED(member) DB_COLUMN(struct fence_cancel_result, member)
 static const struct db_column cancel_columns[] = {
@@ -89,6 +90,7 @@ static const struct db_param signal_params[] = {
     SIGNAL(name),
     SIGNAL(payload),
     SIGNAL(record),
+    DB_SCALAR(struct fence_session, task_wait_ms),
 };
 #define SIGNALLED(member) DB_COLUMN(struct fence_signal_result, member)
 static const struct db_column signal_columns[] = {
@@ -108,6 +110,7 @@ static const struct db_param retry_params[] = {
     RETRY(traceparent),
     RETRY(tracestate),
     RETRY(resume),
+    DB_SCALAR(struct fence_session, task_wait_ms),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

@@ -95,6 +95,7 @@ static void after_rate_limit(struct dispatch *d, const struct attempt *a, struct
 {
     int32_t rejected = d->claim.attempts_not_sent + 1;
     int64_t limit = d->declared->rate_limit_attempts;
+    int64_t timeout_ms = d->declared->rate_limit_timeout_ms;
     if (rejected <= HOLDS_PER_CALL)
         hold_tool(d, lane, false);
     else
@@ -104,7 +105,11 @@ static void after_rate_limit(struct dispatch *d, const struct attempt *a, struct
                              "accepts this call, set final_errors or rate_limit_attempts",
                              (long long)a->status, rejected));
     // If an earlier attempt may have acted, the outcome is unknown and not a failure.
-    if (limit > 0 && rejected >= limit && (is_repeatable(d) || !judge_is_repeated(d)))
+    if (!is_repeatable(d) && judge_is_repeated(d))
+        return;
+    if ((limit > 0 && rejected >= limit) ||
+        (timeout_ms > 0 && rejected > HOLDS_PER_CALL &&
+         ledger_rate_limited_since(lane, d->claim.operation_id, timeout_ms, d->arena)))
         give_up(d, "rate_limited", d->claim.attempt, a->status);
 }
 

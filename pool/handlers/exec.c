@@ -18,6 +18,8 @@
 #define SPAWN_PAUSE_US CLOCK_SECOND
 #define CHILD_GRACE_US (500 * CLOCK_MS)
 #define LOOK_US (100 * CLOCK_MS)
+/* A handler gets slots for a moment at each new try, and none is made while no run waits. */
+#define FAILING_US (30 * CLOCK_SECOND)
 #define NUDGE_TAG UINT64_MAX
 enum { EVENTS_MAX = 64 };
 
@@ -34,6 +36,7 @@ struct exec_handler {
     int64_t spawn_us;       /* not before */
     bool lost;              /* all its processes are: it serves nobody */
     atomic_size_t slots;    /* processes that run or may be started */
+    _Atomic int64_t failing_until_us;
 };
 
 struct exec {
@@ -178,19 +181,38 @@ static void assign(struct exec *e, struct exec_handler *h)
 static void count_slots(struct exec *e, struct exec_handler *h, int64_t now_us)
 {
     size_t lost = 0, running = 0;
+    bool works = false;
     for (size_t i = 0; i < h->n; i++) {
         struct exec_child *c = &h->children[i];
         lost += child_is_lost(c) ? 1 : 0;
         running += child_is_running(c) ? 1 : 0;
+        works |= child_is_running(c) && !child_is_lost(c) && c->steps > 0;
         if (c->failed_to_start)
             h->spawn_us = now_us + SPAWN_PAUSE_US;
         c->failed_to_start = false;
     }
     h->lost = lost == h->n;
     size_t slots = now_us < h->spawn_us ? running : h->n - lost;
+    if (slots == 0 || works)
+        atomic_store(&h->failing_until_us, works ? 0 : now_us + FAILING_US);
     if (atomic_exchange(&h->slots, slots) < slots)
         hints_wake(e->pool->hints);
     metric_set(METRIC_CHILDREN_LOST, LABELS(h->config->name), (double)lost);
+}
+
+bool exec_ready(const struct pool *p, struct text *why)
+{
+    bool ready = true;
+    for (size_t i = 0; p->exec != NULL && i < p->exec->handler_n; i++) {
+        const struct exec_handler *h = &p->exec->handlers[i];
+        if (clock_mono_us() >= atomic_load(&h->failing_until_us))
+            continue;
+        ready = false;
+        if (why != NULL)
+            text_addf(why, "handler %s has no process: see handler.cannot_start in the log\n",
+                      h->config->name);
+    }
+    return ready;
 }
 
 static size_t exec_slots(const struct pool *p, const struct config_handler *config)

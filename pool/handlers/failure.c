@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "schemas/protect/mask.h"
+#include "schemas/protect/seal_log.h"
 
 enum {
     EXCERPT_BYTES = 4096,
@@ -33,15 +34,17 @@ void tail_add(struct text *tail, struct span bytes)
 void handler_log_line(const char *event, const struct config_handler *handler, pid_t pid,
                       const struct session *s, struct span line)
 {
+    struct text sealed CLEANUP(text_free) = TEXT_EMPTY;
     do {
         struct span piece = {line.p, line.n < LOG_LINE_BYTES ? line.n : LOG_LINE_BYTES};
+        struct span text = seal_log_line(piece, &sealed);
         if (s != NULL)
             log_event(LOG_INFO, event, LOG_TEXT("handler", handler->name), LOG_INT("pid", pid),
                       LOG_UUID("run_id", s->run_id), LOG_INT("epoch", s->epoch),
-                      LOG_SPAN("text", piece), LOG_SPAN("trace_id", s->trace_id));
+                      LOG_SPAN("text", text), LOG_SPAN("trace_id", s->trace_id));
         else
             log_event(LOG_INFO, event, LOG_TEXT("handler", handler->name), LOG_INT("pid", pid),
-                      LOG_SPAN("text", piece));
+                      LOG_SPAN("text", text));
         line = last_bytes(line, line.n - piece.n);
     } while (line.n > 0);
 }

@@ -31,4 +31,8 @@ MUST_CHECK enum outcome handlers_open(struct pool *p);
 void handlers_nudge(struct pool *p);
 void handlers_close(struct pool *p);
 
+/* False while an exec handler has no process and cannot start one. Adds a line to `why`, which may
+ * be NULL, for each such handler. Thread: any. */
+bool exec_ready(const struct pool *p, struct text *why);
+
 #endif

@@ -5,8 +5,6 @@
 
 /* Completing runs is cheaper than queueing new ones, so a burst briefly waits for commits. */
 #define COMMIT_WAIT_US (100 * CLOCK_MS)
-/* An application's open enqueue() can hold a task for long. Its record is deferred instead. */
-enum { TASK_WAIT_MS = 250 };
 
 static void wait_for_commits(struct pool *p, size_t n)
 {
@@ -43,7 +41,6 @@ enum outcome submit_and_start(struct pool *p, struct batch_lease *lease, struct 
                               struct fence_submit_result **ret_results)
 {
     const struct config *cfg = p->cfg;
-    lease->session.task_wait_ms = TASK_WAIT_MS;
     if (!cfg->pool.enabled || !cfg->pool.lease_on_submit)
         return fence_submit_leased(p->submit_fence, &lease->session, items, n, arena, ret_results);
     struct capacity_request *requests = NULL;

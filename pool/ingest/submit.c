@@ -499,6 +499,7 @@ void *submit_run(void *pool)
         .pool = p, .fence = p->submit_fence, .round = arena_new(), .call = arena_new()};
     s.limits = (struct fence_limits){(size_t)p->cfg->ingest.batch, FENCE_STATEMENT_BYTES};
     s.max = s.limits.items * 2;
+    fence_shorten_task_waits(s.fence);
     first_contact(&s);
     for (;;) {
         collect(&s);

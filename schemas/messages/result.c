@@ -68,12 +68,12 @@ static void write_body(struct canon_out *out, const struct result_event *e)
     struct span body = without_blanks_around(e->body);
     if (body.n == 0)
         return;
-    if (!result_type_reserved(e->type)) {
+    bool is_object = body.n >= 2 && body.p[0] == '{' && body.p[body.n - 1] == '}';
+    if (!result_type_reserved(e->type) || !is_object) { /* a damaged row must not stop the relay */
         literal(out, ",\"data\":");
         canon_bytes(out, body.p, body.n);
         return;
     }
-    CHECK(body.n >= 2 && body.p[0] == '{' && body.p[body.n - 1] == '}');
     struct span inside = without_blanks_around((struct span){body.p + 1, body.n - 2});
     if (inside.n == 0)
         return;

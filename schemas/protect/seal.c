@@ -69,6 +69,11 @@ bool seal_is_on(const struct seal *seal)
     return seal->write != NULL;
 }
 
+bool seal_has_keys(const struct seal *seal)
+{
+    return seal->cfg->n_keys > 0;
+}
+
 /* ---- pieces ---- */
 
 static struct span associated(const struct config_key *key, struct span place, struct arena *arena)

@@ -29,6 +29,7 @@ MUST_CHECK struct seal *seal_new(const struct config *cfg);
 void seal_free(struct seal *seal);        /* NULL is fine */
 void seal_drop(struct seal **seal);       /* for CLEANUP */
 bool seal_is_on(const struct seal *seal); /* new values are sealed */
+bool seal_has_keys(const struct seal *seal);
 
 enum seal_result {
     SEAL_OPENED,
@@ -49,6 +50,10 @@ MUST_CHECK struct span seal_value(const struct seal *seal, struct span json, str
  */
 MUST_CHECK enum seal_result seal_open(const struct seal *seal, struct span json, struct span place,
                                       struct arena *arena, struct span *ret, struct span *ret_why);
+/* seal_open() and then seal_value(). A reason inside a plain value is decrypted first, because no
+ * later rotation would find it there. */
+MUST_CHECK enum seal_result seal_again(const struct seal *seal, struct span json, struct span place,
+                                       struct arena *arena, struct span *ret, struct span *ret_why);
 /* Of a sealed value's key; the null span: it is not sealed. */
 struct span seal_key_of(const struct json_value *v);
 /* The first key in the document that is not declared here, or the null span. */

@@ -2,6 +2,7 @@
  * which, and whose. */
 #include "base/text.h"
 #include "schemas/protect/seal.h"
+#include "schemas/protect/seal_text.h"
 
 struct walk {
     const struct seal *seal;
@@ -118,13 +119,28 @@ static struct json_node *sealed(const struct walk *w, const struct json_value *v
     return parsed(w, seal_value(w->seal, json_write(v, w->arena), place, w->arena));
 }
 
+enum seal_result seal_again(const struct seal *seal, struct span json, struct span place,
+                            struct arena *arena, struct span *ret, struct span *ret_why)
+{
+    struct opened_texts texts = seal_open_texts(seal, json, SEAL_TEXT_JSON, arena);
+    struct span plain;
+    if (!span_is_null(texts.missing_key)) {
+        *ret_why = texts.missing_key;
+        return SEAL_NO_KEY;
+    }
+    enum seal_result result = seal_open(seal, texts.text, place, arena, &plain, ret_why);
+    if (result == SEAL_OPENED)
+        *ret = seal_value(seal, plain, place, arena);
+    return result;
+}
+
 static struct json_node *resealed(struct walk *w, const struct json_value *v, struct span place)
 {
-    struct span plain, why;
+    struct span again, why;
     enum seal_result result =
-        seal_open(w->seal, json_write(v, w->arena), place, w->arena, &plain, &why);
+        seal_again(w->seal, json_write(v, w->arena), place, w->arena, &again, &why);
     if (result == SEAL_OPENED)
-        return parsed(w, seal_value(w->seal, plain, place, w->arena));
+        return parsed(w, again);
     if (w->result == SEAL_OPENED) {
         w->result = result;
         w->why = why;
@@ -216,6 +232,8 @@ enum seal_result seal_document(const struct seal *seal, enum seal_act act, struc
     const struct json_value *v = NULL;
     struct json_error error;
     struct json_limits limits = {.any_number = true};
+    if (act == SEAL_ACT_SHOW)
+        json = seal_open_texts(seal, json, SEAL_TEXT_SHOW, arena).text;
     if (nothing_to_do(act, seal, json) || !json_parse(json, &limits, arena, &v, &error)) {
         *ret = json;
         return SEAL_OPENED;

@@ -29,7 +29,7 @@ DECLARE
 
         "claim_operations": "w", "claim_unknown": "w", "claim_queries": "w", "record_query": "w",
         "record_result": "w", "record_not_sent": "w", "record_unknown": "w", "expire_claims": "w",
-        "tool_pause": "o", "tool_hold": "w", "tool_pauses": "wov",
+        "tool_pause": "o", "tool_hold": "w", "tool_pauses": "wov", "rate_limited_since": "w",
         "converge": "wo", "compensate": "wo", "undo_due": "wo", "undo_refused": "w",
         "resolve": "o", "cancel_operation": "o", "raise_capability": "o", "close_undo": "o",
 
@@ -104,6 +104,16 @@ BEGIN
         GRANT EXECUTE ON FUNCTION @iface@.enqueue TO @role@submitter;
     EXCEPTION WHEN insufficient_privilege THEN
         RAISE NOTICE 'role @role@submitter was not created: this login lacks CREATEROLE';
+    END;
+
+    BEGIN
+        IF to_regrole('@role@replayer') IS NULL THEN
+            CREATE ROLE @role@replayer NOLOGIN;
+        END IF;
+        GRANT USAGE ON SCHEMA @iface@ TO @role@replayer;
+        GRANT EXECUTE ON FUNCTION @iface@.admin_open_runs, @iface@.admin_histories TO @role@replayer;
+    EXCEPTION WHEN insufficient_privilege THEN
+        RAISE NOTICE 'role @role@replayer was not created: this login lacks CREATEROLE';
     END;
 
     -- The views of the tables' schema are for people; tables are for nobody.

@@ -105,12 +105,36 @@ def test_a_pod_that_is_denied_its_group(site, operation, running):
     assert f"group {group}" not in site.doctor()
 
 
+def test_a_pod_whose_handler_cannot_start(site, tmp_path):
+    program = tmp_path / "handler"
+    site.full_pod(site.configure(f"[handler.late]\nkind = exec\ncommand = {program}\n"))
+    site.await_metric("holdfast_pod_ready 1")
+    site.submit("waits", "late")
+    site.await_metric("holdfast_pod_ready 0")
+    assert "handler late has no process" in site.get("/readyz?verbose")
+    program.write_text("""#!/bin/sh\nwhile read -r line; do echo '{"decision": "succeed"}'; done\n""")
+    program.chmod(0o755)
+    site.await_run("waits", "succeeded")
+    site.await_metric("holdfast_pod_ready 1")
+
+
 @pytest.mark.full
-def test_a_denied_topic_is_counted(site):
-    with denied(site, "topic", site.topic("tasks"), "read"):
-        site.full_pod(site.configure())
+@pytest.mark.parametrize(("operation", "running"), [("read", False), ("read", True), ("all", True)])
+def test_a_pod_that_is_denied_its_topic(site, operation, running):
+    config = site.configure()
+    if running:
+        site.full_pod(config)
+        site.submit("before", "plan", steps=[])
+        site.await_run("before", "succeeded")
+    with denied(site, "topic", site.topic("tasks"), operation):
+        if not running:
+            site.full_pod(config)
+        wait_until(lambda: "denies this pod a topic" in site.get("/readyz?verbose"), 60, "not ready", every=0.2)
+        site.await_metric("holdfast_pod_ready 0")
+        assert "fail" in [check["result"] for name, check in site.doctor().items() if "topic" in name]
         series = 'holdfast_kafka_errors_total{code="TOPIC_AUTHORIZATION_FAILED"}'
         wait_until(lambda: series in site.get("/metrics"), 60, series, every=0.2)
+    site.await_metric("holdfast_pod_ready 1")
     site.submit("later", "plan", steps=[])
     site.await_run("later", "succeeded")
 
@@ -179,7 +203,7 @@ def test_schedules_and_followups_that_fail_are_named(site):
     site.await_metric("holdfast_pod_ready 1")
     for name in "gone", "slow":
         site.db.sql("SELECT @iface@.schedule_set('default', %s, '@yearly', 'plan')", name)
-    site.db.sql("UPDATE @schema@.schedules SET skipped = 7 WHERE name = 'slow'")
+    site.db.sql("UPDATE @schema@.schedules SET skipped = 7, missed_firings = 2 WHERE name = 'slow'")
     site.db.sql("UPDATE @schema@.schedules SET time_zone = 'Gone/Zone', next_at = now() WHERE name = 'gone'")
     site.db.sql("ALTER TABLE @schema@.keyed_runs ADD CHECK (key <> 'bad' OR state = 'waiting')")
     for key in "bad", "good":
@@ -187,6 +211,7 @@ def test_schedules_and_followups_that_fail_are_named(site):
     site.await_run("good", "succeeded")
     site.await_metric('holdfast_schedule_failing{tenant="default",schedule="gone"} 1')
     site.await_metric('holdfast_schedule_skipped_firings{tenant="default",schedule="slow"} 7')
+    site.await_metric('holdfast_schedule_missed_firings{tenant="default",schedule="slow"} 2')
     site.await_metric('holdfast_followups_failing{kind="admit_key"} 1')
     findings = site.doctor()
     assert "Gone/Zone" in findings["schedule default/gone"]["says"] and "schedule default/slow" not in findings
@@ -199,15 +224,24 @@ def test_an_open_enqueue_defers_only_its_own_record(site):
     site.full_pod(site.configure())
     site.await_metric("holdfast_pod_ready 1")
     # With the default wait, the pod would not get past the first record while the transaction is open.
-    site.db.sql("ALTER FUNCTION @iface@.submit SET lock_timeout = 0")
+    for verb in "submit", "cancel", "signal", "retry":
+        site.db.sql(f"ALTER FUNCTION @iface@.{verb} SET lock_timeout = 0")
+    site.produce("tasks", "ended", {"task_id": "ended", "handler": "plan", "input": {"steps": []}})
+    site.await_run("ended", "succeeded")
+    controls = {"cancelled": {"type": "cancel"}, "told": {"type": "signal", "name": "go"}, "ended": {"type": "retry"}}
     with contextlib.closing(site.db.another()) as application:
         application.begin()
-        application.sql("SELECT @iface@.enqueue('plan', task_id => 'held')")
+        for task in "held", *controls:
+            application.sql("SELECT @iface@.enqueue('plan', task_id => %s)", task)
+        for task, record in controls.items():
+            site.produce("tasks", "one partition", {"task_id": task} | record)
         for task in "held", "next":
             site.produce("tasks", "one partition", {"task_id": task, "handler": "plan", "input": {"steps": []}})
         site.await_run("next", "succeeded")
         application.end("ROLLBACK")
     site.await_run("held", "succeeded")
+    applied = "SELECT count(*) FROM @schema@.requests WHERE verb <> 'submit'"
+    wait_until(lambda: site.db.one(applied) == len(controls), 60, "the deferred records are applied")
 
 
 def test_retrying_a_child_alone_warns(site):

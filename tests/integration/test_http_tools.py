@@ -35,6 +35,7 @@ TOOLS = {
     "keyed": "capability = idempotency_key\nretention_ms = 7d",
     "limited": "",
     "oversized": "",
+    "daily": "",
     "bounded": "rate_limit_attempts = 2",
     "dpop": OAUTH + "dpop-token\noauth_resource = urn:shop",
     "rotated": "credential_file = @folder/credential",
@@ -261,6 +262,18 @@ def test_a_call_that_is_always_rate_limited_stops_holding_its_tool(site):
     wait_until(lambda: site.db.one(age + " WHERE t ->> 'tool' = 'oversized'") > 0, 60, "the call counts as queued")
     site.api.scripts["oversized"] = [reply({})]
     site.await_status(stuck, "succeeded")
+
+
+def test_a_day_of_rate_limits_fails_the_call_by_default(site):
+    site.api.scripts["daily"] = [reply({}, 429)]
+    stuck = site.begin("daily")
+    wait_until(lambda: site.db.operation(stuck).attempts_not_sent >= 11, 60, "eleven rejections")
+    for table, column in ("operation_evidence", "at"), ("tool_operations", "created_at"):
+        site.db.sql(
+            f"UPDATE @schema@.{table} SET {column} = {column} - interval '1 day' WHERE operation_id = %s", stuck
+        )
+    site.await_status(stuck, "failed_final")
+    assert site.db.operation(stuck).result["error"] == "rate_limited"
 
 
 def test_permanent_rate_limits_fail_the_call(site):

@@ -6,6 +6,7 @@ test_sealed.py covers checkpoints, status queries and the storage format.
 import contextlib
 import json
 import re
+import subprocess
 import urllib.request
 
 import pytest
@@ -39,7 +40,9 @@ timeout_ms = 25s
 """
 APP = APPS / "markers.py"
 PROGRAM_OUTPUT = {"worker.output", "handler.stderr", "handler.stdout"}
-DOCUMENTED_PLAINTEXT = {"PLAIN-label", "PLAIN-cancel-reason", "PLAIN-operator-reason", "PLAIN-remote-id"}
+REASONS = {"MARK-cancel-reason", "MARK-operator-reason", "MARK-retry-reason", "MARK-pause-reason", "MARK-gate-reason"}
+LONGEST_REASON = 'MARK-cancel-reason "\\'.ljust(998, ".") + "é"
+DOCUMENTED_PLAINTEXT = {"PLAIN-label", "PLAIN-remote-id"}
 
 
 def markers(text, kind="MARK"):
@@ -89,20 +92,32 @@ class Site(Sealed):
 
         self.operation("declines")
         raised = self.operation("raises")
-        words = f"--succeeded --revision {raised.revision} --reason PLAIN-operator-reason --evidence MARK-seen"
+        words = f"--succeeded --revision {raised.revision} --reason MARK-operator-reason --evidence MARK-seen"
         self.command(operator, "op", "resolve", raised.operation_id, *words.split(), "--result", '"MARK-resolved"')
-        self.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": "PLAIN-cancel-reason"})
+        self.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
         schedule = ("--cron", "0 0 29 2 *", "--handler", "child", "--input", '{"text": "MARK-schedule"}')
         self.command(operator, "schedule", "set", "rare", *schedule)
         for status, tasks in ("succeeded", "finishes accepts"), ("failed", "crashes gives_up refuses"):
             for task in tasks.split():
                 self.await_run(task, status, PATIENCE)
         self.await_run("stuck", "cancelled", PATIENCE)
+        self.command(operator, "retry", "gives_up", "--reason", "MARK-retry-reason")
+        self.db.sql("""SELECT @iface@.enqueue('child', '{"text": "MARK-enqueued"}', 'enqueued')""")
+        self.await_run("enqueued", "succeeded", PATIENCE)
+        idle = "SELECT NOT EXISTS (SELECT FROM @schema@.followups UNION SELECT FROM @schema@.agent_runs WHERE status IN ('pending', 'running'))"
+        wait_until(lambda: self.db.one(idle), PATIENCE, "all work is done")
         self.end_pods()
+        self.command(operator, "tool", "pause", "accepts", "--reason", "MARK-pause-reason")
+        self.command(operator, "handler", "pause", "child", "--reason", "MARK-pause-reason")
+        self.command(operator, "gate", "close", "--reason", "MARK-gate-reason")
         self.raised, self.accepted = raised.operation_id, accepted.operation_id
 
     def own_log(self):
         return "\n".join(x for x in self.logs().splitlines() if json.loads(x)["event"] not in PROGRAM_OUTPUT)
+
+    def reasons(self, config):
+        commands = ("show", "stuck"), ("show", "gives_up"), ("op", "show", self.raised), ("status",)
+        return markers("".join(self.command(config, *words, "--json", code=None) for words in commands)) & REASONS
 
     def shown(self, config):
         return markers("".join(self.command(config, "op", "show", o) for o in (self.raised, self.accepted)))
@@ -123,16 +138,33 @@ def site(build, postgres, kafka, tmp_path, python_site):
 def test_no_payload_is_stored_or_logged_in_plaintext(site):
     site.store_markers(["k1"])
     dump = site.dump()
-    assert markers(dump) == markers(site.own_log()) == set()
+    assert markers(dump) == markers(site.logs()) == set()
     assert markers(dump, "PLAIN") == DOCUMENTED_PLAINTEXT
+
+    decrypt = [f"{site.build}/cli/holdfast", "decrypt", "-c", site.configure("old", ["k1"])]
+    log = subprocess.run(decrypt, input=site.logs(), capture_output=True, text=True, check=True, timeout=60).stdout
+    assert markers(str([json.loads(line) for line in log.splitlines()])) >= {"MARK-stderr", "MARK-child-exception"}
 
     site.command(site.configure("both", ["k1", "k2"], site.boss_dsn), "rekey")
     assert {row.part for row in site.db.sql("SELECT * FROM @iface@.sealed_keys() WHERE key = 'k1'")} <= {"waiting"}
     operator = site.configure("new", ["k2"], site.boss_dsn)
     assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
     assert "MARK-tool-exception" in site.command(operator, "show", "stuck")
+    assert site.reasons(operator) == REASONS
     masked = site.configure("masked", ["k2"], site.boss_dsn, "[privacy]\nmask = /card\n")
     assert "MARK-tool-exception" not in site.shown(masked)
+
+
+def test_events_carry_the_decrypted_reason(site):
+    site.options = site.options.replace("enabled = false", "enabled = true")
+    site.full_pod(site.configure("pod", ["k1"]))
+    site.produce("tasks", "stuck", {"task_id": "stuck", "handler": "stuck"})
+    site.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
+    site.await_run("stuck", "cancelled", PATIENCE)
+    site.await_published()
+    events = [json.loads(record.value()) for record in site.read("results", 1, settle=True)]
+    [event] = [event for event in events if event["type"] == "run.cancelled"]
+    assert event["failure"]["detail"] == LONGEST_REASON
 
 
 @pytest.mark.full
@@ -160,6 +192,7 @@ def test_rekey_and_erase_reach_what_was_stored_in_plaintext(site):
     site.command(operator, "rekey", "--plain")
     assert markers(site.dump()) == set()
     assert site.shown(operator) >= {"MARK-tool-exception", "MARK-header"}
+    assert site.reasons(operator) == REASONS
     for task in "stuck", "accepts":
         site.command(operator, "erase", task, "--reason", "requested")
-    assert site.shown(operator) == set()
+    assert site.shown(operator) == {"MARK-operator-reason"}

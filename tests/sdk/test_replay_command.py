@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from psycopg.conninfo import make_conninfo
 
 import holdfast
 from tests.lib.stack import wait_until
@@ -94,8 +95,8 @@ class Deployment:
         [found] = json.loads(run(*self.cluster.command("show", task, "--json")))["runs"]
         return (found["waits_for"] or {}).get("signal")
 
-    def replay(self, code, *flags):
-        command = self.cluster.command("replay", str(self.app), *flags)
+    def replay(self, code, *flags, settings=None):
+        command = self.cluster.command("replay", str(self.app), *flags, settings=settings)
         options = {"env": self.environment | {"CODE": code}, "cwd": self.cluster.folder}
         return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False, **options)
 
@@ -145,6 +146,17 @@ def test_replay_groups_divergent_runs_and_executes_nothing(deployment, code, gro
     assert (report["checked"], report["diverged"]) == (4, sum(group[2] for group in groups))
     assert code != "cents" or "cents" in report["groups"][0]["detail"]
     assert Path(deployment.cluster.folder, "effects").read_text() == "." * 6
+
+
+def test_replay_needs_only_a_read_only_login(deployment):
+    db, login = deployment.cluster.db, f"ci_{deployment.app.suffix[1:]}"
+    db.sql(f"CREATE ROLE {login} LOGIN IN ROLE holdfast_replayer")
+    db.sql(f"ALTER ROLE {login} SET default_transaction_read_only = on")
+    allowed = "SELECT proname FROM pg_proc WHERE pronamespace = '@iface@'::regnamespace AND has_function_privilege(%s, oid, 'EXECUTE')"
+    assert {row.proname for row in db.sql(allowed, login)} == {"admin_open_runs", "admin_histories"}
+    dsn = make_conninfo(deployment.cluster.pod_dsn, user=login)
+    done = deployment.replay("new", "--json", settings={"postgres.dsn": dsn})
+    assert done.returncode == 0 and json.loads(done.stdout)["checked"] == 4, done.stderr
 
 
 def test_exported_histories_are_masked_fixtures(deployment, tmp_path):

@@ -37,6 +37,8 @@ VERBS = {
     "audit_adopt": "held over ready parked ended", # an effect that only Kafka knows
     "undo_refused": "ended",
     "close_undo": "ended",
+    "give_back_run": "held late",                  # held: it waits for a build; late: another build is live
+    "give_back_call": "held late parked",
 }
 
 # Verbs of the table that are another verb of the interface.
@@ -63,7 +65,6 @@ ELSEWHERE = {
     "run_updates": "never waits for a row; effects/test_live.py races it against record_result",
     "take_notices": "touches only its caller's notices",
     "admin_open_runs": "reads", "admin_histories": "reads", "build_report": "never waits for a run's rows",
-    "give_back_run": "locks as release", "give_back_call": "locks one operation",
     "schedule_list": "reads",
     "schedule_control": "no run's rows",
     "schedule_set": "no run's rows",
@@ -88,7 +89,7 @@ ELSEWHERE = {
     "relay_checked": "ledger/relay.sql: no run's rows", "relay_share": "ledger/relay.sql: no run's rows",
     "relay_routes": "ledger/test_routes.py: no run's rows",
     "failover_poll": "no run's rows", "failover_finish": "ledger/auto_open.sql: calls gate_open or gate_close",
-    "tool_pause": "no run's rows", "tool_hold": "no run's rows", "tool_pauses": "reads",
+    "tool_pause": "no run's rows", "tool_hold": "no run's rows", "tool_pauses": "reads", "rate_limited_since": "reads",
     "presence_join": "no run's rows", "presence_leave": "no run's rows", "presence_check": "runs/test_presence.py",
     "relay_doubt": "ledger/relay.sql: no run's rows", "letters_sent": "runs/test_requests.py: no run's rows",
     "direct_writers": "reads",

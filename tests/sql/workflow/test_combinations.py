@@ -3,10 +3,11 @@
 import datetime
 
 import pytest
+from database import intent
 from retention_calls import call, finish, publish, spawn, start
 from test_followups import spawn as fan_out
 from test_schedules import define, miss_three
-from workflow_calls import apply, claim, declare, drain, due
+from workflow_calls import apply, claim, commit, declare, drain, due
 
 
 @pytest.mark.parametrize("state", ["no pod", "paused", "at its limit"])
@@ -68,6 +69,7 @@ def test_a_spawned_task_is_erased_while_its_spawner_runs(db):
 def targets(db, action, **query):
     """The tasks that a bulk action takes, read in small pages."""
     query = {"bulk": action, "status": "failed" if action == "retry" else "unfinished", "last_only": True} | query
+    query["dry_run"] = True
     tasks, cursor = [], None
     while True:
         page = call(db, "admin_runs", limit=3, cursor=cursor, **query)
@@ -98,6 +100,26 @@ def test_bulk_retry_keeps_the_order_of_a_key(db):
     assert targets(db, "retry") == tasks
 
 
+def test_a_dry_run_of_bulk_cancel_lists_each_run_once(db):
+    tasks = [f"t{n}" for n in range(10)]
+    db.submit(*[{"task": task, "concurrency_key": "k"} for task in tasks])
+    drain(db)
+    assert targets(db, "cancel") == tasks[::-1]
+
+
+def test_bulk_cancel_reaches_a_parent_whose_child_is_queued_meanwhile(db):
+    parent = start(db)
+    start(db, task="holder", concurrency_key="k")
+    query = {"bulk": "cancel", "status": "unfinished", "limit": 1}
+    page = call(db, "admin_runs", **query)
+    assert page["items"][0]["task_id"] == "holder"
+    declare(db)
+    child = intent(parent, "c", tool="holdfast.task", declaration={"handler": "plan", "concurrency_key": "k"})
+    commit(db, parent, intents=[child])
+    drain(db)
+    assert call(db, "admin_runs", cursor=page["next_cursor"], **query)["items"][0]["task_id"] == "t"
+
+
 def test_a_fan_out_does_not_delay_an_admission(db):
     declare(db)
     fan_out(db, start(db), *[f"c{n}" for n in range(300)])
@@ -105,3 +127,34 @@ def test_a_fan_out_does_not_delay_an_admission(db):
     apply(db, due(db))
     assert db.run(urgent.run_id).ready
     assert db.one("SELECT count(*) FROM @schema@.followups") > 0
+
+
+def test_tenants_share_the_child_starts(db):
+    declare(db)
+    big, small = start(db), start(db, task="small", tenant="acme")
+    fan_out(db, big, *[f"c{n}" for n in range(300)])
+    fan_out(db, small, "a", "b", "c")
+    batch = db.sql("SELECT * FROM @iface@.followups_due(20)")
+    apply(db, batch)
+    started = db.sql("SELECT tenant_id, count(*) FROM @schema@.agent_runs WHERE task_id ^@ 'child:' GROUP BY 1")
+    assert {row.tenant_id: row.count for row in started} == {"acme": 3, "default": 17}
+
+
+@pytest.mark.parametrize(("missed", "dropped"), [("all", 0), ("latest", 2), ("skip", 3)])
+def test_missed_firings_are_counted(db, missed, dropped):
+    miss_three(db, missed=missed)
+    assert len(claim(db)) == 3 - dropped
+    assert db.call("schedule_list")[0].schedule["missed_firings"] == dropped
+
+
+@pytest.mark.parametrize("cron", ["30 * * * *", "*/20 0,30 1-3 * * *", "15 2 * * *", "0 */5 1,25 * sun"])
+@pytest.mark.parametrize(
+    ("zone", "day"),
+    [("Europe/Berlin", "2026-03-28"), ("Europe/Berlin", "2026-10-24"), ("Australia/Lord_Howe", "2026-10-02")],
+)
+def test_counting_firings_agrees_with_listing_them(db, cron, zone, day):
+    first = at = db.one("SELECT @schema@.cron_next(%s, %s, %s)", cron, zone, day + " 03:10Z")
+    for n in range(60):
+        if n % 7 == 0:
+            assert db.one("SELECT @schema@.cron_count(%s, %s, %s, %s)", cron, zone, first, at) == n
+        at = db.one("SELECT @schema@.cron_next(%s, %s, %s)", cron, zone, at)

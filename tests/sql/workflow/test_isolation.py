@@ -21,7 +21,7 @@ def rejecting(db, table, condition):
 
 
 def problems(db):
-    return [(row.kind, row.name, row.count, row.error) for row in db.call("workflow_problems")]
+    return [(row.kind, row.name, row.count, row.error) for row in db.call("workflow_problems") if row.error]
 
 
 def names(runs):

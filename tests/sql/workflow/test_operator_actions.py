@@ -1,5 +1,7 @@
 """Retry and cancel, single and in bulk, against every relation that a run can have."""
 
+import uuid
+
 import pytest
 from database import intent
 from retention_calls import call
@@ -9,12 +11,12 @@ from workflow_calls import claim, commit, declare, drain
 LABEL = {"label": ["batch=1"]}
 
 
-def start_children(db, parent, *handlers):
+def start_children(db, parent, *handlers, **more):
     """Each run is named after its handler. The parent waits for all children but `spawned`."""
     intents = []
     for handler in handlers:
         declare(db, handler)
-        options = {"handler": handler, "detached": handler == "spawned"}
+        options = {"handler": handler, "detached": handler == "spawned"} | more
         intents.append(intent(parent, handler, tool="holdfast.task", declaration=options))
     commit(db, parent, intents=intents, waits=[one["operation_id"] for one in intents], wait_mode="all")
     return {run.handler: run for run in claim(db)}
@@ -48,6 +50,22 @@ def key(db):
     for task in "abc":
         db.submit(task=task, handler=task, concurrency_key="k", labels={"batch": "1"})
     return claim(db)[0]
+
+
+def key_in_one_batch(db):
+    """The runs have one creation time, and the holder of the key has the highest ID."""
+    runs = [{"task": task, "handler": task, "run_id": uuid.UUID(int=9 - n)} for n, task in enumerate("abc")]
+    db.submit(*[run | {"concurrency_key": "k", "labels": {"batch": "1"}} for run in runs])
+    claim(db)
+
+
+def key_of_children(db):
+    """The child of the newer parent holds the key."""
+    for task in "older", "newer":
+        db.submit(task=task, handler=task, labels={"batch": "1"})
+    parents = {run.handler: run for run in claim(db)}
+    for parent, child in ("newer", "a"), ("older", "b"):
+        start_children(db, parents[parent], child, concurrency_key="k")
 
 
 def failed_key(db):
@@ -130,6 +148,8 @@ def act(db, world, verb, target):
         (key, "a", "a", "b c"),
         (key, "b", "b", ""),
         (key, LABEL, "a b c", ""),
+        (key_in_one_batch, LABEL, "a b c", ""),
+        (key_of_children, LABEL, "a b newer older", ""),
         (schedule, "firing1", "firing1", "firing2 firing3"),
         (schedule, {"handler": "plan"}, "firing1 firing2 firing3", ""),
     ],

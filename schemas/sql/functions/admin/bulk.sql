@@ -37,6 +37,32 @@ BEGIN
      ORDER BY f.created_at, q.n, h.run_id LIMIT p_limit;
 END $$;
 
+-- cancel_candidates: as run_candidates() for the open runs p_ids. Cancelling the holder of a concurrency key admits the next
+-- run, so runs that wait for a key, and their parents, come first: their cursor time is 200 years later.
+-- A parent that starts to qualify behind the request's cursor keeps its ordinary place, or it would be missed. A dry run cancels
+-- nothing, so it cannot tell those from the runs that it has listed.
+CREATE OR REPLACE FUNCTION @schema@.cancel_candidates(p_query jsonb, p_ids uuid[], p_at timestamptz, p_id uuid, p_limit integer)
+RETURNS TABLE (at timestamptz, run_id uuid)
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_early    constant interval := '200 years';
+    v_position bigint := @schema@.key_position(p_id);
+    v_from     record := @schema@.page_request(CASE WHEN p_query ? 'dry_run' THEN p_query - 'cursor' ELSE p_query END, 'infinity');
+    v_from_n   bigint := @schema@.key_position(v_from.uuid);
+BEGIN
+    RETURN QUERY
+    WITH RECURSIVE queued(id) AS (
+        SELECT k.run_id FROM @schema@.keyed_runs k WHERE k.state = 'waiting'
+        UNION
+        SELECT c.parent_run_id FROM queued q JOIN @schema@.child_runs c ON c.run_id = q.id)
+    SELECT x.at, u.id FROM unnest(p_ids) AS u(id),
+           LATERAL (SELECT a.created_at, coalesce((SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = a.first_run_id), 0)
+                      FROM @schema@.agent_runs a WHERE a.run_id = u.id OFFSET 0) r(at, n),
+           LATERAL (SELECT CASE WHEN u.id IN (SELECT q.id FROM queued q) AND (r.at + v_early, r.n, u.id) < (v_from.at, v_from_n, v_from.uuid)
+                                THEN r.at + v_early ELSE r.at END) x(at)
+     WHERE (x.at, r.n, u.id) < (p_at, v_position, p_id) ORDER BY x.at DESC, r.n DESC, u.id DESC LIMIT p_limit;
+END $$;
+
 -- left_to_parent: whether the bulk action p_query.bulk leaves this child run to its parent. A retried parent retries its
 -- children, and no parent receives the result of a child that is retried alone. A cancelled parent cancels its children, and
 -- cancelling one of them first would wake it.

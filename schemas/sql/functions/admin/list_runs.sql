@@ -40,7 +40,9 @@ BEGIN
                        UNION SELECT r.run_id FROM @schema@.agent_runs r WHERE num_nulls(r.wait_mode) = 0);
     END IF;
 
-    IF v_ids IS NOT NULL THEN
+    IF v_ids IS NOT NULL AND p_query ->> 'bulk' = 'cancel' THEN
+        RETURN QUERY SELECT * FROM @schema@.cancel_candidates(p_query, v_ids, p_at, p_id, p_limit);
+    ELSIF v_ids IS NOT NULL THEN
         RETURN QUERY SELECT x.created_at, x.run_id FROM unnest(v_ids) u (id),
                             LATERAL (SELECT r.created_at, r.run_id FROM @schema@.agent_runs r WHERE r.run_id = u.id OFFSET 0) x
                       WHERE (x.created_at, x.run_id) < (p_at, p_id) ORDER BY 1 DESC, 2 DESC LIMIT p_limit;

@@ -89,6 +89,8 @@ BEGIN
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.name = split_part(u.id, '/', 2) AND @schema@.digest_of(s.input::text) = u.mark
             RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
+    WHEN 'reason' THEN
+        v_done := ARRAY(SELECT @schema@.replace_reasons(p_ids, p_marks, p_values));
     WHEN 'event' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.outbox_events v
              ON v.shard = split_part(u.id, '/', 1)::integer AND v.seq = split_part(u.id, '/', 2)::bigint

@@ -2,7 +2,7 @@
 --
 -- The stored values of one part of the tables, a page at a time, for `holdfast rekey`: which keys seal them, and the value
 -- itself where it is to be sealed anew.
---   p_part    input, output, failure, checkpoint, request, result, evidence, signal, event, journal, schedule
+--   p_part    input, output, failure, checkpoint, request, result, evidence, signal, event, journal, schedule, reason
 --   p_after   id of the last row of the page before (NULL: from the start). Ids are opaque texts
 --   p_key     the key in force: a value that is wholly sealed with it has value NULL, and is left alone
 --   p_plain   also values that are not sealed
@@ -41,6 +41,8 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF p_value ->> '$sealed' LIKE 'v1.%.%.%' THEN
         RETURN ARRAY[split_part(p_value ->> '$sealed', '.', 2)];
+    ELSIF jsonb_typeof(p_value) = 'string' AND p_value #>> '{}' LIKE '$sealed:v1.%.%.%$' THEN
+        RETURN ARRAY[split_part(p_value #>> '{}', '.', 2)];
     ELSIF position('"$sealed"' IN p_value::text) = 0 THEN
         RETURN NULL;
     END IF;
@@ -105,6 +107,8 @@ BEGIN
         RETURN QUERY SELECT s.tenant_id || '/' || s.name, 'schedule/' || s.tenant_id || '/' || s.name, s.input FROM @schema@.schedules s
             WHERE p_after IS NULL OR (s.tenant_id, s.name) > (split_part(p_after, '/', 1), split_part(p_after, '/', 2))
             ORDER BY s.tenant_id, s.name LIMIT p_limit;
+    WHEN 'reason' THEN
+        RETURN QUERY SELECT x.id, 'text', x.value FROM @schema@.reason_page(p_after::jsonb, p_limit) x;
     WHEN 'event' THEN
         RETURN QUERY SELECT v.shard || '/' || v.seq, v.run_id::text, v.body FROM @schema@.outbox_events v
             WHERE p_after IS NULL OR (v.shard, v.seq) > (split_part(p_after, '/', 1)::integer, split_part(p_after, '/', 2)::bigint)
@@ -138,6 +142,7 @@ BEGIN
           UNION ALL SELECT 'waiting', q.record FROM @schema@.requests q WHERE q.record IS NOT NULL
           UNION ALL SELECT 'journal', j.entries FROM @schema@.run_journal j
           UNION ALL SELECT 'schedule', s.input FROM @schema@.schedules s
+          UNION ALL SELECT 'reason', x.value FROM @schema@.all_reasons() x(value)
           UNION ALL SELECT 'event', v.body FROM @schema@.outbox_events v) AS v(part, value)
     CROSS JOIN LATERAL unnest(@schema@.keys_of(v.value)) AS k(name)
     GROUP BY 1, 2 ORDER BY 1, 2;

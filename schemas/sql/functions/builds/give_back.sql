@@ -27,7 +27,7 @@ CREATE OR REPLACE FUNCTION @iface@.give_back_run(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
-SET lock_timeout = '2s'
+SET lock_timeout = '5s'
 SET timezone = 'UTC'
 SET enable_seqscan = off
 SET jit = off

@@ -1,7 +1,7 @@
 -- How long what people and remotes say may be; the one place for it. (Bodies have their ceilings in control.)  internal, @schema@
 --
 --   by, who        200 characters   who asked
---   reason, why   1000              in words
+--   reason, why   1000              in words; the fence checks this before it encrypts one
 --   remote_id     1000              a remote's own name of an effect
 --   source        1000              where a record came from
 --   name           250              of a handler, tool or pod; a digest
@@ -10,7 +10,8 @@
 -- One expression without a FROM, so that it is inlined: it is asked of every item of every batch.
 CREATE OR REPLACE FUNCTION @schema@.too_long(p_what text, p_text text) RETURNS text
 LANGUAGE sql IMMUTABLE
-RETURN CASE WHEN length(p_text) > CASE WHEN p_what IN ('by', 'who') THEN 200 WHEN p_what = 'name' THEN 250 ELSE 1000 END
+RETURN CASE WHEN length(p_text) > CASE WHEN p_what IN ('by', 'who') THEN 200 WHEN p_what = 'name' THEN 250
+                                       WHEN p_what IN ('reason', 'why') AND p_text LIKE '$sealed:v1.%$' THEN 8400 ELSE 1000 END
             THEN p_what || ' is longer than '
                  || CASE WHEN p_what IN ('by', 'who') THEN '200' WHEN p_what = 'name' THEN '250' ELSE '1000' END
                  || ' characters' END;

@@ -7,3 +7,16 @@ CREATE OR REPLACE FUNCTION @schema@.lock_wait(p_asked timestamptz) RETURNS bigin
 LANGUAGE sql VOLATILE AS $$
     SELECT greatest(0, (extract(epoch FROM clock_timestamp() - p_asked) * 1000000)::bigint)
 $$;
+
+-- shorten_lock_wait: if p_ms is 1 to 5000, makes it the transaction's lock_timeout and returns the previous one. Otherwise NULL.
+CREATE OR REPLACE FUNCTION @schema@.shorten_lock_wait(p_ms bigint) RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_previous text;
+BEGIN
+    IF p_ms BETWEEN 1 AND 5000 THEN
+        v_previous := current_setting('lock_timeout');
+        PERFORM set_config('lock_timeout', p_ms::text, true);
+    END IF;
+    RETURN v_previous;
+END $$;

@@ -4,6 +4,7 @@
 --   p_run_id    NULL: the task's active run, or its last
 --   p_reason    in words, for the event and the history
 --   p_record    the record itself, kept while it waits for a task that is not there yet
+--   p_task_wait_ms   as in submit
 --
 -- Outcomes: cancelled; already_terminal (status says how it ended; detached: operations that may still go on);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
@@ -17,7 +18,7 @@
 -- Tables: as submit.
 CREATE OR REPLACE FUNCTION @iface@.cancel(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
-    p_run_id uuid[], p_reason text[], p_record jsonb[])
+    p_run_id uuid[], p_reason text[], p_record jsonb[], p_task_wait_ms bigint DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, status text, detached text[],
     policies jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -52,7 +53,7 @@ BEGIN
     v_bad := @schema@.bad_controls(p_tenant, v_tasks, v_keys, p_digest, p_run_id, p_source, p_by, p_reason, p_record);
 
     -- Lock.
-    v_lock := @schema@.lock_controls(p_tenant, p_task, v_tasks, p_run_id, v_bad);
+    v_lock := @schema@.lock_controls(p_tenant, p_task, v_tasks, p_run_id, v_bad, p_task_wait_ms);
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
 

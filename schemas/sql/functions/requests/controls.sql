@@ -33,11 +33,12 @@ $$;
 --   made   the rows inserted: their tenants, and their tasks
 --   runs   by item: the run it names, else the task's active or last one
 CREATE OR REPLACE FUNCTION @schema@.lock_controls(p_tenant text[], p_task text[], p_tasks text[], p_run_id uuid[],
-    p_bad boolean[], OUT o_made_tenants text[], OUT o_made_tasks text[], OUT o_runs uuid[])
+    p_bad boolean[], p_task_wait_ms bigint, OUT o_made_tenants text[], OUT o_made_tasks text[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_n integer := cardinality(p_tenant);
     v_locked integer[];
+    v_timeout text := @schema@.shorten_lock_wait(p_task_wait_ms);
 BEGIN
     LOOP
         WITH made AS (
@@ -57,6 +58,7 @@ BEGIN
         -- Repeat if a purge deleted a task between the two statements.
         EXIT WHEN v_locked @> ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n) WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL);
     END LOOP;
+    PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
     SELECT array_agg(coalesce(p_run_id[g.n], k.active_run_id) ORDER BY g.n) INTO o_runs
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_tasks[g.n];

@@ -2,15 +2,46 @@
 CREATE OR REPLACE FUNCTION @schema@.submission_error(p_tenant text, p_handler text, p_input jsonb, p_priority integer,
     p_max_attempts integer) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_longest integer;
+    v_total   bigint;
 BEGIN
+    SELECT max(d.n), sum(d.n) INTO v_longest, v_total
+    FROM jsonb_path_query(p_input, 'strict $.**{0 to 63} ? (@.type() == "number")') AS x(value),
+         length(replace(ltrim(x.value::text, '-0'), '.', '')) AS d(n);
     RETURN CASE
         WHEN (p_tenant ~ '^[A-Za-z0-9_.:-]{1,64}$') IS NOT TRUE THEN 'tenant_id must be 1 to 64 characters of A-Z a-z 0-9 _ . : -'
         WHEN NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler)
             THEN format('no pod has declared the handler "%s"; check the name, or start a pod with it first', p_handler)
         WHEN jsonb_typeof(p_input) IS DISTINCT FROM 'object' THEN 'input must be a JSON object'
         WHEN jsonb_path_exists(p_input, 'strict $.**{63}') THEN 'input is nested too deeply'
+        WHEN v_longest > 400 THEN 'input has a number of more than 400 digits'
+        WHEN v_total > 1048576 THEN 'input has more than 1 MiB of numbers when they are written without exponents'
         WHEN p_priority NOT BETWEEN -1000 AND 1000 THEN 'priority must be between -1000 and 1000'
         WHEN p_max_attempts NOT BETWEEN 1 AND 1000 THEN 'max_attempts must be between 1 and 1000' END;
+END $$;
+
+-- encrypt_inputs: applies the locked encrypt_input follow-ups p_ids, whose subject is a first run. Returns the finished ones.
+-- Locks: run_data (SKIP LOCKED). Internal.
+CREATE OR REPLACE FUNCTION @schema@.encrypt_inputs(p_ids bigint[], p_inputs jsonb[]) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_done bigint[];
+    i      record;
+BEGIN
+    FOR i IN SELECT u.id, u.input, ARRAY(SELECT @schema@.chain_of(f.subject::uuid)) AS runs
+             FROM unnest(p_ids, p_inputs) AS u(id, input) LEFT JOIN @schema@.followups f ON f.id = u.id
+    LOOP
+        IF i.input ? '$sealed' THEN
+            UPDATE @schema@.run_data d SET input = i.input WHERE d.run_id = ANY (ARRAY(
+                SELECT x.run_id FROM @schema@.run_data x WHERE x.run_id = ANY (i.runs) AND x.erased_at IS NULL AND NOT x.input ? '$sealed'
+                FOR NO KEY UPDATE SKIP LOCKED));
+            CONTINUE WHEN EXISTS (SELECT FROM @schema@.run_data x
+                                  WHERE x.run_id = ANY (i.runs) AND x.erased_at IS NULL AND NOT x.input ? '$sealed');
+        END IF;
+        v_done := v_done || i.id;
+    END LOOP;
+    RETURN v_done;
 END $$;
 
 -- enqueue: submits a task in the caller's transaction and returns its run ID.                         interface; operator
@@ -48,6 +79,11 @@ BEGIN
             p_allow_unsettled => ARRAY[false], p_labels => ARRAY[labels], p_traceparent => ARRAY[traceparent],
             p_tracestate => ARRAY[NULL::text], p_dedup => ARRAY[true], p_concurrency_key => ARRAY[concurrency_key],
             p_concurrency_limit => ARRAY[concurrency_limit]) s;
+        -- The database has no keys, so a pod encrypts the input, unless all pods are known not to encrypt.
+        IF r.outcome = 'created' AND (SELECT bool_and(coalesce(p.config #>> '{settings,encryption.write_key}' = '', false))
+                                      FROM @schema@.pod_reports p) IS NOT TRUE THEN
+            INSERT INTO @schema@.followups (kind, subject, tenant_id) VALUES ('encrypt_input', r.run_id::text, enqueue.tenant_id);
+        END IF;
         IF r.outcome IN ('created', 'duplicate') THEN
             RETURN r.run_id;
         END IF;

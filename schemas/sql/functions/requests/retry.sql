@@ -8,6 +8,7 @@
 --   p_allow_unsettled    in spite of operations of that run that may have been sent and are not settled; kept with
 --                        p_by and p_reason
 --   p_traceparent, p_tracestate   NULL: those of the retried run
+--   p_task_wait_ms       as in submit
 --
 -- Outcomes: created, task_active, unsettled_operations (named: of the run that is retried; and of all runs of the submission the
 --           effects that are being undone, or whose undoing failed), run_mismatch, missing; duplicate (first_outcome),
@@ -24,7 +25,7 @@ DROP FUNCTION IF EXISTS @iface@.retry(text[], text[], text[], boolean[], text[],
 CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
-    p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL)
+    p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -54,15 +55,18 @@ DECLARE
     v_detail  jsonb[];
     t         timestamptz;
     v_oldest  timestamptz;
+    v_timeout text;
     h         record;
 BEGIN
     PERFORM @schema@.check_records('retry', p_tenant, v_tasks, v_keys);
     v_bad := @schema@.bad_controls(p_tenant, v_tasks, v_keys, p_digest, p_run_id, p_source, p_by, p_reason, '{}');
 
     -- Lock.
+    v_timeout := @schema@.shorten_lock_wait(p_task_wait_ms);
     PERFORM 1 FROM generate_series(1, v_n) AS g(n)
     JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = v_tasks[g.n]
     ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+    PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
 

@@ -6,6 +6,7 @@
 --   p_signal_id       identity within the task, for the commit that consumes it
 --   p_name, p_payload what a run waits for, and what it is told
 --   p_record          the record itself, kept while it waits for a task that is not there yet
+--   p_task_wait_ms    as in submit
 --
 -- Outcomes: delivered (stored; shown in every step context until a commit consumes it); terminal (the run has ended);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
@@ -18,7 +19,8 @@
 -- Tables: control, requests, agent_tasks, agent_runs, worker_leases, signals, tool_operations, ready, timers.
 CREATE OR REPLACE FUNCTION @iface@.signal(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
-    p_run_id uuid[], p_signal_id text[], p_name text[], p_payload jsonb[], p_record jsonb[])
+    p_run_id uuid[], p_signal_id text[], p_name text[], p_payload jsonb[], p_record jsonb[],
+    p_task_wait_ms bigint DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -57,7 +59,7 @@ BEGIN
     INTO v_bad FROM generate_series(1, v_n) AS g(n);
 
     -- Lock.
-    v_lock := @schema@.lock_controls(p_tenant, p_task, v_tasks, p_run_id, v_bad);
+    v_lock := @schema@.lock_controls(p_tenant, p_task, v_tasks, p_run_id, v_bad, p_task_wait_ms);
     t := clock_timestamp();
     v_oldest := @schema@.oldest_record(t);
 

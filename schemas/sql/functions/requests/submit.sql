@@ -119,10 +119,7 @@ BEGIN
 
     -- Lock. A new task is its own lock: whoever else makes it waits here for us. It already names its run; the run is
     -- made below, or the task goes again. (A run_id that is somebody else's names no run of this task; making it fails.)
-    IF p_task_wait_ms BETWEEN 1 AND 5000 THEN
-        v_timeout := current_setting('lock_timeout');
-        PERFORM set_config('lock_timeout', p_task_wait_ms::text, true);
-    END IF;
+    v_timeout := @schema@.shorten_lock_wait(p_task_wait_ms);
     LOOP
         WITH made AS (
             INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)

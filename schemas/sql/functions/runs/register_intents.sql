@@ -112,8 +112,8 @@ BEGIN
     IF ('holdfast.task' = ANY (p_tool)) IS NOT TRUE THEN
         RETURN false;
     END IF;
-    INSERT INTO @schema@.followups (kind, subject)
-    SELECT 'start_child', p_operation_id[n] FROM generate_series(1, cardinality(p_item)) n
+    INSERT INTO @schema@.followups (kind, subject, tenant_id)
+    SELECT 'start_child', p_operation_id[n], split_part(p_operation_id[n], '/', 1) FROM generate_series(1, cardinality(p_item)) n
     WHERE p_tool[n] = 'holdfast.task' AND p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_write[p_item[n]]
     ORDER BY n;
     RETURN FOUND;

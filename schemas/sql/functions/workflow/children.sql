@@ -151,8 +151,8 @@ BEGIN
         INSERT INTO @schema@.child_runs (operation_id, parent_run_id, run_id)
         SELECT q.operation_id, q.parent_run_id, q.last_run_id FROM @schema@.child_requests(p_ids) q WHERE q.id <> ALL (p_rejected)
         RETURNING operation_id, run_id)
-    INSERT INTO @schema@.followups (kind, subject)
-    SELECT 'settle_child', c.operation_id FROM linked c
+    INSERT INTO @schema@.followups (kind, subject, tenant_id)
+    SELECT 'settle_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM linked c
     WHERE (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = c.run_id) NOT IN ('pending', 'running');
     RETURN (SELECT @schema@.settle_operations(p_t, array_agg(q.operation_id),
                 array_agg(CASE WHEN q.id = ANY (p_rejected) THEN 'failed_final' ELSE 'succeeded' END), NULL,

@@ -115,3 +115,29 @@ BEGIN
     END LOOP;
     RETURN v_latest;
 END $$;
+
+-- cron_count: the number of firings from p_from up to, but excluding, p_until. Only the hours near either end or near a
+-- daylight-saving change are enumerated, as an outage can span millions of firings.
+CREATE OR REPLACE FUNCTION @schema@.cron_count(p_cron text, p_zone text, p_from timestamptz, p_until timestamptz)
+RETURNS bigint LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    c        record := @schema@.cron_parse(p_cron);
+    v_margin constant interval := '3 hours';
+BEGIN
+    RETURN (
+        WITH hours AS (
+            SELECT h.local, z.before >= p_from AND z.after <= p_until AND z.after - z.before = 2 * v_margin AS whole
+            FROM generate_series(date_trunc('hour', p_from AT TIME ZONE p_zone - v_margin),
+                                 p_until AT TIME ZONE p_zone + v_margin, interval '1 hour') AS h(local),
+                 LATERAL (SELECT (h.local - v_margin) AT TIME ZONE p_zone, (h.local + v_margin) AT TIME ZONE p_zone) AS z(before, after)
+            WHERE extract(hour FROM h.local)::integer = ANY (c.hours) AND extract(month FROM h.local)::integer = ANY (c.months)
+              AND (extract(day FROM h.local)::integer = ANY (c.days))::integer
+                  + (extract(dow FROM h.local)::integer = ANY (c.weekdays))::integer + c.either_day::integer >= 2
+        ), minutes AS (
+            SELECT DISTINCT i.at FROM hours h, unnest(c.minutes) AS m(n),
+                   @schema@.cron_instants(h.local + m.n * interval '1 minute', p_zone, cardinality(c.hours) = 24) AS i(at)
+            WHERE NOT h.whole AND i.at > p_from - interval '1 minute' AND i.at < p_until)
+        SELECT (SELECT count(*) FROM hours h WHERE h.whole) * cardinality(c.minutes) * cardinality(c.seconds)
+             + (SELECT count(*) FROM minutes m, unnest(c.seconds) AS s(n)
+                WHERE m.at + s.n * interval '1 second' >= p_from AND m.at + s.n * interval '1 second' < p_until));
+END $$;

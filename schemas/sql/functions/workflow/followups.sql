@@ -14,12 +14,42 @@ BEGIN
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
     UNION ALL
-    SELECT 'settle_child', c.operation_id, NULL FROM @schema@.child_runs c WHERE c.run_id = ANY (p_run_ids)
+    SELECT 'settle_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM @schema@.child_runs c WHERE c.run_id = ANY (p_run_ids)
     UNION ALL
-    SELECT 'cancel_child', c.operation_id, NULL FROM @schema@.child_runs c
+    SELECT 'cancel_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM @schema@.child_runs c
     WHERE c.parent_run_id = ANY (p_run_ids)
       AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id);
     RETURN FOUND;
+END $$;
+
+-- next_followups: up to p_limit due follow-ups. In a backlog, each tenant's child starts and each tenant's other follow-ups get
+-- equal shares, so that a large fan-out delays nothing else. Internal.
+CREATE OR REPLACE FUNCTION @schema@.next_followups(p_t timestamptz, p_limit integer) RETURNS bigint[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_oldest bigint[] := ARRAY(SELECT f.id FROM @schema@.followups f WHERE f.due_at <= p_t ORDER BY f.due_at, f.id LIMIT p_limit);
+    v_queues text[];
+BEGIN
+    IF cardinality(v_oldest) < p_limit THEN
+        RETURN v_oldest;
+    END IF;
+    v_queues := ARRAY(
+        WITH RECURSIVE queues(name) AS (
+            SELECT text ''
+            UNION ALL
+            SELECT (SELECT min(coalesce(f.tenant_id, '') || (f.kind = 'start_child')::integer::text) FROM @schema@.followups f
+                    WHERE coalesce(f.tenant_id, '') || (f.kind = 'start_child')::integer::text > q.name)
+            FROM queues q WHERE q.name IS NOT NULL)
+        SELECT q.name FROM queues q WHERE q.name <> '');
+    -- The oldest follow-ups fill the shares that short queues leave unused.
+    RETURN ARRAY(
+        SELECT a.id FROM (SELECT h.id, h.turn FROM unnest(v_queues) AS q(name), LATERAL (
+                              SELECT f.id, row_number() OVER (ORDER BY f.due_at, f.id) AS turn FROM @schema@.followups f
+                              WHERE coalesce(f.tenant_id, '') || (f.kind = 'start_child')::integer::text = q.name AND f.due_at <= p_t
+                              ORDER BY f.due_at, f.id LIMIT p_limit / cardinality(v_queues) + 1) h
+                          UNION ALL
+                          SELECT o.id, p_limit + 1 + o.n FROM unnest(v_oldest) WITH ORDINALITY AS o(id, n)) a
+        GROUP BY a.id ORDER BY min(a.turn), a.id LIMIT p_limit);
 END $$;
 
 -- followups_due: up to p_limit follow-ups and due schedules, and about 8 MB of payloads.              interface; worker
@@ -43,18 +73,13 @@ DECLARE
     v_limit integer := @schema@.batch_check('followups_due', ARRAY[p_limit]);
     v_bytes bigint := 0;
     t       timestamptz := clock_timestamp();
-    -- Half of a batch is reserved for other work than child starts, so that a large fan-out does not delay it.
-    v_first bigint[] := ARRAY(SELECT x.id FROM @schema@.followups x WHERE x.kind <> 'start_child' AND x.due_at <= t
-                              ORDER BY x.due_at, x.id LIMIT v_limit / 2);
     f       record;
 BEGIN
     FOR f IN (SELECT s.firing_id AS id, 'schedule' AS kind, s.tenant_id || '/' || s.name AS subject, s.input
               FROM @schema@.schedules s WHERE s.next_at <= t ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
              UNION ALL
-             (SELECT x.id, x.kind, x.subject, NULL FROM @schema@.followups x WHERE x.id = ANY (v_first) ORDER BY x.due_at, x.id)
-             UNION ALL
-             (SELECT x.id, x.kind, x.subject, NULL FROM @schema@.followups x
-              WHERE x.due_at <= t AND x.id <> ALL (v_first) ORDER BY x.due_at, x.id LIMIT v_limit)
+             (SELECT x.id, x.kind, x.subject, NULL FROM unnest(@schema@.next_followups(t, v_limit)) WITH ORDINALITY AS u(id, n)
+              CROSS JOIN LATERAL (SELECT * FROM @schema@.followups y WHERE y.id = u.id OFFSET 0) x ORDER BY u.n)
              LIMIT v_limit
     LOOP
         SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL INTO id, run_id, value, from_place, to_place;
@@ -65,6 +90,10 @@ BEGIN
                    'run/' || coalesce(q.first_run_id, followups_due.run_id) || '/input' INTO value, from_place, to_place
             FROM @schema@.child_requests(ARRAY[f.id]) q LEFT JOIN @schema@.tool_operations o ON o.operation_id = q.operation_id;
             CONTINUE WHEN NOT FOUND; -- another pod has applied it
+        ELSIF f.kind = 'encrypt_input' THEN
+            value := coalesce((SELECT d.input FROM @schema@.run_data d WHERE d.run_id = f.subject::uuid), 'null');
+            from_place := 'run/' || f.subject || '/input';
+            to_place := from_place;
         ELSIF f.kind = 'settle_child' THEN
             SELECT coalesce(d.output, d.failure, 'null'), 'run/' || c.run_id || '/output', 'operation/' || f.subject || '/result'
             INTO value, from_place, to_place
@@ -90,6 +119,8 @@ BEGIN
         r := @schema@.admit_keys(p_ids);
     WHEN 'cancel_child' THEN
         SELECT @schema@.cancel_children(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
+    WHEN 'encrypt_input' THEN
+        SELECT @schema@.encrypt_inputs(p_ids, p_values) AS o_done, NULL::uuid[] AS o_runs INTO r;
     WHEN 'settle_child' THEN
         r := @schema@.settle_children(p_ids, p_values);
     WHEN 'start_child' THEN

@@ -8,13 +8,13 @@ EXCEPTION WHEN invalid_parameter_value THEN
     RETURN SQLERRM;
 END $$;
 
--- workflow_problems: failing follow-ups, and schedules that fail or have skipped firings.             interface; worker, operator, viewer
+-- workflow_problems: failing follow-ups, and schedules that fail or have dropped firings.             interface; worker, operator, viewer
 --   kind 'schedule'   at most 100, those with an error first. error: why it was paused, or will be at its next firing.
---                     count: firings skipped for overlap.
+--                     count: firings skipped for overlap. missed: firings dropped by the missed policy.
 --   any other kind    count: the failing follow-ups of that kind. name (an operation ID or concurrency key) and error are one's.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.workflow_problems()
-RETURNS TABLE (kind text, tenant_id text, name text, error text, count bigint)
+RETURNS TABLE (kind text, tenant_id text, name text, error text, count bigint, missed bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
@@ -24,13 +24,14 @@ AS $$
 BEGIN
     PERFORM @schema@.read_committed('workflow_problems');
     RETURN QUERY
-    SELECT DISTINCT ON (f.kind) f.kind, f.tenant_id, f.subject, f.error, count(*) OVER (PARTITION BY f.kind)
+    SELECT DISTINCT ON (f.kind) f.kind, f.tenant_id, f.subject, f.error, count(*) OVER (PARTITION BY f.kind), 0::bigint
     FROM @schema@.followups f WHERE f.error IS NOT NULL ORDER BY f.kind, f.id;
     RETURN QUERY
     WITH zones AS MATERIALIZED (
         SELECT d.time_zone, @schema@.time_zone_error(d.time_zone) AS error FROM (SELECT DISTINCT x.time_zone FROM @schema@.schedules x) d)
-    SELECT 'schedule', s.tenant_id, s.name, e.error, s.skipped
+    SELECT 'schedule', s.tenant_id, s.name, e.error, s.skipped, s.missed_firings
     FROM @schema@.schedules s JOIN zones z ON z.time_zone = s.time_zone
     CROSS JOIN LATERAL (SELECT CASE WHEN s.next_at IS NULL THEN s.error ELSE z.error END) AS e(error)
-    WHERE e.error IS NOT NULL OR s.skipped > 0 ORDER BY e.error IS NULL, s.skipped DESC, s.tenant_id, s.name LIMIT 100;
+    WHERE e.error IS NOT NULL OR s.skipped + s.missed_firings > 0
+    ORDER BY e.error IS NULL, s.skipped + s.missed_firings DESC, s.tenant_id, s.name LIMIT 100;
 END $$;

@@ -12,6 +12,7 @@ DECLARE
     v_next timestamptz;
     v_task text;
     v_overlaps boolean;
+    v_late boolean;
 BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
         n := array_position(p_ids, s.firing_id);
@@ -19,12 +20,16 @@ BEGIN
         v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, t) END;
         v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
         v_task := 'schedule:' || s.name || to_char(v_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
-        v_overlaps := s.overlap = 'skip' AND EXISTS ( -- the last task may have been retried
+        v_late := s.missed = 'skip' AND v_at <= t - interval '1 minute';
+        IF v_at > s.next_at THEN
+            s.missed_firings := s.missed_firings + @schema@.cron_count(s.cron, s.time_zone, s.next_at, v_at);
+        END IF;
+        v_overlaps := s.overlap = 'skip' AND NOT v_late AND EXISTS ( -- the last task may have been retried
             SELECT FROM @schema@.agent_runs r
             WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(s.last_run_id))) AND r.status IN ('pending', 'running'));
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
         SELECT s.tenant_id, v_task, p_run_ids[n]
-        WHERE (s.missed <> 'skip' OR v_at > t - interval '1 minute') AND NOT v_overlaps
+        WHERE NOT v_late AND NOT v_overlaps
         ON CONFLICT DO NOTHING;
         IF FOUND THEN
             PERFORM @schema@.create_runs(t, p_run_ids[n:n], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
@@ -37,7 +42,8 @@ BEGIN
         END IF;
         UPDATE @schema@.schedules x
         SET next_at = v_next, firing_id = DEFAULT, last_at = s.last_at,
-            last_run_id = s.last_run_id, skipped = s.skipped + v_overlaps::integer
+            last_run_id = s.last_run_id, skipped = s.skipped + v_overlaps::integer,
+            missed_firings = s.missed_firings + v_late::integer
         WHERE x.firing_id = s.firing_id;
         o_done := o_done || s.firing_id;
     END LOOP;
