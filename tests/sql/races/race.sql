@@ -55,11 +55,11 @@ CREATE FUNCTION race.claim(p_who text) RETURNS text LANGUAGE sql AS $$
 $$;
 
 CREATE FUNCTION race.renew(p_who text) RETURNS text LANGUAGE sql AS $$
-    SELECT r.outcome || coalesce(' ' || r.status, '') FROM holdfast_v1.renew(ARRAY[race.run(1)], '{a}', '{1}', 600000) r
+    SELECT r.outcome || coalesce(' ' || r.status, '') FROM holdfast_v1.renew(ARRAY[race.run(1)], '{a/p}', '{1}', 600000) r
 $$;
 
 CREATE FUNCTION race.release(p_who text) RETURNS text LANGUAGE sql AS $$
-    SELECT r.outcome FROM holdfast_v1.release(ARRAY[race.run(1)], '{a}', '{1}', false) r
+    SELECT r.outcome FROM holdfast_v1.release(ARRAY[race.run(1)], '{a/p}', '{1}', false) r
 $$;
 
 CREATE FUNCTION race.write(p_who text, p_checkpoint jsonb DEFAULT NULL, p_finish text DEFAULT NULL,
@@ -81,7 +81,7 @@ RETURNS text LANGUAGE sql AS $$
                 coalesce(g.version, '{}') AS version, coalesce(g.tool, '{}') AS tool, coalesce(g.digest, '{}') AS digest,
                 coalesce(g.body, '{}') AS body, coalesce(g.capability, '{}') AS capability,
                 coalesce(g.declaration, '{}') AS declaration, coalesce(g.no, '{}') AS no, coalesce(g.none, '{}') AS none) s,
-        LATERAL holdfast_v1.commit(ARRAY[race.run(1)], '{a}', '{1}', ARRAY[p_revision],
+        LATERAL holdfast_v1.commit(ARRAY[race.run(1)], '{a/p}', '{1}', ARRAY[p_revision],
         ARRAY[race.id(concat_ws(' ', 'commit', p_who, p_checkpoint, p_finish, p_wait, p_step, p_version, p_release))], '{d}',
         ARRAY[p_checkpoint], ARRAY[p_finish], '{NULL}', ARRAY[p_release],
         ARRAY[CASE WHEN p_wait IS NOT NULL THEN 'all' END], ARRAY[p_signal], '{NULL}', '{NULL}',
@@ -120,22 +120,32 @@ $$;
 
 CREATE FUNCTION race.record_result(p_who text) RETURNS text LANGUAGE sql AS $$
     SELECT concat_ws(' ', r.outcome, r.status, CASE WHEN r.woke THEN 'woke' END)
-    FROM holdfast_v1.record_result(ARRAY[race.operation('ship')], '{d}', '{1}', '{1}', '{sha256:1}', '{succeeded}', '{r}',
+    FROM holdfast_v1.record_result(ARRAY[race.operation('ship')], '{d/p}', '{1}', '{1}', '{sha256:1}', '{succeeded}', '{r}',
         '{NULL}', '{NULL}') r
 $$;
 
 CREATE FUNCTION race.record_not_sent(p_who text) RETURNS text LANGUAGE sql AS $$
     SELECT concat_ws(' ', r.outcome, r.status, CASE WHEN r.woke THEN 'woke' END)
-    FROM holdfast_v1.record_not_sent(ARRAY[race.operation('ship')], '{d}', '{1}', '{1}', '{0}', '{NULL}') r
+    FROM holdfast_v1.record_not_sent(ARRAY[race.operation('ship')], '{d/p}', '{1}', '{1}', '{0}', '{NULL}') r
 $$;
 
 CREATE FUNCTION race.record_unknown(p_who text) RETURNS text LANGUAGE sql AS $$
     SELECT concat_ws(' ', r.outcome, r.status, CASE WHEN r.woke THEN 'woke' END)
-    FROM holdfast_v1.record_unknown(ARRAY[race.operation('ship')], '{d}', '{1}', '{1}', '{600000}', '{NULL}') r
+    FROM holdfast_v1.record_unknown(ARRAY[race.operation('ship')], '{d/p}', '{1}', '{1}', '{600000}', '{NULL}') r
 $$;
 
 CREATE FUNCTION race.expire_claims(p_who text) RETURNS text LANGUAGE sql
 AS $$ SELECT 'expired ' || e.expired FROM holdfast_v1.expire_claims(100) e $$;
+
+-- Builds. The pod p of a and d has the only live build, so work that it gives back waits; in the world late there is another.
+CREATE FUNCTION race.give_back_run(p_who text) RETURNS text LANGUAGE sql AS $$
+    SELECT g.document ->> 'outcome' FROM holdfast_v1.give_back_run(jsonb_build_object('run', race.run(1), 'owner', 'a/p', 'epoch', 1)) g
+$$;
+
+CREATE FUNCTION race.give_back_call(p_who text) RETURNS text LANGUAGE sql AS $$
+    SELECT g.document ->> 'outcome'
+    FROM holdfast_v1.give_back_call(jsonb_build_object('operation', race.operation('ship'), 'owner', 'd/p', 'revision', 1)) g
+$$;
 
 -- What a failover needs. The gate is open before each of them, so that they meet those who claim, too.
 CREATE FUNCTION race.gate_close(p_who text) RETURNS text LANGUAGE plpgsql
@@ -256,14 +266,17 @@ BEGIN
     PERFORM race.must((SELECT s.outcome FROM holdfast_v1.submit('{default}', '{t}', '{first}', '{t}', '{d}', '{s}', '{NULL}',
         '{NULL}', '{plan}', ARRAY[race.run(1)], '{NULL}', '{0}', '{NULL}', '{NULL}', '{9}', '{f}', '{f}', '{NULL}', '{NULL}',
         '{NULL}', '{NULL}') s), 'created');
-    PERFORM race.must((SELECT a.outcome FROM holdfast_v1.acquire('a', race.id('world'), ARRAY[race.run(1)], 600000, NULL) a),
+    PERFORM race.must((SELECT a.outcome FROM holdfast_v1.acquire('a/p', race.id('world'), ARRAY[race.run(1)], 600000, NULL) a),
                       'acquired');
     PERFORM race.must(race.write('world', p_step => 'ask look pay ship', p_revision => 1), 'ok revision 2');
-    PERFORM c.outcome FROM holdfast_v1.claim_operations('d', race.id('world ops'), 10, 600000, NULL,
+    PERFORM c.outcome FROM holdfast_v1.claim_operations('d/p', race.id('world ops'), 10, 600000, NULL,
         ARRAY[race.operation('ask'), race.operation('look'), race.operation('ship')]) c;
-    PERFORM r.outcome FROM holdfast_v1.record_unknown(ARRAY[race.operation('ask'), race.operation('look')], '{d,d}', '{1,1}',
+    PERFORM r.outcome FROM holdfast_v1.record_unknown(ARRAY[race.operation('ask'), race.operation('look')], '{d/p,d/p}', '{1,1}',
         '{1,1}', '{0,0}', '{NULL,NULL}') r;
     INSERT INTO holdfast.service_leases (name, owner, epoch, expires_at) VALUES ('sweep', 's', 1, 'infinity');
+    INSERT INTO holdfast.pod_builds (process_id, worker, since, pod, build, handlers, tools, waits, seen_at, expires_at)
+    SELECT b.process, 'app', now(), b.process, b.build, '{plan}', '{ship}', '{plan}', now(), now() + interval '1 day'
+    FROM (VALUES ('p', 'old'), ('q', 'new')) b(process, build) WHERE b.build = 'old' OR p_world = 'late';
     CASE p_world
         WHEN 'held' THEN NULL;
         WHEN 'over' THEN UPDATE holdfast.worker_leases SET expires_at = clock_timestamp() - interval '1 second';
@@ -278,11 +291,11 @@ BEGIN
             INSERT INTO holdfast.timers (run_id, at) SELECT run_id, wait_until FROM holdfast.agent_runs;
         WHEN 'ended' THEN
             PERFORM race.must(race.write('world', p_step => 'book', p_revision => 2), 'ok revision 3');
-            PERFORM c.outcome FROM holdfast_v1.claim_operations('d', race.id('world book'), 1, 600000, NULL,
+            PERFORM c.outcome FROM holdfast_v1.claim_operations('d/p', race.id('world book'), 1, 600000, NULL,
                 ARRAY[race.operation('book')]) c;
             PERFORM race.must(race.cancel('world'), 'cancelled cancelled');
             PERFORM race.must(race.release('world'), 'released');
-            PERFORM race.must((SELECT r.outcome FROM holdfast_v1.record_result(ARRAY[race.operation('book')], '{d}', '{1}', '{1}',
+            PERFORM race.must((SELECT r.outcome FROM holdfast_v1.record_result(ARRAY[race.operation('book')], '{d/p}', '{1}', '{1}',
                 '{sha256:1}', '{succeeded}', '{r}', '{NULL}', '{NULL}') r), 'recorded');
     END CASE;
 END $$;
@@ -328,7 +341,7 @@ BEGIN
                 'owner', coalesce(l.owner, '-'), CASE WHEN l.expires_at > clock_timestamp() THEN 'valid' END,
                 CASE WHEN l.ran_out THEN 'ran out' END, CASE WHEN y.run_id IS NOT NULL THEN 'ready' END,
                 CASE WHEN m.run_id IS NOT NULL THEN 'timer' END, 'waits', r.wait_mode, r.wait_signal, 'woke', r.woke_reason,
-                'attempts', r.attempts, 'failures', r.failures, 'checkpoint', r.checkpoint, d.output, d.failure),
+                'attempts', r.attempts, 'failures', r.failures, 'checkpoint', r.checkpoint, d.output, d.failure, l.refused_by),
                 ' | ' ORDER BY r.run_id)
          FROM holdfast.agent_runs r JOIN holdfast.worker_leases l USING (run_id) JOIN holdfast.run_data d USING (run_id)
          LEFT JOIN holdfast.ready y USING (run_id) LEFT JOIN holdfast.timers m USING (run_id)),
@@ -337,7 +350,7 @@ BEGIN
         (SELECT string_agg(concat_ws(' ', 'operation', right(o.run_id::text, 1), o.step_id, o.effect_version, o.status,
                 'revision', o.revision, 'attempts', o.attempts, o.attempts_not_sent, coalesce(o.dispatch_owner, '-'),
                 o.remote_id, CASE WHEN o.detached THEN 'detached' END, CASE WHEN o.not_before IS NOT NULL THEN 'later' END,
-                o.undo, o.undo_state, o.capability, 'asked by', to_jsonb(o) ->> 'query_owner', to_jsonb(o) ->> 'queries'),
+                o.undo, o.undo_state, o.capability, 'asked by', to_jsonb(o) ->> 'query_owner', to_jsonb(o) ->> 'queries', o.refused_by),
                 ' | ' ORDER BY o.operation_id) FROM holdfast.tool_operations o),
         (SELECT string_agg(concat_ws(' ', 'request', q.request_key, q.outcome, right(q.run_id::text, 1)), ' | '
                 ORDER BY q.request_key) FROM holdfast.requests q),
@@ -354,6 +367,7 @@ BEGIN
                FROM holdfast.operation_evidence v GROUP BY 1) e),
         (SELECT string_agg(concat_ws(' ', 'refused', f.verb, f.reason, f.epoch, f.refused), ' | ' ORDER BY f.verb, f.reason, f.epoch)
          FROM holdfast.refusals f),
+        (SELECT string_agg('waits for a build ' || w.kind, ' | ' ORDER BY w.kind) FROM holdfast.build_waits w),
         (SELECT 'gate closed' FROM holdfast.control c WHERE c.gate_closed)));
 END $$;
 

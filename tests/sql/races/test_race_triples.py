@@ -27,6 +27,8 @@ MORE = (
     ("sweep", "signal", "record_result"), ("sweep", "signal", "acquire"), ("sweep", "signal", "cancel"),
     ("sweep", "converge", "acquire"), ("gate_open", "acquire", "commit"), ("gate_open", "record_not_sent", "cancel"),
     ("audit_adopt", "finish", "cancel"), ("audit_adopt", "record_result", "acquire"), ("compensate", "undo_refused", "close_undo"),
+    ("give_back_run", "cancel", "signal"), ("give_back_run", "record_result", "commit"),
+    ("give_back_call", "record_not_sent", "cancel"),
 )
 TRIPLES = [*itertools.combinations(CORE, 3), *MORE]
 
