@@ -63,6 +63,31 @@ static void judge_fault(struct invocation *in, const char *fault, const char *de
         judge_not_sent(in->d, 0);
 }
 
+/* The ledger resends by the capability under which the call was planned, but it is the function
+ * that passes on the key. A build that declares less may not do so. */
+static bool lacks_capability(const struct dispatch *d)
+{
+    enum config_capability own = d->tool->config->capability;
+    return (own == CAPABILITY_NONE || own == CAPABILITY_QUERY) &&
+           !span_eq_text(d->claim.capability, "none") &&
+           !span_eq(d->claim.capability, config_capability_word(own));
+}
+
+static void refuse_capability(struct invocation *in)
+{
+    struct dispatch *d = in->d;
+    const char *detail = arena_printf(
+        d->arena, "the call was planned with capability %.*s, which this build does not declare",
+        SPAN_ARG(d->claim.capability));
+    struct json_builder *b = json_builder_new(d->arena);
+    struct json_node *failure = json_new_object(b);
+    json_put_text(b, failure, "reason", SPAN_LIT("rejected"));
+    json_put_text(b, failure, "detail", span_of(detail));
+    judge_fault(in, "capability", detail, false);
+    d->incompatible = json_build(b, failure);
+    finish(in);
+}
+
 static void on_begin(struct worker_call *call)
 {
     struct invocation *in = (struct invocation *)call;
@@ -74,6 +99,10 @@ static void on_begin(struct worker_call *call)
     if (left_us <= 0) {
         judge_fault(in, "deadline", "the claim expired before the call could start", false);
         finish(in);
+        return;
+    }
+    if (lacks_capability(d)) {
+        refuse_capability(in);
         return;
     }
     char run_id[UUID_TEXT_SIZE];
@@ -90,6 +119,7 @@ static void on_begin(struct worker_call *call)
     json_put_integer(b, o, "epoch", c->epoch);
     json_put_integer(b, o, "attempt", c->attempt);
     json_put_text(b, o, "traceparent", c->traceparent);
+    json_put_bool(b, o, "can_defer", true);
     json_put_integer(b, o, "start_before_ms", (wall_us + left_us) / CLOCK_MS);
     in->begun = true;
     worker_send(call, "invoke", json_build(b, o));

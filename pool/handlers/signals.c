@@ -53,6 +53,10 @@ bool signals_consume(const struct session *s, const struct json_value *list, str
     decision_consume(d, s->signals, arena);
     if (list != NULL)
         return keep_listed(list, arena, d, ret_why);
+    /* No task code has seen the signals, and a retry with other code needs them. */
+    if (d->consume_n > 0 && !d->retry_ms.is_null &&
+        span_eq_text(decision_failure_field(d->output.text, "reason", arena), "replay_diverged"))
+        d->consume_n = 0;
     /* A run that ends consumes everything, or a leftover approval would approve the task's next
      * run. For a failed attempt, the database consumes only if it was the last attempt. */
     bool may_end = !span_is_null(d->finish) || !d->retry_ms.is_null;

@@ -1,5 +1,6 @@
 // Execution of tool functions (docs/WORKER-PROTOCOL.md, "Tool calls").
 import type { Operation, Tool } from "./app.js";
+import { deferOnce, droppedField } from "./dropped.js";
 import { describe, HoldfastError, NotSent, Rejected } from "./errors.js";
 import { around } from "./hooks.js";
 import { unescape } from "./json.js";
@@ -8,7 +9,7 @@ import { type Duration, milliseconds, plain } from "./values.js";
 
 export const TOOL_VERBS = ["invoke", "lookup"];
 
-type Call = Invocation & { epoch?: number; request_digest?: string; remote_id?: string | null };
+type Call = Invocation & { epoch?: number; request_digest?: string; remote_id?: string | null; can_defer?: boolean };
 type Reply = [verb: string, body: unknown];
 
 /**
@@ -30,9 +31,19 @@ export class Accepted extends HoldfastError {
 /** The function was not entered, because it cannot accept the request. */
 class InvalidArguments extends Error {}
 
+/** The function can accept the request, but only by ignoring a part of it. */
+class Deferred extends InvalidArguments {}
+
+function checkDropped(tool: Tool, call: Call, request: unknown): void {
+  const field = call.can_defer && tool.input ? droppedField(call.request, request) : undefined;
+  if (field === undefined) return;
+  if (deferOnce(call.operation_id)) throw new Deferred(`this build does not know the field ${field}`);
+  console.warn("tool %s ignores the field %s of %s: no live build knows it", tool.name, field, call.operation_id);
+}
+
 /** Returns the reply to a call whose arguments the function cannot accept. */
 function refuse(error: InvalidArguments): Reply {
-  return ["incompatible", describe(new Rejected(error.message))];
+  return ["incompatible", { ...describe(new Rejected(error.message)), ...(error instanceof Deferred && { deferred: true }) }];
 }
 
 function requestOf(tool: Tool, call: Call): never {
@@ -76,6 +87,7 @@ export async function runTool(tool: Tool, call: Call): Promise<Reply> {
   const enter = () => {
     if (entered) throw new Error("a middleware called proceed() twice; only the ledger may repeat a tool");
     const request = requestOf(tool, call);
+    checkDropped(tool, call, request);
     if (Date.now() >= call.start_before_ms) throw new NotSent("the call reached the function after its deadline");
     entered = true;
     return tool.run(op, request);

@@ -27,5 +27,7 @@ def build_id(app: App) -> str:
             files.add(path)
         if name in own and path.name == "__init__.py":
             files.update(path.parent.rglob("*.py"))  # also modules that are imported later
+        elif name in own and not installed:
+            files.update(path.parent.glob("*.py"))
     digests = sorted(hashlib.sha256(path.read_bytes()).digest() for path in files if path.is_file())
     return hashlib.sha256(b"".join(digests)).hexdigest()[:12]

@@ -1,6 +1,7 @@
 """Executes a task function against its journal and turns what it waits for into decisions."""
 
 import asyncio
+import functools
 import heapq
 import itertools
 import json
@@ -82,7 +83,8 @@ class Run:
         self.races = 0
         self.closed = False
         self.divergence: Object | None = None
-        self.input_rejected = False
+        self.input_rejected = False  # or a signal's payload; another build may accept it
+        self.mismatch: tuple[Object, str] | None = None  # the first result that did not match its annotation
         self.progressed_at = 0.0  # the monotonic time at which the journal last grew
         self.activity = _loop.Activity(self._advance)
         self._steps = Steps(self)
@@ -356,6 +358,10 @@ class Run:
     def _fail(self, error: BaseException) -> None:
         failure, main = errors.describe(error), errors.unwrap(error)
         final = isinstance(main, errors.Fail | errors.ActionFailed)
+        if self.mismatch and isinstance(main, AttributeError | TypeError):  # it got plain JSON instead of a model
+            self._diverge(*self.mismatch, cause=failure)
+            return
+        self.input_rejected |= isinstance(main, errors.InvalidSignal)
         if not final:
             log.warning("task %s raised an exception", self.context["task_id"], exc_info=error)
         if skipped := self._skipped():
@@ -451,11 +457,15 @@ class Run:
                 value = self.journal.ordered(self._operations[action.name]["result"])
             else:
                 value = json.loads(entry.get("value", "null"))
-            action.value = convert_result(action.function, value, escaped=action.kind == "call")
+            note = functools.partial(self._note_mismatch, entry)
+            action.value = convert_result(action.function, value, escaped=action.kind == "call", on_mismatch=note)
         for waiter in action.waiters:
             if not waiter.done():
                 waiter.set_result(None)
         self.activity.touch()
+
+    def _note_mismatch(self, entry: Object, problem: str) -> None:
+        self.mismatch = self.mismatch or (entry, f"has a result that does not match its annotation ({problem})")
 
     def _replay_one(self) -> None:
         journal, foreign = self.journal, self.activity.foreign
@@ -700,7 +710,9 @@ class Run:
             return
         if ending["decision"] == "fail":
             # A failed attempt takes neither consumed signals nor intents, so those are committed first.
-            first = any("consume" in item or "intents" in item for _, item in self.journal.unsaved)
+            # A rejected signal ends the run, and must stay unconsumed in case another build accepts it.
+            kinds = {"intents"} if self.input_rejected else {"consume", "intents"}
+            first = any(kinds & item.keys() for _, item in self.journal.unsaved)
             self._commit(None if first else ending)
             return
         self._register()

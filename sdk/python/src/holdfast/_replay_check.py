@@ -21,6 +21,12 @@ class _DryRun(Run):
     def _end(self, ending: Object) -> None:
         self._work()
 
+    def _note_mismatch(self, entry: Object, problem: str) -> None:
+        """The code that would fail on the plain JSON may lie beyond the last recorded step."""
+        super()._note_mismatch(entry, problem)
+        if self.mismatch and not self.context.get("masked"):
+            self._diverge(*self.mismatch)
+
     def _complete_one(self) -> bool:
         return False
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
-from . import _annotations, _loop, errors
+from . import _annotations, _dropped, _loop, errors
 from ._values import Duration, Object, decode, milliseconds, plain_reply, problems
 from .app import Operation, Tool
 from .hooks import Invocation
@@ -35,6 +35,19 @@ class _InvalidArguments(Exception):
     """The function was not entered, because it cannot accept the request."""
 
 
+class _Deferred(_InvalidArguments):
+    """The function can accept the request, but only by ignoring a part of it."""
+
+
+def _check_dropped(tool: Tool[..., Any], call: Object, arguments: Object) -> None:
+    if call.get("can_defer") and (field := _dropped.dropped_field(call["request"], arguments)):
+        if _dropped.defer_once(call["operation_id"]):
+            raise _Deferred(f"this build does not know the field {field}")
+        log.warning(
+            "tool %s ignores the field %s of %s: no live build knows it", tool.name, field, call["operation_id"]
+        )
+
+
 def _arguments(function: Callable[..., Any], signature: inspect.Signature, request: Any) -> Object:
     name = None
     try:
@@ -49,7 +62,8 @@ def _arguments(function: Callable[..., Any], signature: inspect.Signature, reque
 
 def _refuse(error: _InvalidArguments) -> tuple[str, Any]:
     """Return the reply to a call whose arguments the function cannot accept."""
-    return "incompatible", errors.describe(errors.Rejected(str(error)))
+    failure = errors.describe(errors.Rejected(str(error)))
+    return "incompatible", failure | ({"deferred": True} if isinstance(error, _Deferred) else {})
 
 
 def _operation(call: Object) -> Operation:
@@ -96,6 +110,7 @@ async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
         if entered:
             raise RuntimeError("a middleware called proceed() twice; only the ledger may repeat a tool")
         arguments = _arguments(tool.function, tool.signature, call["request"])
+        _check_dropped(tool, call, arguments)
         if time.time() * 1000 >= call["start_before_ms"]:
             raise errors.NotSent("the call reached the function after its deadline")
         entered = True

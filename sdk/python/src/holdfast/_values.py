@@ -192,7 +192,13 @@ def generated_defaults(declared: Declared | None, value: Any) -> Object:
     return _json.added(value, PRIVATE[0](decode(declared, value)))
 
 
-def convert_result(function: Callable[..., Any] | None, value: Any, *, escaped: bool = False) -> Any:
+def convert_result(
+    function: Callable[..., Any] | None,
+    value: Any,
+    *,
+    escaped: bool = False,
+    on_mismatch: Callable[[str], None] | None = None,
+) -> Any:
     """Convert a recorded result to the return annotation. `escaped` says that it is the result of a call."""
     if value is None:
         return None
@@ -207,6 +213,8 @@ def convert_result(function: Callable[..., Any] | None, value: Any, *, escaped: 
             declared.name if declared else "its converter",
             problems(error),
         )
+        if on_mismatch:
+            on_mismatch(problems(error))
         return _json.unescape(_forms.unmarked(value, omit=False)) if escaped else value
 
 
