@@ -21,8 +21,14 @@ QUERIES = {
         select q.task_id {accepted("retry", "created")} and exists (
             select from holdfast.agent_runs n join holdfast.agent_runs p on p.run_id = n.prev_run_id
             where n.run_id = q.run_id and p.status = 'succeeded')""",
+    "a parent that went on after a bulk cancel of its children": """
+        select r.task_id from holdfast.agent_runs r join holdfast.run_data d using (run_id)
+        where r.task_id ^@ 'batch-family-' and r.status = 'succeeded' and d.output -> 'operations' ? 'failed_final'""",
 }
 SEEN = {
+    "bulk cancel of a parent": f"""
+        select count(*) {accepted("cancel", "cancelled")} and run_id in (select parent_run_id from holdfast.child_runs)""",
+    "bulk retry of a parent": f"select count(*) {accepted('retry', 'created')} and task_id ^@ 'batch-family-'",
     "bulk cancel": "select count(*) " + accepted("cancel", "cancelled"),
     "bulk retry": "select count(*) " + accepted("retry", "created"),
     "keyed run with a deadline": """

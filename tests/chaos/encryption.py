@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 
 import psycopg
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -25,6 +26,13 @@ def decrypt(value):
     return json.loads(AESGCM(bytes.fromhex(KEY)).decrypt(raw[:12], raw[12:], associated))
 
 
+def decrypt_reasons(value):
+    def plain(match):
+        return json.dumps(decrypt({"$sealed": match[1], "place": "text"}))
+
+    return json.loads(re.sub(r'"\$sealed:([^$]*)\$"', plain, json.dumps(value)))
+
+
 def decrypt_tables(dsn):
     """Returns a violation for each column that held a payload in plaintext."""
     violations = []
@@ -34,9 +42,12 @@ def decrypt_tables(dsn):
             plain = db.execute(f"select {column} {rows} not {column} ? '$sealed' and not ({exempt})").fetchall()
             if plain:
                 violations.append(f"{len(plain)} plaintext values in {table}.{column}: {plain[:3]}")
-            sealed = db.execute(f"select {column}, ctid::text {rows} {column} ? '$sealed'").fetchall()
+            sealed = db.execute(f"select {column}, ctid::text {rows} {column}::text ~ '[$]sealed'").fetchall()
             db.cursor().executemany(
                 f"update holdfast.{table} set {column} = %s where ctid = %s::tid",
-                [(Jsonb(decrypt(value)), ctid) for value, ctid in sealed],
+                [
+                    (Jsonb(decrypt(value) if "$sealed" in value else decrypt_reasons(value)), ctid)
+                    for value, ctid in sealed
+                ],
             )
     return violations

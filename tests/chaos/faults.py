@@ -13,7 +13,7 @@ FULL = ("worker_leases", "agent_runs", "tool_operations", "run_events", "outbox_
 # rarely, and most of them wait until work goes on after the one before: faults that meet nothing but what is down already prove
 # nothing. Kafka is away longest, for its program takes so long to start.
 RARE = ("kafka_restart", "kafka_kill")
-HEAVY = RARE + ("pg_restart", "pg_kill", "pg_disk_full", "pg_revoked", "kafka_pause", "pod_clock", "rebalance_storm")
+HEAVY = RARE + ("pg_restart", "pg_kill", "pg_disk_full", "pg_revoked", "kafka_pause", "pod_clock", "rebalance_storm", "deploy")
 OFTEN = {kind: 1 if kind in RARE else 2 for kind in HEAVY}
 OFTEN_LIGHT = 8
 BREATH = 30   # runs that end
@@ -47,7 +47,7 @@ class Nemesis:
         "pg_loss": "pg front", "kafka_loss": "kafka front", "redis_loss": "redis", "remote_loss": "remote",
         "redis_down": "redis", "redis_pause": "redis", "redis_oom": "redis", "redis_flush": "redis", "redis_lie": "redis",
         "remote_slow": "remote", "remote_error_after_effect": "remote", "remote_reset_after_effect": "remote",
-        "remote_away": "remote", "rebalance_storm": "storm"}
+        "remote_away": "remote", "rebalance_storm": "storm", "deploy": "deploy"}
 
     def target(self, kind):
         if kind.startswith("pod_"):
@@ -122,6 +122,20 @@ class Nemesis:
         await asyncio.sleep(3 + seconds)
         await pod.crash()
         await pod.start()
+
+    async def roll(self, code):
+        for pod in self.world.pods:
+            async with self.lock(pod.name):
+                await pod.term()
+                pod.code = code
+                await pod.start()
+            await asyncio.sleep(1)
+
+    async def fault_deploy(self, seconds):
+        """A rolling deploy of changed code, and its rollback. Runs that only the new code can replay then wait for it."""
+        await self.roll("new")
+        await asyncio.sleep(seconds)
+        await self.roll("old")
 
     async def fault_rebalance_storm(self, seconds):
         """Pods that come and go."""

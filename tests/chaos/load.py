@@ -10,7 +10,7 @@ from bulk import BATCHES
 
 MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("exec", 4), ("exec_call", 2), ("fail", 1),
        ("duplicate", 3), ("conflict", 1), ("cancel", 4), ("retry", 1), ("poison", 0.5),
-       ("sdk", 2), ("family", 0.7), ("abandon", 0.7), ("batch", 1.5),
+       ("sdk", 2), ("family", 0.7), ("abandon", 0.7), ("batch", 1.5), ("batch_family", 0.5), ("changed", 1.5),
        ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5))
@@ -215,6 +215,9 @@ class Load:
     def sdk(self, _):
         self.send(f"sdk-{self.sent}", {"handler": "sdk", "input": {}})
 
+    def changed(self, _):
+        self.send(f"changed-{self.sent}", {"handler": "changed", "input": {}})
+
     # ---- child tasks ----
 
     def family(self, _):
@@ -238,6 +241,13 @@ class Load:
             members["deadline"] = self.stamp(self.rng.uniform(0.3, 5))[1]
         self.steps(f"batch-{n}", {"saves": 2, "work_ms": 400, "call": {"tool": "safe", "request": {"n": n}},
                                   "fail_first": self.rng.random() < 0.5}, **members)
+
+    def batch_family(self, _):
+        """A labelled parent whose children, which inherit the label, queue behind a key. Some parents fail at first."""
+        n = self.sent
+        child = {"input": {"saves": 2, "work_ms": 400}, "concurrency_key": f"batch-family{n}"}
+        self.steps(f"batch-family-{n}", {"children": [child] * 3, "fail_first": self.rng.random() < 0.5},
+                   labels={"batch": str(n % BATCHES)})
 
     # ---- calls that do not come to their end ----
 

@@ -136,6 +136,7 @@ async def play(options, world):
     world.load.stop()
     world.say("quiet: faults are healed, nothing is submitted")
     await nemesis.heal()
+    await nemesis.roll("new")
     await world.in_thread(world.operator.stop)
     await world.sql(workflows.STOP_SCHEDULE)
     await world.in_thread(world.load.flush, 120)

@@ -1,4 +1,4 @@
-"""The SDK worker of the random-fault workload. Usage: REMOTE=URL python -m holdfast sdk_app.py"""
+"""The SDK worker of the random-fault workload. Usage: REMOTE=URL [CODE=new] python -m holdfast sdk_app.py"""
 
 import asyncio
 import json
@@ -9,6 +9,7 @@ import urllib.request
 import holdfast
 
 app = holdfast.App()
+NEW = os.environ.get("CODE") == "new"
 
 
 @app.tool(capability="idempotency_key", retention="10h", timeout="1500ms")
@@ -34,3 +35,27 @@ async def sdk(ctx):
     await ctx.all(ctx.call("function", function, drawn), ctx.call("http", "safe", drawn=drawn), ctx.step("draw", draw))
     await ctx.sleep("100ms")
     return {"drawn": drawn}
+
+
+def old_notify(op, to: str):
+    return "en"
+
+
+def new_notify(op, to: str, language: str = "en"):
+    return language
+
+
+notify = app.tool("notify", capability="safe_to_repeat", max_attempts=1000)(new_notify if NEW else old_notify)
+
+
+@app.task(on_diverged="wait")
+async def changed(ctx):
+    """The new code adds a guarded step, and passes an argument that the old tool does not accept."""
+    await ctx.step("first", draw)
+    await ctx.sleep("500ms")
+    patched = NEW and ctx.patched("translate")
+    if patched:
+        await ctx.step("translate", draw)
+    await ctx.sleep("500ms")
+    language = await ctx.call("notify", "notify", {"to": "ann"} | ({"language": "fr"} if patched else {}))
+    return {"patched": patched, "language": language}

@@ -10,17 +10,22 @@ QUERIES = {
         select r.task_id, d.output, d.failure from holdfast.agent_runs r join holdfast.run_data d using (run_id)
         where r.handler = 'sdk' and (r.status = 'failed' or r.status = 'succeeded' and 2 <> (
             select count(*) from holdfast.tool_operations o where o.run_id = r.run_id and o.request_body = d.output))""",
+    "a run of changed code that failed, or mixed both versions": """
+        select r.task_id, d.output, d.failure from holdfast.agent_runs r join holdfast.run_data d using (run_id)
+        where r.handler = 'changed' and (r.status = 'failed' or r.status = 'succeeded'
+            and d.output not in ('{"patched": true, "language": "fr"}', '{"patched": false, "language": "en"}'))""",
     "an SDK result that was recorded twice": """
         select run_id, e ->> 'name' from holdfast.run_journal, jsonb_array_elements(entries) e
         where e ->> 'type' = 'done' group by 1, 2 having count(*) > 1""",
-    "a child run without exactly one parent operation": """
+    "a child run without a parent operation, or with two of one parent run": """
         select r.task_id from holdfast.agent_runs r left join holdfast.child_runs c using (run_id)
-        where r.task_id ^@ 'child:' group by 1 having count(*) <> 1 or count(c) <> 1""",
+        where r.task_id ^@ 'child:' group by r.task_id, r.run_id
+        having count(c) = 0 or count(c) <> count(distinct c.parent_run_id)""",
     "a parent's operation that disagrees with its child": """
         select o.operation_id, o.status, r.status from holdfast.tool_operations o
         left join holdfast.child_runs c using (operation_id) left join holdfast.agent_runs r on r.run_id = c.run_id
         left join holdfast.run_data d on d.run_id = c.run_id
-        where o.tool_name = 'holdfast.task' and (o.status, o.result) is distinct from (
+        where o.tool_name = 'holdfast.task' and o.adopted_from is null and (o.status, o.result) is distinct from (
             case when r.status is null then 'cancelled' when r.status = 'succeeded' then r.status else 'failed_final' end,
             coalesce(d.output, d.failure))""",
     "a child that was cancelled without its parent": """
@@ -43,6 +48,7 @@ QUERIES = {
 
 SEEN = {
     "SDK run succeeded": "select count(*) from holdfast.agent_runs where handler = 'sdk' and status = 'succeeded'",
+    "work given back by a build": "select count(*) from holdfast.worker_leases where refused_by is not null",
     "children joined": "select count(*) from holdfast.agent_runs where task_id ^@ 'family-' and status = 'succeeded'",
     "schedule fired": "select count(*) from holdfast.agent_runs where task_id ^@ 'schedule:'",
 }

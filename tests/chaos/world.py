@@ -43,7 +43,7 @@ class ChaosPod(Pod):
     def __init__(self, world, name, front):
         super().__init__(name, None)
         self.world, self.front, self.lives = world, front, 0
-        self.ending = False
+        self.ending, self.code = False, "old"
 
     async def start(self, clock=0):
         if self.process is not None:
@@ -52,7 +52,9 @@ class ChaosPod(Pod):
         self.log = os.path.join(self.world.dir, f"{self.name}.{self.lives}.log")
         self.world.logs.append((self.log, clock))
         environment = {"LD_PRELOAD": self.world.clock, "CLOCK_SHIFT_S": str(clock)} if clock else {}
-        self.launch([self.world.binary, "run", "--config", self.world.config(self.front), "--name", self.name], environment,
+        environment["CODE"] = self.code
+        self.launch([self.world.binary, "run", "--config", self.world.config(self.front), "--name", self.name,
+                     "--set", f"worker.app.build={self.code}"], environment,
                     cwd=self.world.dir, preexec_fn=stack.die_with_parent)
 
     async def crash(self):
@@ -194,7 +196,7 @@ class World:
             "handler.brief": {"kind": "exec", "processes": "2",
                               "command": f"{sys.executable} {os.path.join(HERE, 'handler.py')}"},
             "worker.app": {"command": f"REMOTE=http://127.0.0.1:{port['http']}/idem/function PYTHONPATH={HERE}/../../sdk/python/src "
-                                      f"exec {sys.executable} -m holdfast {HERE}/sdk_app.py"},
+                                      f"exec {sys.executable} -m holdfast {HERE}/sdk_app.py", "env": "CODE"},
             "tool.safe": {**tool, "url": f"http://127.0.0.1:{port['http']}/idem/safe",
                           **KEY},
             "tool.bare": {**tool, "url": f"http://127.0.0.1:{port['http']}/bare", "capability": "none"},
