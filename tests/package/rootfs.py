@@ -1,15 +1,13 @@
-"""Executes our Containerfiles without a container engine: debootstrap makes the base, and each step is an overlay.
+"""Builds our Containerfiles with buildah on a debootstrap base, and runs commands in the images.
 
-Needs root. Mounts exist only in each command's own namespace. The network is the host's. Layers are cached in .deps/debian.
+Needs root. Mounts exist only in each command's own namespace. The network is the host's. The base is cached in .deps/debian.
 """
 
 import dataclasses
-import hashlib
 import json
 import os
 import shlex
 import shutil
-import string
 import subprocess
 from pathlib import Path
 
@@ -29,11 +27,6 @@ BASE_FILES = {
 def mirror():
     command = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian"]
     return next(iter(subprocess.check_output(command, text=True).split()), "http://deb.debian.org/debian")
-
-
-def digest(path):
-    files = sorted(file for file in path.rglob("*") if file.is_file()) if path.is_dir() else [path]
-    return [(str(file.relative_to(path)), hashlib.sha256(file.read_bytes()).hexdigest()) for file in files]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -69,79 +62,59 @@ class Image:
         return ["unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", script]
 
 
-class Builder:
-    def __init__(self):
-        self.used = set()
-        base = self.layer(SUITE, self.bootstrap)
-        self.images = {f"docker.io/library/debian:{SUITE}-slim": Image((base,), {"PATH": PATH})}
-
-    def layer(self, key, make):
-        folder = CACHE / hashlib.sha256(repr(key).encode()).hexdigest()[:16]
-        self.used.add(folder)
-        if not (folder / "complete").exists():
-            shutil.rmtree(folder, ignore_errors=True)
-            folder.mkdir(parents=True)
-            make(folder)
-            (folder / "complete").touch()
-        return folder / "files"
-
-    def prune(self):
-        for folder in set(CACHE.iterdir()) - self.used:
-            shutil.rmtree(folder)
-
-    @staticmethod
-    def bootstrap(folder):
-        root, url = folder / "files", mirror()
+def base_root():
+    """Returns a minimal Debian root, which stands in for the official image."""
+    root, url = CACHE / SUITE, mirror()
+    if not root.with_suffix(".complete").exists():
+        shutil.rmtree(root, ignore_errors=True)
+        root.mkdir(parents=True)
         subprocess.run(["unshare", "--mount", "debootstrap", "--variant=minbase", SUITE, root, url], check=True)
         (root / "etc/apt/sources.list").unlink()
         sources = f"Types: deb\nURIs: {url}\nSuites: {SUITE}\nComponents: main\n"
         for name, text in (BASE_FILES | {"etc/apt/sources.list.d/debian.sources": sources}).items():
             (root / name).write_text(text)
         (root / "usr/sbin/policy-rc.d").chmod(0o755)
+        root.with_suffix(".complete").touch()
+    return root
 
-    def run(self, image, script, source=None):
-        def make(folder):
-            print("RUN", script, flush=True)
-            # Downloads use the host's proxy, package index and certificate authorities.
-            env = {
-                name: os.environ[name] for name in ("http_proxy", "https_proxy", "PIP_INDEX_URL") if name in os.environ
-            }
-            mounts = {"/run/ca.crt": "/etc/ssl/certs/ca-certificates.crt"} | ({"/mnt": source.parent} if source else {})
-            command = image.command(folder, ["sh", "-c", script], env | {"PIP_CERT": "/run/ca.crt"}, mounts)
-            subprocess.run(command, stdin=subprocess.DEVNULL, check=True)
 
-        layer = self.layer((image, script, source and digest(source)), make)
-        return dataclasses.replace(image, layers=(layer, *image.layers))
+class Builder:
+    """Keeps its images in `folder`, and pulls none."""
 
-    def copy(self, image, context, words):
-        *flags, name, target = words
-        if flags:  # the files must come from the last step of that stage
-            context = self.images[flags[0].removeprefix("--from=")].layers[0]
-        source = context / name.lstrip("/")
-        inside = f"/mnt/{source.name}" + ("/." if source.is_dir() else "")
-        return self.run(image, f"mkdir -p {target} && cp -R {inside} {target}", source)
+    def __init__(self, folder):
+        self.folder = folder
+        folder.mkdir()
+        container = self.buildah("from", "scratch")
+        self.buildah("add", container, base_root(), "/")
+        self.buildah("config", "--env", f"PATH={PATH}", container)
+        self.buildah("commit", "--rm", container, f"docker.io/library/debian:{SUITE}-slim")
+        # pip uses the host's package index and certificate authorities.
+        index = f"index-url = {os.environ['PIP_INDEX_URL']}\n" if "PIP_INDEX_URL" in os.environ else ""
+        (folder / "pip.conf").write_text(f"[global]\ncert = /run/ca.crt\n{index}")
 
-    def build(self, file, context, tag):
-        for line in file.read_text().replace("\\\n", "").splitlines():
-            if not line or line.startswith("#"):
-                continue
-            instruction, text = line.split(" ", 1)
-            match instruction:
-                case "FROM":
-                    parent, _, stage = text.partition(" AS ")
-                    image = self.images[parent]
-                case "RUN":
-                    image = self.run(image, text)
-                case "COPY":
-                    image = self.copy(image, context, text.split())
-                case "ENV":
-                    name, value = string.Template(text).substitute(image.env).split("=", 1)
-                    image = dataclasses.replace(image, env=image.env | {name: value})
-                case "USER" | "WORKDIR":
-                    image = dataclasses.replace(image, **{instruction.lower(): text})
-                case "ENTRYPOINT" | "CMD":
-                    image = dataclasses.replace(image, **{instruction.lower(): tuple(json.loads(text))})
-                case _:
-                    raise ValueError(f"{file}: unsupported instruction {instruction}")
-            self.images[stage or tag] = image
-        return image
+    def buildah(self, *words):
+        storage = ["--root", self.folder / "images", "--runroot", self.folder / "run", "--storage-driver", "vfs"]
+        environment = os.environ | {"BUILDAH_ISOLATION": "chroot"}
+        done = subprocess.run(
+            ["buildah", *storage, *words], env=environment, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
+        return done.stdout.strip()
+
+    def build(self, file, context, tag, *flags):
+        mounts = [
+            "-v",
+            "/etc/ssl/certs/ca-certificates.crt:/run/ca.crt:ro",
+            "-v",
+            f"{self.folder}/pip.conf:/etc/pip.conf:ro",
+        ]
+        self.buildah("build", "--pull-never", "--layers", *mounts, "-f", file, "-t", tag, *flags, context)
+        config = json.loads(self.buildah("inspect", "--type", "image", tag))["OCIv1"]["config"]
+        return Image(
+            (Path(self.buildah("mount", self.buildah("from", "--pull-never", tag))),),
+            dict(variable.split("=", 1) for variable in config["Env"]),
+            config.get("User", "0:0"),
+            config.get("WorkingDir", "/"),
+            tuple(config.get("Entrypoint", ())),
+            tuple(config.get("Cmd", ())),
+        )

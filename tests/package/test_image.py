@@ -1,4 +1,4 @@
-"""Builds a clone of HEAD on Debian 13 by the Containerfiles' steps, installs the package with apt, and runs it."""
+"""Builds both images from a clone of HEAD with buildah, installs the package with apt, and runs it."""
 
 import dataclasses
 import json
@@ -20,16 +20,17 @@ pytestmark = pytest.mark.full
 @pytest.fixture(scope="module")
 def images(outside):
     tool("debootstrap")
+    tool("buildah")
     if subprocess.run(["unshare", "--mount", "--pid", "--fork", "true"], check=False).returncode:
         pytest.skip("needs root and permission to create namespaces")
     clone = outside / "clone"
     run("git", "clone", "--depth=1", ROOT.as_uri(), clone)
     shutil.rmtree(clone / ".git")
-    builder = Builder()
-    builder.build(clone / "deploy/Containerfile", clone, f"holdfast:{VERSION}")
-    builder.build(clone / "deploy/python/Containerfile", clone / "deploy/python", "app")
-    builder.prune()
-    return builder.images
+    builder, file = Builder(outside / "buildah"), clone / "deploy/Containerfile"
+    build = builder.build(file, clone, "build", "--target", "build")
+    builder.build(file, clone, f"holdfast:{VERSION}")
+    yield {"build": build, "app": builder.build(clone / "deploy/python/Containerfile", clone / "deploy/python", "app")}
+    shutil.rmtree(builder.folder)
 
 
 def test_python_image_runs_a_task_as_pid_1_on_a_read_only_root(images, site):
