@@ -12,6 +12,7 @@ export function droppedField(sent: unknown, parsed: unknown): string | undefined
   // The schema renames or adds fields, so a missing one may be in use under another name.
   if (Object.keys(parsed).some((key) => !Object.hasOwn(sent, key))) return undefined;
   for (const [key, value] of Object.entries(sent)) {
+    if (key.startsWith("$holdfast")) continue;
     if (!Object.hasOwn(parsed, key)) return key;
     const below = droppedField(value, parsed[key]);
     if (below !== undefined) return `${key}.${below}`;

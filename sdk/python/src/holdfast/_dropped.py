@@ -6,6 +6,8 @@ from typing import Any
 
 import pydantic
 
+from ._forms import TAG, UNSET
+
 _MAX_DEFERRED = 10_000
 _deferred: OrderedDict[str, None] = OrderedDict()
 
@@ -33,11 +35,13 @@ def dropped_field(sent: Any, decoded: Any) -> str | None:
     """Return the path of the first field of `sent` that `decoded` lacks."""
     if isinstance(sent, list) and isinstance(decoded, list | tuple):
         sent, fields = dict(enumerate(sent)), dict[Any, Any](enumerate(decoded))
-    elif isinstance(sent, dict) and (named := _fields(decoded)) is not None:
+    elif isinstance(sent, dict) and TAG not in sent and (named := _fields(decoded)) is not None:
         fields = dict[Any, Any](named)
     else:
         return None
     for key, value in sent.items():
+        if key == UNSET:
+            continue
         if key not in fields:
             return str(key)
         if below := dropped_field(value, fields[key]):
