@@ -1,5 +1,6 @@
 // Cancel, retry and signal. Records pass through the decoder of the tasks topic.
 #include "admin/query_int.h"
+#include "fence/calls/keyed_events.h"
 #include "schemas/messages/message.h"
 
 struct answer {
@@ -36,12 +37,27 @@ static enum outcome retry(struct fence *lane, const struct message *m, struct ar
     return outcome;
 }
 
+// The front ends set only the handler and the input.
+static struct fence_submit_item start_of(const struct message *m)
+{
+    return (struct fence_submit_item){.handler = m->handler,
+                                      .run_id = uuid_v7(),
+                                      .input = {m->input},
+                                      .not_before = DB_TIME_NULL,
+                                      .deadline = DB_TIME_NULL,
+                                      .max_attempts = m->max_attempts,
+                                      .labels = {m->labels}};
+}
+
 static enum outcome signal_run(struct fence *lane, const struct message *m, struct arena *arena,
                                struct answer *ret)
 {
     struct fence_signal_item item = fence_signal_item_of(m);
     struct fence_signal_result *r;
-    enum outcome outcome = fence_signal(lane, &item, 1, arena, &r);
+    enum outcome outcome =
+        m->type == MESSAGE_SIGNAL_OR_START
+            ? fence_signal_or_start(lane, &(struct fence_start_item){item, start_of(m)}, 1, arena, &r)
+            : fence_signal(lane, &item, 1, arena, &r);
     if (outcome == OUTCOME_OK)
         *ret = (struct answer){.outcome = r->outcome,
                                .first_outcome = r->first_outcome,
@@ -70,6 +86,18 @@ static struct admin_reply reply_of(const struct answer *a, struct arena *arena)
     return admin_reply(a->outcome, b, o, SPAN_NULL);
 }
 
+// A pod checks this for records from Kafka. A run of an unknown handler would wait for ever.
+static enum outcome check_handler(struct admin *a, struct span handler)
+{
+    struct fence_known *known = NULL;
+    size_t n = 0;
+    enum outcome outcome = fence_known(a->lane, SPAN_LIT("handler"), a->arena, &known, &n);
+    for (size_t i = 0; outcome == OUTCOME_OK && i < n; i++)
+        if (span_eq(known[i].name, handler))
+            return OUTCOME_OK;
+    return outcome == OUTCOME_OK ? OUTCOME_INVALID : outcome;
+}
+
 static struct admin_reply apply_record(struct admin *a, struct span record, const char *via,
                                        const char *by)
 {
@@ -87,6 +115,10 @@ static struct admin_reply apply_record(struct admin *a, struct span record, cons
         CHECK(fence_open(a->cfg, via, 0, &a->lane) == OUTCOME_OK);
     struct answer answer;
     enum outcome outcome = fence_connect(a->lane, a->cfg->postgres.connect_timeout_ms * 1000);
+    if (outcome == OUTCOME_OK && m.type == MESSAGE_SIGNAL_OR_START)
+        outcome = check_handler(a, m.handler);
+    if (outcome == OUTCOME_INVALID)
+        return admin_fail(a, outcome, NULL, "no pod ever declared a handler \"%.*s\"", SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
         outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
                   : m.type == MESSAGE_RETRY ? retry(a->lane, &m, a->arena, &answer)
@@ -108,7 +140,10 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
     struct json_error problem;
     if (!json_parse(record, NULL, a->arena, &request, &problem))
         return admin_fail(a, OUTCOME_INVALID, NULL, "%.*s", SPAN_ARG(problem.detail));
-    const char *action = arena_printf(a->arena, "%.*s%s", SPAN_ARG(value_text(request, "type")),
+    struct span type = value_text(request, "type");
+    if (span_eq_text(type, "signal_or_start"))
+        type = SPAN_LIT("signal"); // the same API operation
+    const char *action = arena_printf(a->arena, "%.*s%s", SPAN_ARG(type),
                                       json_get(request, "run_id") != NULL ? "Run" : "Task");
     if (!admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, request)))
         return a->failure;

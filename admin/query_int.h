@@ -16,6 +16,8 @@ struct admin_reply admin_request_reply(struct admin *a, const struct json_value 
 // Polls admin_lookup() for a request. OUTCOME_WAITING after the monotonic deadline.
 struct admin_reply admin_await_request(struct admin *a, const struct json_value *query,
                                        int64_t deadline_us);
+// Stores a message of type MESSAGE_EVENT, as a pod would.
+struct admin_reply admin_store_event(struct admin *a, const struct message *event);
 
 // Everything lives in the arena of the struct admin.
 struct stored_letter {

@@ -17,7 +17,7 @@ struct rekey {
 };
 
 static const char *const parts[] = {"input",   "output",  "failure",  "checkpoint",
-                                    "request", "result",  "evidence", "signal",
+                                    "request", "result",  "evidence", "keyed_event", "signal",
                                     "event",   "journal", "schedule", "reason"};
 
 static bool is_document(const char *part)

@@ -88,7 +88,7 @@ static struct admin_reply replay_publication(struct admin *a, const struct store
 
 static const char *id_field(const struct json_value *record)
 {
-    return span_eq_text(value_text(record, "type"), "signal") ? "signal_id" : "request_id";
+    return span_starts_with(value_text(record, "type"), SPAN_LIT("signal")) ? "signal_id" : "request_id";
 }
 
 // The same for every dead letter of one request, including those of its rejected replays.
@@ -148,10 +148,25 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
     }
 }
 
-// Other systems read a source's topic too, so the event goes to the tasks topic as a submission.
+static struct span own_topic(struct admin *a, bool is_control)
+{
+    return span_of(is_control && a->cfg->ingest.control_topic[0] != '\0'
+                       ? a->cfg->ingest.control_topic
+                       : arena_printf(a->arena, "%stasks", a->cfg->topics.prefix));
+}
+
+// Other systems read a source's topic too, so the event goes to holdfast's own as a request.
 static struct admin_reply replay_event(struct admin *a, struct stored_letter letter,
                                        struct span corrected)
 {
+    // A cancel or signal that waited in vain is stored as the request, not as the event.
+    if (span_eq_text(letter.facts.reason, "missing")) {
+        const char *hash = original_hash(&letter, a->arena);
+        letter.facts.topic = own_topic(a, true);
+        return replay_request(
+            a, &letter,
+            span_is_null(corrected) ? letter.parsed : envelope_object(corrected, a->arena), hash);
+    }
     struct raw_record event = letter.record;
     event.topic = letter.facts.topic;
     event.partition = letter.facts.partition;
@@ -181,8 +196,10 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
     if (result != SOURCE_ACCEPTED)
         return admin_fail(a, OUTCOME_INVALID, pass_record, "the event is still invalid: %s",
                           result == SOURCE_REJECTED ? reject.detail.p : "no source selects it");
+    if (message.type == MESSAGE_EVENT) // no record can carry it
+        return admin_store_event(a, &message);
     const char *hash = original_hash(&letter, a->arena);
-    letter.facts.topic = span_of(arena_printf(a->arena, "%stasks", a->cfg->topics.prefix));
+    letter.facts.topic = own_topic(a, message.type != MESSAGE_SUBMIT);
     return replay_request(a, &letter, envelope_object(message_record(&message, a->arena), a->arena),
                           hash);
 }

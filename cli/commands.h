@@ -29,6 +29,7 @@ int command_show(struct invocation *inv);
 int command_cancel(struct invocation *inv);
 int command_retry(struct invocation *inv);
 int command_signal(struct invocation *inv);
+int command_event_list(struct invocation *inv);
 int command_op_list(struct invocation *inv);
 int command_op_export(struct invocation *inv);
 int command_bulk_resolve(struct invocation *inv);

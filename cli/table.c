@@ -184,10 +184,19 @@ const struct command command_table[] = {
      "A signal is delivered once per --signal-id. If the task does not exist, the signal is kept\n"
      "for a minute in case it arrives.",
      OPTIONS(OPTION_TENANT, OPTION_BY, {"payload", 'p', "JSON", "data for the handler"},
-             {"signal-id", 0, "ID", "idempotency key, unique in the tenant (default: a new one)"}),
+             {"signal-id", 0, "ID", "idempotency key, unique in the tenant (default: a new one)"},
+             {"start", 0, "HANDLER", "start a run with the signal if the task has no active one"},
+             {"input", 0, "JSON", "the input of that run (default: {})"}),
      EXAMPLES_AND_JSON({"holdfast signal invoice-2041 approved --signal-id approval-2041 "
                         "--payload '{\"by\": \"ann\"}'",
                         "wake a run that waits for approval"})},
+    {"event list", "", 0, 0, command_event_list, "list keyed events that expired unclaimed",
+     "Lists the newest first, without payloads. Completions appear as TOOL/key or TOOL/remote_id.",
+     OPTIONS({"kept", 0, NULL, "list the events that have not expired instead"},
+             {"tenant", 0, "NAME", "only this tenant"}, {"name", 0, "NAME", "only this event name"},
+             {"key", 0, "KEY", "only this key"}, {"limit", 'n', "N", "at most N (default: 50)"},
+             {"cursor", 0, "CURSOR", "continue an earlier list"}),
+     EXAMPLES_AND_JSON({"holdfast event list --name payment.settled", "find payments without a run"})},
     {"bulk retry", "", 0, 0, command_bulk_retry, "retry the runs that match a filter (operator)",
      "Only a task's latest run matches, and --status defaults to failed. Needs --reason. Progress "
      "goes\n"

@@ -84,8 +84,22 @@ struct config_schema_registry {
 };
 
 enum config_source_format { SOURCE_FORMAT_JSON, SOURCE_FORMAT_AVRO, SOURCE_FORMAT_BYTES };
+enum config_source_action {
+    ACTION_START,
+    ACTION_SIGNAL,
+    ACTION_SIGNAL_OR_START,
+    ACTION_CANCEL,
+    ACTION_EVENT,
+    ACTION_COMPLETE
+};
+enum config_source_outcome { COMPLETES_SUCCEEDED, COMPLETES_FAILED };
 struct config_topic_source {
     const char *name;
+    enum config_source_action action;
+    const char *signal, *event, *event_key;
+    const char *tool, *operation_key, *remote_id;
+    enum config_source_outcome outcome;
+    int64_t keep_ms;
     const char *topic, *handler, *tenant;
     const char *task_id, *task_id_prefix, *dedup_key;
     const char *filter, *filter_value;

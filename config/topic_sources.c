@@ -72,6 +72,56 @@ static bool parse_start(struct config_topic_source *s)
     return t.tm_mday == day; /* timegm turns 30 February into March */
 }
 
+/* The options that belong to some actions only. */
+static void check_action(const struct source_check *c, const struct config_topic_source *s)
+{
+    static const char *const words[] = {"start", "signal", "signal_or_start", "cancel", "event", "complete"};
+    enum { START = 1, SIGNAL = 2, EITHER = 4, CANCEL = 8, EVENT = 16, COMPLETE = 32 };
+    static const struct {
+        const char *option;
+        unsigned allowed, required;
+    } rules[] = {
+        {"handler", START | EITHER, START | EITHER},
+        {"max_attempts", START | EITHER, 0},
+        {"task_id", START | SIGNAL | EITHER | CANCEL, SIGNAL | EITHER | CANCEL},
+        {"task_id_prefix", START | SIGNAL | EITHER | CANCEL, 0},
+        {"signal", SIGNAL | EITHER, SIGNAL | EITHER},
+        {"event", EVENT, EVENT},
+        {"event_key", EVENT, EVENT},
+        {"tool", COMPLETE, COMPLETE},
+        {"operation_key", COMPLETE, 0},
+        {"remote_id", COMPLETE, 0},
+        {"outcome", COMPLETE, 0},
+        {"keep_ms", SIGNAL | CANCEL | EVENT | COMPLETE, 0},
+    };
+    struct arena *arena = c->loading->arena;
+    const char *action = words[s->action];
+    for (size_t i = 0; i < COUNT_OF(rules); i++) {
+        bool is_set = config_setting(c->loading->cfg, c->section, rules[i].option) != NULL;
+        if (is_set && !(rules[i].allowed & 1U << s->action))
+            require(c, false, rules[i].option,
+                    arena_printf(arena, "has no effect with action = %s; remove it or change the action", action));
+        if (!is_set && rules[i].required & 1U << s->action)
+            require(c, false, rules[i].option, arena_printf(arena, "must be set for action = %s", action));
+    }
+}
+
+/* Whether an option that is set holds a name of 1 to 64 characters. */
+static bool is_name(const struct source_check *c, const char *option, const char *value)
+{
+    return config_setting(c->loading->cfg, c->section, option) == NULL ||
+           is_word(value, TOPIC_CHARACTERS ":", 64);
+}
+
+static void check_completion(const struct source_check *c, const struct config_topic_source *s)
+{
+    const struct config_tool *tool = config_tool(c->loading->cfg, s->tool);
+    require(c, !*s->operation_key != !*s->remote_id, "operation_key",
+            "or remote_id must be set for action = complete, but not both");
+    require(c, !*s->operation_key || tool == NULL || tool->key_length == 0, "operation_key",
+            "cannot find a key that the tool hashes (key_length); use remote_id");
+}
+
 static void check_options(const struct source_check *c, struct config_topic_source *s)
 {
     static const char name[] = "must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -";
@@ -80,13 +130,22 @@ static void check_options(const struct source_check *c, struct config_topic_sour
     require(c, is_word(s->topic, TOPIC_CHARACTERS, 249), "topic", "must name one Kafka topic");
     require(c, !is_reserved_topic(c->loading, s->topic), "topic",
             "already carries holdfast records; name a topic of your own events");
-    require(c, is_word(s->handler, TOPIC_CHARACTERS ":", 64), "handler", "must name a handler");
+    check_action(c, s);
+    require(c, is_name(c, "handler", s->handler), "handler", "must name a handler");
+    require(c, is_name(c, "signal", s->signal), "signal", name);
+    require(c, is_name(c, "event", s->event), "event", name);
+    require(c, is_name(c, "tool", s->tool), "tool", "must name a tool");
+    require(c, s->action != ACTION_EVENT || is_selector(s->event_key), "event_key", selector);
+    require(c, !*s->operation_key || is_selector(s->operation_key), "operation_key", selector);
+    require(c, !*s->remote_id || is_selector(s->remote_id), "remote_id", selector);
+    if (s->action == ACTION_COMPLETE)
+        check_completion(c, s);
     require(c, is_word(s->tenant, TOPIC_CHARACTERS ":", 64), "tenant", name);
     require(c, is_selector(s->task_id), "task_id", selector);
     require(c, !*s->task_id_prefix || is_word(s->task_id_prefix, TOPIC_CHARACTERS ":/", 64),
             "task_id_prefix", "must be up to 64 characters out of A-Z a-z 0-9 _ . : - /");
     require(c, !*s->dedup_key || is_selector(s->dedup_key), "dedup_key", selector);
-    require(c, !*s->dedup_key || !same(s->task_id, "position"), "dedup_key",
+    require(c, !*s->dedup_key || s->action != ACTION_START || !same(s->task_id, "position"), "dedup_key",
             "needs task_id, because a resent event has a new position");
     require(c, !*s->filter || is_selector(s->filter), "filter", selector);
     require(c, !*s->filter == !*s->filter_value, "filter", "and filter_value must be set together");
@@ -107,7 +166,7 @@ static void check_pair(const struct source_check *c, const struct config_topic_s
                              "can never match: source.%s takes these events first; give the "
                              "sources different filters",
                              earlier->name));
-    if (same(s->tenant, earlier->tenant) && same(s->task_id_prefix, earlier->task_id_prefix) &&
+    if (s->action == ACTION_START && earlier->action == ACTION_START && same(s->tenant, earlier->tenant) && same(s->task_id_prefix, earlier->task_id_prefix) &&
         !same(s->task_id, "position") && !same(earlier->task_id, "position"))
         require(c, false, "task_id_prefix",
                 arena_printf(arena, "must differ from that of source.%s, or task IDs may collide",

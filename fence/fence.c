@@ -389,7 +389,7 @@ void fence_shorten_task_waits(struct fence *f)
 }
 
 /* After a timeout, records are offered one by one, and the waits of all blocked ones add up. */
-static int64_t task_wait_ms(const struct fence *f, size_t n)
+int64_t fence_task_wait_ms(const struct fence *f, size_t n)
 {
     enum { BATCH_MS = 250, ALONE_MS = 10 };
     if (!f->short_task_waits)
@@ -410,7 +410,7 @@ enum outcome fence_submit_leased(struct fence *f, const struct fence_session *s,
     struct fence_submit_item *sealed = sealed_submit(f->seal, items, n, arena);
     struct db_group group = {sealed, n};
     struct fence_session in = *s;
-    in.task_wait_ms = task_wait_ms(f, n);
+    in.task_wait_ms = fence_task_wait_ms(f, n);
     void *rows = NULL;
     enum outcome o = legacy_match_records(f, &sealed->of, sizeof(*sealed), n, arena);
     if (o == OUTCOME_OK)
@@ -424,7 +424,7 @@ enum outcome fence_cancel(struct fence *f, const struct fence_cancel_item *items
                           struct arena *arena, struct fence_cancel_result **ret_results)
 {
     struct db_group group = {sealed_cancel(f->seal, items, n, arena), n};
-    const struct fence_session in = {.task_wait_ms = task_wait_ms(f, n)};
+    const struct fence_session in = {.task_wait_ms = fence_task_wait_ms(f, n)};
     void *rows;
     enum outcome o = call_items(f, &call_cancel, &in, &group, n, arena, &rows);
     if (o == OUTCOME_OK)
@@ -436,7 +436,7 @@ enum outcome fence_signal(struct fence *f, const struct fence_signal_item *items
                           struct arena *arena, struct fence_signal_result **ret_results)
 {
     struct fence_signal_item *sealed = sealed_signal(f->seal, items, n, arena);
-    const struct fence_session in = {.task_wait_ms = task_wait_ms(f, n)};
+    const struct fence_session in = {.task_wait_ms = fence_task_wait_ms(f, n)};
     struct db_group group = {sealed, n};
     void *rows = NULL;
     enum outcome o = legacy_match_records(f, &sealed->of, sizeof(*sealed), n, arena);
@@ -451,7 +451,7 @@ enum outcome fence_retry(struct fence *f, const struct fence_retry_item *items, 
                          struct arena *arena, struct fence_retry_result **ret_results)
 {
     struct db_group group = {items, n};
-    const struct fence_session in = {.task_wait_ms = task_wait_ms(f, n)};
+    const struct fence_session in = {.task_wait_ms = fence_task_wait_ms(f, n)};
     void *rows;
     enum outcome o = call_items(f, &call_retry, &in, &group, n, arena, &rows);
     if (o == OUTCOME_OK)

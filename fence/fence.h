@@ -162,6 +162,7 @@ struct fence_cancel_item {
     struct uuid_opt run_id;
     struct span reason;
     struct json_span record; /* kept while it waits for its task */
+    int64_t keep_ms;         /* for this long; 0: control_grace_ms */
 };
 struct fence_cancel_result {
     int32_t item;
@@ -182,6 +183,7 @@ struct fence_signal_item {
     struct span signal_id, name;
     struct json_span payload; /* NULL: none */
     struct json_span record;  /* kept while it waits for its task */
+    int64_t keep_ms;          /* for this long; 0: control_grace_ms */
 };
 struct fence_signal_result {
     int32_t item;
@@ -329,6 +331,7 @@ struct fence_commit_item {
     struct json_span output;     /* output, or failure */
     bool release;
     struct span wait_mode, wait_signal;
+    struct span listen; /* the keyed events that the run waits for, separated by spaces */
     struct db_time wait_until;
     struct db_int wait_ms;  /* in place of wait_until: from the write on, by the database's clock */
     struct db_int retry_ms; /* not NULL: the attempt failed; due again after this time */

@@ -70,6 +70,9 @@ extern const struct db_call call_submit, call_cancel, call_signal, call_retry, c
     call_claim, call_renew, call_release, call_commit, call_service_acquire, call_service_renew,
     call_service_release, call_sweep, call_letters_sent, call_register, call_known, call_backlog;
 
+/* p_task_wait_ms for a statement with n records. */
+int64_t fence_task_wait_ms(const struct fence *f, size_t n);
+
 /* sealed.c: copies with sealed values, and answers with opened ones. Arena. */
 struct fence_submit_item *sealed_submit(const struct seal *seal,
                                         const struct fence_submit_item *items, size_t n,

@@ -27,6 +27,7 @@ struct fence_cancel_item fence_cancel_item_of(const struct message *m)
         .run_id = run_of(m),
         .reason = m->reason,
         .record = {m->record},
+        .keep_ms = m->keep_ms,
     };
 }
 
@@ -54,5 +55,6 @@ struct fence_signal_item fence_signal_item_of(const struct message *m)
         .name = m->name,
         .payload = {m->payload},
         .record = {m->record},
+        .keep_ms = m->keep_ms,
     };
 }

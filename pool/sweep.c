@@ -7,6 +7,7 @@
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "fence/calls/presence.h"
+#include "pool/event_expiry_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 #include "pool/report_int.h"
@@ -256,6 +257,7 @@ void *sweep_run(void *pool)
                 recheck_us = expire_dead_pods(&s);
             more = p->cfg->sweep.enabled && holds(&s) && sweep_once(&s);
             if (s.epoch != 0) {
+                more |= event_expiry_step(s.fence, (int32_t)p->cfg->sweep.batch, s.arena);
                 int64_t purge_us = retention_step(&s.retention, s.fence, s.arena);
                 recheck_us = purge_us < recheck_us ? purge_us : recheck_us;
             }

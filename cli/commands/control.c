@@ -13,7 +13,12 @@ static struct span record_of(const struct invocation *inv, const char *type, con
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
     const char *what = invocation_argument(inv, 0);
-    json_put_text(b, o, "type", span_of(type));
+    const char *handler = invocation_value(inv, "start");
+    json_put_text(b, o, "type", span_of(handler != NULL ? "signal_or_start" : type));
+    if (handler != NULL) {
+        json_put_text(b, o, "handler", span_of(handler));
+        json_put_text(b, o, "input", span_of(invocation_value(inv, "input")));
+    }
     json_put_text(b, o, is_run ? "run_id" : "task_id", span_of(what));
     if (invocation_value(inv, "tenant") != NULL)
         json_put_text(b, o, "tenant_id", span_of(invocation_value(inv, "tenant")));
@@ -74,7 +79,7 @@ static void note_other_signal(struct admin *a, const char *run_id, const char *s
 
 static int control(struct invocation *inv, const char *type)
 {
-    static const char *const ids[] = {"tenant", "request-id", "signal-id", "reason"};
+    static const char *const ids[] = {"tenant", "request-id", "signal-id", "reason", "start", "input"};
     for (size_t i = 0; i < COUNT_OF(ids); i++) // probably an unset shell variable
         if (span_eq_text(span_of(invocation_value(inv, ids[i])), ""))
             return say_usage(inv, "--%s is empty", ids[i]);
@@ -113,6 +118,8 @@ int command_cancel(struct invocation *inv)
 
 int command_signal(struct invocation *inv)
 {
+    if (invocation_value(inv, "input") != NULL && invocation_value(inv, "start") == NULL)
+        return say_usage(inv, "--input needs --start");
     return control(inv, "signal");
 }
 

@@ -88,7 +88,8 @@ static struct admin_reply control(struct api_call *c)
     if (!span_is_null(tenant))
         json_put_text(b, record, "tenant_id", tenant);
     char id[UUID_TEXT_SIZE];
-    json_put_text(b, record, "type", span_of(type));
+    bool starts = is_signal && json_get(c->body, "handler") != NULL;
+    json_put_text(b, record, "type", span_of(starts ? "signal_or_start" : type));
     json_put_text(b, record, is_signal ? "signal_id" : "request_id",
                   span_of(uuid_format(uuid_v7(), id)));
     for (struct json_iter it = json_iter(c->body); json_next(&it);)
@@ -272,6 +273,7 @@ static const struct route {
     {"raiseOperation", .run = raise_operation},
     {"compensateOperation", .run = compensate_operation},
     {"closeCompensation", .run = close_compensation},
+    {"listUnclaimedEvents", .query = admin_events},
     {"listDeadLetters", .query = admin_dead_letters},
     {"getDeadLetter", .run = get_dead_letter},
     {"replayDeadLetter", .run = replay},

@@ -74,6 +74,7 @@ static const struct db_param cancel_params[] = {
     CANCEL(reason),
     CANCEL(record),
     DB_SCALAR(struct fence_session, task_wait_ms),
+    CANCEL(keep_ms),
 };
 #define CANCELLED(member) DB_COLUMN(struct fence_cancel_result, member)
 static const struct db_column cancel_columns[] = {
@@ -91,6 +92,7 @@ static const struct db_param signal_params[] = {
     SIGNAL(payload),
     SIGNAL(record),
     DB_SCALAR(struct fence_session, task_wait_ms),
+    SIGNAL(keep_ms),
 };
 #define SIGNALLED(member) DB_COLUMN(struct fence_signal_result, member)
 static const struct db_column signal_columns[] = {

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/nearest.h"
 #include "base/text.h"
+#include "pool/handlers/event_names_int.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/signals_int.h"
 #include "schemas/codec/canon.h"
@@ -14,7 +15,7 @@
 
 /* The longest a run may sleep: a year. */
 #define SLEEP_MAX_MS (INT64_C(366) * 24 * 3600 * 1000)
-enum { INTENTS_MAX = 1000, EVENTS_MAX = 100, SIGNALS_MAX = 100, KEY_MAX = 200 };
+enum { INTENTS_MAX = 1000, EVENTS_MAX = 100, SIGNALS_MAX = 100, LISTEN_MAX = 1000, KEY_MAX = 200 };
 
 struct reading {
     const struct pool *pool;
@@ -22,6 +23,7 @@ struct reading {
     const struct json_value *line;
     struct arena *arena;
     struct decision *d;
+    struct text listen; /* keyed events, each after a space */
     struct span why;
 };
 
@@ -139,6 +141,21 @@ static bool read_publications(struct reading *r)
             .type = span_of(arena_printf(r->arena, PUBLICATION_TYPE "%.*s", SPAN_ARG(p.topic))),
             .body = {publication_encode(&p, r->arena)}};
     }
+    return true;
+}
+
+static bool read_listen(struct reading *r)
+{
+    const struct json_value *names = optional(r->line, "listen");
+    if (names != NULL && (!json_is(names, JSON_ARRAY) || json_count(names) > LISTEN_MAX))
+        return refuse(r, "\"listen\" must be an array of at most %d names", LISTEN_MAX);
+    for (struct json_iter it = json_iter(names); json_next(&it);) {
+        if (!event_signal_name_valid(json_text(it.value), r->arena))
+            return refuse(r, "\"listen\": item %zu must be NAME@KEY", it.index);
+        text_addf(&r->listen, " %.*s", SPAN_ARG(json_text(it.value)));
+    }
+    if (r->listen.n > 0)
+        r->d->listen = arena_dup(r->arena, (struct span){r->listen.p + 1, r->listen.n - 1});
     return true;
 }
 
@@ -369,7 +386,9 @@ static bool read_signal_names(struct reading *r)
     struct json_iter it = json_iter(names);
     while (json_next(&it)) {
         struct span name = json_text(it.value);
-        if (span_is_null(name) || !identifier_valid(name, MESSAGE_MAX_SIGNAL_NAME))
+        if (event_signal_name_valid(name, r->arena))
+            text_addf(&r->listen, " %.*s", SPAN_ARG(name));
+        else if (span_is_null(name) || !identifier_valid(name, MESSAGE_MAX_SIGNAL_NAME))
             return refuse(r, "signal %zu must be 1 to %d characters of A-Z a-z 0-9 _ . : -",
                           it.index, MESSAGE_MAX_SIGNAL_NAME);
         text_addf(&joined, "%s%.*s", it.index > 0 ? " " : "", SPAN_ARG(name));
@@ -477,7 +496,7 @@ static bool decide_wait_signal(struct reading *r)
         return false;
     struct span text = json_text(name);
     if (name == NULL)
-        return refuse(r, "\"wait_signal\" needs \"name\"");
+        return refuse(r, "\"%s\" needs \"name\"", json_text(json_get(r->line, "decision")).p);
     if (span_is_null(text) || !identifier_valid(text, MESSAGE_MAX_SIGNAL_NAME))
         return refuse(r, "\"name\" must be 1 to %d characters of A-Z a-z 0-9 _ . : -",
                       MESSAGE_MAX_SIGNAL_NAME);
@@ -485,6 +504,24 @@ static bool decide_wait_signal(struct reading *r)
     r->d->wait_mode = SPAN_LIT("none");
     r->d->wait_signal = arena_dup(r->arena, text);
     r->d->release = true;
+    return true;
+}
+
+static bool decide_wait_event(struct reading *r)
+{
+    const struct json_value *key = json_get(r->line, "key");
+    int64_t number;
+    struct span text = json_integer(key, &number)
+                           ? span_of(arena_printf(r->arena, "%lld", (long long)number))
+                           : json_text(key);
+    if (!decide_wait_signal(r))
+        return false;
+    r->d->word = "wait_event";
+    r->d->wait_signal = event_signal_name(r->d->wait_signal, text, r->arena);
+    if (span_is_null(r->d->wait_signal))
+        return refuse(r, "\"wait_event\" needs \"key\": an integer or 1 to %d printable characters",
+                      KEY_MAX);
+    text_addf(&r->listen, " %.*s", SPAN_ARG(r->d->wait_signal));
     return true;
 }
 
@@ -500,6 +537,7 @@ static const struct kind {
      decide_plan},
     {{"sleep", 5}, {{"ms", 2}, {"until", 5}}, decide_sleep},
     {{"wait_signal", 11}, {{"name", 4}, {"ms", 2}, {"until", 5}}, decide_wait_signal},
+    {{"wait_event", 10}, {{"name", 4}, {"key", 3}, {"ms", 2}, {"until", 5}}, decide_wait_event},
     {{"succeed", 7}, {{"output", 6}}, decide_succeed},
     {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}, {"incompatible", 12}}, decide_fail},
     {{"reload", 6}, {{0}}, decide_reload},
@@ -507,10 +545,10 @@ static const struct kind {
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 8] = {
+    struct span names[FIELDS_MAX + 9] = {
         {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7},
-        {"journal", 7}, {"keep", 4}, {"publish", 7}};
-    size_t n = 8;
+        {"journal", 7}, {"keep", 4}, {"publish", 7}, {"listen", 6}};
+    size_t n = 9;
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
     return known_fields(r, r->line, kind->word.p, names, n);
@@ -528,12 +566,13 @@ static bool read_decision(struct reading *r)
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
                read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
+               read_listen(r) &&
                signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));
     if (span_is_null(near))
         return refuse(
-            r, "\"%.*s\" is not a decision; use continue, plan, sleep, wait_signal, succeed or fail",
+            r, "\"%.*s\" is not a decision; use continue, plan, sleep, wait_signal, wait_event, succeed or fail",
             SPAN_ARG(word));
     return refuse(r, "\"%.*s\" is not a decision; did you mean \"%.*s\"?", SPAN_ARG(word),
                   SPAN_ARG(near));
@@ -543,14 +582,15 @@ bool answer_read(const struct pool *p, const struct session *s, struct arena *ar
                  struct decision *ret, struct span *ret_why)
 {
     *ret = decision_empty("");
-    struct reading r = {.pool = p, .session = s, .arena = arena, .d = ret};
+    struct reading r = {.pool = p, .session = s, .arena = arena, .d = ret, .listen = TEXT_EMPTY};
     struct json_error error;
     if (!json_parse(s->answer, NULL, arena, &r.line, &error)) {
         *ret_why = error.detail;
         return false;
     }
-    if (read_decision(&r))
-        return true;
-    *ret_why = r.why;
-    return false;
+    bool fine = read_decision(&r);
+    text_free(&r.listen);
+    if (!fine)
+        *ret_why = r.why;
+    return fine;
 }

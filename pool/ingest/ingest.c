@@ -155,7 +155,8 @@ static bool take(void *opaque, struct broker_record *raw)
                     : mapped == SOURCE_ACCEPTED;
     record_count(r, &p->record_bytes);
     if (fine) {
-        check_topic(p, r);
+        if (mapped == SOURCE_NONE)
+            check_topic(p, r);
     } else if (reject.has_task) {
         r->reject = reject_json(&reject, r->arena);
         r->dead_reason = dead_reason_of(reject.reason);

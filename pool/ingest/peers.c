@@ -33,6 +33,8 @@ static const struct {
     TEXT_FIELD(name),      TEXT_FIELD(topic),   TEXT_FIELD(handler),
     TEXT_FIELD(tenant),    TEXT_FIELD(task_id), TEXT_FIELD(task_id_prefix),
     TEXT_FIELD(dedup_key), TEXT_FIELD(filter),  TEXT_FIELD(filter_value),
+    TEXT_FIELD(signal), TEXT_FIELD(event), TEXT_FIELD(event_key), TEXT_FIELD(tool),
+    TEXT_FIELD(operation_key), TEXT_FIELD(remote_id),
 };
 
 static const char **field_of(struct config_topic_source *source, size_t field)
@@ -52,6 +54,9 @@ static struct json_node *encode_sources(const struct config *cfg, struct json_bu
         json_put_integer(b, item, "max_attempts", source.max_attempts);
         if (source.format != SOURCE_FORMAT_JSON) /* keeps the digest of earlier releases */
             json_put_integer(b, item, "format", source.format);
+        json_put_integer(b, item, "action", source.action);
+        json_put_integer(b, item, "outcome", source.outcome);
+        json_put_integer(b, item, "keep_ms", source.keep_ms);
         json_push(b, list, item);
     }
     return list;
@@ -71,7 +76,14 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
         (format < SOURCE_FORMAT_JSON || format > SOURCE_FORMAT_BYTES))
         return false;
     ret->format = (enum config_source_format)format;
-    return json_integer(json_get(item, "start_ms"), &ret->start_ms) &&
+    int64_t action, outcome;
+    if (!json_integer(json_get(item, "action"), &action) || action < 0 || action > ACTION_COMPLETE ||
+        !json_integer(json_get(item, "outcome"), &outcome))
+        return false;
+    ret->action = (enum config_source_action)action;
+    ret->outcome = outcome == COMPLETES_FAILED ? COMPLETES_FAILED : COMPLETES_SUCCEEDED;
+    return json_integer(json_get(item, "keep_ms"), &ret->keep_ms) &&
+           json_integer(json_get(item, "start_ms"), &ret->start_ms) &&
            json_integer(json_get(item, "max_attempts"), &ret->max_attempts);
 }
 

@@ -11,6 +11,7 @@
 #include "base/metric.h"
 #include "base/startup.h"
 #include "base/stop_point.h"
+#include "fence/calls/keyed_events.h"
 #include "pool/ingest/lease_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
@@ -138,6 +139,7 @@ static bool check(struct submit *s, struct task_record *r)
         return true;
     switch (r->message.type) {
     case MESSAGE_SUBMIT:
+    case MESSAGE_SIGNAL_OR_START:
         /* Applied after decoding, so that the digest does not depend on configuration. */
         if (span_is_null(r->message.dedup) && config_dedups_topic(s->pool->cfg, r->origin.topic))
             r->message.dedup = SPAN_LIT("task_id");
@@ -145,6 +147,7 @@ static bool check(struct submit *s, struct task_record *r)
             return false;
         return !span_is_null(r->reject) || !is_plan(s, r) || check_plan(s, r);
     case MESSAGE_SIGNAL:
+    case MESSAGE_EVENT:
     case MESSAGE_CANCEL:
     case MESSAGE_RETRY:
         return true;
@@ -280,6 +283,47 @@ static enum outcome offer_signals(struct submit *s, struct task_record **records
     return o;
 }
 
+static enum outcome offer_starts(struct submit *s, struct task_record **records, size_t n)
+{
+    struct fence_start_item *items = arena_array(s->call, n, sizeof(*items));
+    struct fence_signal_result *rows;
+    for (size_t i = 0; i < n; i++)
+        items[i] = (struct fence_start_item){fence_signal_item_of(&records[i]->message),
+                                             submit_item(records[i])};
+    enum outcome o = fence_signal_or_start(s->fence, items, n, s->call, &rows);
+    for (size_t i = 0; o == OUTCOME_OK && i < n; i++) {
+        enum outcome answer = rows[i].outcome;
+        metric_add(METRIC_CONTROL, LABELS("signal_or_start", outcome_word(answer)), 1);
+        log_answer(records[i], answer, rows[i].run_id);
+        if (answer == OUTCOME_CREATED)
+            trace_submission(records[i], answer);
+        if (rows[i].woke)
+            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
+        else if (answer == OUTCOME_CREATED)
+            followups_announce(s->pool); /* it may wait for its concurrency key */
+        else
+            (void)live_notice(s->pool->live, rows[i].run_id);
+        finish_record(s, records[i], answer, rows[i].first_outcome);
+    }
+    return o;
+}
+
+static enum outcome offer_events(struct submit *s, struct task_record **records, size_t n)
+{
+    const struct message **messages = arena_array(s->call, n, sizeof(struct message *));
+    struct fence_stored_event *rows;
+    for (size_t i = 0; i < n; i++)
+        messages[i] = &records[i]->message;
+    enum outcome o = fence_store_events(s->fence, messages, n, s->call, &rows);
+    if (o == OUTCOME_OK && rows[0].followups)
+        followups_announce(s->pool);
+    for (size_t i = 0; o == OUTCOME_OK && i < n; i++) {
+        metric_add(METRIC_CONTROL, LABELS("event", outcome_word(rows[i].outcome)), 1);
+        finish_record(s, records[i], rows[i].outcome, rows[i].first_outcome);
+    }
+    return o;
+}
+
 static enum outcome offer_retries(struct submit *s, struct task_record **records, size_t n)
 {
     struct fence_retry_item *items = arena_array(s->call, n, sizeof(*items));
@@ -311,7 +355,7 @@ static void reject_poison(struct submit *s, struct task_record *r)
 {
     struct span words = span_of(arena_dup_text(r->arena, span_of(fence_error(s->fence))));
     bool was_rejected = !span_is_null(r->reject);
-    if (!was_rejected) {
+    if (!was_rejected && r->message.type != MESSAGE_EVENT) {
         record_reject(r, REJECT_OUT_OF_RANGE, SPAN_LIT(""), words);
         arena_reset(s->call);
         if (offer_submits(s, &r, 1) == OUTCOME_OK)
@@ -399,6 +443,10 @@ static size_t verb_of(const struct task_record *r)
         return 2;
     case MESSAGE_SIGNAL:
         return 3;
+    case MESSAGE_SIGNAL_OR_START:
+        return 4;
+    case MESSAGE_EVENT:
+        return 5;
     case MESSAGE_SUBMIT:
         return 0;
     }
@@ -409,7 +457,8 @@ static size_t verb_of(const struct task_record *r)
 static void submit_round(struct submit *s, size_t n)
 {
     static const struct verb verbs[] = {
-        {offer_submits}, {offer_cancels}, {offer_retries}, {offer_signals}};
+        {offer_submits}, {offer_cancels}, {offer_retries}, {offer_signals}, {offer_starts},
+        {offer_events}};
     struct task_record **records[COUNT_OF(verbs)];
     size_t counts[COUNT_OF(verbs)] = {0};
     for (size_t v = 0; v < COUNT_OF(verbs); v++)

@@ -58,6 +58,7 @@ void commit_prepare(struct commit_request *request)
     add_number(&t, false, d->release);
     add_field(&t, d->wait_mode);
     add_field(&t, d->wait_signal);
+    add_field(&t, d->listen);
     add_number(&t, d->wait_until.is_null, d->wait_until.us);
     add_number(&t, d->wait_ms.is_null, d->wait_ms.v);
     add_number(&t, d->retry_ms.is_null, d->retry_ms.v);
@@ -153,6 +154,7 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .release = d->release,
         .wait_mode = d->wait_mode,
         .wait_signal = d->wait_signal,
+        .listen = d->listen,
         .wait_until = d->wait_until,
         .wait_ms = d->wait_ms,
         .retry_ms = d->retry_ms,

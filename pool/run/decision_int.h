@@ -20,6 +20,7 @@ struct decision {
     bool stay;   /* keep the lease during the wait, if the database allows it */
     bool reload; /* write nothing: the handler needs a full context */
     struct span wait_mode, wait_signal;
+    struct span listen; /* the keyed events that the run waits for, separated by spaces */
     struct db_time wait_until;
     struct db_int wait_ms; /* in place of wait_until */
     struct db_int retry_ms;

@@ -12,11 +12,12 @@ static const char *const type_words[] = {[MESSAGE_SUBMIT] = "submit",
                                          [MESSAGE_CANCEL] = "cancel",
                                          [MESSAGE_RETRY] = "retry",
                                          [MESSAGE_SIGNAL] = "signal",
+                                         [MESSAGE_SIGNAL_OR_START] = "signal_or_start",
                                          NULL};
 
 const char *message_type_word(enum message_type type)
 {
-    return type_words[type];
+    return type == MESSAGE_EVENT ? "event" : type_words[type]; /* no record has that type */
 }
 
 bool message_refuse(struct reject *ret, struct arena *arena, enum reject_reason reason,
@@ -117,7 +118,7 @@ struct span message_position_id(const struct raw_record *record, struct arena *a
 static void make_request_key(const struct raw_record *record, struct arena *arena,
                              struct message *m)
 {
-    struct span own = m->type == MESSAGE_SIGNAL ? m->signal_id : m->request_id;
+    struct span own = IN_SIGNALS & (1u << m->type) ? m->signal_id : m->request_id;
     m->source = position_of(record, arena);
     m->own_key = own.p != NULL;
     const char *key = m->own_key ? arena_printf(arena, "r:%.*s", SPAN_ARG(own))
@@ -190,7 +191,7 @@ static bool read_type(const struct json_value *root, struct arena *arena, enum m
     }
     const char *near = nearest_word(word, type_words);
     return message_refuse(ret_reject, arena, REJECT_OUT_OF_RANGE, SPAN_LIT("/type"),
-                          "\"type\" must be submit, cancel, retry or signal%s%s%s",
+                          "\"type\" must be submit, cancel, retry, signal or signal_or_start%s%s%s",
                           near ? "; did you mean \"" : "", near ? near : "",
                           near ? "\"?" : source_advice(root));
 }
@@ -282,22 +283,22 @@ static bool check_together(const struct message_limits *limits, struct arena *ar
 void message_complete(const struct raw_record *record, const struct json_value *cloud_event,
                       struct arena *arena, struct message *m)
 {
-    if (m->type == MESSAGE_SUBMIT && m->input.p == NULL) {
+    if (IN_STARTS & (1u << m->type) && m->input.p == NULL) {
         m->input = SPAN_LIT("{}");
         struct json_builder *b = json_builder_new(arena);
         m->input_value = json_seal(b, json_new_object(b));
     }
-    if (m->type == MESSAGE_SUBMIT && m->labels.p == NULL)
+    if (IN_STARTS & (1u << m->type) && m->labels.p == NULL)
         m->labels = SPAN_LIT("{}");
     make_request_key(record, arena, m);
     read_trace(record, cloud_event, arena, m);
-    if (m->type != MESSAGE_SUBMIT)
+    if (!(IN_STARTS & (1u << m->type)) && m->type != MESSAGE_EVENT)
         m->record = message_record(m, arena);
     struct span content = canon_by_value(message_canonical(m, true, arena), arena);
     struct span rounded = canon_rounded(content, arena);
     m->digest = digest_span(content, arena);
     m->legacy_digest = span_is_null(rounded) ? SPAN_NULL : digest_span(rounded, arena);
-    if (m->type == MESSAGE_SIGNAL && !m->own_key)
+    if (IN_SIGNALS & (1u << m->type) && !m->own_key)
         m->signal_id = message_position_id(record, arena);
 }
 

@@ -64,7 +64,14 @@ struct message_limits {
 #define MESSAGE_MAX_CONCURRENCY 1000000
 #define MESSAGE_DEFAULT_ATTEMPTS 3
 
-enum message_type { MESSAGE_SUBMIT, MESSAGE_CANCEL, MESSAGE_RETRY, MESSAGE_SIGNAL };
+enum message_type {
+    MESSAGE_SUBMIT,
+    MESSAGE_CANCEL,
+    MESSAGE_RETRY,
+    MESSAGE_SIGNAL,
+    MESSAGE_SIGNAL_OR_START, /* has the fields of a signal and of a submission */
+    MESSAGE_EVENT, /* a keyed event or completion from a source; a signal whose task_id is the key */
+};
 const char *message_type_word(enum message_type type);
 
 /* Texts live in the arena and end in NUL; the null span where absent. */
@@ -115,6 +122,10 @@ struct message {
     struct span signal_id;
     struct span name;
     struct span payload; /* canonical JSON; the null span: none */
+
+    /* from a source only */
+    int64_t keep_ms;     /* how long it waits for its receiver; 0: the installation's default */
+    struct span verdict; /* of a completion; its name is TOOL/key or TOOL/remote_id */
 };
 
 /*

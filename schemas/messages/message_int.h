@@ -27,7 +27,10 @@ enum field_kind {
 #define IN_CANCEL (1u << MESSAGE_CANCEL)
 #define IN_RETRY (1u << MESSAGE_RETRY)
 #define IN_SIGNAL (1u << MESSAGE_SIGNAL)
-#define IN_ALL (IN_SUBMIT | IN_CANCEL | IN_RETRY | IN_SIGNAL)
+#define IN_SIGNAL_OR_START (1u << MESSAGE_SIGNAL_OR_START)
+#define IN_STARTS (IN_SUBMIT | IN_SIGNAL_OR_START)
+#define IN_SIGNALS (IN_SIGNAL | IN_SIGNAL_OR_START | 1u << MESSAGE_EVENT)
+#define IN_ALL (IN_SUBMIT | IN_CANCEL | IN_RETRY | IN_SIGNALS)
 
 struct field {
     const char *name;

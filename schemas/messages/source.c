@@ -70,25 +70,59 @@ static bool select_id(const struct event *e, const char *option, const char *sel
     return true;
 }
 
-static bool make_submission(const struct config_topic_source *source, const struct event *e,
+/* Sets the task ID, or for an event or completion its name and key. */
+static bool select_receiver(const struct config_topic_source *source, const struct event *e,
                             struct message *m)
 {
-    *m = (struct message){.type = MESSAGE_SUBMIT,
+    if (source->action == ACTION_EVENT) {
+        m->name = arena_dup(e->arena, span_of(source->event));
+        return select_id(e, "event_key", source->event_key, "", &m->task_id);
+    }
+    if (source->action == ACTION_COMPLETE) {
+        bool by_key = source->operation_key[0] != '\0';
+        m->name = span_of(arena_printf(e->arena, "%s/%s", source->tool, by_key ? "key" : "remote_id"));
+        m->verdict = span_of(source->outcome == COMPLETES_FAILED ? "failed_final" : "succeeded");
+        return select_id(e, by_key ? "operation_key" : "remote_id",
+                         by_key ? source->operation_key : source->remote_id, "", &m->task_id);
+    }
+    if (source->signal[0] != '\0')
+        m->name = arena_dup(e->arena, span_of(source->signal));
+    return select_id(e, "task_id", source->task_id, source->task_id_prefix, &m->task_id);
+}
+
+static bool read_value(const struct event *e, const char *field, struct message *m)
+{
+    return json_kind(e->envelope.value) == JSON_NULL ||
+           message_read_field(message_field(span_of(field)), e->envelope.value, e->arena, m,
+                              e->reject);
+}
+
+static bool make_message(const struct config_topic_source *source, const struct event *e,
+                         struct message *m)
+{
+    static const enum message_type types[] = {
+        [ACTION_START] = MESSAGE_SUBMIT,  [ACTION_SIGNAL] = MESSAGE_SIGNAL,
+        [ACTION_SIGNAL_OR_START] = MESSAGE_SIGNAL_OR_START, [ACTION_CANCEL] = MESSAGE_CANCEL,
+        [ACTION_EVENT] = MESSAGE_EVENT,   [ACTION_COMPLETE] = MESSAGE_EVENT};
+    *m = (struct message){.type = types[source->action],
                           .tenant_id = arena_dup(e->arena, span_of(source->tenant)),
                           .handler = arena_dup(e->arena, span_of(source->handler)),
                           .by = span_of(arena_printf(e->arena, "source.%s", source->name)),
-                          .max_attempts = (int32_t)source->max_attempts};
-    if (json_kind(e->envelope.value) != JSON_NULL &&
-        !message_read_field(message_field(SPAN_LIT("input")), e->envelope.value, e->arena, m,
-                            e->reject))
+                          .max_attempts = (int32_t)source->max_attempts,
+                          .keep_ms = source->keep_ms};
+    bool starts = IN_STARTS & (1U << m->type);
+    bool signals = IN_SIGNALS & (1U << m->type);
+    if ((starts && !read_value(e, "input", m)) || (signals && !read_value(e, "payload", m)) ||
+        !select_receiver(source, e, m))
         return false;
-    if (!select_id(e, "task_id", source->task_id, source->task_id_prefix, &m->task_id))
+    if (m->type == MESSAGE_CANCEL)
+        m->reason = span_of(arena_printf(e->arena, "an event on topic %s", source->topic));
+    if (source->dedup_key[0] != '\0' &&
+        !select_id(e, "dedup_key", source->dedup_key, arena_printf(e->arena, "%s:", source->name),
+                   signals ? &m->signal_id : &m->request_id))
         return false;
-    if (source->dedup_key[0] == '\0')
+    if (source->dedup_key[0] == '\0' && m->type == MESSAGE_SUBMIT)
         m->dedup = SPAN_LIT("task_id");
-    else if (!select_id(e, "dedup_key", source->dedup_key,
-                        arena_printf(e->arena, "%s:", source->name), &m->request_id))
-        return false;
     message_complete(e->record, e->envelope.cloud_event, e->arena, m);
     return true;
 }
@@ -120,7 +154,7 @@ enum source_result source_decode(const struct config *cfg, const struct raw_reco
         result = SOURCE_SKIPPED;
         if (!selects(source, &e))
             continue;
-        if (e.readable && make_submission(source, &e, ret))
+        if (e.readable && make_message(source, &e, ret))
             return SOURCE_ACCEPTED;
         ret_reject->detail =
             span_of(arena_printf(arena, "source.%s: %s", source->name, ret_reject->detail.p));

@@ -1,4 +1,4 @@
-/* Turns the business events of a [source.NAME] topic into submissions. Pure; any thread. */
+/* Turns the business events of a [source.NAME] topic into requests. Pure; any thread. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_SOURCE_H
 #define HOLDFAST_SCHEMAS_MESSAGES_SOURCE_H
 
@@ -8,7 +8,7 @@
 enum source_result {
     SOURCE_NONE,     /* no source reads this topic */
     SOURCE_SKIPPED,  /* a tombstone, or an event that no source selects */
-    SOURCE_ACCEPTED, /* *ret is a submission, in the arena */
+    SOURCE_ACCEPTED, /* *ret is the source's action, in the arena */
     SOURCE_REJECTED, /* *ret_reject says why; it has no task */
     SOURCE_PENDING,  /* from peers_decode() only: the event's schema is not known yet */
 };

@@ -24,6 +24,8 @@ DECLARE
         "followups_apply": "w",
         "followups_due": "w",
 
+        "signal_or_start": "wo", "store_events": "wo", "expire_events": "w", "admin_events": "wov",
+
         "retention_policy": "wov", "retention_set": "o", "retention_sweep": "w",
         "purge_plan": "o", "purge_export": "o", "purge_apply": "o", "erase_task": "o",
 

@@ -3,6 +3,7 @@
 Those of section 2 of the acceptance stand here; those that follow from the rules of each verb in
 guards_*.py, and what each scene must notice in guards_scenes.py.
 """
+from guards_events import EVENTS
 from guards_failover import FAILOVER
 from guards_ledger import LEDGER
 from guards_pod import POD
@@ -122,6 +123,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + RUN + LIVE + LEDGER + FAILOVER + POD + RETENTION
+GUARDS = LISTED + RUN + LIVE + LEDGER + FAILOVER + POD + RETENTION + EVENTS
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

@@ -156,6 +156,7 @@ class Database:
                 groups[key] += [(number, part) for part in item.pop(name, [])]
             plain.append({"commit_id": uuid.uuid4(), "digest": "d"} | item)
         stay = [item.pop("stay", None) for item in plain]
+        listen = [item.pop("listen", None) for item in plain]
         parameters = arrays(COMMIT_ITEM, plain)
         intents = [dict(part) for _, part in groups["i"]]
         claim_ms = [part.pop("claim_ms", None) for part in intents]
@@ -170,7 +171,7 @@ class Database:
         if dispatcher is None:
             return self.call("commit", **parameters)
         return self.call("commit_step", **parameters, p_dispatcher=(dispatcher, "text"),
-                         p_stay=(stay, "boolean[]"),
+                         p_stay=(stay, "boolean[]"), p_listen=(listen, "text[]"),
                          p_i_claim_ms=(claim_ms, "bigint[]"))
 
     def dispatch(self, owner, *operation_ids, token=None, ttl_ms=60000, limit=10, tools=None, verb="claim_operations"):

@@ -60,6 +60,8 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 
 # Verbs of the interface that have no race of their own here, and why.
 ELSEWHERE = {
+    "signal_or_start": "workflow/test_keyed_events.py", "store_events": "workflow/test_keyed_events.py: no run's rows",
+    "expire_events": "workflow/test_keyed_events.py: no run's rows", "admin_events": "reads",
     "step_history": "reads",
     "commit_step": "is what commit calls",
     "run_updates": "never waits for a row; effects/test_live.py races it against record_result",

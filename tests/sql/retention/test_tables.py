@@ -10,6 +10,9 @@ PURGED = {
 }  # fmt: skip
 EXPIRED = {"requests", "claims", "signals", "purged_runs", "operator_actions"}
 BOUNDED = {
+    "until the event expires or the run ends": "keyed_events event_claims event_waits",
+    "the deduplication window": "unclaimed_events",
+    "an index of tool_operations, purged with it": "remote_ids",
     "one row": "control gauges purge_horizon failover_watch",
     "fixed by the release": "schema_version run_transition operation_transition",
     "pending work": "ready timers deadlines followups outbox_events run_notices build_waits",

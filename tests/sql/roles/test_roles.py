@@ -50,6 +50,10 @@ VIEWER |= {"tool_pauses"}
 WORKER |= {"build_report", "give_back_run", "give_back_call", "admin_open_runs", "admin_histories"}
 OPERATOR |= {"admin_open_runs", "admin_histories"}
 TABLES += ["pod_builds", "build_waits"]
+WORKER |= {"signal_or_start", "store_events", "expire_events", "admin_events"}
+OPERATOR |= {"signal_or_start", "store_events", "admin_events"}
+VIEWER |= {"admin_events"}
+TABLES += ["keyed_events", "event_claims", "event_waits", "unclaimed_events", "remote_ids"]
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

@@ -77,6 +77,11 @@ BEGIN
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
               AND s.signal_id = @schema@.id_part(u.id, 3) AND @schema@.digest_of(s.payload::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
+    WHEN 'keyed_event' THEN
+        WITH done AS (
+            UPDATE @schema@.keyed_events e SET payload = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
+            WHERE e.seq = u.id::bigint AND @schema@.digest_of(e.payload::text) = u.mark RETURNING u.id)
+        SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'journal' THEN
         WITH done AS (
             UPDATE @schema@.run_journal j SET entries = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)

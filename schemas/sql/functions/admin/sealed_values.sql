@@ -99,6 +99,9 @@ BEGIN
             WHERE p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
                   > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2), @schema@.id_part(p_after, 3))
             ORDER BY s.tenant_id, s.task_id, s.signal_id LIMIT p_limit;
+    WHEN 'keyed_event' THEN
+        RETURN QUERY SELECT e.seq::text, 'signal/' || e.tenant_id || '/' || e.signal_id, e.payload FROM @schema@.keyed_events e
+            WHERE p_after IS NULL OR e.seq > p_after::bigint ORDER BY e.seq LIMIT p_limit;
     WHEN 'journal' THEN
         RETURN QUERY SELECT j.run_id || '/' || j.revision, 'run/' || j.run_id || '/journal', j.entries FROM @schema@.run_journal j
             WHERE p_after IS NULL OR (j.run_id, j.revision) > (split_part(p_after, '/', 1)::uuid, split_part(p_after, '/', 2)::bigint)
@@ -140,6 +143,7 @@ BEGIN
           UNION ALL SELECT 'signal', s.payload FROM @schema@.signals s WHERE s.payload IS NOT NULL
           UNION ALL SELECT 'waiting', q.payload FROM @schema@.requests q WHERE q.payload IS NOT NULL
           UNION ALL SELECT 'waiting', q.record FROM @schema@.requests q WHERE q.record IS NOT NULL
+          UNION ALL SELECT 'keyed_event', e.payload FROM @schema@.keyed_events e WHERE e.payload IS NOT NULL
           UNION ALL SELECT 'journal', j.entries FROM @schema@.run_journal j
           UNION ALL SELECT 'schedule', s.input FROM @schema@.schedules s
           UNION ALL SELECT 'reason', x.value FROM @schema@.all_reasons() x(value)

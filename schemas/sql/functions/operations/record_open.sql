@@ -106,6 +106,9 @@ BEGIN
          WHERE i.outcome = 'late' AND o.operation_id = i.operation_id AND o.status = 'unknown' AND o.remote_id IS NULL
            AND o.dispatch_owner = i.owner AND o.claimed_attempt = i.attempt AND i.remote_id IS NOT NULL;
     END IF;
+    IF num_nonnulls(VARIADIC p_remote_ids) > 0 THEN
+        PERFORM @schema@.index_remote_ids(p_operation_ids);
+    END IF;
     PERFORM @schema@.was_taken(array_agg(i.operation_id)) FROM unnest(p_operation_ids, p_taken, v_outcomes)
            i (operation_id, taken, outcome) WHERE i.taken AND i.outcome <> 'missing';
 

@@ -5,6 +5,7 @@
 --   p_reason    in words, for the event and the history
 --   p_record    the record itself, kept while it waits for a task that is not there yet
 --   p_task_wait_ms   as in submit
+--   p_keep_ms   if positive, how long it waits for that task, in place of control_grace
 --
 -- Outcomes: cancelled; already_terminal (status says how it ended; detached: operations that may still go on);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
@@ -18,7 +19,7 @@
 -- Tables: as submit.
 CREATE OR REPLACE FUNCTION @iface@.cancel(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
-    p_run_id uuid[], p_reason text[], p_record jsonb[], p_task_wait_ms bigint DEFAULT NULL)
+    p_run_id uuid[], p_reason text[], p_record jsonb[], p_task_wait_ms bigint DEFAULT NULL, p_keep_ms bigint[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, status text, detached text[],
     policies jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -92,6 +93,7 @@ BEGIN
         array_agg(CASE WHEN p_reason[g.n] IS NOT NULL THEN jsonb_build_object('reason', p_reason[g.n]) END ORDER BY g.n),
         array_agg(p_by[g.n] ORDER BY g.n), array_agg(p_record[g.n] ORDER BY g.n), t + v_grace * interval '1 millisecond')
     FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] NOT IN ('invalid', 'duplicate', 'request_conflict', 'too_old');
+    PERFORM @schema@.keep_waiting(t, p_tenant, v_keys, v_outcome, p_keep_ms);
 
     RETURN QUERY
     SELECT g.n, v_outcome[g.n], v_first[g.n], v_run[g.n], r.status,

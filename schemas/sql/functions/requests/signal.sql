@@ -7,6 +7,7 @@
 --   p_name, p_payload what a run waits for, and what it is told
 --   p_record          the record itself, kept while it waits for a task that is not there yet
 --   p_task_wait_ms    as in submit
+--   p_keep_ms         if positive, how long it waits for that task, in place of control_grace
 --
 -- Outcomes: delivered (stored; shown in every step context until a commit consumes it); terminal (the run has ended);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
@@ -20,7 +21,7 @@
 CREATE OR REPLACE FUNCTION @iface@.signal(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_signal_id text[], p_name text[], p_payload jsonb[], p_record jsonb[],
-    p_task_wait_ms bigint DEFAULT NULL)
+    p_task_wait_ms bigint DEFAULT NULL, p_keep_ms bigint[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -103,6 +104,7 @@ BEGIN
         array_agg(p_by[g.n] ORDER BY g.n), array_agg(p_record[g.n] ORDER BY g.n),
         t + c.control_grace_ms * interval '1 millisecond')
     FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] NOT IN ('invalid', 'duplicate', 'request_conflict', 'too_old');
+    PERFORM @schema@.keep_waiting(t, p_tenant, v_keys, v_outcome, p_keep_ms);
     UPDATE @schema@.requests q SET payload = p_payload[g.n]
     FROM generate_series(1, v_n) AS g(n)
     WHERE v_outcome[g.n] = 'waiting' AND p_payload[g.n] IS NOT NULL

@@ -93,6 +93,10 @@ BEGIN
             THEN ARRAY['unsettled_operations', 'a tool call or compensation is not settled; see holdfast op list']
         WHEN EXISTS (SELECT FROM @schema@.outbox_events v WHERE v.run_id = ANY (v_runs))
             THEN ARRAY['busy', 'the task has unpublished events; try again when the relay has caught up'] END;
+    IF v_refusal IS NULL THEN
+        v_refusal := CASE WHEN NOT @schema@.erase_events(v_tenant, v_tasks)
+            THEN ARRAY['busy', 'an event that the task received is still being delivered to other runs; try again'] END;
+    END IF;
     IF v_refusal IS NOT NULL THEN
         RETURN QUERY SELECT jsonb_build_object('outcome', v_refusal[1], 'tasks', 0, 'runs', 0, 'detail', v_refusal[2]);
         RETURN;

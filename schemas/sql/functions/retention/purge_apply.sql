@@ -35,7 +35,8 @@ BEGIN
         UPDATE @schema@.signals s SET payload = NULL, purged_at = t, consumed_by = g.run_id, consumed_at = coalesce(s.consumed_at, t)
          WHERE s.tenant_id = g.tenant_id AND s.task_id = g.task_id AND s.signal_id = g.signal_id;
     END LOOP;
-    WITH gone AS (DELETE FROM @schema@.tool_operations o WHERE o.run_id = ANY (v_runs) RETURNING o.operation_id)
+    WITH gone AS (DELETE FROM @schema@.tool_operations o WHERE o.run_id = ANY (v_runs) RETURNING o.operation_id),
+    unindexed AS (DELETE FROM @schema@.remote_ids i WHERE i.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x)))
     DELETE FROM @schema@.operation_evidence e WHERE e.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x));
     DELETE FROM @schema@.child_runs x WHERE x.parent_run_id = ANY (v_runs);
     DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);

@@ -11,6 +11,8 @@
 --                             the run waits for all or any of the operations in p_w_*, or with mode none only for the signal
 --                             or the time. The first part that is met wakes it.
 --   p_stay                    a waiting run keeps its lease if may_stay_live() allows it; otherwise it parks
+--   p_listen                  every keyed event that the run waits for from now on, separated by spaces; a failed attempt
+--                             changes nothing
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
 --   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
 --   p_s_*  consumed signals. Each row names its item by its 1-based position in the batch.
@@ -33,7 +35,7 @@
 -- due: the run is ready. live: it waits and has kept its lease. woke_reason: in both cases, why its wait is over.
 -- lock_wait_us, followups: the time taken to lock the leases, and whether followups_due() has new work; the same in every row.
 -- Errors: 22023, 25001; 55P03 when a row stays locked.
--- Locks: gate (shared, only to claim), leases, runs, operations, signals, tool_limits (SKIP LOCKED); ready, timers.
+-- Locks: gate (shared, only to claim), leases, runs, operations, signals, tool_limits (SKIP LOCKED), event names (shared); ready, timers.
 CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_revisions bigint[], p_commit_ids uuid[], p_digests text[],
     p_checkpoints jsonb[], p_finish text[], p_outputs jsonb[], p_release boolean[],
@@ -46,7 +48,8 @@ CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_d_item integer[], p_d_operation_id text[],
     p_s_item integer[], p_s_signal_id text[],
     p_wait_ms bigint[] DEFAULT NULL, p_journals jsonb[] DEFAULT NULL,
-    p_stay boolean[] DEFAULT NULL, p_i_claim_ms bigint[] DEFAULT NULL, p_dispatcher text DEFAULT NULL)
+    p_stay boolean[] DEFAULT NULL, p_i_claim_ms bigint[] DEFAULT NULL, p_dispatcher text DEFAULT NULL,
+    p_listen text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
     code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
@@ -259,6 +262,10 @@ BEGIN
     END IF;
     IF v_retried IS NOT NULL THEN
         UPDATE @schema@.run_data d SET failure = p_outputs[k.n] FROM unnest(v_retried) AS k(n) WHERE d.run_id = p_run_ids[k.n];
+    END IF;
+    IF num_nonnulls(VARIADIC p_listen) > 0 OR EXISTS (SELECT FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)) THEN
+        PERFORM @schema@.set_event_waits(t, array_agg(p_run_ids[k.n]), array_agg(p_listen[k.n]))
+        FROM unnest(v_ok) AS k(n) WHERE v_end[k.n] IS NULL AND p_retry_ms[k.n] IS NULL;
     END IF;
     IF v_parked IS NOT NULL THEN
         PERFORM @schema@.park_runs(v_parked, t);

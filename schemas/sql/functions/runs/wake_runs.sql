@@ -20,7 +20,7 @@ BEGIN
     END IF;
 
     FOR v_run IN
-          SELECT r.run_id, l.owner, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits, CASE
+          SELECT r.run_id, l.owner, r.wait_signal, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits, CASE
               WHEN r.wait_mode = 'all' AND cardinality(r.wait_operations) > 0 AND NOT EXISTS (
                   SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
                   LEFT JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
@@ -41,6 +41,9 @@ BEGIN
     LOOP
         IF v_run.waits THEN
             CONTINUE WHEN v_run.reason IS NULL;
+            IF v_run.reason = 'timeout' AND v_run.wait_signal LIKE '%@%' AND @schema@.match_late_events(p_t, v_run.run_id) THEN
+                v_run.reason := 'signal';
+            END IF;
             v_ids := v_ids || v_run.run_id;
             v_reasons := v_reasons || v_run.reason;
             v_ready := CASE WHEN v_run.owner IS NULL THEN v_ready || v_run.run_id ELSE v_ready END;

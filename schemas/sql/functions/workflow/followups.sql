@@ -10,7 +10,8 @@ RETURN (lpad(to_hex((extract(epoch FROM clock_timestamp()) * 1000)::bigint), 12,
 CREATE OR REPLACE FUNCTION @schema@.runs_ended(p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    WITH freed AS (UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key)
+    WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
+    freed AS (UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key)
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
     UNION ALL
@@ -98,6 +99,10 @@ BEGIN
             SELECT coalesce(d.output, d.failure, 'null'), 'run/' || c.run_id || '/output', 'operation/' || f.subject || '/result'
             INTO value, from_place, to_place
             FROM @schema@.child_runs c LEFT JOIN @schema@.run_data d ON d.run_id = c.run_id WHERE c.operation_id = f.subject;
+        ELSIF f.kind = 'complete_operation' THEN
+            SELECT coalesce(e.payload, 'null'), 'signal/' || e.tenant_id || '/' || e.signal_id,
+                   'operation/' || split_part(f.subject, ' ', 2) || '/result' INTO value, from_place, to_place
+            FROM @schema@.keyed_events e WHERE e.seq = split_part(f.subject, ' ', 1)::bigint;
         END IF;
         RETURN NEXT;
         v_bytes := v_bytes + @schema@.body_bytes(value);
@@ -121,6 +126,10 @@ BEGIN
         SELECT @schema@.cancel_children(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
     WHEN 'encrypt_input' THEN
         SELECT @schema@.encrypt_inputs(p_ids, p_values) AS o_done, NULL::uuid[] AS o_runs INTO r;
+    WHEN 'complete_operation' THEN
+        r := @schema@.complete_operations(p_ids, p_values);
+    WHEN 'deliver_event' THEN
+        r := @schema@.deliver_events(p_ids);
     WHEN 'settle_child' THEN
         r := @schema@.settle_children(p_ids, p_values);
     WHEN 'start_child' THEN

@@ -1,0 +1,87 @@
+-- signal_or_start: signals the task's active run. Without one, it submits a run in the same transaction, so that the run's
+-- first step has the signal. One item a record; its request key is answered once.               interface; worker, operator
+--
+--   p_tenant … p_payload        as in signal
+--   p_handler … p_concurrency_limit   as in submit; used only if a run is started
+--   p_task_wait_ms              as in submit
+--
+-- Outcomes: created (a run was started and signalled); otherwise those of signal, except waiting.
+-- woke, epoch: the run may be acquired now, and would get epoch + 1.
+-- Errors: as in submit. Locks: tasks, runs, then those of submit and signal.
+CREATE OR REPLACE FUNCTION @iface@.signal_or_start(
+    p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
+    p_signal_id text[], p_name text[], p_payload jsonb[],
+    p_handler text[], p_run_id uuid[], p_input jsonb[], p_priority integer[], p_not_before timestamptz[],
+    p_deadline timestamptz[], p_max_attempts integer[], p_labels jsonb[], p_traceparent text[], p_tracestate text[],
+    p_concurrency_key text[], p_concurrency_limit integer[], p_task_wait_ms bigint DEFAULT NULL)
+RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET enable_material = off
+SET jit = off
+AS $$
+#variable_conflict use_column
+DECLARE
+    v_n integer := @schema@.batch_check('signal_or_start', ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_key),
+        cardinality(p_own_key), cardinality(p_digest), cardinality(p_source), cardinality(p_by), cardinality(p_signal_id),
+        cardinality(p_name), cardinality(p_payload), cardinality(p_handler), cardinality(p_run_id), cardinality(p_input),
+        cardinality(p_priority), cardinality(p_not_before), cardinality(p_deadline), cardinality(p_max_attempts),
+        cardinality(p_labels), cardinality(p_traceparent), cardinality(p_tracestate), cardinality(p_concurrency_key),
+        cardinality(p_concurrency_limit)]);
+    v_keys    text[] := @schema@.request_keys(p_key, p_own_key);
+    v_no_runs uuid[] := array_fill(NULL::uuid, ARRAY[v_n]);
+    v_start   text[] := array_fill(NULL::text, ARRAY[v_n]); -- by item: the outcome of its submission
+    v_due     boolean[] := array_fill(false, ARRAY[v_n]);
+    v_bad     boolean[];
+    v_lock    record;
+    v_new     integer[];
+    s         record;
+BEGIN
+    PERFORM @schema@.check_records('signal_or_start', p_tenant, p_task, v_keys);
+    v_bad := @schema@.bad_controls(p_tenant, p_task, v_keys, p_digest, v_no_runs, p_source, p_by, '{}', '{}');
+    -- Holding the active run keeps it from ending between this decision and the signal.
+    v_lock := @schema@.lock_controls(p_tenant, p_task, p_task, v_no_runs, v_bad, p_task_wait_ms);
+    PERFORM @schema@.forget_tasks(v_lock.o_made_tenants, v_lock.o_made_tasks);
+
+    -- No run is started for a signal that would be refused.
+    SELECT array_agg(g.n ORDER BY g.n) INTO v_new FROM @schema@.control c CROSS JOIN generate_series(1, v_n) AS g(n)
+    WHERE NOT v_bad[g.n] AND length(p_signal_id[g.n]) BETWEEN 1 AND 200 AND length(p_name[g.n]) BETWEEN 1 AND 64
+      AND coalesce(pg_column_size(p_payload[g.n]), 0) <= c.max_body_bytes
+      AND NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = v_lock.o_runs[g.n] AND r.status IN ('pending', 'running') OFFSET 0)
+      AND NOT EXISTS (SELECT FROM @schema@.requests q WHERE q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n] OFFSET 0)
+      AND NOT EXISTS (SELECT FROM @schema@.signals x
+                      WHERE x.tenant_id = p_tenant[g.n] AND x.task_id = p_task[g.n] AND x.signal_id = p_signal_id[g.n] OFFSET 0);
+    IF v_new IS NOT NULL THEN
+        FOR s IN SELECT r.item, r.outcome, r.due
+                 FROM (SELECT array_agg(p_tenant[n]) AS tenants, array_agg(p_task[n]) AS tasks, array_agg('s:' || v_keys[n]) AS keys,
+                              array_agg(p_digest[n]) AS digests, array_agg(p_source[n]) AS sources, array_agg(p_by[n]) AS bys,
+                              array_agg(p_handler[n]) AS handlers, array_agg(p_run_id[n]) AS run_ids, array_agg(p_input[n]) AS inputs,
+                              array_agg(p_priority[n]) AS priorities, array_agg(p_not_before[n]) AS not_before,
+                              array_agg(p_deadline[n]) AS deadlines, array_agg(p_max_attempts[n]) AS attempts,
+                              array_agg(p_labels[n]) AS labels, array_agg(p_traceparent[n]) AS parents,
+                              array_agg(p_tracestate[n]) AS states, array_agg(p_concurrency_key[n]) AS groups,
+                              array_agg(p_concurrency_limit[n]) AS limits, array_agg(false) AS never, array_agg(NULL::jsonb) AS rejects
+                       FROM unnest(v_new) n) a,
+                      @iface@.submit(a.tenants, a.tasks, a.keys, a.never, a.digests, a.sources, a.bys, a.rejects, a.handlers, a.run_ids,
+                          a.inputs, a.priorities, a.not_before, a.deadlines, a.attempts, a.never, a.never, a.labels, a.parents, a.states,
+                          p_concurrency_key => a.groups, p_concurrency_limit => a.limits) r
+        LOOP
+            v_start[v_new[s.item]] := s.outcome;
+            v_due[v_new[s.item]] := s.due;
+        END LOOP;
+    END IF;
+
+    -- Without a name, signal() stores nothing for a submission that was refused.
+    RETURN QUERY
+    SELECT g.item, CASE WHEN v_start[g.item] = 'too_old' THEN 'too_old'
+                        WHEN v_start[g.item] = 'created' AND g.outcome = 'delivered' THEN 'created' ELSE g.outcome END,
+           g.first_outcome, g.run_id, g.woke OR v_due[g.item], g.epoch
+    FROM @iface@.signal(p_tenant, p_task, p_key, p_own_key, p_digest, p_source, p_by, v_no_runs, p_signal_id,
+             ARRAY(SELECT CASE WHEN coalesce(v_start[n], 'created') = 'created' THEN p_name[n] END FROM generate_series(1, v_n) n),
+             p_payload, array_fill(NULL::jsonb, ARRAY[v_n])) g;
+END $$;
