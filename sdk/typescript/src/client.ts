@@ -60,6 +60,13 @@ export interface SubmitOptions {
   traceparent?: string;
 }
 
+export interface StartOptions<In> extends Omit<SubmitOptions, "taskId" | "onActive"> {
+  task: Task<In> | string;
+  input?: NoInfer<In>;
+  /** Makes the request safe to resend. */
+  signalId?: string;
+}
+
 export interface Submission<Out> {
   readonly taskId: string;
   /** Waits for the output. Throws TaskFailed, TaskNotFound, ResultGone, or a TimeoutError while the task continues. */
@@ -210,6 +217,21 @@ export class Client {
     await this.track(() => this.connection.send(record));
   }
 
+  /** Signals the task's active run. If there is none, atomically starts `options.task` with this signal. */
+  async signalOrStart<In>(taskId: string, name: string, payload: unknown, options: StartOptions<In>): Promise<void> {
+    const { task, input, signalId = randomUUID(), ...fields } = options;
+    const record = this.record(taskId, {
+      type: "signal_or_start",
+      name: identifier("signal name", name),
+      payload: payload ?? null,
+      signal_id: signalId,
+      handler: nameOf(task),
+      input: plainObject("the input", input),
+      ...snakeCase(fields),
+    });
+    await this.track(() => this.connection.send(record));
+  }
+
   /** Ends the task's active run at once. */
   async cancel(taskId: string, reason?: string): Promise<void> {
     const record = this.record(taskId, { type: "cancel", reason, request_id: randomUUID() });
@@ -273,7 +295,7 @@ export class Client {
     return {
       topic: fields.type ? this.controlTopic : this.tasksTopic,
       // Submissions that share a concurrency key keep their order only within one partition.
-      key: String(fields.concurrency_key ?? taskId),
+      key: fields.type ? taskId : String(fields.concurrency_key ?? taskId),
       value: encode("the record", { tenant_id: this.tenantId, task_id: taskId, ...fields }),
       traceparent: traceparent ? String(traceparent) : undefined,
     };

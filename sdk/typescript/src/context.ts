@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import type { Action, Handle } from "./action.js";
 import type { Task, Tool } from "./app.js";
+import { type EventKey, signalName } from "./event-waits.js";
 import { around, stepMiddleware } from "./hooks.js";
 import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js";
 import { type Json, type Known, withIntegers } from "./json.js";
@@ -151,6 +152,13 @@ export class Context {
     const ms = optionalMs(options.timeout);
     identifier("signal name", name);
     return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, name));
+  }
+
+  /** Waits for a source's next event with this name and key, which may have arrived already. Throws SignalTimeout. */
+  event<T = unknown>(name: string, key: EventKey, options: { timeout?: Duration } = {}): Handle<T> {
+    const ms = optionalMs(options.timeout);
+    const signal = signalName(name, key);
+    return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, signal));
   }
 
   /** Publishes an event on the results topic, once. */

@@ -42,6 +42,8 @@ export class Journal {
   readonly attempts = new Map<string, AttemptEntry>();
   /** Races whose losing branches were stopped at once. */
   readonly lost = new Set<string>();
+  /** Event waits that the pod has been told about in this run. */
+  readonly listening = new Set<string>();
   /** The deadlines of foreign timers. */
   readonly timers = new Map<string, number>();
   /** The parts of each item are committed together. */
@@ -92,6 +94,7 @@ export class Journal {
         for (const patch of unfollowed.splice(0)) patch.next ??= entry.name;
       if (entry.type === "start") this.starts.set(entry.name, entry);
       else if (entry.type === "attempt") this.attempts.set(entry.name, entry);
+      else if (entry.type === "listen") this.listening.add(entry.name);
       else if (entry.type === "timer") this.timers.set(entry.name, entry.until);
       else if (entry.type === "lost" && !entry.late) this.lost.add(entry.name);
       else if (entry.type === "done" || entry.type === "lost" || entry.type === "fired") this.results.push(entry);

@@ -38,6 +38,7 @@ export type Entry = { format?: number } & (
   | DoneEntry
   | AttemptEntry
   | MarkEntry
+  | { type: "listen"; name: string }
   | { type: "timer"; name: string; until: number }
   | { type: "reset"; names: string[] }
 );
@@ -105,6 +106,7 @@ export interface Batch {
   events?: { type: string; body: unknown }[];
   publish?: Publication[];
   consume?: string[];
+  listen?: string[];
 }
 
 export interface Decision extends Batch {

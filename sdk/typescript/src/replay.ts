@@ -16,6 +16,7 @@ import {
   unwrap,
   warn,
 } from "./errors.js";
+import { EventWaits } from "./event-waits.js";
 import { Foreign } from "./foreign.js";
 import { Journal, type Loaded, MAX_BATCH_BYTES, PATCH, sizeOf } from "./journal.js";
 import { checked, parse, parseChecked, stringify, unescape } from "./json.js";
@@ -96,6 +97,7 @@ export class Run {
   private readonly outside = scope.run({}, () => new AsyncResource("holdfast.Run"));
   private readonly foreign = new Foreign(() => this.touch());
   private readonly steps = new Steps(this);
+  private readonly events: EventWaits;
   private readonly names = new Map<string, number>();
   private signals: Signal[] = [];
   private readonly consumed = new Set<string>();
@@ -140,6 +142,9 @@ export class Run {
     body: (run: Run) => unknown,
   ) {
     this.journal = new Journal(context);
+    this.events = new EventWaits(this.journal, () =>
+      this.ending ? [] : [...this.waits].filter((action) => action.signal?.includes("@") && this.isWanted(action)),
+    );
     queueMicrotask(() => void this.execute(body));
   }
 
@@ -151,6 +156,7 @@ export class Run {
     this.timerMs = Infinity;
     this.clockMs = Date.parse(context.now);
     this.received = this.savedAt = performance.now() - ageMs;
+    this.events.committed(0);
     this.deliver({ ...context, as_of: context.as_of ?? context.now });
     if (context.since_epoch !== context.epoch)
       for (const action of this.calls) if (!this.operations.has(action.name)) this.track(action);
@@ -177,6 +183,7 @@ export class Run {
     this.saving = false;
     this.draining = drain;
     this.savedAt = performance.now();
+    this.events.committed(this.nowMs() * 1000);
     this.touch();
   }
 
@@ -571,9 +578,10 @@ export class Run {
     this.sorted = true;
     while (this.finished.at(-1)?.action.done) this.finished.pop();
     let first: Due | undefined;
+    const asOf = this.events.timersMayFire(this.asOf) ? this.asOf : 0;
     for (const action of this.waits) {
       const due = this.isAwaited(action) ? this.due(action) : undefined;
-      if (due && (due.signal || due.order[0] <= this.asOf) && (!first || compare(due.order, first.order) < 0))
+      if (due && (due.signal || due.order[0] <= asOf) && (!first || compare(due.order, first.order) < 0))
         first = due;
     }
     const next = this.finished.at(-1);
@@ -663,6 +671,7 @@ export class Run {
 
   protected work(awaiting: boolean): void {
     this.register();
+    this.events.register();
     const { steps } = this;
     const now = this.nowMs();
     const waits = [...this.waits].filter((action) => this.isAwaited(action));
@@ -806,6 +815,8 @@ export class Run {
     this.unfollowed.length = 0;
     const batch = this.journal.take();
     if (batch.journal) this.progressedAt = performance.now();
+    const listen = this.events.listen();
+    if (listen.length) batch.listen = listen;
     if (!decision || this.journal.unsaved.length) {
       this.saving = true;
       return this.send!(

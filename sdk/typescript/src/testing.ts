@@ -5,6 +5,7 @@ import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { App, Task, Tool } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
+import { type EventKey, signalName } from "./event-waits.js";
 import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
 import { message, type Published } from "./publish.js";
 import { check, type History } from "./replay-check.js";
@@ -41,7 +42,7 @@ export class Diverged extends HoldfastError {
   }
 }
 
-/** The run cannot finish until the test sends a signal or resolves an unknown outcome. */
+/** The run cannot finish until the test sends a signal or event, or resolves an unknown outcome. */
 export class Blocked extends HoldfastError {}
 
 /** A tool call or child task in the simulated ledger. */
@@ -98,6 +99,8 @@ export class TestRun<Out = unknown> {
   private readonly settledAt = new Map<Call, string>();
   private readonly journal: JournalRow[] = [];
   private signals: Signal[] = [];
+  private readonly consumed = new Set<string>();
+  private listen: string[] = [];
   private readonly adoptable = new Map<string, Call>();
   private awaitedCalls: Call[] = [];
   private awaitedSignals: string[] = [];
@@ -214,6 +217,9 @@ export class TestRun<Out = unknown> {
     this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
     this.awaitedCalls.push(...(decision.operations ?? []).map((id) => this.calls.get(id.split("/")[2]!)!));
     this.awaitedSignals = decision.signals ?? [];
+    for (const id of decision.consume ?? []) this.consumed.add(id);
+    this.listen = decision.listen ?? [];
+    this.matchEvents();
     const backoffMs = Math.min(Number(this.task.options.retry_ms ?? RETRY_MS) * 2 ** this.failures, RETRY_MAX_MS);
     this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? (decision.retry ? backoffMs : 0));
     if (decision.decision === "succeed") {
@@ -225,6 +231,14 @@ export class TestRun<Out = unknown> {
       this.failures = 0;
       this.idleWakes = decision.journal?.some(({ type }) => type !== "timer") ? 0 : this.idleWakes + 1;
       this.wakeMs += this.idleWakes < MAX_IDLE_WAKES ? (decision.ms ?? Infinity) : Infinity;
+    }
+  }
+
+  /** @internal */
+  matchEvents(): void {
+    for (const [expiresMs, event] of this.status === "running" ? this.runner.keptEvents : []) {
+      const wanted = this.listen.includes(event.name) && !this.signals.some(({ name }) => name === event.name);
+      if (wanted && this.runner.nowMs <= expiresMs && !this.consumed.has(event.signal_id)) this.signals.push(event);
     }
   }
 
@@ -295,6 +309,7 @@ export class TestRun<Out = unknown> {
           if (runner.crashes()) return;
           this.apply(body);
           if (verb === "decide" || runner.crashes()) return;
+          if (body.listen) run.deliver(this.news());
           run.saved(false);
           deadline.refresh();
           if (!body.intents) continue;
@@ -337,6 +352,8 @@ export class Runner {
   crashed = false;
   /** @internal */
   nowMs = Date.now();
+  /** @internal When each expires, and the signal that it becomes. */
+  readonly keptEvents: [expiresMs: number, event: Signal][] = [];
   private points = 0;
   private settled: Promise<void> = Promise.resolve();
   private readonly runs: TestRun[] = [];
@@ -384,6 +401,15 @@ export class Runner {
     this.renewLookups();
     while (await this.skip(end + 1));
     this.nowMs = Math.max(this.nowMs, end);
+  }
+
+  /** Delivers an event to the runs that wait for its name and key, now or within `keep`, as a source would. */
+  async sendEvent(name: string, key: EventKey, payload?: unknown, options: { keep?: Duration } = {}): Promise<void> {
+    const event = { signal_id: randomUUID(), name: signalName(name, key), at: this.now.toISOString() };
+    const expiresMs = this.nowMs + milliseconds(options.keep ?? "24h");
+    this.keptEvents.push([expiresMs, { ...event, payload: plain("the payload", payload) }]);
+    for (const run of this.runs) run.matchEvents();
+    await this.settle();
   }
 
   /** Loses the response of the next call with this name, or with `executed: false` its request. */

@@ -31,6 +31,7 @@ class Journal:
         self.failed: set[str] = set()
         self.attempts: dict[str, Object] = {}
         self.lost: set[str] = set()  # races whose losing branches were stopped at once
+        self.listening: set[str] = set()  # event waits that the pod has been told about in this run
         self.timers: dict[str, int] = {}  # the deadlines of foreign timers
         self.unsaved: deque[tuple[int, Object]] = deque()
         self._published = Counter(  # by earlier runs, also after the point from which this retry starts
@@ -75,6 +76,8 @@ class Journal:
                 self.starts[entry["name"]] = entry
             elif kind == "attempt":
                 self.attempts[entry["name"]] = entry
+            elif kind == "listen":
+                self.listening.add(entry["name"])
             elif kind == "timer":
                 self.timers[entry["name"]] = entry["until"]
             elif kind == "lost" and not entry.get("late"):

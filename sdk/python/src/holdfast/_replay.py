@@ -16,6 +16,7 @@ from typing import Any, Generic, Self, TypeVar, cast
 from . import _arguments, _inputs, _loop, errors
 from ._actions import Action, Retry, Step
 from ._foreign import awaits_external
+from ._event_waits import EventWaits
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
 from ._loop import Branch, branch
 from ._requests import Request
@@ -88,6 +89,7 @@ class Run:
         self.progressed_at = 0.0  # the monotonic time at which the journal last grew
         self.activity = _loop.Activity(self._advance)
         self._steps = Steps(self)
+        self._events = EventWaits(self.journal)
         self._names: Counter[str] = Counter()
         self._operations: dict[str, Object] = {}
         self._signals: list[Object] = []
@@ -125,6 +127,7 @@ class Run:
         self._send, self._timer_ms = send, None
         self._clock_ms, self._received = _microseconds(context["now"]) // 1000 + int(age_ms), time.monotonic()
         self._saved_at = time.monotonic() - age_ms / 1000
+        self._events.committed(0)
         self.deliver(context)
         if context.get("since_epoch") != context["epoch"]:
             for action in self._calls.values():
@@ -149,6 +152,7 @@ class Run:
 
     def saved(self, drain: bool) -> None:
         self._saving, self._draining, self._saved_at = False, drain, time.monotonic()
+        self._events.committed(self.now_ms() * 1000)
         self.activity.touch()
 
     def close(self) -> None:
@@ -535,9 +539,10 @@ class Run:
         while self._finished and self._finished[0][1].done:
             heapq.heappop(self._finished)
         first: tuple[Order, Action, Object | None] | None = None
+        as_of = self._as_of if self._events.timers_may_fire(self._waits.values(), self._as_of) else 0
         for action in self._waits.values():
             due = self._due(action) if action.waiters else None
-            if due and (due[1] or due[0][0] <= self._as_of) and (first is None or due[0] < first[0]):
+            if due and (due[1] or due[0][0] <= as_of) and (first is None or due[0] < first[0]):
                 first = due[0], action, due[1]
         along: Object = {}
         if self._finished and (first is None or self._finished[0][0][:2] <= first[0][:2]):
@@ -594,6 +599,7 @@ class Run:
 
     def _work(self) -> None:
         self._register()
+        self._events.register(self._waits.values())
         now, steps = self.now_ms(), self._steps
         waits = [action for action in self._waits.values() if action.waiters]
         queued = [step for step in steps.queued.values() if step.action.wanted]
@@ -738,6 +744,8 @@ class Run:
         batch = self.journal.take()
         if "journal" in batch:
             self.progressed_at = time.monotonic()
+        if listen := self._events.listen(() if self._ending else self._waits.values()):
+            batch["listen"] = listen
         if decision is None or self.journal.unsaved:
             self._saving = True
             kind = {"decision": "plan", "wait": "none"} if "intents" in batch else {"decision": "continue"}

@@ -60,6 +60,19 @@ class SubmitOptions(TypedDict, total=False):
     traceparent: str
 
 
+class StartOptions(TypedDict, total=False):
+    signal_id: str
+    """Makes the request safe to resend."""
+    priority: int
+    max_attempts: int
+    not_before: datetime
+    deadline: datetime
+    concurrency_key: str
+    concurrency_limit: int
+    labels: dict[str, str]
+    traceparent: str
+
+
 class ClientOptions(TypedDict, total=False):
     topic_prefix: str
     tenant_id: str
@@ -184,7 +197,7 @@ class Client:
     def _send(self, record: Object) -> None:
         headers = without_none(traceparent=record.pop("traceparent", None))
         # Submissions that share a concurrency key keep their order only within one partition.
-        key = record.get("concurrency_key", record["task_id"])
+        key = record["task_id"] if "type" in record else record.get("concurrency_key", record["task_id"])
         reports: builtins.list[KafkaError | None] = []
         value = encode("the record", {"tenant_id": self.tenant_id, **record})
         producer = self._connection().producer()
@@ -277,6 +290,30 @@ class Client:
                 "payload": plain_payload(payload),
                 "signal_id": signal_id or str(uuid.uuid4()),
                 **without_none(run_id=run_id),
+            }
+        )
+
+    def signal_or_start(
+        self,
+        task_id: str,
+        name: str,
+        payload: object = None,
+        *,
+        task: Task[In, Any] | str,
+        input: In | None = None,
+        **options: Unpack[StartOptions],
+    ) -> None:
+        """Signal the task's active run. If there is none, atomically start `task` with `input` and this signal."""
+        self._send(
+            {
+                "type": "signal_or_start",
+                "task_id": task_id,
+                "name": identifier("signal name", name),
+                "payload": plain_payload(payload),
+                "signal_id": str(uuid.uuid4()),
+                "handler": task if isinstance(task, str) else task.name,
+                "input": plain_input(task, input),
+                **options,
             }
         )
 
@@ -392,6 +429,18 @@ class AsyncClient:
         run_id: str | None = None,
     ) -> None:
         await self._call(lambda: self._client.signal(task_id, name, payload, signal_id=signal_id, run_id=run_id))
+
+    async def signal_or_start(
+        self,
+        task_id: str,
+        name: str,
+        payload: object = None,
+        *,
+        task: Task[In, Any] | str,
+        input: In | None = None,
+        **options: Unpack[StartOptions],
+    ) -> None:
+        await self._call(lambda: self._client.signal_or_start(task_id, name, payload, task=task, input=input, **options))
 
     async def cancel(self, task_id: str, reason: str | None = None) -> None:
         await self._call(lambda: self._client.cancel(task_id, reason))

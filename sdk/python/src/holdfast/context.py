@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTup
 
 from . import _annotations, _arguments, _loop, _publish, _race
 from ._actions import Action, Retry
+from ._event_waits import EventKey, signal_name
 from ._replay import Handle, Run
 from ._requests import operation_name
 from ._values import Duration, epoch_ms, identifier, milliseconds, plain_object
@@ -196,9 +197,23 @@ class Context(_Common):
 
         Raises SignalTimeout, or InvalidSignal if the payload cannot be converted to `type`.
         """
+        return self._signal(identifier("signal name", name), type, timeout)
+
+    @overload
+    def event(self, name: str, key: EventKey, *, type: type[T], timeout: Duration | None = ...) -> Handle[T]: ...
+    @overload
+    def event(self, name: str, key: EventKey, *, type: object = ..., timeout: Duration | None = ...) -> Handle[Any]: ...
+    def event(self, name: str, key: EventKey, *, type: object = Any, timeout: Duration | None = None) -> Handle[Any]:
+        """Wait for a source's next event with this name and key, which may have arrived already, and return it.
+
+        Raises SignalTimeout, or InvalidSignal if the event cannot be converted to `type`.
+        """
+        return self._signal(signal_name(name, key), type, timeout)
+
+    def _signal(self, name: str, type: object, timeout: Duration | None) -> Handle[Any]:
         declared = _annotations.of_type(type)
         until = None if timeout is None else self._run.now_ms() + milliseconds(timeout)
-        action = self._run.create("signal", "$signal:" + identifier("signal name", name))
+        action = self._run.create("signal", "$signal:" + name)
         action.signal, action.payload = name, declared
         return self._run.add_wait(action, until)
 
@@ -365,6 +380,13 @@ class SyncContext(_Common):
     def signal(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Any: ...
     def signal(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Any:
         return self._on_loop(lambda ctx: ctx.signal(name, type=type, timeout=timeout))
+
+    @overload
+    def event(self, name: str, key: EventKey, *, type: type[T], timeout: Duration | None = ...) -> T: ...
+    @overload
+    def event(self, name: str, key: EventKey, *, type: object = ..., timeout: Duration | None = ...) -> Any: ...
+    def event(self, name: str, key: EventKey, *, type: object = Any, timeout: Duration | None = None) -> Any:
+        return self._on_loop(lambda ctx: ctx.event(name, key, type=type, timeout=timeout))
 
     def emit(self, type: str, data: object = None) -> None:
         self.start.emit(type, data)

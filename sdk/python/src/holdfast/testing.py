@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
 from . import _loop, _publish, _replay, _replay_check, _tools, _worker
+from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
@@ -38,7 +39,7 @@ _STALL_MS = 5000  # added to a task's timeout, so that a busy machine does not f
 
 
 class Blocked(HoldfastError):
-    """The run cannot finish until the test sends a signal or resolves an unknown outcome."""
+    """The run cannot finish until the test sends a signal or event, or resolves an unknown outcome."""
 
 
 class Diverged(HoldfastError):
@@ -85,6 +86,7 @@ class Run(Generic[Out]):
         self._input = stored(plain_input(task, input))
         self._journal: list[Object] = []
         self._signals: list[Object] = []
+        self._consumed: set[str] = set()
         self._adoptable: dict[str, Call] = {}
         self._executing = False
         self._begin()
@@ -98,6 +100,7 @@ class Run(Generic[Out]):
         self._wake_ms: float = 0
         self._awaited_calls: list[str] = []
         self._awaited_signals: list[str] = []
+        self._listen: list[str] = []
 
     def result(self) -> Out:
         """Skip time until the run ends, and return its output. Raises TaskFailed or Blocked."""
@@ -189,6 +192,9 @@ class Run(Generic[Out]):
         self.events += [(event["type"], event["body"]) for event in decision.get("events", ())]
         self.published += map(_publish.message, decision.get("publish", ()))
         self._signals = [s for s in self._signals if s["signal_id"] not in decision.get("consume", ())]
+        self._consumed.update(decision.get("consume", ()))
+        self._listen = decision.get("listen", [])
+        self._match_events()
         for intent in decision.get("intents", ()):
             self._register(intent)
         self._wake_ms, self._awaited_calls, self._awaited_signals = 0, [], decision.get("signals", [])
@@ -209,6 +215,12 @@ class Run(Generic[Out]):
             self._awaited_calls = [o.split("/")[2] for o in decision["operations"]] + [
                 i["id"] for i in decision.get("intents", ())
             ]
+
+    def _match_events(self) -> None:
+        for expires_ms, event in self._runner._events:
+            wanted = event["name"] in self._listen and all(s["name"] != event["name"] for s in self._signals)
+            if wanted and self._runner._now_ms <= expires_ms and event["signal_id"] not in self._consumed:
+                self._signals.append(event)
 
     def _is_due(self) -> bool:
         return self.status == "running" and (
@@ -274,6 +286,8 @@ class Run(Generic[Out]):
                     self._apply(body)
                     if verb == "decide" or runner._crashes():
                         return
+                    if "listen" in body:
+                        run.deliver(self._news())
                     run.saved(drain=False)
                     if "intents" in body:
                         await runner._progress()
@@ -343,6 +357,7 @@ class Runner:
             self._tools[name].lookup_function = function
         self._now_ms = int(time.time() * 1000)
         self._runs: list[Run[Any]] = []
+        self._events: list[tuple[int, Object]] = []  # when each expires, and the signal that it becomes
         self._sequence = itertools.count()
         self._unknown: dict[str, bool] = {}
 
@@ -374,6 +389,15 @@ class Runner:
         while self._skip(end + 1):
             pass
         self._now_ms = max(self._now_ms, end)
+
+    def send_event(self, name: str, key: EventKey, payload: object = None, *, keep: Duration = "24h") -> None:
+        """Deliver an event to the runs that wait for its name and key, now or within `keep`, as a source would."""
+        event = {"signal_id": str(uuid.uuid4()), "name": signal_name(name, key), "at": self.now.isoformat()}
+        self._events.append((self._now_ms + milliseconds(keep), event | {"payload": stored(plain_payload(payload))}))
+        for run in self._runs:
+            if run.status == "running":
+                run._match_events()
+        self._settle()
 
     def inject_unknown(self, name: str, *, executed: bool = True) -> None:
         """Lose the response of the next call with this name, or with `executed=False` its request."""
