@@ -436,6 +436,8 @@ MUST_CHECK enum broker_result broker_mock_open(const struct broker_topic *topics
                                                struct broker_mock **ret,
                                                struct broker_error *ret_error);
 const char *broker_mock_bootstrap(const struct broker_mock *mock);
+/* Makes the address of a proxy, which is borrowed, the bootstrap address. */
+void broker_mock_advertise(struct broker_mock *mock, const char *address);
 /* Writes the bootstrap address and a newline to a file, whole or not at all. */
 MUST_CHECK enum broker_result broker_mock_write(const struct broker_mock *mock, const char *path,
                                                 struct broker_error *ret_error);

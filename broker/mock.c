@@ -13,7 +13,29 @@
 struct broker_mock {
     rd_kafka_t *rk; /* the cluster needs a client to live in */
     rd_kafka_mock_cluster_t *cluster;
+    const char *advertised;
 };
+
+/* The mock encodes ListOffsets wrongly from version 4. The other limits are those of librdkafka
+ * 2.0, so that later versions of the library behave the same behind cli/dev/kafka_fixes.c. */
+static void limit_versions(rd_kafka_mock_cluster_t *cluster)
+{
+    static const int16_t highest[][2] = {
+        {0, 7},  /* Produce */
+        {1, 11}, /* Fetch */
+        {2, 3},  /* ListOffsets */
+        {3, 2},  /* Metadata */
+        {8, 7},  /* OffsetCommit */
+        {9, 5},  /* OffsetFetch */
+        {10, 2}, /* FindCoordinator */
+        {11, 5}, /* JoinGroup */
+        {12, 3}, /* Heartbeat */
+        {13, 1}, /* LeaveGroup */
+        {14, 3}, /* SyncGroup */
+    };
+    for (size_t i = 0; i < COUNT_OF(highest); i++)
+        (void)rd_kafka_mock_set_apiversion(cluster, highest[i][0], 0, highest[i][1]);
+}
 
 enum broker_result broker_mock_open(const struct broker_topic *topics, size_t n,
                                     struct broker_mock **ret, struct broker_error *ret_error)
@@ -35,6 +57,7 @@ enum broker_result broker_mock_open(const struct broker_topic *topics, size_t n,
         return broker_fail(ret_error, BROKER_RETRY,
                            "the mock cluster cannot start: no port or no memory");
     }
+    limit_versions(mock->cluster);
     for (size_t i = 0; i < n; i++) {
         rd_kafka_resp_err_t err =
             rd_kafka_mock_topic_create(mock->cluster, topics[i].name, topics[i].partitions, 1);
@@ -50,7 +73,12 @@ enum broker_result broker_mock_open(const struct broker_topic *topics, size_t n,
 
 const char *broker_mock_bootstrap(const struct broker_mock *mock)
 {
-    return rd_kafka_mock_cluster_bootstraps(mock->cluster);
+    return mock->advertised ? mock->advertised : rd_kafka_mock_cluster_bootstraps(mock->cluster);
+}
+
+void broker_mock_advertise(struct broker_mock *mock, const char *address)
+{
+    mock->advertised = address;
 }
 
 enum broker_result broker_mock_write(const struct broker_mock *mock, const char *path,

@@ -3,6 +3,7 @@
 // lives in this process.
 #include "cli/commands.h"
 #include "cli/dev/app.h"
+#include "cli/dev/kafka_proxy.h"
 #include "cli/dev/ports.h"
 #include "cli/dev/stack.h"
 #include "cli/session.h"
@@ -49,7 +50,7 @@ struct up {
     struct config *api_cfg;
     struct api *api;
     struct broker_mock *mock; // NULL: a Kafka was given
-    struct forwarder *forwarder;
+    struct kafka_proxy *proxy;
     const char *app; // its source file; NULL: none
     uint64_t app_fingerprint;
     const char *bootstrap;
@@ -78,14 +79,15 @@ static bool open_broker(struct up *up)
         say_error("use a real one: --broker HOST:PORT", "the embedded broker: %s", error.text);
         return false;
     }
-    up->bootstrap = broker_mock_bootstrap(up->mock);
-    if (up->app != NULL) {
-        uint16_t port = ports_choose(&up->stack, "kafka");
-        up->forwarder =
-            forwarder_start(port, (uint16_t)strtoul(strrchr(up->bootstrap, ':') + 1, NULL, 10));
-        if (up->forwarder != NULL)
-            up->bootstrap = arena_printf(up->arena, "127.0.0.1:%u", port);
+    uint16_t port = ports_choose(&up->stack, "kafka");
+    const char *mock_port = strrchr(broker_mock_bootstrap(up->mock), ':') + 1;
+    up->proxy = kafka_proxy_start(port, (uint16_t)strtoul(mock_port, NULL, 10));
+    if (up->proxy == NULL) {
+        say_error("start again", "the embedded broker's port %u: %s", port, strerror(errno));
+        return false;
     }
+    up->bootstrap = arena_printf(up->arena, "127.0.0.1:%u", port);
+    broker_mock_advertise(up->mock, up->bootstrap);
     char path[PATH_MAX];
     stack_path(&up->stack, "bootstrap", path, sizeof path);
     if (broker_mock_write(up->mock, path, &error) == BROKER_OK)
@@ -393,7 +395,7 @@ static void stop_all(struct up *up)
     config_free(up->api_cfg);
     stop_pods(up);
     stack_stop(&up->stack);
-    forwarder_stop(up->forwarder);
+    kafka_proxy_stop(up->proxy);
     broker_mock_close(up->mock);
 }
 
