@@ -32,12 +32,13 @@ struct admin_audit {
     int64_t applied, refused;
 };
 
-// Set cfg and arena, and optionally the next four fields.
+// Set cfg and arena, and optionally the next five fields.
 struct admin {
     const struct config *cfg;
     struct arena *arena; // freed by admin_close()
     struct admin_actor actor; // for the audit log
     bool any_server;     // also accept a standby
+    bool one_tenant; // errors must not mention other tenants
     // Receives list rows and progress. The arguments are valid during the call only.
     void (*on_item)(void *opaque, const struct json_value *item, struct span note);
     void *opaque;
@@ -73,8 +74,8 @@ const char *admin_submit_check(const struct config *cfg, const char *dedup, stru
 // Whether `id` names a run: it is a UUID, unless only a task of the tenant has that UUID as its ID.
 // False: the lookup failed and a->failure is set.
 MUST_CHECK bool admin_is_run(struct admin *a, struct span tenant, const char *id, bool *ret);
-// Items: the last `limit` (at least 1) dead letters.
-struct admin_reply admin_dlq_list(struct admin *a, size_t limit);
+// Items: the last `limit` (at least 1) dead letters that match search and since.
+struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit);
 
 // Items: unknown operations (note: the pending compensation), then failed compensations.
 // The reply has "more" if either list has more than `limit` items.

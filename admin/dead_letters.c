@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "schemas/codec/rfc3339.h"
 #include "schemas/protect/mask.h"
 
 enum { SCAN_MS = 30000, DEFAULT_PAGE = 50, MAX_DIGITS = 18 };
@@ -54,6 +55,24 @@ static struct stored_letter decode(const struct broker_record *r, struct arena *
     return letter;
 }
 
+bool admin_letter_matches(const struct json_value *filter, const struct broker_record *record)
+{
+    int64_t since_us;
+    struct span since = value_text(filter, "since");
+    if (!span_is_null(since) && rfc3339_parse(since, &since_us) &&
+        record->timestamp_ms < since_us / CLOCK_MS)
+        return false;
+    const char *search = value_text(filter, "search").p;
+    if (search == NULL)
+        return true;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct stored_letter l = decode(record, arena);
+    const char *text =
+        arena_printf(arena, "%.*s\n%.*s\n%.*s\n%.*s", SPAN_ARG(l.record.key),
+                     SPAN_ARG(l.facts.topic), SPAN_ARG(l.facts.reason), SPAN_ARG(l.facts.detail));
+    return strcasestr(text, search) != NULL;
+}
+
 static const struct json_value *summarize(const struct stored_letter *l, struct arena *arena)
 {
     char at[CLOCK_TEXT_SIZE];
@@ -96,6 +115,7 @@ static bool add_replay_times(struct admin *a, struct entry *entries, size_t n)
 
 // The newest `limit` entries before the cursor, newest first.
 struct page {
+    const struct json_value *filter;
     int64_t cursor[KEY_PARTS];
     struct entry *entries;
     size_t n, limit, seen;
@@ -120,7 +140,7 @@ static bool keep_newest(void *opaque, const struct broker_record *record)
     struct page *page = opaque;
     struct entry entry = {.key = {record->timestamp_ms > 0 ? record->timestamp_ms : 0,
                                   record->partition, record->offset}};
-    if (!is_older(entry.key, page->cursor))
+    if (!is_older(entry.key, page->cursor) || !admin_letter_matches(page->filter, record))
         return true;
     page->seen++;
     size_t at = 0;
@@ -142,7 +162,10 @@ struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *
     int64_t limit;
     if (!json_integer(json_get(query, "limit"), &limit) || limit < 1)
         limit = DEFAULT_PAGE;
-    struct page page CLEANUP(page_free) = {.cursor = {INT64_MAX}, .limit = (size_t)limit};
+    if (!admin_resolve_times(a, &query))
+        return a->failure;
+    struct page page CLEANUP(page_free) = {
+        .filter = query, .cursor = {INT64_MAX}, .limit = (size_t)limit};
     page.entries = arena_array(a->arena, page.limit, sizeof *page.entries);
     const char *cursor = value_text(query, "cursor").p, *next = NULL;
     if (cursor != NULL && !parse_numbers(cursor, page.cursor, KEY_PARTS))

@@ -15,7 +15,10 @@ static struct admin_reply explain_missing(struct admin *a, struct span tenant, c
     if (span_is_null(why) && json_bool(json_get(found.value, "purged")))
         return admin_fail(a, OUTCOME_MISSING, NULL, "%s has ended and was purged", task);
     if (span_is_null(why))
-        return missing;
+        return uuid_parse(span_of(task), &(struct uuid){0})
+                   ? missing
+                   : admin_fail(a, OUTCOME_MISSING, missing.fix, "%s",
+                                admin_missing_task(a, tenant, task));
     return admin_fail(a, OUTCOME_MISSING,
                       "correct the record and submit it again (with a new request_id, if it had "
                       "one), or use holdfast dlq replay",

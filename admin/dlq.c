@@ -1,11 +1,12 @@
 // Lists the dead letters.
-#include "admin/admin_int.h"
+#include "admin/query_int.h"
 
 #include "schemas/messages/dead_letter.h"
 
 enum { SCAN_MS = 30000 };
 
 struct letters {
+    const struct json_value *filter;
     struct arena *arena;
     struct json_builder *b;
     struct json_node **lines; // a ring of the last `limit` lines
@@ -33,6 +34,8 @@ static struct json_node *line_json(const struct broker_record *record,
 static bool keep(void *opaque, const struct broker_record *record)
 {
     struct letters *letters = opaque;
+    if (!admin_letter_matches(letters->filter, record))
+        return true;
     struct raw_header *headers =
         arena_array(letters->arena, record->header_count + 1, sizeof *headers);
     for (size_t i = 0; i < record->header_count; i++)
@@ -45,11 +48,12 @@ static bool keep(void *opaque, const struct broker_record *record)
     return true;
 }
 
-struct admin_reply admin_dlq_list(struct admin *a, size_t limit)
+struct admin_reply admin_dlq_list(struct admin *a, const struct json_value *filter, size_t limit)
 {
-    if (admin_broker(a) == NULL)
+    if (!admin_resolve_times(a, &filter) || admin_broker(a) == NULL)
         return a->failure;
-    struct letters letters = {.arena = a->arena, .b = json_builder_new(a->arena), .limit = limit};
+    struct letters letters = {
+        .filter = filter, .arena = a->arena, .b = json_builder_new(a->arena), .limit = limit};
     letters.lines = arena_array(a->arena, limit, sizeof(struct json_node *));
     const char *topic = arena_printf(a->arena, "%sdead-letters", a->cfg->topics.prefix);
     struct broker_error error;

@@ -26,6 +26,8 @@ struct admin_reply admin_activity(struct admin *a, const struct json_value *quer
 // was rejected, the error says why.
 struct admin_reply admin_describe(struct admin *a, struct span tenant, const char *task_or_run,
                                   bool with_input);
+// The message for a task that was not found. It names a tenant that has it, if any. In the arena.
+const char *admin_missing_task(struct admin *a, struct span tenant, const char *task);
 // {"run_id", "tenant_id", "task_id", "status"}, or the error OUTCOME_MISSING.
 struct admin_reply admin_find_run(struct admin *a, struct span run_id);
 // `id` is "PARTITION:OFFSET". The record is masked.

@@ -25,6 +25,8 @@ struct stored_letter {
     struct dead_letter_facts facts;  // topic is null if holdfast did not write the record
     const struct json_value *parsed; // NULL if the value is not a JSON or MessagePack object
 };
+// Whether the record meets the filters search and since, whose ages are resolved.
+bool admin_letter_matches(const struct json_value *filter, const struct broker_record *record);
 MUST_CHECK bool admin_read_letter(struct admin *a, struct span id, struct stored_letter *ret);
 
 #endif

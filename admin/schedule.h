@@ -14,5 +14,9 @@ struct admin_reply admin_schedule_control(struct admin *a, struct span tenant, s
                                           const char *action, const char *by);
 // Reply: {"schedules": [...]}. A null tenant lists all tenants.
 struct admin_reply admin_schedule_list(struct admin *a, struct span tenant);
+// The same with each schedule's input, which is masked, and null for viewers.
+struct admin_reply admin_schedules(struct admin *a, struct span tenant);
+// Creates a task now, even if the schedule is paused. Reply: {"outcome", "run_id", "task_id"}.
+struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name);
 
 #endif

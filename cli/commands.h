@@ -56,6 +56,7 @@ int command_drill(struct invocation *inv);
 int command_failover_audit(struct invocation *inv);
 int command_schedule_set(struct invocation *inv);
 int command_schedule_list(struct invocation *inv);
+int command_schedule_run(struct invocation *inv);
 int command_schedule_pause(struct invocation *inv);
 int command_schedule_resume(struct invocation *inv);
 int command_schedule_delete(struct invocation *inv);

@@ -247,6 +247,11 @@ const struct command command_table[] = {
     {"schedule list", "", 0, 0, command_schedule_list, "list schedules and their next firing", NULL,
      OPTIONS({"tenant", 't', "NAME", "only this tenant (default: all)"}),
      EXAMPLES_AND_JSON({"holdfast schedule list", "all schedules"})},
+    {"schedule run", "NAME", 1, 1, command_schedule_run, "create a schedule's task now (operator)",
+     "Also works while the schedule is paused. The overlap policy applies, and the next firing\n"
+     "does not change.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast schedule run report", "without waiting for the next firing"})},
     {"schedule pause", "NAME", 1, 1, command_schedule_pause, "pause a schedule (operator)", NULL,
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast schedule pause report", "existing runs continue"})},
@@ -356,7 +361,9 @@ const struct command command_table[] = {
                         "--reason 'refunded by hand'",
                         "after a compensation was refused"})},
     {"dlq list", "", 0, 0, command_dlq_list, "list rejected records (dead letters)", NULL,
-     OPTIONS({"limit", 'n', "N", "at most the last N (default: 50)"}),
+     OPTIONS({"search", 0, "TEXT", "only if the key, topic, reason or detail has TEXT, ignoring case"},
+             {"since", 0, "TIME", "rejected at or after TIME: RFC 3339, or an age such as 2h"},
+             {"limit", 'n', "N", "at most the last N (default: 50)"}),
      EXAMPLES_AND_JSON(
          {"holdfast dlq list", "see their IDs and reasons"},
          {"holdfast dlq list --json | jq -r .reason | sort | uniq -c", "reasons by count"})},

@@ -130,9 +130,19 @@ OPTION(api, listen, TEXT, "127.0.0.1:7420", 0, 0, "", 0,
 OPTION(api, hosts, TEXT, "", 0, 0, "", 0,
        "Host names that clients may use, separated by commas. localhost and IP addresses are always accepted")
 OPTION(api, operator_tokens, TEXT, "", 0, 0, "", SECRET,
-       "NAME:TOKEN pairs that may read and act, separated by commas or white space. They use the login of postgres.dsn")
+       "NAME:TOKEN pairs that may read and act, separated by commas or white space. They use the login of postgres.dsn. "
+       "NAME[TENANT|TENANT]:TOKEN limits a token to those tenants")
+OPTION(api, reader_tokens, TEXT, "", 0, 0, "", SECRET, "NAME:TOKEN pairs that may read everything, including payloads, but not act")
 OPTION(api, viewer_tokens, TEXT, "", 0, 0, "", SECRET, "NAME:TOKEN pairs that may only read, and see no payloads")
 OPTION(api, viewer_dsn, TEXT, "", 0, 0, "", SECRET, "Connection string for viewer tokens; its login must have only the viewer role")
+OPTION(api, proxy_secret, TEXT, "", 0, 0, "", SECRET,
+       "Proves that a request comes from the authenticating proxy, as the header X-Proxy-Secret or the Basic password")
+OPTION(api, proxy_user_header, TEXT, "X-Forwarded-Email", 0, 0, "", 0, "Header in which the proxy names the user")
+OPTION(api, proxy_groups_header, TEXT, "X-Forwarded-Groups", 0, 0, "", 0, "Header in which the proxy lists the user's groups, separated by commas")
+OPTION(api, operator_groups, TEXT, "", 0, 0, "", 0,
+       "Groups whose members are operators, separated by commas. GROUP[TENANT|TENANT] limits a group to those tenants")
+OPTION(api, reader_groups, TEXT, "", 0, 0, "", 0, "Groups whose members are readers")
+OPTION(api, viewer_groups, TEXT, "", 0, 0, "", 0, "Groups whose members are viewers")
 OPTION(api, sessions, INT, "4", 1, 64, "", 0, "Concurrent API requests per role; each uses up to two database connections")
 
 OPTION(log, level, CHOICE, "info", 0, 0, "debug|info|warn|error", 0, "Minimum level to log")

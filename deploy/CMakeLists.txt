@@ -25,8 +25,16 @@ install(FILES "${CMAKE_CURRENT_BINARY_DIR}/copyright" DESTINATION ${doc})
 
 # `cmake --install` leaves these out: it must not overwrite a configuration or write outside its prefix.
 set(package_only COMPONENT debian EXCLUDE_FROM_ALL)
-install(FILES "${source}/config/holdfast.conf" DESTINATION /etc/holdfast ${package_only})
-install(FILES debian/holdfast.service DESTINATION lib/systemd/system ${package_only})
+install(FILES debian/holdfast.conf DESTINATION /etc/holdfast ${package_only})
+# Further pods on one host differ in their name and admin port, which is the instance name.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS debian/holdfast.service)
+file(READ debian/holdfast.service unit)
+string(REPLACE "task runner" "task runner on admin port %i" unit "${unit}")
+string(REPLACE "holdfast.conf\n" "holdfast.conf --name %H-%i\nEnvironment=HOLDFAST_ADMIN_LISTEN=127.0.0.1:%i\n" unit "${unit}")
+string(REPLACE "User=" "EnvironmentFile=-/etc/holdfast/environment.%i\nUser=" unit "${unit}")
+file(WRITE "${CMAKE_CURRENT_BINARY_DIR}/holdfast@.service" "${unit}")
+install(FILES debian/holdfast.service debian/holdfast-serve.service "${CMAKE_CURRENT_BINARY_DIR}/holdfast@.service"
+        DESTINATION lib/systemd/system ${package_only})
 install(CODE [[
     set(share "$ENV{DESTDIR}${CMAKE_INSTALL_PREFIX}/share")
     execute_process(COMMAND gzip -9n "${share}/man/man1/holdfast.1" COMMAND_ERROR_IS_FATAL ANY)

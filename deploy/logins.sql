@@ -1,19 +1,27 @@
--- Creates the logins holdfast_pod and holdfast_oncall, without passwords. Run it once, before or after `holdfast migrate`.
+-- Creates the logins that are missing, without passwords. Run it before or after `holdfast migrate`.
+--   holdfast_pod         pods
+--   holdfast_oncall      operator commands
+--   holdfast_api         postgres.dsn of holdfast serve
+--   holdfast_api_viewer  api.viewer_dsn, and monitoring
 DO $$
+DECLARE
+    v_login text;
+    v_role  text;
 BEGIN
-    IF to_regrole('holdfast_worker') IS NULL THEN
-        CREATE ROLE holdfast_worker NOLOGIN;
-    END IF;
-    IF to_regrole('holdfast_operator') IS NULL THEN
-        CREATE ROLE holdfast_operator NOLOGIN;
-    END IF;
+    FOR v_login, v_role IN VALUES ('holdfast_pod', 'holdfast_worker'), ('holdfast_oncall', 'holdfast_operator'),
+                                  ('holdfast_api', 'holdfast_operator'), ('holdfast_api_viewer', 'holdfast_viewer') LOOP
+        IF to_regrole(v_role) IS NULL THEN
+            EXECUTE format('CREATE ROLE %I NOLOGIN', v_role);
+        END IF;
+        IF to_regrole(v_login) IS NULL THEN
+            EXECUTE format('CREATE ROLE %I LOGIN IN ROLE %I', v_login, v_role);
+        END IF;
+    END LOOP;
 END
 $$;
 
-CREATE ROLE holdfast_pod LOGIN IN ROLE holdfast_worker;
+-- A login does not inherit the settings of its group.
 ALTER ROLE holdfast_pod SET lock_timeout = '2s';
 ALTER ROLE holdfast_pod SET statement_timeout = '15s';
 ALTER ROLE holdfast_pod SET idle_in_transaction_session_timeout = '5s';
 ALTER ROLE holdfast_pod SET client_connection_check_interval = '2s';
-
-CREATE ROLE holdfast_oncall LOGIN IN ROLE holdfast_operator;

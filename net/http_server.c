@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <microhttpd.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -58,6 +59,17 @@ const char *http_server_method(const struct http_server_request *request)
 const char *http_server_path(const struct http_server_request *request)
 {
     return request->path;
+}
+
+const char *http_server_client(const struct http_server_request *request, struct arena *arena)
+{
+    const struct sockaddr *address =
+        MHD_get_connection_info(request->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)
+            ->client_addr;
+    char *text = arena_alloc(arena, NI_MAXHOST);
+    socklen_t size =
+        address->sa_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+    return getnameinfo(address, size, text, NI_MAXHOST, NULL, 0, NI_NUMERICHOST) == 0 ? text : "?";
 }
 
 const char *http_server_header(const struct http_server_request *request, const char *name)

@@ -14,6 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/arena.h"
 #include "base/check.h"
 #include "base/outcome.h"
 #include "base/span.h"
@@ -31,6 +32,9 @@ const char *http_server_argument(const struct http_server_request *request, cons
 struct span http_server_body(const struct http_server_request *request);
 // False: only the head was read yet, and the handler may answer, or ask for the body (wants_body).
 bool http_server_is_whole(const struct http_server_request *request);
+
+// The IP address of the peer, in the arena.
+const char *http_server_client(const struct http_server_request *request, struct arena *arena);
 
 // The body exceeded 1 MiB and is incomplete. Only a threaded server passes such requests on.
 bool http_server_is_too_large(const struct http_server_request *request);

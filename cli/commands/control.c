@@ -1,5 +1,6 @@
 // holdfast cancel, holdfast retry: the same requests as records of the tasks topic, made through
 // the same decoder, and applied at once so that the answer is the outcome.
+#include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
 #include "cli/session.h"
@@ -105,6 +106,11 @@ static int control(struct invocation *inv, const char *type)
     if (reply.error != NULL && reply.outcome == OUTCOME_INVALID)
         return say_usage(inv, "%s", reply.error);
     int code = session_finish(inv, reply, print_answer);
+    if (!is_run && (reply.outcome == OUTCOME_MISSING || reply.outcome == OUTCOME_WAITING) &&
+        !invocation_flag(inv, "json"))
+        say_error(NULL, "%s",
+                  admin_missing_task(&a, span_of(invocation_value(inv, "tenant")),
+                                     invocation_argument(inv, 0)));
     if (reply.outcome == OUTCOME_DELIVERED && !invocation_flag(inv, "json"))
         note_other_signal(&a, field_text(reply.value, "run_id"),
                           request_id != NULL ? request_id : made, invocation_argument(inv, 1));

@@ -1,7 +1,7 @@
 // holdfast dlq list: the dead letters, with why they were refused.
 #include "base/clock.h"
 #include "cli/commands.h"
-#include "cli/session.h"
+#include "cli/commands/filter.h"
 
 static void print_letter(void *opaque, const struct json_value *v, struct span note)
 {
@@ -26,7 +26,10 @@ int command_dlq_list(struct invocation *inv)
         !session_begin(inv, CONFIG_NEEDS_KAFKA, &a))
         return EXIT_CANNOT_RUN;
     a.on_item = invocation_flag(inv, "json") ? session_print_item : print_letter;
-    struct admin_reply reply = admin_dlq_list(&a, (size_t)limit);
+    const struct json_value *filter = filter_read(inv, &a);
+    if (filter == NULL)
+        return EXIT_CANNOT_RUN;
+    struct admin_reply reply = admin_dlq_list(&a, filter, (size_t)limit);
     if (reply.error != NULL)
         return session_finish(inv, reply, NULL);
     long long n = field_integer(reply.value, "total");

@@ -1,4 +1,4 @@
-// holdfast schedule set, list, pause, resume and delete.
+// holdfast schedule set, list, run, pause, resume and delete.
 #include "admin/schedule.h"
 
 #include <string.h>
@@ -48,6 +48,7 @@ static void print_row(const struct json_value *schedule, const size_t *widths)
 static void print_list(const struct admin_reply *r)
 {
     const struct json_value *list = json_get(r->value, "schedules");
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
     size_t widths[COUNT_OF(columns)];
     for (size_t i = 0; i < COUNT_OF(columns); i++) {
         widths[i] = strlen(columns[i].title);
@@ -58,6 +59,9 @@ static void print_list(const struct admin_reply *r)
     print_row(NULL, widths);
     for (struct json_iter it = json_iter(list); json_next(&it);) {
         print_row(it.value, widths);
+        const struct json_value *input = json_get(it.value, "input");
+        if (json_count(input) > 0 || json_is(input, JSON_STRING))
+            printf("  input: %s\n", json_write(input, arena).p);
         if (field_integer(it.value, "skipped") > 0)
             printf("  firings skipped because of overlap: %lld\n",
                    (long long)field_integer(it.value, "skipped"));
@@ -128,7 +132,25 @@ int command_schedule_list(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     if (!invocation_once(inv, "tenant") || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
-    return session_finish(inv, admin_schedule_list(&a, tenant_of(inv)), print_list);
+    return session_finish(inv, admin_schedules(&a, tenant_of(inv)), print_list);
+}
+
+static void print_fired(const struct admin_reply *r)
+{
+    printf("%s", outcome_word(r->outcome));
+    print_field(": task ", r->value, "task_id");
+    print_field(": ", r->value, "detail");
+    print_field("; run ", r->value, "run_id");
+    putchar('\n');
+}
+
+int command_schedule_run(struct invocation *inv)
+{
+    struct admin a CLEANUP(admin_close) = {0};
+    if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    struct span name = span_of(invocation_argument(inv, 0));
+    return session_finish(inv, admin_schedule_run(&a, tenant_of(inv), name), print_fired);
 }
 
 static int control(struct invocation *inv, const char *action,

@@ -1,115 +1,146 @@
-// Tokens, and the Host and Origin checks.
+// Who the caller is: tokens and proxy identities. Also the Host and Origin checks.
 #include "console/api/api_int.h"
 
 #include <arpa/inet.h>
 #include <strings.h>
 
-#include "console/console.h"
 #include "console/console_int.h"
+#include "schemas/protect/seal.h"
 
-enum { MIN_TOKEN = 16, MAX_NAME = 100 };
-
-// Returns the next item of a list separated by commas or white space; an empty span at the end.
-static struct span next_item(const char **list)
-{
-    static const char separators[] = ", \t\r\n";
-    *list += strspn(*list, separators);
-    struct span item = {*list, strcspn(*list, separators)};
-    *list += item.n;
-    return item;
-}
-
-static bool tokens_are_valid(const char *list)
-{
-    for (struct span item; (item = next_item(&list)).n > 0;) {
-        size_t name = strcspn(item.p, ":");
-        if (name == 0 || name > MAX_NAME || name + 1 + MIN_TOKEN > item.n)
-            return false;
-    }
-    return true;
-}
-
-static bool has_tokens(const struct config_api *options)
-{
-    return *options->operator_tokens != '\0' || *options->viewer_tokens != '\0';
-}
-
-const char *api_check_options(const struct config_api *options)
-{
-    if (!tokens_are_valid(options->operator_tokens) || !tokens_are_valid(options->viewer_tokens))
-        return "api.operator_tokens and api.viewer_tokens take NAME:TOKEN pairs, with tokens of at "
-               "least 16 characters";
-    if (!has_tokens(options) && (!console_is_loopback(options->listen) || *options->hosts != '\0'))
-        return "api.hosts, and an api.listen other than loopback, need api.operator_tokens or "
-               "api.viewer_tokens";
-    if (*options->viewer_tokens != '\0' && *options->viewer_dsn == '\0')
-        return "api.viewer_tokens needs api.viewer_dsn, a login that has only the viewer role";
-    return NULL;
-}
-
-// DNS rebinding needs a name that the attacker controls, so IP addresses are always accepted.
-static bool host_is_allowed(const char *host, const char *allowed, struct arena *arena)
+// `host` is a Host header, or an origin without its scheme.
+static struct span host_name(const char *host, struct arena *arena)
 {
     bool v6 = *host == '[';
-    struct span name =
-        arena_dup(arena, (struct span){host + v6, strcspn(host + v6, v6 ? "]" : ":")});
-    struct in6_addr address;
-    if (inet_pton(v6 ? AF_INET6 : AF_INET, name.p, &address) == 1 ||
-        strcasecmp(name.p, "localhost") == 0)
-        return true;
-    for (struct span item; (item = next_item(&allowed)).n > 0;)
+    return arena_dup(arena, (struct span){host + v6, strcspn(host + v6, v6 ? "]" : ":")});
+}
+
+static bool is_listed(struct span name, const char *hosts)
+{
+    for (struct span item; (item = api_next_item(&hosts, API_SEPARATORS)).n > 0;)
         if (item.n == name.n && strncasecmp(item.p, name.p, name.n) == 0)
             return true;
     return false;
 }
 
-bool api_check_origin(struct api_call *call, const struct config_api *options)
+// DNS rebinding needs a name that the attacker controls, so IP addresses are always accepted.
+static bool host_is_allowed(struct span name, const char *hosts)
+{
+    struct in6_addr address;
+    return inet_pton(AF_INET, name.p, &address) == 1 ||
+           inet_pton(AF_INET6, name.p, &address) == 1 || strcasecmp(name.p, "localhost") == 0 ||
+           is_listed(name, hosts);
+}
+
+static bool origin_is_allowed(const struct api_call *call, const char *origin, const char *host,
+                              const struct api_access *access)
+{
+    const char *authority = strncasecmp(origin, "http://", 7) == 0    ? origin + 7
+                            : strncasecmp(origin, "https://", 8) == 0 ? origin + 8
+                                                                      : NULL;
+    if (authority == NULL || strcasecmp(authority, host) == 0)
+        return authority != NULL;
+    // A proxy may have replaced Host. A page cannot forge Sec-Fetch-Site, but browsers send it
+    // only over HTTPS and to loopback.
+    struct span name = host_name(authority, call->arena);
+    const char *site = http_server_header(call->request, "Sec-Fetch-Site");
+    if (site == NULL)
+        return is_listed(name, access->hosts);
+    return strcmp(site, "same-origin") == 0 &&
+           (access->required || host_is_allowed(name, access->hosts));
+}
+
+bool api_check_origin(struct api_call *call, const struct api_access *access)
 {
     const char *host = http_server_header(call->request, "Host");
-    if (host == NULL || !host_is_allowed(host, options->hosts, call->arena))
+    if (host == NULL || !host_is_allowed(host_name(host, call->arena), access->hosts))
         return api_problem(
             call, 403, "forbidden_host",
             "the Host header must be localhost, an IP address or a name in api.hosts");
     const char *origin = http_server_header(call->request, "Origin");
-    if (origin != NULL && strcasecmp(origin, arena_printf(call->arena, "http://%s", host)) != 0 &&
-        strcasecmp(origin, arena_printf(call->arena, "https://%s", host)) != 0)
-        return api_problem(
-            call, 403, "forbidden_origin",
-            "cross-origin requests are not allowed; a proxy must preserve the Host header");
+    if (origin != NULL && !origin_is_allowed(call, origin, host, access))
+        return api_problem(call, 403, "forbidden_origin",
+                           "cross-origin requests are not allowed; behind a proxy, add the public "
+                           "host name to api.hosts");
     return true;
 }
 
-static const char *token_owner(const char *list, const char *token, struct arena *arena)
+// What follows `scheme` in the Authorization header, or NULL.
+static const char *credentials(const struct api_call *call, const char *scheme)
 {
-    for (struct span item; (item = next_item(&list)).n > 0;) {
-        char *name = arena_dup_text(arena, item);
-        size_t colon = strcspn(name, ":");
-        name[colon] = '\0';
-        if (same_secret(token, name + colon + 1))
-            return name;
-    }
-    return NULL;
+    const char *header = http_server_header(call->request, "Authorization");
+    size_t n = strlen(scheme);
+    return header != NULL && strncasecmp(header, scheme, n) == 0 ? header + n : NULL;
 }
 
-bool api_authenticate(struct api_call *call, const struct config_api *options)
+static bool find_token(struct api_call *call, const struct api_access *access, const char *token)
 {
-    static const char scheme[] = "Bearer ";
-    call->who = (struct admin_actor){.via = "api", .by = "local"};
-    call->authenticated = has_tokens(options);
-    call->is_operator = !call->authenticated;
-    if (!call->authenticated)
-        return true;
-    const char *header = http_server_header(call->request, "Authorization");
-    if (header != NULL && strncasecmp(header, scheme, strlen(scheme)) == 0) {
-        call->who.by = token_owner(options->viewer_tokens, header + strlen(scheme), call->arena);
-        call->is_operator = call->who.by == NULL;
-        if (call->is_operator)
-            call->who.by =
-                token_owner(options->operator_tokens, header + strlen(scheme), call->arena);
-        if (call->who.by != NULL)
+    for (size_t i = 0; i < access->n_entries; i++) {
+        const struct api_entry *e = &access->entries[i];
+        if (e->token != NULL && same_secret(token, e->token)) {
+            call->who.by = e->name;
+            call->grants[call->n_grants++] = e;
             return true;
+        }
     }
+    return false;
+}
+
+// The proxy secret comes in a header of its own, or as the password of Basic authentication, which
+// is what oauth2-proxy can send.
+static const char *offered_secret(const struct api_call *call)
+{
+    const char *secret = http_server_header(call->request, "X-Proxy-Secret");
+    struct span pair;
+    if (secret != NULL || !from_base64(span_of(credentials(call, "Basic ")), call->arena, &pair))
+        return secret;
+    const char *colon = strchr(arena_dup_text(call->arena, pair), ':');
+    return colon != NULL ? colon + 1 : NULL;
+}
+
+static bool accept_proxy(struct api_call *call, const struct api_access *access)
+{
+    const char *user = http_server_header(call->request, access->user_header);
+    if (user == NULL || *user == '\0' || strlen(user) > API_MAX_NAME)
+        return api_refuse(call, 403, "the proxy must send a name of at most %d bytes in %s",
+                          API_MAX_NAME, access->user_header);
+    call->who.by = value_utf8(call->arena, span_of(user)).p;
+    call->by_proxy = true;
+    for (size_t i = 0; i < access->n_entries; i++) {
+        const struct api_entry *e = &access->entries[i];
+        const char *groups = http_server_header(call->request, access->groups_header);
+        bool member = false;
+        for (struct span group; groups != NULL && (group = api_next_item(&groups, ",")).n > 0;)
+            member |= e->token == NULL && span_eq_text(group, e->name);
+        if (member)
+            call->grants[call->n_grants++] = e;
+    }
+    return call->n_grants > 0 ||
+           api_refuse(call, 403, "%s is in no group that may use holdfast", call->who.by);
+}
+
+bool api_authenticate(struct api_call *call, const struct api_access *access)
+{
+    static const struct api_entry local = {.name = "local", .role = ROLE_OPERATOR};
+    call->who = (struct admin_actor){.via = "api"};
+    call->grants = (const struct api_entry **)arena_array(call->arena, access->n_entries + 1,
+                                                          sizeof *call->grants);
+    call->authenticated = access->required;
+    if (!access->required) {
+        call->who.by = local.name;
+        call->grants[call->n_grants++] = &local;
+        return true;
+    }
+    const char *token = credentials(call, "Bearer "), *secret = offered_secret(call);
+    if (token != NULL && find_token(call, access, token))
+        return true;
+    if (secret != NULL && *access->proxy_secret != '\0' &&
+        same_secret(secret, access->proxy_secret))
+        return accept_proxy(call, access);
+    static const char advice[] = "send a valid token as Authorization: Bearer TOKEN";
     call->answer->authenticate = "Bearer realm=\"holdfast\"";
-    return api_problem(call, 401, "unauthorized",
-                       "send a valid token as Authorization: Bearer TOKEN");
+    // The console's first request has no credentials, and is not an attempt to log in.
+    if (token == NULL && secret == NULL)
+        return api_problem(call, 401, "unauthorized", advice);
+    return api_refuse(call, 401, "the %s is not valid; %s",
+                      token != NULL ? "token" : "proxy secret", advice);
 }

@@ -1,6 +1,7 @@
 // The listener: serves files, and passes API requests through access checks to a session.
 #include "console/api/api.h"
 
+#include "base/lock.h"
 #include "console/api/api_int.h"
 #include "console/assets_int.h"
 
@@ -15,6 +16,10 @@ struct api {
     struct api_sessions *operators, *viewers;
     struct http_server *server;
     const char *url;
+    api_tool_loader *load_tools;
+    struct api_refusals refusals;
+    struct lock lock;
+    struct api_access *access; // replaced under the lock
 };
 
 static const struct asset *find_asset(const char *path)
@@ -41,49 +46,96 @@ static void serve_asset(struct api_call *call, const char *path)
     }
 }
 
+static void access_drop(struct api_access **access)
+{
+    if (*access != NULL && atomic_fetch_sub(&(*access)->users, 1) == 1)
+        arena_free((*access)->arena);
+}
+
+// A request keeps the tokens with which it began, even if a reload replaces them.
+static struct api_access *access_hold(struct api *api)
+{
+    LOCK_SCOPE(&api->lock);
+    atomic_fetch_add(&api->access->users, 1);
+    return api->access;
+}
+
+static struct api_sessions *sessions_for(const struct api *api, enum api_role role)
+{
+    return role == ROLE_VIEWER ? api->viewers : api->operators;
+}
+
+static void respond(struct api *api, struct api_call *call, const struct api_access *access)
+{
+    const char *path = http_server_path(call->request);
+    bool is_public =
+        !span_starts_with(span_of(path), SPAN_LIT("/api/")) || find_asset(path) != NULL;
+    if (!api_check_origin(call, access) || (!is_public && !api_authenticate(call, access)))
+        return;
+    if (!http_server_is_whole(call->request))
+        call->answer->wants_body = true;
+    else if (is_public)
+        serve_asset(call, path);
+    else if (api_parse_request(call) &&
+             api_authorize(call, sessions_for(api, api_highest_role(call))))
+        api_sessions_run(sessions_for(api, call->role), call, api_dispatch);
+}
+
 static void serve(void *opaque, const struct http_server_request *request,
                   struct http_server_answer *answer)
 {
     struct api *api = opaque;
-    const char *path = http_server_path(request);
-    if (strcmp(path, "/livez") == 0) {
+    if (strcmp(http_server_path(request), "/livez") == 0) {
         text_add_str(answer->body, "ok\n");
         return;
     }
+    struct api_access *access CLEANUP(access_drop) = access_hold(api);
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct api_call call = {
-        .request = request, .answer = answer, .arena = arena, .spec = api->spec};
-    bool is_public =
-        !span_starts_with(span_of(path), SPAN_LIT("/api/")) || find_asset(path) != NULL;
-    if (!api_check_origin(&call, api->options) ||
-        (!is_public && !api_authenticate(&call, api->options)))
-        return;
-    if (!http_server_is_whole(request))
-        answer->wants_body = true;
-    else if (is_public)
-        serve_asset(&call, path);
-    else if (api_parse_request(&call))
-        api_sessions_run(call.is_operator ? api->operators : api->viewers, &call);
+    struct api_call call = {.request = request,
+                            .answer = answer,
+                            .arena = arena,
+                            .spec = api->spec,
+                            .load_tools = api->load_tools};
+    respond(api, &call, access);
+    if (call.refusal != NULL)
+        api_log_refusal(&call, &api->refusals, api->operators);
 }
 
-struct api *api_start(const struct config *cfg, const char **ret_error)
+const char *api_reload(struct api *api, const struct config *cfg)
 {
-    *ret_error = api_check_options(&cfg->api);
-    if (*ret_error != NULL)
-        return NULL;
+    struct arena *arena = arena_new();
+    struct api_access *access CLEANUP(access_drop) = arena_alloc(arena, sizeof *access);
+    *access = (struct api_access){
+        .arena = arena, .users = 1, .required = api->access != NULL && api->access->required};
+    const char *error = api_access_read(&cfg->api, api->options, access);
+    if (error != NULL)
+        return error;
+    LOCK_SCOPE(&api->lock);
+    struct api_access *previous = api->access;
+    api->access = access;
+    access = previous;
+    return NULL;
+}
+
+struct api *api_start(const struct config *cfg, api_tool_loader *load_tools, const char **ret_error)
+{
     struct arena *arena = arena_new();
     struct api *api = arena_alloc(arena, sizeof *api);
     *api = (struct api){.arena = arena,
                         .options = &cfg->api,
+                        .load_tools = load_tools,
                         .operators = api_sessions_new(cfg, false),
                         .viewers = api_sessions_new(cfg, true)};
+    lock_init(&api->lock);
     const struct asset *spec = find_asset("/api/v1/openapi.json");
     struct json_error problem;
     CHECK(spec != NULL && json_parse((struct span){(const char *)spec->bytes, spec->size}, NULL,
                                      arena, &api->spec, &problem));
     CHECK(api_check_spec(api->spec, arena) == NULL); // console_spec_test prints the cause
     const char *listen = cfg->api.listen;
-    if (http_server_open_threaded(listen, serve, api, &api->server, ret_error) != OUTCOME_OK) {
+    *ret_error = api_reload(api, cfg);
+    if (*ret_error != NULL ||
+        http_server_open_threaded(listen, serve, api, &api->server, ret_error) != OUTCOME_OK) {
         api_stop(api);
         return NULL;
     }
@@ -104,5 +156,7 @@ void api_stop(struct api *api)
     http_server_close(api->server);
     api_sessions_free(api->operators);
     api_sessions_free(api->viewers);
+    access_drop(&api->access);
+    lock_destroy(&api->lock);
     arena_free(api->arena);
 }

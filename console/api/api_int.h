@@ -3,9 +3,36 @@
 #ifndef HOLDFAST_CONSOLE_API_API_INT_H
 #define HOLDFAST_CONSOLE_API_API_INT_H
 
+#include <stdatomic.h>
+
 #include "admin/actions.h"
 #include "admin/value.h"
+#include "console/api/api.h"
 #include "net/http_server.h"
+
+#define API_SEPARATORS ", \t\r\n"
+enum { API_MAX_NAME = 100 };
+
+// Each role includes the ones before it. A reader also sees payloads.
+enum api_role { ROLE_NONE, ROLE_VIEWER, ROLE_READER, ROLE_OPERATOR };
+
+// A configured token or group.
+struct api_entry {
+    const char *name;
+    const char *token;   // NULL for a group
+    const char *tenants; // separated by "|"; NULL for all
+    enum api_role role;
+};
+
+// The options that can be reloaded. Never changes once read.
+struct api_access {
+    struct arena *arena; // also holds this struct
+    atomic_int users;
+    bool required; // stays set if a reload removes every token
+    const char *hosts, *proxy_secret, *user_header, *groups_header;
+    struct api_entry *entries;
+    size_t n_entries;
+};
 
 // One request. Everything lives in its arena.
 struct api_call {
@@ -15,7 +42,15 @@ struct api_call {
     const struct json_value *spec, *operation; // of the OpenAPI document
     const struct json_value *params, *body;    // validated; params holds path and query
     struct admin_actor who;
-    bool authenticated, is_operator;
+    struct span route; // the path template
+    const struct api_entry **grants;
+    size_t n_grants;
+    enum api_role role; // for this request
+    bool authenticated, by_proxy;
+    bool is_scoped;      // the role is not valid in all tenants
+    bool is_operator;    // the database login is an operator's, so the caller may see payloads
+    const char *refusal; // set by api_refuse()
+    api_tool_loader *load_tools;
     struct admin *admin;
     const char *content_type; // of a success; NULL: JSON
 };
@@ -25,10 +60,31 @@ bool api_problem(struct api_call *call, unsigned status, const char *code, const
     PRINTF_LIKE(4, 5);
 void api_respond(struct api_call *call, struct admin_reply reply);
 
-// access.c. api_check_options() returns a static error, or NULL.
-const char *api_check_options(const struct config_api *options);
-MUST_CHECK bool api_check_origin(struct api_call *call, const struct config_api *options);
-MUST_CHECK bool api_authenticate(struct api_call *call, const struct config_api *options);
+// access_list.c. Returns the next item of a list, without surrounding spaces; empty at the end.
+struct span api_next_item(const char **list, const char *separators);
+// Fills `ret`, whose arena is set. `started` has the options in force since the start. Returns a
+// static error, or NULL.
+const char *api_access_read(const struct config_api *options, const struct config_api *started,
+                            struct api_access *ret);
+
+// access.c. api_authenticate() sets who and grants.
+MUST_CHECK bool api_check_origin(struct api_call *call, const struct api_access *access);
+MUST_CHECK bool api_authenticate(struct api_call *call, const struct api_access *access);
+
+// scope.c. api_authorize() sets role, and puts the tenant of a scoped caller into the request.
+struct api_sessions;
+MUST_CHECK bool api_authorize(struct api_call *call, struct api_sessions *lookups);
+enum api_role api_highest_role(const struct api_call *call);
+// An array of the caller's tenants, or NULL if it has access to all.
+const struct json_value *api_tenants(const struct api_call *call);
+
+// refusals.c. api_refuse() is api_problem() for a refusal that api_log_refusal() must record.
+struct api_refusals {
+    _Atomic int64_t minute, stored;
+};
+bool api_refuse(struct api_call *call, unsigned status, const char *format, ...) PRINTF_LIKE(3, 4);
+void api_log_refusal(struct api_call *call, struct api_refusals *refusals,
+                     struct api_sessions *operators);
 
 // request.c. Sets operation, params and body.
 MUST_CHECK bool api_parse_request(struct api_call *call);
@@ -41,13 +97,17 @@ const char *api_validate(const struct json_value *spec, const struct json_value 
 const char *api_check_spec(const struct json_value *spec, struct arena *arena);
 
 // routes.c. Runs the operation with call->admin and writes the response.
-void api_dispatch(struct api_call *call);
+bool api_dispatch(struct api_call *call);
 
 // sessions.c. A bounded, thread-safe pool of database sessions for one kind of token.
-struct api_sessions;
 MUST_CHECK struct api_sessions *api_sessions_new(const struct config *cfg, bool for_viewers);
 void api_sessions_free(struct api_sessions *pool);
-// Calls api_dispatch() with a session of the pool.
-void api_sessions_run(struct api_sessions *pool, struct api_call *call);
+// Sets call->admin and is_operator, and returns the result of `run`.
+bool api_sessions_run(struct api_sessions *pool, struct api_call *call,
+                      bool (*run)(struct api_call *));
+// A session whose login is not checked. NULL if all stay busy; no response is written.
+MUST_CHECK struct admin *api_sessions_acquire(struct api_sessions *pool,
+                                              const struct api_call *call);
+void api_sessions_release(struct api_sessions *pool, struct admin *admin);
 
 #endif

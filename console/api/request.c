@@ -6,7 +6,10 @@
 enum { MAX_ARGUMENTS = 64 };
 
 // Matches a path against a template with at most one {parameter}, which is returned undecoded.
-static bool match_path(const char *template, const char *path, struct http_argument *ret)
+// With `slashes`, a task or operation ID may contain them, as it does behind a proxy that decodes
+// %2F.
+static bool match_path(const char *template, const char *path, bool slashes,
+                       struct http_argument *ret)
 {
     size_t prefix = strcspn(template, "{");
     *ret = (struct http_argument){0};
@@ -14,26 +17,47 @@ static bool match_path(const char *template, const char *path, struct http_argum
         return strcmp(template, path) == 0;
     ret->name = (struct span){template + prefix + 1, strcspn(template + prefix + 1, "}")};
     ret->value = (struct span){path + prefix, strcspn(path + prefix, "/")};
-    return ret->value.n > 0 &&
-           strcmp(ret->name.p + ret->name.n + 1, ret->value.p + ret->value.n) == 0;
+    const char *suffix = ret->name.p + ret->name.n + 1;
+    if (slashes && strlen(ret->value.p) > strlen(suffix) &&
+        (span_eq_text(ret->name, "task_id") || span_eq_text(ret->name, "operation_id")))
+        ret->value.n = strlen(ret->value.p) - strlen(suffix);
+    return ret->value.n > 0 && strcmp(suffix, ret->value.p + ret->value.n) == 0;
+}
+
+static const struct json_value *for_method(const struct api_call *call,
+                                           const struct json_value *item)
+{
+    const char *method = http_server_method(call->request);
+    if (strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0)
+        return json_get(item, "get");
+    return strcmp(method, "POST") == 0 ? json_get(item, "post") : NULL;
 }
 
 static bool find_operation(struct api_call *call, struct http_argument *ret_parameter)
 {
-    const char *method = http_server_method(call->request), *path = http_server_path(call->request);
-    for (struct json_iter it = json_iter(json_get(call->spec, "paths")); json_next(&it);) {
-        if (!match_path(it.key.p, path, ret_parameter))
+    const char *path = http_server_path(call->request);
+    const struct json_value *paths = json_get(call->spec, "paths");
+    for (struct json_iter it = json_iter(paths); json_next(&it);) {
+        if (!match_path(it.key.p, path, false, ret_parameter))
             continue;
-        if (strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0)
-            call->operation = json_get(it.value, "get");
-        else if (strcmp(method, "POST") == 0)
-            call->operation = json_get(it.value, "post");
+        call->route = it.key;
+        call->operation = for_method(call, it.value);
         if (call->operation != NULL)
             return true;
         call->answer->allow = json_get(it.value, "get") != NULL ? "GET, HEAD" : "POST";
         return api_problem(call, 405, "method_not_allowed", "use %s", call->answer->allow);
     }
-    return api_problem(call, 404, "missing",
+    for (struct json_iter it = json_iter(paths); json_next(&it);) {
+        struct http_argument parameter;
+        if (for_method(call, it.value) == NULL || it.key.n <= call->route.n ||
+            !match_path(it.key.p, path, true, &parameter))
+            continue;
+        call->route = it.key; // the longest template wins
+        call->operation = for_method(call, it.value);
+        *ret_parameter = parameter;
+    }
+    return call->operation != NULL ||
+           api_problem(call, 404, "missing",
                        "there is no route %s; see /api/v1/openapi.json, and percent-encode IDs",
                        path);
 }
@@ -110,13 +134,20 @@ bool api_parse_request(struct api_call *call)
     struct http_argument in_path = {0}, query[MAX_ARGUMENTS];
     struct json_builder *b = json_builder_new(call->arena);
     call->params = json_seal(b, json_new_object(b));
-    if (!find_operation(call, &in_path) || (in_path.name.n > 0 && !add_parameter(call, in_path)))
+    if (!find_operation(call, &in_path))
         return false;
     size_t n = http_server_arguments(call->request, query, MAX_ARGUMENTS);
     if (n > MAX_ARGUMENTS)
         return api_problem(call, 400, "invalid", "more than %d query parameters", MAX_ARGUMENTS);
-    for (size_t i = 0; i < n; i++)
-        if (!add_parameter(call, query[i]))
+    // Proxies and browsers rewrite slashes and dots in a path, but not in a query.
+    bool replaceable = span_eq_text(in_path.value, "-");
+    for (size_t i = 0; i < n; i++) {
+        if (replaceable && span_eq_text(query[i].name, "path_id")) {
+            in_path.value = query[i].value;
+            replaceable = false;
+        } else if (!add_parameter(call, query[i])) {
             return false;
-    return parse_body(call);
+        }
+    }
+    return (in_path.name.n == 0 || add_parameter(call, in_path)) && parse_body(call);
 }

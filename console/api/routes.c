@@ -36,7 +36,9 @@ static struct admin_reply get_session(struct api_call *c)
     struct json_builder *b = json_builder_new(c->arena);
     struct json_node *session = json_new_object(b);
     json_put_text(b, session, "name", value_utf8(c->arena, span_of(c->who.by)));
-    json_put_text(b, session, "role", span_of(c->is_operator ? "operator" : "viewer"));
+    json_put_text(b, session, "role", span_of(!c->is_operator ? "viewer" : c->role == ROLE_READER ? "reader" : "operator"));
+    json_put_copy(b, session, "tenants", api_tenants(c));
+    json_put_bool(b, session, "by_proxy", c->by_proxy);
     json_put_bool(b, session, "authenticated", c->authenticated);
     json_put_text(b, session, "version", SPAN_LIT(HOLDFAST_VERSION));
     return (struct admin_reply){.json = json_build(b, session)};
@@ -165,15 +167,42 @@ static struct admin_reply close_compensation(struct api_call *c)
                            value_text(c->body, "evidence").p);
 }
 
-static struct admin_reply raise_operation(struct api_call *c)
+// The configuration lacks the tools that an application declares. Starting it takes seconds, so
+// that happens only if the request fails without them.
+static struct admin_reply with_declared_tools(struct api_call *c,
+                                              struct admin_reply (*run)(struct api_call *))
+{
+    const struct config *cfg = c->admin->cfg;
+    struct admin_reply reply = run(c);
+    if (reply.outcome != OUTCOME_INVALID || cfg->n_workers == 0)
+        return reply;
+    if (c->load_tools(c->admin))
+        reply = run(c);
+    else
+        reply.fix = "holdfast serve could not start the application to read its tools; see its log";
+    c->admin->cfg = cfg;
+    return reply;
+}
+
+static struct admin_reply raise_with_tool(struct api_call *c)
 {
     return admin_op_raise(c->admin, decision(c));
 }
 
-static struct admin_reply compensate_operation(struct api_call *c)
+static struct admin_reply raise_operation(struct api_call *c)
+{
+    return with_declared_tools(c, raise_with_tool);
+}
+
+static struct admin_reply compensate_with_tool(struct api_call *c)
 {
     return admin_op_compensate(c->admin, decision(c), canonical_field(c, "request"),
                                flag(c, "remote_cancel"));
+}
+
+static struct admin_reply compensate_operation(struct api_call *c)
+{
+    return with_declared_tools(c, compensate_with_tool);
 }
 
 static struct admin_reply get_dead_letter(struct api_call *c)
@@ -200,7 +229,7 @@ static struct admin_reply control_tool(struct api_call *c)
 
 static struct admin_reply list_schedules(struct api_call *c)
 {
-    struct admin_reply reply = admin_schedule_list(c->admin, value_text(c->params, "tenant"));
+    struct admin_reply reply = admin_schedules(c->admin, value_text(c->params, "tenant"));
     if (reply.error != NULL)
         return reply;
     return admin_value_reply(
@@ -219,6 +248,12 @@ static struct admin_reply control_schedule(struct api_call *c)
 {
     return admin_schedule_control(c->admin, value_text(c->params, "tenant"),
                                   value_text(c->params, "name"), last_segment(c), c->who.by);
+}
+
+static struct admin_reply run_schedule_now(struct api_call *c)
+{
+    return admin_schedule_run(c->admin, value_text(c->params, "tenant"),
+                              value_text(c->params, "name"));
 }
 
 static struct admin_reply get_gate(struct api_call *c)
@@ -284,6 +319,7 @@ static const struct route {
     {"pauseSchedule", .run = control_schedule},
     {"resumeSchedule", .run = control_schedule},
     {"deleteSchedule", .run = control_schedule},
+    {"runSchedule", .run = run_schedule_now},
     {"setSchedule", .run = set_schedule},
     {"listSchedules", .run = list_schedules},
     {"getGate", .run = get_gate},
@@ -292,16 +328,22 @@ static const struct route {
     {"listActions", .query = admin_actions},
 };
 
-void api_dispatch(struct api_call *c)
+bool api_dispatch(struct api_call *c)
 {
     const struct route *route = routes;
     while (!span_eq_text(value_text(c->operation, "operationId"), route->id)) {
         route++;
         CHECK(route < routes + COUNT_OF(routes));
     }
+    bool is_action = strcmp(http_server_method(c->request), "POST") == 0;
+    if (is_action && c->role != ROLE_OPERATOR)
+        return api_refuse(c, 403, "this action needs the operator role");
+    if (is_action && !c->is_operator)
+        return api_problem(c, 403, "forbidden",
+                           "the login of postgres.dsn lacks the operator role");
     if (route->shows_payloads && !c->is_operator)
-        api_problem(c, 403, "forbidden", "viewers cannot read payloads");
-    else if (route->query != NULL)
+        return api_refuse(c, 403, "viewers cannot read payloads");
+    if (route->query != NULL)
         api_respond(c, route->query(c->admin, c->params));
     else if (c->body == NULL || (flag(c, "dry_run") && route->run != submit))
         api_respond(c, route->run(c));
@@ -310,4 +352,5 @@ void api_dispatch(struct api_call *c)
         api_respond(c, admin_audit_end(c->admin, route->run(c)));
     else
         api_respond(c, c->admin->failure);
+    return true;
 }

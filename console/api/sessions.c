@@ -11,7 +11,7 @@
 enum { QUEUE_SECONDS = 10 };
 
 struct api_session {
-    struct admin admin;
+    struct admin admin; // first, so that its address is the session's
     bool busy; // guarded by the pool's lock; the other fields belong to the request
     bool login_known, is_operator, is_worker;
 };
@@ -67,7 +67,7 @@ static struct api_session *acquire(struct api_sessions *pool)
 static bool check_login(const struct api_sessions *pool, struct api_session *s,
                         struct api_call *call)
 {
-    if (!admin_is_connected(&s->admin) || !s->login_known) {
+    if (!s->login_known) {
         const struct server_row *server = admin_server_facts(&s->admin);
         s->login_known = server != NULL;
         if (server == NULL) {
@@ -81,30 +81,40 @@ static bool check_login(const struct api_sessions *pool, struct api_session *s,
         return api_problem(call, 500, "misconfigured",
                            "the login of api.viewer_dsn must have only the viewer role");
     call->is_operator = s->is_operator;
-    if (call->body != NULL && !call->is_operator)
-        return api_problem(call, 403, "forbidden", "%s",
-                           pool->for_viewers ? "this action needs an operator token"
-                                             : "the login of postgres.dsn lacks the operator role");
     return true;
 }
 
-void api_sessions_run(struct api_sessions *pool, struct api_call *call)
+struct admin *api_sessions_acquire(struct api_sessions *pool, const struct api_call *call)
 {
     struct api_session *s = acquire(pool);
-    if (s == NULL) {
-        api_problem(call, 503, "busy",
-                    "all database sessions are busy; retry, or raise api.sessions");
-        return;
-    }
+    if (s == NULL)
+        return NULL;
     s->admin.cfg = &pool->cfg;
     s->admin.arena = call->arena;
     s->admin.actor = call->who;
+    s->admin.one_tenant = call->is_scoped;
     s->admin.failure = (struct admin_reply){0};
-    call->admin = &s->admin;
-    if (check_login(pool, s, call))
-        api_dispatch(call);
-    s->admin.arena = NULL;
+    s->login_known &= admin_is_connected(&s->admin);
+    return &s->admin;
+}
+
+void api_sessions_release(struct api_sessions *pool, struct admin *admin)
+{
+    admin->arena = NULL;
     LOCK_SCOPE(&pool->lock);
-    s->busy = false;
+    ((struct api_session *)admin)->busy = false;
     condition_signal(&pool->released);
+}
+
+bool api_sessions_run(struct api_sessions *pool, struct api_call *call,
+                      bool (*run)(struct api_call *))
+{
+    call->admin = api_sessions_acquire(pool, call);
+    if (call->admin == NULL)
+        return api_problem(call, 503, "busy",
+                           "all database sessions are busy; retry, or raise api.sessions");
+    bool ok = check_login(pool, (struct api_session *)call->admin, call) && run(call);
+    api_sessions_release(pool, call->admin);
+    call->admin = NULL;
+    return ok;
 }

@@ -39,16 +39,25 @@ export function withQuery(base, parameters) {
   return pairs.length ? `${base}?${pairs.join("&")}` : base;
 }
 
+/** Moves an ID that a proxy or the browser would rewrite from the path to the query. @param {string} url */
+function protectId(url) {
+  const [route, query] = url.split("?");
+  const [, collection, id, ...rest] = route.split("/");
+  if (!/%2F|^\.\.?$/.test(id ?? "")) return url;
+  return `${["", collection, "-", ...rest].join("/")}?path_id=${id}${query ? `&${query}` : ""}`;
+}
+
 /** @param {string} url @param {string} [body] */
 async function request(url, body) {
   const token = sessionStorage.getItem(TOKEN);
   const headers = { ...(token && { Authorization: `Bearer ${token}` }), ...(body && { "Content-Type": "application/json" }) };
   let response, text;
   try {
-    response = await fetch(`api/v1${url}`, {
+    response = await fetch(`api/v1${protectId(url)}`, {
       method: body ? "POST" : "GET",
       headers,
       body,
+      redirect: "manual",
       signal: AbortSignal.timeout(TIMEOUT_MS),
     });
     text = await response.text();
@@ -57,6 +66,8 @@ async function request(url, body) {
     throw new Problem(0, "The server does not respond.", advice);
   }
   if (response.ok) return text;
+  if (session?.by_proxy && !response.headers.get("Content-Type")?.includes("problem+json") && [0, 401, 403].includes(response.status))
+    throw new Problem(403, "Your sign-in has expired.", "Reload the page.");
   const problem = response.headers.get("Content-Type")?.includes("problem+json") ? JSON.parse(text) : {};
   throw new Problem(response.status, problem.detail ?? `The server responded with status ${response.status}.`, problem.advice);
 }
@@ -89,13 +100,31 @@ export const isOperator = () => session?.role === "operator";
 export const seesPayloads = () => Boolean(session) && session?.role !== "viewer";
 export const hasToken = () => TOKEN in sessionStorage;
 
+// The token is kept only in open tabs. A new tab asks the others for it.
+const tabs = new BroadcastChannel(`holdfast ${location.pathname}`);
+tabs.onmessage = ({ data }) => {
+  if (data.wanted && hasToken()) tabs.postMessage({ token: sessionStorage.getItem(TOKEN) });
+  if ((data.token && !hasToken()) || (data.signedOut && hasToken())) {
+    setToken(data.token ?? null);
+    dispatchEvent(new Event("refresh"));
+  }
+};
+if (!hasToken()) tabs.postMessage({ wanted: true });
+
 export async function loadSession() {
   session ??= await get("/session");
 }
 
-/** @param {string | null} token null signs out */
+/** @param {string | null} token */
 export function setToken(token) {
   session = null;
   if (token) sessionStorage.setItem(TOKEN, token);
   else sessionStorage.removeItem(TOKEN);
+}
+
+/** Also signs out the other tabs. */
+export function signOut() {
+  setToken(null);
+  tabs.postMessage({ signedOut: true });
+  location.reload();
 }

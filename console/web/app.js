@@ -1,12 +1,13 @@
 // Loads the page that the URL names, and keeps it up to date.
-import { Problem, get, hasToken, loadSession, session, setToken } from "./api.js";
+import { Problem, get, hasToken, loadSession, session, setToken, withQuery } from "./api.js";
 import { errorNotice, link, notice } from "./components.js";
 import { byId, h, patch } from "./dom.js";
+import { listQuery } from "./filters.js";
 import { clock } from "./format.js";
 import { outageBanners } from "./outage.js";
 import { signInPage } from "./pages/sign-in.js";
 import { currentLocation } from "./routes.js";
-import { drawSidebar, live } from "./sidebar.js";
+import { currentTenant, drawSidebar, live } from "./sidebar.js";
 
 const REFRESH_MS = 2000;
 
@@ -37,13 +38,24 @@ function draw(view, loadedAt) {
   shown = { hash: location.hash, path, loadedAt };
 }
 
+/** The server lists one tenant at a time for a session that is limited to some. Puts that tenant into the URL. */
+function enterTenant() {
+  const { path, section, id, query } = currentLocation();
+  const tenant = currentTenant();
+  if (!tenant || id || query.get("tenant") || !(section?.byTenant || path === "/")) return;
+  if (path === "/") history.replaceState(null, "", withQuery("#/runs", { tenant }));
+  else history.replaceState(null, "", withQuery(`#${path}`, { ...listQuery({ query }), tenant }));
+}
+
+/** @returns {Promise<[Status | undefined, View]>} */
 async function load() {
-  const { section, id, path, query } = currentLocation();
   await loadSession();
+  enterTenant();
+  const { section, id, path, query } = currentLocation();
   const page = id ? section?.item : section?.index;
   if (!page) throw new Problem(404, "There is no page at this address.");
   /** @type {Promise<Status>} */
-  const status = get("/status");
+  const status = session?.tenants ? Promise.reject(new Problem(403, "The status covers all tenants.")) : get("/status");
   // Most pages need the status only for the sidebar, and work without it.
   return Promise.all([status.catch(() => undefined), page({ path, id: decodeURIComponent(id), query, status })]);
 }
@@ -67,7 +79,7 @@ function drawError(error) {
     draw({ title: status === 404 ? "Not found" : "Cannot load this page", body: errorNotice(error) });
   }
   drawSidebar();
-  return status !== 401;
+  return status !== 401 && status !== 403;
 }
 
 async function refresh() {

@@ -18,7 +18,7 @@ export function filterOf(entries) {
   return Object.fromEntries(filter);
 }
 
-/** The parameters for the request of a list. @param {Route} route */
+/** The parameters for the request of a list. @param {Pick<Route, "query">} route */
 export const listQuery = (route) => ({ ...filterOf(route.query), cursor: route.query.get("cursor") });
 
 /** The filter that the page shows, including what was typed but not applied yet. @param {Route} route */

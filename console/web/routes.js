@@ -16,19 +16,21 @@ import { schedulesPage } from "./pages/schedules.js";
  * @property {(route: Route) => Promise<View>} index the page at #/PATH
  * @property {(route: Route) => Promise<View>} [item] the page at #/PATH/ID
  * @property {number} [refreshMs]
+ * @property {boolean} [byTenant] whether a session that is limited to some tenants can use it
  */
 
 /** @type {Section[]} */
 export const SECTIONS = [
   { path: "", name: "Overview", icon: "M3 3v14h14M6 12l3-4 3 3 5-6", index: overviewPage },
-  { path: "runs", name: "Runs", icon: "M3 5h7M6 10h8M10 15h7", index: runsPage, item: runPage },
-  { path: "failures", name: "Failures", icon: "M10 3l8 14H2zM10 9v3M10 14.5h0", index: failuresPage, refreshMs: 10000 },
+  { path: "runs", name: "Runs", icon: "M3 5h7M6 10h8M10 15h7", index: runsPage, item: runPage, byTenant: true },
+  { path: "failures", name: "Failures", icon: "M10 3l8 14H2zM10 9v3M10 14.5h0", index: failuresPage, refreshMs: 10000, byTenant: true },
   {
     path: "operations",
     name: "Unknown operations",
     icon: "M10 2l8 8-8 8-8-8zM10 7v3M10 13h0",
     index: operationsPage,
     item: operationPage,
+    byTenant: true,
   },
   {
     path: "dead-letters",
@@ -38,7 +40,7 @@ export const SECTIONS = [
     item: deadLetterPage,
     refreshMs: 15000,
   },
-  { path: "schedules", name: "Schedules", icon: "M3 5h14v12H3zM3 9h14M7 3v3M13 3v3", index: schedulesPage },
+  { path: "schedules", name: "Schedules", icon: "M3 5h14v12H3zM3 9h14M7 3v3M13 3v3", index: schedulesPage, byTenant: true },
   { path: "gate", name: "Failover gate", icon: "M4 3v14M16 3v14M4 6h12L4 14h12", index: gatePage },
   { path: "audit", name: "Audit log", icon: "M4 3h12v14H4zM7 7h6M7 10h6M7 13h3", index: auditPage },
 ];

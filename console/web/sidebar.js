@@ -1,11 +1,12 @@
 // Navigation and preferences.
-import { session, setToken } from "./api.js";
+import { session, signOut, withQuery } from "./api.js";
 import { small } from "./components.js";
 import { byId, h, patch } from "./dom.js";
 import { capitalize, compact } from "./format.js";
 import { SECTIONS, currentLocation } from "./routes.js";
 
 const THEME = "holdfast.theme";
+const TENANT = "holdfast.tenant";
 const THEMES = ["auto", "dark", "light"];
 
 /** Whether pages refresh by themselves. */
@@ -18,9 +19,21 @@ function toggleLive() {
   if (live) dispatchEvent(new Event("refresh"));
 }
 
-function signOut() {
-  setToken(null);
-  location.reload();
+/** The tenant that lists show, if the session is limited to some. */
+export function currentTenant() {
+  const tenants = session?.tenants ?? [];
+  return [sessionStorage.getItem(TENANT), tenants[0]].find((name) => name && tenants.includes(name));
+}
+
+/** @param {string[]} tenants */
+function tenantChoice(tenants) {
+  function onchange(/** @type {Event} */ event) {
+    const tenant = /** @type {HTMLSelectElement} */ (event.target).value;
+    sessionStorage.setItem(TENANT, tenant);
+    location.hash = withQuery(`#/${currentLocation().section?.path ?? "runs"}`, { tenant });
+  }
+  const options = tenants.map((name) => h("option", { selected: name === currentTenant() }, name));
+  return h("label.field", {}, "Your tenant", h("select", { onchange }, options));
 }
 
 /** @param {import("./routes.js").Section} section */
@@ -46,7 +59,8 @@ export function drawSidebar(status) {
     h("button.skip", { onclick: () => byId("main").focus() }, "Skip to content"),
     h("a.brand", { href: "#/" }, h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "holdfast"),
     session && [
-      h("nav", { "aria-label": "Sections" }, SECTIONS.map(sectionLink)),
+      session.tenants && tenantChoice(session.tenants),
+      h("nav", { "aria-label": "Sections" }, SECTIONS.filter((section) => section.byTenant || !session?.tenants).map(sectionLink)),
       h(
         "div.preferences",
         {},
@@ -62,7 +76,7 @@ export function drawSidebar(status) {
           h("i.contrast"),
           capitalize(theme),
         ),
-        session.authenticated && h("button", { onclick: signOut }, "Sign out"),
+        session.authenticated && !session.by_proxy && h("button", { onclick: signOut }, "Sign out"),
         small(`${session.name} · ${session.role} · v${session.version}`),
       ),
     ],

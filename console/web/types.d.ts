@@ -11,7 +11,12 @@ interface JSON {
 }
 
 type Page<T> = { items: T[]; next_cursor: string | null };
-type Session = { name: string; role: "viewer" | "operator"; authenticated: boolean; version: string };
+type Session = Record<"authenticated" | "by_proxy", boolean> & {
+  name: string;
+  role: "viewer" | "reader" | "operator";
+  tenants: string[] | null;
+  version: string;
+};
 type Pausable = { name: string; paused: boolean; paused_by: string | null; pause_reason: string | null };
 type TaskReference = { tenant_id: string; task_id: string; run_id?: string };
 type Result = { outcome: string; run_id?: string; task_id?: string; warning?: string };
@@ -153,6 +158,7 @@ type Schedule = {
   cron: string;
   time_zone: string;
   handler: string;
+  input: unknown;
   paused: boolean;
   next_at: string | null;
 };

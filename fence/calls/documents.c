@@ -12,4 +12,7 @@ const struct db_call query_lookup = DB_CALL("admin_lookup", params, columns, DB_
 const struct db_call query_actions = DB_CALL("admin_actions", params, columns, DB_READ);
 const struct db_call query_replays = DB_CALL("admin_replays", params, columns, DB_READ);
 const struct db_call record_action = DB_CALL("admin_record_action", params, columns, 0);
+const struct db_call query_schedule_inputs =
+    DB_CALL("admin_schedule_inputs", params, columns, DB_READ);
+const struct db_call run_schedule = DB_CALL("admin_run_schedule", params, columns, 0);
 const struct db_call record_pod = DB_CALL("pod_report", params, columns, 0);

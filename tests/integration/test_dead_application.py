@@ -59,3 +59,9 @@ def test_status_has_the_last_error_until_the_application_is_back(shop):
 
     (folder / "broken").unlink()
     wait_until(lambda: not stack.call("getStatus")["workers_down"], 60, "the recovery")
+
+
+def test_the_api_compensates_with_a_tool_of_the_application(shop):
+    stack, _, first = shop
+    body = {"request": {"request": {}, "result": 1}}
+    assert stack.call("compensateOperation", first["operations"][0]["operation_id"], body)["outcome"] == "registered"

@@ -5,6 +5,8 @@ import json
 import re
 import signal
 
+import pytest
+
 from tests.package.installation import DEPLOY, PATIENCE, VERSION, await_ready, run, tool
 
 UNIT = "usr/lib/systemd/system/holdfast.service"
@@ -33,11 +35,19 @@ def test_example_plugin_compiles_against_the_packaged_header(package, tmp_path):
     assert (tmp_path / "a.out").is_file()
 
 
-def test_unit_is_valid_and_sandboxed(package, tmp_path):
-    unit = tmp_path / "holdfast.service"
-    unit.write_text((package / UNIT).read_text().replace("=/usr/bin", f"={package}/usr/bin"))
+@pytest.mark.parametrize("name", ["holdfast", "holdfast-serve", "holdfast@9465"])
+def test_unit_is_valid_and_sandboxed(package, tmp_path, name):
+    unit = tmp_path / f"{name}.service"
+    packaged = (package / UNIT).with_name(unit.name.replace("9465", ""))
+    unit.write_text(packaged.read_text().replace("=/usr/bin", f"={package}/usr/bin"))
     run(tool("systemd-analyze"), "verify", "--man=no", "--recursive-errors=no", unit)
     assert " OK" in run(tool("systemd-analyze"), "security", "--offline=yes", "--threshold=20", unit)
+
+
+def test_the_examples_of_the_packaged_configuration_are_valid(package, tmp_path):
+    text = (package / "etc/holdfast/holdfast.conf").read_text()
+    (tmp_path / "conf").write_text(re.sub(r"^; (\[|[a-z_.]+ = )", r"\1", text, flags=re.M))
+    assert "venv/bin/python -m holdfast" in run(package / "usr/bin/holdfast", "config", "print", "-c", tmp_path / "conf")
 
 
 def test_service_command_runs_a_task_without_root(package, site):

@@ -1,7 +1,9 @@
 import { action, jsonField } from "../actions.js";
 import { get, getExact, path, post } from "../api.js";
+import { bulkReplayAction } from "../bulk-replay.js";
 import { badge, block, code, empty, facts, json, link, notice, pager, payload, table, time } from "../components.js";
 import { h } from "../dom.js";
+import { AGES, filterForm, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { dateTime, plural, words } from "../format.js";
 
 /** @param {DeadLetter} letter */
@@ -10,7 +12,7 @@ const state = (letter) => (letter.replayed_at ? badge("replayed", "good") : badg
 /** @param {Route} route @returns {Promise<View>} */
 export async function deadLettersPage(route) {
   /** @type {Page<DeadLetter>} */
-  const page = await get("/dead-letters", { cursor: route.query.get("cursor") });
+  const page = await get("/dead-letters", listQuery(route));
   const rows = table(page.items, {
     Key: (letter) => link(path`#/dead-letters/${letter.id}`, letter.key || `No key (${letter.id})`),
     State: state,
@@ -20,10 +22,15 @@ export async function deadLettersPage(route) {
   return {
     title: "Dead letters",
     subtitle: "Kafka records that could not be applied, newest first.",
+    actions: rows && bulkReplayAction(() => shownFilter(route)),
     body: [
       h(
         "div.card",
         {},
+        filterForm(route, [
+          textFilter(route, "Search", "search", { type: "search", maxlength: 200, placeholder: "Key, topic or problem" }),
+          selectFilter(route, "Rejected", "since", Object.entries(AGES)),
+        ]),
         rows ?? empty("No dead letters", "A record appears here if, for example, it is malformed or names an unknown handler."),
       ),
       pager(route, page),
@@ -72,9 +79,10 @@ export async function deadLetterPage(route) {
         Rejected: time(letter.at, dateTime),
         Replayed: time(letter.replayed_at, dateTime),
         Size: plural(letter.bytes, "byte"),
+        Code: code(letter.reason),
         ID: code(letter.id),
       }),
-      notice("bad", `Rejected: ${words(letter.reason)}`, letter.detail),
+      notice("bad", `Rejected: ${letter.detail ?? words(letter.reason)}`),
       payload("Record", record(letter)),
     ],
   };

@@ -1,7 +1,8 @@
 import { action, pauseAction } from "../actions.js";
-import { get, path, post, withQuery } from "../api.js";
-import { badge, code, empty, link, small, table, time } from "../components.js";
+import { getExact, path, post, withQuery } from "../api.js";
+import { badge, code, empty, json, link, small, table, taskUrl, time } from "../components.js";
 import { h } from "../dom.js";
+import { filterOf } from "../filters.js";
 
 /** @param {string} name @param {string} tenant @returns {import("../actions.js").Dialog} */
 const deleteDialog = (name, tenant) => ({
@@ -12,19 +13,34 @@ const deleteDialog = (name, tenant) => ({
   run: (values) => post(withQuery(path`/schedules/${name}/delete`, { tenant }), values).then(() => `Deleted ${name}.`),
 });
 
-/** @returns {Promise<View>} */
-export async function schedulesPage() {
+/** @param {string} name @param {string} tenant @returns {import("../actions.js").Dialog} */
+const runDialog = (name, tenant) => ({
+  title: `Run schedule ${name} now`,
+  text: "This creates one task. The next regular run does not change.",
+  confirm: "Run now",
+  async run(values) {
+    /** @type {Required<Result>} */
+    const { task_id } = await post(withQuery(path`/schedules/${name}/run`, { tenant }), values);
+    location.hash = taskUrl({ tenant_id: tenant, task_id });
+    return "Created the task.";
+  },
+});
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function schedulesPage(route) {
   /** @type {{items: Schedule[]}} */
-  const { items } = await get("/schedules");
+  const { items } = await getExact("/schedules", filterOf(route.query));
   const rows = table(items, {
     Schedule: ({ name, tenant_id }) => [name, tenant_id !== "default" && small(tenant_id)],
     State: ({ paused }) => (paused ? badge("paused", "warn") : badge("active", "good")),
     When: ({ cron, time_zone }) => [code(cron), small(time_zone)],
-    Handler: ({ handler }) => handler,
-    "Last run": ({ last_run_id, last_status }) =>
-      last_status ? link(withQuery("#/runs", { search: last_run_id }), badge(last_status)) : "–",
+    Handler: ({ handler, input }) => [handler, input !== null && h("details", {}, h("summary", {}, "Input"), json(input))],
+    "Last run": ({ last_run_id, last_status, tenant_id }) =>
+      last_status ? link(withQuery("#/runs", { search: last_run_id, tenant: tenant_id }), badge(last_status)) : "–",
     "Next run": ({ paused, next_at }) => !paused && time(next_at),
     Actions: ({ name, tenant_id, paused }) => [
+      action("Run now", () => runDialog(name, tenant_id), { "aria-label": `Run schedule ${name} now` }),
+      " ",
       pauseAction("schedule", name, paused, tenant_id),
       " ",
       action("Delete", () => deleteDialog(name, tenant_id), { "aria-label": `Delete schedule ${name}` }),

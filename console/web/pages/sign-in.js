@@ -19,7 +19,7 @@ export function signInPage(rejected) {
         "Access token",
         "token",
         input,
-        "A token from api.operator_tokens or api.viewer_tokens, without its name. It is kept until you close this tab.",
+        "A token of the [api] options, without its name. It is kept until you close the last tab of this console.",
       ),
       h("div", { role: "alert" }, rejected && notice("bad", "The token was not accepted.")),
       h("button.primary", {}, "Sign in"),

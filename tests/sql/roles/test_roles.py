@@ -59,9 +59,9 @@ ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 for functions in ALLOWED.values():
     functions.add("direct_writers")
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
-                  "admin_actions", "admin_replays"}
+                  "admin_actions", "admin_replays", "admin_schedule_inputs"}
 WORKER |= {"pod_report", "admin_record_action"}
-OPERATOR.add("admin_record_action")
+OPERATOR |= {"admin_record_action", "admin_run_schedule"}
 TABLES += ["pod_reports", "activity", "operator_actions"]
 
 WRITES = [

@@ -1,0 +1,86 @@
+// The requests that need a schedule's input, which only a holder of the keys can decrypt.
+#include "admin/schedule.h"
+
+#include "admin/query_int.h"
+#include "schemas/protect/mask.h"
+#include "schemas/protect/seal.h"
+
+// False: *ret is the reason. It is the null span if `inputs` lacks the schedule.
+static bool open_input(struct admin *a, const struct seal *seal, const struct json_value *inputs,
+                       struct span tenant, struct span name, struct span *ret)
+{
+    const char *key = arena_printf(a->arena, "%.*s/%.*s", SPAN_ARG(tenant), SPAN_ARG(name));
+    struct span plain, stored = value_text(inputs, key);
+    *ret = SPAN_NULL;
+    if (span_is_null(stored) ||
+        seal_open(seal, stored, span_of(arena_printf(a->arena, "schedule/%s", key)), a->arena,
+                  &plain, ret) != SEAL_OPENED)
+        return false;
+    *ret = plain;
+    return true;
+}
+
+struct admin_reply admin_schedules(struct admin *a, struct span tenant)
+{
+    struct admin_reply list = admin_schedule_list(a, tenant);
+    if (list.error != NULL)
+        return list;
+    struct admin_reply inputs =
+        admin_query(a, &query_schedule_inputs, value_with_text(a->arena, NULL, "tenant", tenant));
+    if (inputs.error != NULL)
+        return inputs;
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *reply = json_new_object(b), *schedules = json_new_array(b);
+    for (struct json_iter it = json_iter(json_get(list.value, "schedules")); json_next(&it);) {
+        struct json_node *schedule = json_new_copy(b, it.value);
+        struct span text;
+        const struct json_value *input;
+        struct json_error problem;
+        if (open_input(a, seal, inputs.value, value_text(it.value, "tenant_id"),
+                       value_text(it.value, "name"), &text) &&
+            json_parse(text, NULL, a->arena, &input, &problem))
+            json_put_copy(b, schedule, "input",
+                          mask_run_value(a->cfg, value_text(it.value, "handler"), input, a->arena));
+        else
+            json_put_text(b, schedule, "input", span_is_null(text) ? text : SPAN_LIT("not shown: it cannot be decrypted"));
+        json_push(b, schedules, schedule);
+    }
+    json_put_node(b, reply, "schedules", schedules);
+    return admin_reply(OUTCOME_OK, b, reply, SPAN_NULL);
+}
+
+static struct admin_reply fire(struct admin *a, const struct json_value *query)
+{
+    struct span tenant = value_text(query, "tenant"), name = value_text(query, "name"), input;
+    struct admin_reply reply = admin_query(a, &query_schedule_inputs, query);
+    if (reply.error != NULL)
+        return reply;
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    if (!open_input(a, seal, reply.value, tenant, name, &input))
+        return span_is_null(input)
+                   ? admin_fail(a, OUTCOME_MISSING, NULL, "tenant %s has no schedule \"%s\"",
+                                tenant.p, name.p)
+                   : admin_fail(a, OUTCOME_INVALID,
+                                "add the pods' [key.NAME] section to this configuration", "%.*s",
+                                SPAN_ARG(input));
+    char text[UUID_TEXT_SIZE];
+    struct uuid run = uuid_v7();
+    query = value_with_text(a->arena, query, "run", span_of(uuid_format(run, text)));
+    input = seal_value(seal, input, seal_run_place(run, "input", a->arena), a->arena);
+    reply = admin_query(a, &run_schedule, value_with_text(a->arena, query, "input", input));
+    if (reply.error == NULL &&
+        !outcome_from_word(value_text(reply.value, "outcome"), &reply.outcome))
+        reply.outcome = OUTCOME_CHECK_FAILED;
+    return reply;
+}
+
+struct admin_reply admin_schedule_run(struct admin *a, struct span tenant, struct span name)
+{
+    const struct json_value *query =
+        value_with_text(a->arena, value_with_text(a->arena, NULL, "name", name), "tenant",
+                        span_is_null(tenant) ? SPAN_LIT("default") : tenant);
+    if (!admin_audit_begin(a, a->actor, "runSchedule", query))
+        return a->failure;
+    return admin_audit_end(a, fire(a, query));
+}

@@ -1,0 +1,59 @@
+-- admin_schedule_inputs(p_query) → document                             interface; worker, operator, viewer
+--
+-- Maps "TENANT/NAME" to each schedule's stored input as JSON text. Filters: tenant, name. Viewers get an empty object.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_schedule_inputs(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+AS $$
+BEGIN
+    PERFORM @schema@.read_committed('admin_schedule_inputs');
+    RETURN QUERY
+    SELECT coalesce(jsonb_object_agg(s.tenant_id || '/' || s.name, s.input::text), '{}') FROM @schema@.schedules s
+     WHERE @schema@.sees_values() AND s.tenant_id = coalesce(p_query ->> 'tenant', s.tenant_id)
+       AND s.name = coalesce(p_query ->> 'name', s.name);
+END $$;
+
+-- admin_run_schedule(p_query) → document                                interface; operator
+--
+-- Fires {tenant, name} once, as the run {run} with {input} (JSON text, encrypted for that run). The next firing does not
+-- change, and the overlap policy applies. Returns {outcome, run_id, task_id}: created, missing or task_active.
+-- Errors: 25001, 55P03. Locks: the schedule.
+CREATE OR REPLACE FUNCTION @iface@.admin_run_schedule(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_run  uuid := p_query ->> 'run';
+    v_task text;
+    s      @schema@.schedules;
+    t      timestamptz;
+BEGIN
+    PERFORM @schema@.read_committed('admin_run_schedule');
+    SELECT * INTO s FROM @schema@.schedules x WHERE x.tenant_id = p_query ->> 'tenant' AND x.name = p_query ->> 'name' FOR UPDATE;
+    IF NOT FOUND THEN
+        RETURN QUERY SELECT '{"outcome": "missing"}'::jsonb;
+        RETURN;
+    END IF;
+    t := clock_timestamp();
+    IF s.overlap = 'skip' AND EXISTS (SELECT FROM @schema@.agent_runs r
+            WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(s.last_run_id))) AND r.status IN ('pending', 'running')) THEN
+        RETURN QUERY SELECT jsonb_build_object('outcome', 'task_active', 'run_id', s.last_run_id,
+                                               'detail', 'the last run is still active, and the schedule has overlap = skip');
+        RETURN;
+    END IF;
+    v_task := 'schedule:' || s.name || ':manual-' || v_run;
+    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) VALUES (s.tenant_id, v_task, v_run);
+    PERFORM @schema@.create_runs(t, ARRAY[v_run], ARRAY[s.tenant_id], ARRAY[v_task], ARRAY[s.handler], ARRAY[s.priority],
+        ARRAY[s.max_attempts], NULL, NULL, NULL, NULL, NULL, ARRAY[(p_query ->> 'input')::jsonb],
+        ARRAY[jsonb_build_object('schedule', s.name)], NULL, NULL, NULL);
+    PERFORM @schema@.queue_by_key(ARRAY[v_run], ARRAY['schedule:' || s.name], NULL) WHERE s.overlap = 'queue';
+    UPDATE @schema@.schedules x SET last_run_id = v_run WHERE x.firing_id = s.firing_id;
+    RETURN QUERY SELECT jsonb_build_object('outcome', 'created', 'run_id', v_run, 'task_id', v_task);
+END $$;

@@ -1,0 +1,178 @@
+"""Roles, tenant scopes, proxy identities and token reload of the HTTP API."""
+
+import json
+import signal
+import subprocess
+
+import pytest
+
+from tests.integration.api_stack import OPERATIONS, OPERATOR, SPEC, send
+from tests.lib.stack import wait_until
+
+ACME, BOTH, READER, SECRET = (f"{name}-0123456789abcdef" for name in ("acme", "both", "reader", "secret"))
+SETTINGS = [
+    f"api.operator_tokens=ops:{OPERATOR} ann[acme]:{ACME} bob[acme|beta]:{BOTH}",
+    f"api.reader_tokens=support:{READER}",
+    f"api.proxy_secret={SECRET}",
+    "api.operator_groups=sre, Acme Admins[acme]",
+    "api.viewer_groups=staff",
+    "tool.lost.kind=exec",
+    "tool.lost.command=exit 1",
+]
+LOST = {"steps": [{"id": "pay", "tool": "lost", "request": {"amount": 12}}]}
+SCHEDULE = {"cron": "0 0 29 2 *", "handler": "job", "input": {"card": "4111", "report": "sales"}}
+OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}")
+LISTS = {"listRuns", "listFailures", "listOperations", "listFailedCompensations", "exportOperations", "listSchedules"}
+BULK = {"bulkCancel", "bulkRetry", "bulkResolve"}
+
+
+@pytest.fixture(scope="module")
+def other(console):
+    """Path parameters that name the objects of tenant "other". Tenant acme has objects too."""
+    failure = {"decide": {"decision": "fail", "failure": {"reason": "private"}}}
+    for tenant in ("acme", "other"):
+        console.submit(f"{tenant}-task", LOST, handler="plan", tenant_id=tenant)
+        console.submit(f"{tenant}-failed", failure, tenant_id=tenant)
+        console.call("setSchedule", f"{tenant}-task", {"schedule": SCHEDULE}, expect=201, tenant=tenant)
+        console.await_run(f"{tenant}-failed", "failed", tenant)
+        run = console.await_run(f"{tenant}-task", "unknown_operation", tenant)
+    ids = {"run_id": run["run_id"], "operation_id": run["operations"][0]["operation_id"]}
+    return ids | {"task_id": "other-task", "name": "other-task"}
+
+
+def example(schema):
+    """The smallest value that the schema accepts."""
+    if "$ref" in schema:
+        return example(SPEC["components"]["schemas"][schema["$ref"].rpartition("/")[2]])
+    if schema.get("type") == "object":
+        return {name: example(schema["properties"][name]) for name in schema.get("required", [])}
+    values = {"string": "x", "integer": schema.get("minimum", 1), "boolean": False, "array": []}
+    return schema["enum"][0] if "enum" in schema else values.get(schema.get("type"))
+
+
+def request_for(name, other):
+    """The path parameter, body and query with which a route addresses tenant "other", as far as it can."""
+    _, _, operation = OPERATIONS[name]
+    parameters = {p["name"]: p["in"] for p in operation.get("parameters", [])}
+    key = next((other.get(p, "0:0") for p, place in parameters.items() if place == "path"), "")
+    body = example(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else {}
+    body |= {"filter": {"tenant": "other"}} if name in BULK else {"tenant_id": "other"} if name == "submitTask" else {}
+    return key, body, {"tenant": "other"} if "tenant" in parameters else {}
+
+
+def test_no_route_reaches_another_tenant(console, other):
+    def state():
+        return [console.pages(name, tenant="other") for name in ("listRuns", "listOperations")]
+
+    before = state()
+    for name in OPERATIONS.keys() - {"getSession"}:
+        key, body, query = request_for(name, other)
+        by_id = any(part in OPERATIONS[name][1] for part in OBJECTS[:2])
+        refused = console.call(name, key, body, expect=404 if by_id else 403, token=ACME, **query)
+        assert "tenant" in refused["detail"], name
+        if "{task_id}" in OPERATIONS[name][1]:
+            console.call(name, other["run_id"].upper(), body, expect=404, token=ACME)
+    assert state() == before
+    assert "tenant other" not in console.call("getTask", "other-task", token=ACME, expect=404)["detail"]
+    assert "there is one in tenant other" in console.call("getTask", "other-task", expect=404)["detail"]
+
+
+def test_a_body_cannot_redirect_a_route_that_is_scoped_by_its_path():
+    for name, (_, path, operation) in OPERATIONS.items():
+        if "requestBody" in operation and any(part in path for part in OBJECTS):
+            schema = operation["requestBody"]["content"]["application/json"]["schema"]
+            schema = SPEC["components"]["schemas"].get(schema.get("$ref", "").rpartition("/")[2], schema)
+            assert schema["additionalProperties"] is False, name
+            assert not {"tenant", "tenant_id", "run_id", "task_id", "operation_id"} & set(schema["properties"]), name
+
+
+def test_a_scoped_token_works_in_its_tenant(console, other):
+    assert console.call("getSession", token=BOTH)["tenants"] == ["acme", "beta"]
+    for name in LISTS:
+        text = console.send("GET", OPERATIONS[name][1], token=ACME).text
+        assert "other-" not in text and ("acme-" in text or name == "listFailedCompensations"), name
+        assert "name one of your tenants" in console.call(name, token=BOTH, expect=403)["detail"]
+    for name in BULK:
+        body = {"filter": {}, "dry_run": True} | ({"verdict": "failed"} if name == "bulkResolve" else {})
+        assert [item["tenant_id"] for item in console.call(name, body=body, token=ACME)["items"]] == ["acme"]
+    console.call("submitTask", body={"task_id": "own", "handler": "job"}, token=ACME, expect=(201, 202))
+    run = console.await_run("own", "succeeded", "acme")
+    assert console.call("getTask", "own", token=ACME)["tenant_id"] == "acme"
+    console.call("retryRun", run["run_id"], token=BOTH)
+
+
+def test_a_reader_sees_payloads_and_cannot_act(console, other):
+    assert console.call("getSession", token=READER)["role"] == "reader"
+    assert console.call("getOperation", other["operation_id"], token=READER)["request"] == {"amount": 12}
+    assert console.call("listFailures", token=READER)["items"][0]["error"]["reason"] == "private"
+    for name in (name for name, (method, _, _) in OPERATIONS.items() if method == "POST"):
+        key, body, query = request_for(name, other)
+        assert "operator role" in console.call(name, key, body, expect=403, token=READER, **query)["detail"]
+
+
+def test_groups_of_the_proxy(console, other):
+    def as_user(groups, method="GET", path="/api/v1/session", secret=SECRET):
+        headers = {"X-Proxy-Secret": secret, "X-Forwarded-Email": "eve@example.com", "X-Forwarded-Groups": groups}
+        body = json.dumps({"reason": "x"}) if method == "POST" else None
+        response = console.send(method, path, body, token=None, **headers)
+        return response.status, json.loads(response.text)
+
+    session = as_user("sales, sre")[1]
+    assert (session["name"], session["role"], session["tenants"]) == ("eve@example.com", "operator", None)
+    assert [as_user("sre", secret=secret)[0] for secret in ("", SECRET[:-1])] == [401, 401]
+    assert [as_user(groups)[0] for groups in ("", "sres", "ops", "Acme")] == [403] * 4
+    mixed = "staff,Acme Admins"  # views every tenant, and operates one
+    for tenant, status, failure in (("acme", 200, {"reason": "private"}), ("other", 403, None)):
+        assert as_user(mixed, path=f"/api/v1/tasks/{tenant}-failed?tenant={tenant}")[1]["runs"][0]["failure"] == failure
+        assert as_user(mixed, "POST", f"/api/v1/schedules/{tenant}-task/pause?tenant={tenant}")[0] == status
+    assert "private" not in json.dumps(as_user(mixed, path="/api/v1/runs")[1])
+    assert as_user(mixed, "POST", "/api/v1/gate/close")[0] == 403
+
+
+def test_tokens_are_reloaded_and_refusals_are_logged(console, tmp_path):
+    tokens, log = tmp_path / "tokens", tmp_path / "serve.log"
+    tokens.write_text(f"old:{ACME}\n")
+    command = [console.program, "serve", "--set=api.listen=127.0.0.1:0", f"--set=log.file={log}"]
+    environment = {"HOLDFAST_API_OPERATOR_TOKENS_FILE": str(tokens), "HOLDFAST_POSTGRES_DSN": console.dsn}
+    environment["HOLDFAST_KAFKA_BOOTSTRAP_SERVERS"] = "127.0.0.1:1"
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment) as serve:
+        try:
+            url = serve.stdout.readline().split()[-1]
+
+            def status(token):
+                return send(url, "GET", "/api/v1/session", headers={"Authorization": f"Bearer {token}"}).status
+
+            def rewrite(text, event):
+                seen = log.read_text().count(event)
+                (tmp_path / "new").write_text(text)
+                (tmp_path / "new").replace(tokens)
+                wait_until(lambda: log.read_text().count(event) > seen, 30, event)
+
+            rewrite(f"new:{BOTH}\n", "api.reloaded")
+            assert (status(BOTH), status(ACME)) == (200, 401)
+            entry = console.lines("audit", "-n", "1")[0]
+            assert (entry["action"], entry["outcome"], entry["target"]) == ("login", "refused", {"address": "127.0.0.1"})
+            assert "api.refused" in log.read_text() and ACME not in log.read_text() + json.dumps(entry)
+            rewrite("typo[acme:short\n", "api.reload_failed")
+            assert status(BOTH) == 200
+            rewrite("", "api.reloaded")
+            assert status(BOTH) == send(url, "GET", "/api/v1/session").status == 401, "no tokens must not mean no login"
+            log.unlink()
+            serve.send_signal(signal.SIGHUP)
+            wait_until(lambda: log.exists() and "api.reloaded" in log.read_text(), 30, "the log is reopened")
+        finally:
+            serve.terminate()
+        assert serve.wait(60) == 0
+
+
+def test_a_schedule_shows_its_input_and_runs_now(console, other):
+    listed = console.call("listSchedules", tenant="acme")["items"][0]
+    assert listed["input"] == {"card": "[masked]", "report": "sales"}
+    assert '"report":"sales"' in console.cli("schedule", "list").stdout
+    task = console.call("runSchedule", "acme-task", token=ACME)["task_id"]
+    assert console.await_run(task, "succeeded", "acme")["output"] == listed["input"]
+    assert console.call("listSchedules", tenant="acme")["items"][0]["next_at"] == listed["next_at"]
+    console.call("setSchedule", "busy", {"schedule": SCHEDULE | {"handler": "plan", "input": LOST, "overlap": "skip"}}, 201)
+    console.cli("schedule", "run", "busy")
+    assert "overlap = skip" in console.cli("schedule", "run", "busy", code=1).stdout
+    assert "no schedule" in console.cli("schedule", "run", "typo", code=1).stderr
