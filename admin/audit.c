@@ -53,7 +53,7 @@ struct admin_reply admin_audit_end(struct admin *a, struct admin_reply reply)
         return reply;
     const struct json_value *entry = value_with_text(a->arena, NULL, "id", span_of(a->audit.id));
     entry = value_with_text(a->arena, entry, "outcome", span_of(logged_outcome(&a->audit, reply)));
-    if (a->audit.applied > 0 || a->audit.refused > 1) {
+    if (a->audit.applied + a->audit.refused > 0) {
         const struct json_value *counts =
             value_with_integer(a->arena, NULL, "applied", a->audit.applied);
         entry = value_with(a->arena, entry, "counts",

@@ -127,5 +127,6 @@ struct admin_reply admin_wait(struct admin *a, struct span tenant, const char *t
         return run_result(a, value_text(run, "run_id").p);
     return admin_fail(a, OUTCOME_BUSY,
                       "check the ID and --tenant, and holdfast status for running pods",
-                      "task %s does not exist yet", task_or_run);
+                      "task %s does not exist yet in tenant %s", task_or_run,
+                      span_is_null(tenant) ? "default" : tenant.p);
 }

@@ -32,6 +32,10 @@ PAGES = {
     "list pending": [("runs?status=pending", "items")],
     "list by handler": [("runs?handler=h3", "items")],
     "list by label": [("runs?label=customer%3D7", "items")],
+    "list ended": [("runs?ended_since=1h", "items")],
+    "list latest": [("runs?status=failed&latest=true", "items")],
+    "failure groups": [("failures?ended_since=1h", "items")],
+    "list group": [("runs?group={group}&ended_since=1h", "items")],
     "find task": [("runs?task=task-1", "items")],
     "task page": [("tasks/task-1", "runs")],
     "overview": [("status", "pods"), ("activity", "points")],
@@ -43,6 +47,7 @@ class Installation:
     db: "psycopg.Connection[Any]"
     api: str
     metrics: str
+    group: str = ""
 
 
 def execute_runs(holdfast: str, config: str, db: "psycopg.Connection[Any]") -> None:
@@ -99,7 +104,8 @@ def milliseconds(target: Installation, name: str) -> float:
     elif name == "stats()":  # /metrics waits only 0.5 s for this, which could hide a slow query
         valid = target.db.execute("SELECT parked, stranded FROM holdfast_v1.stats()").fetchone() == (500, 0)
     else:
-        valid = all(json.loads(fetch(f"{target.api}/api/v1/{path}"))[field] for path, field in PAGES[name])
+        pages = [(f"{target.api}/api/v1/{path.format(group=target.group)}", field) for path, field in PAGES[name]]
+        valid = all(json.loads(fetch(url))[field] for url, field in pages)
     if not valid:
         raise RuntimeError(f"{name} returned no data")
     return (time.perf_counter() - start) * 1000
@@ -110,6 +116,7 @@ def measure(holdfast: str, repetitions: int) -> int:
     runs = int(os.environ.get("BENCH_RUNS", "1000000"))
     slowdowns = {}
     with installation(holdfast, runs // 10) as small, installation(holdfast, runs) as large:
+        small.group = large.group = json.loads(fetch(f"{small.api}/api/v1/failures"))["items"][0]["group"]
         print(f"{'median ms':16} {runs // 10:>9} {runs:>9}")
         for name in [*PAGES, "stats()", "/metrics"]:
             count = repetitions * (7 if name in PAGES else 3)

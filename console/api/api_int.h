@@ -49,7 +49,7 @@ struct api_call {
     bool authenticated, by_proxy;
     bool is_scoped;      // the role is not valid in all tenants
     bool is_operator;    // the database login is an operator's, so the caller may see payloads
-    const char *refusal; // set by api_refuse()
+    const char *refusal; // for api_log_refusal()
     api_tool_loader *load_tools;
     struct admin *admin;
     const char *content_type; // of a success; NULL: JSON

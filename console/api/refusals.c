@@ -46,9 +46,7 @@ void api_log_refusal(struct api_call *call, struct api_refusals *refusals,
     if (admin == NULL)
         return;
     struct admin_actor who = {call->who.via, call->who.by, call->refusal};
-    if (admin_audit_begin(admin, who, span_is_null(route) ? "login" : route.p, target)) {
-        admin->audit.refused = 1;
-        admin_audit_end(admin, (struct admin_reply){0});
-    }
+    if (admin_audit_begin(admin, who, span_is_null(route) ? "login" : route.p, target))
+        admin_audit_end(admin, (struct admin_reply){.outcome = OUTCOME_NOT_ALLOWED});
     api_sessions_release(operators, admin);
 }

@@ -144,6 +144,8 @@ static bool authorize_object(struct api_call *c)
         return false;
     }
     c->role = role_in(c, value_text(found.value, "tenant_id"));
+    if (c->role == ROLE_NONE && found.error == NULL)
+        c->refusal = arena_printf(c->arena, "%s has no access to %s", c->who.by, id.p);
     return c->role != ROLE_NONE ||
            api_problem(c, 404, "missing", "there is no %s %s in your tenants",
                        span_is_null(run) ? "operation" : "run", id.p);

@@ -52,7 +52,8 @@ ${["stock", "payments", "mailer"].map((name) => tool(name, port)).join("\n")}
 `;
 
 export class Stack {
-  async start() {
+  /** `settings` is called once the folder exists, and returns values for --set. */
+  async start(settings = () => [], pods = 2) {
     this.folder = fs.mkdtempSync(join(tmpdir(), "holdfast-browser-"));
     fs.chmodSync(this.folder, 0o755); // under root, PostgreSQL runs as another user
     // The mailer never responds, which makes the outcome of its calls unknown.
@@ -62,7 +63,8 @@ export class Stack {
     this.tools.keepAliveTimeout = 0; // closing an idle connection could race with the next call
     await once(this.tools.listen(0, "127.0.0.1"), "listening");
     fs.writeFileSync(this.path("test.conf"), config(this.tools.address().port));
-    const options = ["--pods", "2", "--dir", this.path("stack"), "--config", this.path("test.conf")];
+    const options = ["--pods", String(pods), "--dir", this.path("stack"), "--config", this.path("test.conf")];
+    options.push(...settings().map((setting) => `--set=${setting}`));
     this.process = spawn(BINARY, ["up", ...options], { stdio: ["ignore", "ignore", "inherit"] });
     this.exited = once(this.process, "exit");
     await until(() => this.process.exitCode !== null || fs.existsSync(this.path("stack/stack.json")), 180000);

@@ -8,6 +8,7 @@
 #include "tests/fuzz/plan.h"
 #include "tests/fuzz/request.h"
 #include "tests/fuzz/server.h"
+#include "tests/fuzz/statement.h"
 #include "tests/fuzz/targets.h"
 #include "tests/fuzz/worker.h"
 
@@ -22,7 +23,7 @@ static const struct {
     {"query", fuzz_query},   {"completion", fuzz_completion},
     {"plan", fuzz_plan},     {"config", fuzz_config},
     {"server", fuzz_server}, {"request", fuzz_request},
-    {"worker", fuzz_worker}, {"avro", fuzz_avro},
+    {"worker", fuzz_worker}, {"statement", fuzz_statement}, {"avro", fuzz_avro},
 };
 
 static fuzz_target *target;

@@ -62,7 +62,8 @@ def request_for(name, other):
 
 def test_no_route_reaches_another_tenant(console, other):
     def state():
-        return [console.pages(name, tenant="other") for name in ("listRuns", "listOperations")]
+        runs = [(run["run_id"], run["status"]) for run in console.pages("listRuns", tenant="other")]
+        return runs, console.pages("listOperations", tenant="other"), console.call("listSchedules", tenant="other")
 
     before = state()
     for name in OPERATIONS.keys() - {"getSession"}:
@@ -151,7 +152,7 @@ def test_tokens_are_reloaded_and_refusals_are_logged(console, tmp_path):
             rewrite(f"new:{BOTH}\n", "api.reloaded")
             assert (status(BOTH), status(ACME)) == (200, 401)
             entry = console.lines("audit", "-n", "1")[0]
-            assert (entry["action"], entry["outcome"], entry["target"]) == ("login", "refused", {"address": "127.0.0.1"})
+            assert (entry["action"], entry["outcome"], entry["target"]) == ("login", "not_allowed", {"address": "127.0.0.1"})
             assert "api.refused" in log.read_text() and ACME not in log.read_text() + json.dumps(entry)
             rewrite("typo[acme:short\n", "api.reload_failed")
             assert status(BOTH) == 200

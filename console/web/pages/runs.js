@@ -84,14 +84,12 @@ export async function runsPage(route) {
       isOperator() && eligible.includes(run) && tick(run),
       taskLink(run),
       run.tenant_id !== "default" && small(run.tenant_id),
+      run.error && h("p.error", {}, run.error.step && `Step ${run.error.step}: `, errorText(run.error)),
     ],
     Status: (run) => [
       runBadge(run),
       !run.is_last ? small("has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
     ],
-    ...(page.items.some((run) => run.error) && {
-      Error: (run) => run.error && [errorText(run.error), run.error.step && small(`step ${run.error.step}`)],
-    }),
     Handler: (run) => run.handler,
     Labels: labels,
     Created: (run) => time(run.created_at),
