@@ -14,7 +14,8 @@ enum config_source_format config_topic_format(const struct config *cfg, struct s
 /* Whether one of the source's selectors starts with `prefix`. */
 static bool has_selector(const struct config_topic_source *s, const char *prefix)
 {
-    const char *const selectors[] = {s->task_id, s->dedup_key, s->filter};
+    const char *const selectors[] = {s->task_id,   s->dedup_key,     s->filter,
+                                     s->event_key, s->operation_key, s->remote_id};
     for (size_t i = 0; i < COUNT_OF(selectors); i++)
         if (span_starts_with(span_of(selectors[i]), span_of(prefix)))
             return true;

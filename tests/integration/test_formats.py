@@ -51,6 +51,12 @@ topic = {prefix}events
 format = avro
 handler = echo
 task_id = /id
+[source.settled]
+topic = {prefix}settled
+format = avro
+action = event
+event = settled
+event_key = key
 [source.raw]
 topic = {prefix}raw
 format = bytes
@@ -115,7 +121,7 @@ def pods(build, postgres, kafka, tmp_path_factory):
             url=registry.url, prefix=made.prefix, path=path, python=sys.executable, example=EXAMPLE
         )
         sources += (EXAMPLE / "holdfast.conf").read_text().replace("fridge.", made.prefix)
-        made.start(sources, "keyed", "events", "raw", "readings")
+        made.start(sources, "keyed", "events", "raw", "readings", "settled")
         yield made
         made.end_pods()
         assert [process.returncode for process in made.processes[-1:]] == [0], made.logs()[-4000:]
@@ -180,6 +186,12 @@ def test_selectors_read_the_decoded_key_and_value(pods, place):
     pods.send("keyed", None, key=b"\0\0\1\0\0")
     assert pods.input(f"key-{place}1") == {"status": "PAID"}
     assert not pods.run_status(f"key-{place}0")
+
+
+def test_an_avro_number_is_the_key_of_a_keyed_event(pods):
+    value = pods.serialize(record("Settled", ok="boolean"), {"ok": True})
+    pods.send("settled", value, key=pods.serialize("long", 2**62 + 1, MessageField.KEY))
+    wait_until(lambda: str(2**62 + 1) in pods.cli("event", "list", "--kept"), 60, "the event")
 
 
 def test_references_are_fetched_once_and_schemas_are_cached(pods):
