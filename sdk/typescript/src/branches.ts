@@ -25,7 +25,7 @@ function isHeld(strands: Strand[], defeat: Defeat, known: Known): boolean {
 
 /** `defeat` applies in addition to the strand's own. */
 export function isLost(strand: Strand, defeat?: Defeat, known: Known = new Map()): boolean {
-  if (!strand.run.hasLosers) return false;
+  if (!strand.run.lostAt) return false;
   const answer = known.get(strand);
   if (answer !== undefined) return answer;
   known.set(strand, true); // a strand cannot hold itself

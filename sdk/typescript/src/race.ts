@@ -61,7 +61,7 @@ export async function race(run: Run, work: Record<string, unknown>): Promise<{ k
       for (const withdraw of withdrawals) withdraw(defeat);
       for (const strand of running.values()) strand.consumers.delete(own);
       const cut = () => {
-        strands.hasLosers = true;
+        strands.lostAt = tick();
         for (const strand of running.values()) if (strand !== running.get(key)) strand.defeat = defeat;
       };
       if (durable && running.size) run.lose(name, cut);

@@ -37,7 +37,7 @@ import type {
 import type { Request } from "./requests.js";
 import { insideStep, scope } from "./scope.js";
 import { backoffMs, isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
-import { type Defeat, Strands } from "./strands.js";
+import { type Defeat, Strands, tick } from "./strands.js";
 import { plain } from "./values.js";
 
 type Send = (...message: Message) => void;
@@ -204,7 +204,7 @@ export class Run {
   }
 
   callerLost(): boolean {
-    return this.strands.hasLosers && isLost(this.strands.current());
+    return this.strands.lostAt > 0 && isLost(this.strands.current());
   }
 
   /** Calls `start` now or, in a losing branch, if the task awaits that branch again. */
@@ -322,7 +322,7 @@ export class Run {
     action.abandoned = !action.done;
     if (action.signal && !action.done) {
       action.defeat = defeat;
-      this.strands.hasLosers = true;
+      this.strands.lostAt = tick();
     }
     if (!action.waiters.size) this.awaited.delete(action);
     this.changed = true;
@@ -649,7 +649,9 @@ export class Run {
 
   /** Fails the run if only a losing branch could let the function continue. */
   private isStranded(): boolean {
-    if (!this.awaited.size || this.steps.running.size || this.foreign.pending() || this.hold()) return false;
+    if (!this.awaited.size || this.steps.running.size || this.foreign.pending()) return false;
+    // A promise that is newer than the defeat more likely belongs to something else, such as a shared limiter.
+    if (this.awaitsExternal(this.strands.lostAt) || this.hold()) return false;
     const names = [...this.awaited].slice(0, 5).map(({ name }) => `"${name}"`);
     const detail = `the task waits for a branch that lost ctx.race() and is suspended at ${names.join(", ")}`;
     const error = new Fail(`${detail}; await the branch itself to resume it`, { reason: "invalid_use" });
@@ -659,8 +661,9 @@ export class Run {
   }
 
   /** Returns whether the function waits for a promise that only code outside the run may resolve. */
-  private awaitsExternal(): boolean {
-    for (const strand of this.strands.external) if (strand.consumers.size && !isLost(strand)) return true;
+  private awaitsExternal(bornAfter = 0): boolean {
+    for (const strand of this.strands.external)
+      if (strand.born > bornAfter && strand.consumers.size && !isLost(strand)) return true;
     return false;
   }
 

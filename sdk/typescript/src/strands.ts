@@ -23,6 +23,7 @@ export interface Defeat {
 export class Strand {
   /** The strands that wait for this one, with the time of the await. Other links have time 0. */
   readonly consumers = new Map<Strand, number>();
+  readonly born = tick();
   defeat?: Defeat;
 
   constructor(
@@ -110,7 +111,8 @@ export class Strands {
   readonly external = new Set<Strand>();
   private readonly imported = new WeakMap<object, Strand>();
   private traced = 0;
-  hasLosers = false;
+  /** The time of the latest defeat, or 0. */
+  lostAt = 0;
 
   constructor() {
     if (!enabled) promiseHooks.createHook({ init: onInit, before: onBefore, settled: onSettled });

@@ -144,6 +144,15 @@ test("a task that depends on a suspended loser fails with the remedy", async () 
   await assert.rejects(result, ({ failure }) => failure.reason === "invalid_use" && /await the branch/.test(failure.detail));
 });
 
+test("a slow shared promise after a race is not blamed on the loser", async () => {
+  const limiter = delay(1500, "free");
+  const result = await resultOf(async (ctx) => {
+    await ctx.race({ work: () => ctx.sleep("2h"), timer: ctx.sleep("1h") });
+    return await limiter;
+  });
+  assert.equal(result, "free");
+});
+
 test("a promise that is resolved from outside is awaited", async () => {
   const waiting = [];
   const outside = setInterval(() => waiting.splice(0).forEach((resolve) => resolve()), 50);
