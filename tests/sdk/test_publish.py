@@ -1,6 +1,7 @@
 """ctx.publish() and routed results, against a real pod."""
 
 import base64
+import contextlib
 import json
 import subprocess
 
@@ -9,7 +10,9 @@ from confluent_kafka.admin import NewTopic
 
 import holdfast
 from holdfast.testing import Runner
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker
+from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
+
+ROUTED = ["run.started", "run.failed", "run.started", "run.succeeded"]
 
 
 @pytest.mark.timeout(400)
@@ -24,6 +27,7 @@ def test_messages_are_published_once_through_a_retry(language, request, build, p
     (tmp_path / "key").write_bytes(base64.b64encode(bytes(range(32))))
     cluster.settings |= {
         "publish.topics": topic,
+        "results.handler_topics": "ship",
         "topics.partitions": 2,
         "topics.replication_factor": 1,
         "key.a.file": tmp_path / "key",
@@ -58,6 +62,13 @@ def test_messages_are_published_once_through_a_retry(language, request, build, p
         ]
         assert records[0].headers()[:2] == [("trace", b"t"), ("raw", b"\xff\0")]
         assert len({dict(r.headers())["holdfast-message-id"] for r in records}) == 4
+        assert cluster.written("results") == [0, 0]
+        for group in (None, cluster.prefix):
+            with contextlib.closing(cluster.client.events(group=group)) as events:
+                assert [next(events).type for _ in range(4)] == ROUTED
+        if language == "typescript":
+            script = request.getfixturevalue("node_project") / "routed.mjs"
+            assert json.loads(run("node", script, kafka.bootstrap, cluster.prefix, topic)) == [None, ROUTED, ROUTED]
 
         with pytest.raises(holdfast.TaskFailed, match="publish.topics does not name"):
             cluster.client.submit("ship", {"topic": "other"}, max_attempts=1).result(PATIENCE)
@@ -83,6 +94,6 @@ def test_a_bad_message_is_refused_before_it_is_recorded(message, error):
             ctx.publish(*message)
         ctx.publish("t", "k", {"n": 1})
 
-    run = Runner(app).start(ship)
-    run.result()
-    assert run.published == [("t", b"k", b'{"n":1}', {})]
+    shipped = Runner(app).start(ship)
+    shipped.result()
+    assert shipped.published == [("t", b"k", b'{"n":1}', {})]

@@ -124,7 +124,7 @@ export class Client {
       (options.controlTopic ?? process.env.HOLDFAST_INGEST_CONTROL_TOPIC ?? stack.control_topic) || this.tasksTopic;
     this.api = url ? new Api(url, options.token || process.env.HOLDFAST_CLIENT_TOKEN, this.tenantId) : undefined;
     this.connection = new Connection(kafka);
-    this.reader = new TopicReader(this.connection, `${prefix}results`);
+    this.reader = new TopicReader(this.connection, `${prefix}results`, this.tenantId);
     this.results = new Results(this.reader, (wait) => this.findEarlier(wait));
     this.poller = this.api && new Poller(this.api, this.search.bind(this), (message) => warn(kafka, message));
   }

@@ -12,8 +12,8 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 
 from ._poller import Poller
 from ._reader import Offsets, Reader
+from ._topics import Partition, ResultTopics
 from ._values import Object
-from .errors import HoldfastError
 
 _REQUEST_SECONDS = 30
 _QUIET_SECONDS = 60
@@ -51,7 +51,7 @@ def _consumer(kafka: Object, properties: Object) -> Consumer:
 class Connection:
     """Thread-safe. Each handle is opened on first use."""
 
-    def __init__(self, kafka: Object, results: str) -> None:
+    def __init__(self, kafka: Object, results: ResultTopics) -> None:
         self._kafka = kafka = {"log_level": 7 if "debug" in kafka else 0, "error_cb": _report, **kafka}
         self._results = results
         self._lock, self._offsets_lock = threading.Lock(), threading.Lock()
@@ -86,32 +86,29 @@ class Connection:
                 self._producer = Producer(defaults | self._kafka | fixed)
             return self._producer
 
-    def partition_count(self, timeout: float = _REQUEST_SECONDS) -> int:
+    def partitions(self, timeout: float = _REQUEST_SECONDS) -> set[Partition]:
         producer = self.producer()
         try:
-            topic = producer.list_topics(self._results, timeout).topics[self._results]
+            return self._results.partitions(producer, timeout)
         finally:
             producer.poll(0)  # reports why a broker cannot be reached
-        if topic.error:
-            raise HoldfastError(f"topic {self._results}: {topic.error.str()}; check topic_prefix and the ACLs")
-        return len(topic.partitions)
 
     def end_offsets(self, max_age: float) -> Offsets:
-        """Return end offsets of the results topic that are at most `max_age` seconds old."""
+        """Return end offsets of the results topics that are at most `max_age` seconds old."""
         asked = time.monotonic()
         if not self._offsets_lock.acquire(timeout=_REQUEST_SECONDS):
             raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
         try:
             if asked - self._offsets[0] >= max_age:
                 began = time.monotonic()
-                count = self.partition_count()
+                partitions = self.partitions()
                 if self._lookup is None:
                     self._lookup = self.consumer({})
                 # One request each: the embedded broker garbles an answer about several partitions.
                 ends = {}
-                for p in range(count):
+                for p in partitions:
                     left = max(0.001, began + _REQUEST_SECONDS - time.monotonic())
-                    ends[p] = self._lookup.get_watermark_offsets(TopicPartition(self._results, p), left)[1]
+                    ends[p] = self._lookup.get_watermark_offsets(TopicPartition(*p), left)[1]
                 self._offsets = began, ends
             return self._offsets[1]
         finally:

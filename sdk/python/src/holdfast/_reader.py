@@ -13,11 +13,12 @@ import msgpack  # type: ignore[import-untyped]
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from . import events
+from ._topics import Partition, ResultTopics
 from .api import ResultGone, TaskNotFound
 from .errors import HoldfastError
 from .events import Event
 
-Offsets = dict[int, int]
+Offsets = dict[Partition, int]
 """By partition. A missing partition is read from its beginning."""
 REFRESH_SECONDS = 5
 SEARCH_SECONDS = 60
@@ -67,11 +68,11 @@ class Wait:
     run_id: str | None = None
     """The run that holdfast named when it reported the request as a duplicate."""
     began: float = field(default_factory=time.monotonic)
-    partitions: set[int] = field(default_factory=set)
-    seen: dict[int | str | None, Event] = field(default_factory=dict)
+    partitions: set[Partition] = field(default_factory=set)
+    seen: dict[Partition | str | None, Event] = field(default_factory=dict)
     """The last event by partition, or by run if the request replaces one."""
 
-    def see(self, message: Message, partition: int, offset: int) -> None:
+    def see(self, message: Message, partition: Partition, offset: int) -> None:
         if offset < self.start.get(partition, 0):
             return
         self.start[partition] = offset + 1
@@ -119,11 +120,11 @@ class Wait:
 class Reader:
     """Thread-safe. Waits that arrive during a pass over the topic share the next pass.
 
-    Every partition is read, because adding partitions moves a task's later events. The thread ends when idle.
+    Every partition is read, because a new partition or route moves a task's later events. The thread ends when idle.
     """
 
-    def __init__(self, topic: str, consumer: Callable[[], Consumer]) -> None:
-        self._topic, self._open = topic, consumer
+    def __init__(self, topics: ResultTopics, consumer: Callable[[], Consumer]) -> None:
+        self._topics, self._open = topics, consumer
         self._lock = threading.Lock()
         self._new: list[Wait] = []
         self._thread: threading.Thread | None = None
@@ -132,8 +133,8 @@ class Reader:
         self._waits: dict[bytes, list[Wait]] = {}
         self._changed: set[Wait] = set()
         self._cursor: Offsets = {}
-        self._scanning: set[int] = set()  # partitions whose end this pass has not reached
-        self._behind: set[int] = set()
+        self._scanning: set[Partition] = set()  # partitions whose end this pass has not reached
+        self._behind: set[Partition] = set()
 
     def add(self, wait: Wait) -> None:
         with self._lock:
@@ -162,14 +163,18 @@ class Reader:
                 consumer.close()
 
     def _follow(self, consumer: Consumer) -> None:
-        count, refreshed = 0, 0.0
+        partitions: set[Partition] = set()
+        refreshed = 0.0
         opened = busy = time.monotonic()
         while not self._closing:
-            now, known = time.monotonic(), count
-            if not count or now - refreshed > REFRESH_SECONDS:
-                count, refreshed = max(count, self._partition_count(consumer)), now
-                if not count and now - opened > _CONNECT_SECONDS:
-                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"no answer from Kafka about {self._topic}"))
+            now, known = time.monotonic(), partitions
+            if not partitions or now - refreshed > REFRESH_SECONDS:
+                with contextlib.suppress(KafkaException):  # an outage only prolongs the waits
+                    partitions = self._topics.partitions(consumer, REFRESH_SECONDS) or known
+                refreshed = now
+                if not partitions and now - opened > _CONNECT_SECONDS:
+                    problem = f"no answer from Kafka about {self._topics.name}"
+                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, problem))
                 if not self._scanning:
                     for wait in itertools.chain(*self._waits.values()):
                         wait.give_up()
@@ -183,36 +188,27 @@ class Reader:
                 elif now - busy > _IDLE_SECONDS:
                     self._thread = None
                     return
-                new = self._new if count and not (self._waits and self._scanning) else []
+                new = self._new if partitions and not (self._waits and self._scanning) else []
                 if new:
                     self._new = []
-            if new or (count > known and self._waits):
-                self._begin_pass(consumer, count, new)
+            if new or (partitions != known and self._waits):
+                self._begin_pass(consumer, partitions, new)
             for message in consumer.consume(2000, 0.01):
                 self._take(message)
             if not self._scanning:
                 self._decide()
         raise HoldfastError("the client was closed during the wait")
 
-    def _partition_count(self, consumer: Consumer) -> int:
-        try:
-            topic = consumer.list_topics(self._topic, REFRESH_SECONDS).topics[self._topic]
-        except KafkaException:
-            return 0  # an outage only prolongs the waits
-        if topic.error and topic.error.code() != KafkaError.LEADER_NOT_AVAILABLE:
-            raise HoldfastError(f"topic {self._topic}: {topic.error.str()}; check topic_prefix and the ACLs")
-        return len(topic.partitions)
-
-    def _begin_pass(self, consumer: Consumer, count: int, new: list[Wait]) -> None:
+    def _begin_pass(self, consumer: Consumer, partitions: set[Partition], new: list[Wait]) -> None:
         starts = [wait.start for wait in new] + ([self._cursor] if self._waits else [])
         for wait in new:
             self._waits.setdefault(wait.task_id.encode(), []).append(wait)
-        self._cursor = {p: min(start.get(p, OFFSET_BEGINNING) for start in starts) for p in range(count)}
+        self._cursor = {p: min(start.get(p, OFFSET_BEGINNING) for start in starts) for p in partitions}
         self._scanning = set(self._cursor)
-        consumer.assign([TopicPartition(self._topic, p, offset) for p, offset in self._cursor.items()])
+        consumer.assign([TopicPartition(*p, offset) for p, offset in self._cursor.items()])
 
     def _take(self, message: Message) -> None:
-        partition, offset = message.partition() or 0, message.offset() or 0
+        partition, offset = (message.topic() or "", message.partition() or 0), message.offset() or 0
         if error := message.error():
             if error.code() == KafkaError._PARTITION_EOF:
                 self._scanning.discard(partition)

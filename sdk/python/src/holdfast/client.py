@@ -21,6 +21,7 @@ from . import events
 from ._connection import Connection
 from ._poller import Poll, Poller
 from ._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
+from ._topics import Partition, ResultTopics
 from ._values import (
     Duration,
     Object,
@@ -185,7 +186,7 @@ class Client:
     def _connection(self) -> Connection:
         if connection := self._connections.get(os.getpid()):
             return connection
-        connection = Connection(self._kafka, self._results)
+        connection = Connection(self._kafka, ResultTopics(self._results, self.tenant_id))
         connection.poller = Poller(self._api, connection.reader) if self._api else None
         return self._connections.setdefault(os.getpid(), connection)
 
@@ -342,18 +343,23 @@ class Client:
         properties = {"group.id": group, "enable.auto.commit": True, "enable.auto.offset.store": False} if group else {}
         connection = self._connection()
         with contextlib.closing(connection.consumer(properties)) as consumer:
-            count, refreshed = connection.partition_count(), time.monotonic()
-            if group:
-                consumer.subscribe([self._results])
-            else:
-                consumer.assign([TopicPartition(self._results, p, OFFSET_BEGINNING) for p in range(count)])
+            known: set[Partition] = set()
+
+            def follow(partitions: set[Partition]) -> None:
+                added = partitions - known
+                if not group:
+                    consumer.incremental_assign([TopicPartition(*p, OFFSET_BEGINNING) for p in added])
+                elif {topic for topic, _ in added} - {topic for topic, _ in known}:
+                    consumer.subscribe(sorted({topic for topic, _ in partitions}))
+                known.update(added)
+
+            follow(connection.partitions())
+            refreshed = time.monotonic()
             yield None
             while True:
-                if not group and time.monotonic() - refreshed > REFRESH_SECONDS:
+                if time.monotonic() - refreshed > REFRESH_SECONDS:
                     with contextlib.suppress(KafkaException):
-                        added = range(count, connection.partition_count(timeout=0.2))
-                        consumer.incremental_assign([TopicPartition(self._results, p, OFFSET_BEGINNING) for p in added])
-                        count += len(added)
+                        follow(connection.partitions(timeout=1))
                     refreshed = time.monotonic()
                 message = consumer.poll(seconds)
                 if message is None or (not group and is_group_denied(message)):

@@ -1,4 +1,4 @@
-// Reads a topic as a member of a consumer group. The library sends heartbeats however long the caller takes.
+// Reads the results topics as a member of a consumer group. The library sends heartbeats however long the caller takes.
 import { setTimeout as delay } from "node:timers/promises";
 import { causes } from "./connection.js";
 import type { Consumer } from "./library.js";
@@ -40,7 +40,9 @@ export class GroupMember {
         if (this.state === "outside") await this.join();
         const { joins } = this;
         const current = () => this.state === "member" && this.joins === joins && !this.left;
-        const partitions = this.consumer!.assignments?.flatMap((assignment) => assignment.partitions) ?? [];
+        const partitions = (this.consumer!.assignments ?? []).flatMap(({ topic, partitions }) =>
+          partitions.map((partition) => this.reader.number(topic, partition)),
+        );
         const cursor = current() ? await this.positions(partitions) : undefined;
         while (cursor && current()) {
           const reads = await this.reader.read(cursor, partitions);
@@ -51,7 +53,7 @@ export class GroupMember {
             for (const offsets of [this.handled, this.uncommitted]) offsets.set(message.partition, message.offset + 1n);
             done();
           }
-          if (current() && (await this.reader.partitionCount()) > this.partitionCount) this.state = "outside";
+          if (current() && (await this.reader.partitions()).length !== this.partitionCount) this.state = "outside";
           if (reads.every((read) => read.atEnd)) await delay(POLL_MS);
         }
         await delay(POLL_MS);
@@ -86,7 +88,6 @@ export class GroupMember {
         return Buffer.alloc(0);
       },
     });
-    consumer.topics.track(this.reader.topic);
     consumer.on("error", () => (this.state = "outside"));
     consumer.on("consumer:group:join", () => {
       this.state = "member";
@@ -97,9 +98,12 @@ export class GroupMember {
   }
 
   private async join(): Promise<void> {
-    this.partitionCount = await this.reader.partitionCount();
+    const partitions = await this.reader.partitions();
+    this.partitionCount = partitions.length;
     const attempt = async () => {
       this.consumer ??= this.open();
+      for (const { topic } of partitions.map((number) => this.reader.locate(number)))
+        if (!this.consumer.topics.has(topic)) this.consumer.topics.track(topic);
       const embedded = (await this.consumer.metadata({ topics: [] })).id?.startsWith("mockCluster");
       try {
         await this.consumer.joinGroup({ sessionTimeout: embedded ? EMBEDDED_SESSION_MS : SESSION_MS });
@@ -117,12 +121,17 @@ export class GroupMember {
 
   /** Skips the records that this member has handled, even if their commit failed. */
   private async positions(partitions: number[]): Promise<Offsets> {
-    const { topic } = this.reader;
     const cursor: Offsets = new Map();
     if (!partitions.length) return cursor;
-    const committed = await this.call(() => this.consumer!.listCommittedOffsets({ topics: [{ topic, partitions }] }));
+    const places = partitions.map((number) => this.reader.locate(number));
+    const topics = [...new Set(places.map((place) => place.topic))].map((topic) => ({
+      topic,
+      partitions: places.filter((place) => place.topic === topic).map((place) => place.partition),
+    }));
+    const committed = await this.call(() => this.consumer!.listCommittedOffsets({ topics }));
     for (const partition of partitions) {
-      const stored = committed.get(topic)?.[partition] ?? -1n;
+      const place = this.reader.locate(partition);
+      const stored = committed.get(place.topic)?.[place.partition] ?? -1n;
       const handled = this.handled.get(partition) ?? -1n;
       if (handled > stored) this.uncommitted.set(partition, handled);
       if (stored >= 0n || handled >= 0n) cursor.set(partition, handled > stored ? handled : stored);
@@ -133,20 +142,15 @@ export class GroupMember {
   /** Never rejects: the next commit repeats the offsets. */
   private commit(): Promise<void> {
     return (this.commits = this.commits.then(async () => {
-      const { topic } = this.reader;
-      const offsets = [...this.uncommitted].map(([partition, offset]) => ({
-        topic,
-        partition,
-        offset,
-        leaderEpoch: -1,
-      }));
+      const sent = [...this.uncommitted];
+      const offsets = sent.map(([number, offset]) => ({ ...this.reader.locate(number), offset, leaderEpoch: -1 }));
       if (!offsets.length) return;
       try {
         await this.consumer!.commit({ offsets });
       } catch {
         return;
       }
-      for (const { partition, offset } of offsets)
+      for (const [partition, offset] of sent)
         if (this.uncommitted.get(partition) === offset) this.uncommitted.delete(partition);
     }));
   }

@@ -46,6 +46,23 @@ export class Consumer extends kafka.Consumer {
     listApis(this, callback);
   }
 
+  /** Returns the topics that this login can see, including those that lack a leader. */
+  topicNames(): Promise<string[]> {
+    return new Promise((resolve, reject) =>
+      this[kafka.kGetBootstrapConnection]((error, connection) => {
+        if (error) return reject(error);
+        this[kafka.kGetApi]<unknown[], kafka.metadataV12.MetadataResponse>("Metadata", (error, api) => {
+          if (error) return reject(error);
+          api!(connection!, null, false, false, (error: Error | null, answer?: kafka.metadataV12.MetadataResponse) => {
+            const response = answer ?? ((error as kafka.ResponseError | null)?.response as typeof answer);
+            if (response) resolve(response.topics.flatMap((topic) => topic.name ?? []));
+            else reject(error);
+          });
+        });
+      }),
+    );
+  }
+
   /** The library stops its heartbeats as soon as a rebalance begins. This sends one and ignores the answer. */
   keepSession(): void {
     const coordinator = this.currentMetadata?.brokers.get(this.coordinatorId ?? -1);

@@ -1,4 +1,5 @@
-// Reads the committed records of a topic from offsets that the caller keeps.
+// Reads the committed records of a tenant's results topics from offsets that the caller keeps.
+// The partitions of all these topics are numbered together; see TopicReader.number().
 import type { ClusterTopicMetadata, fetchV17, ResponseError } from "@platformatic/kafka";
 import { causes, type Connection } from "./connection.js";
 import type { Consumer } from "./library.js";
@@ -9,6 +10,8 @@ const PARTITION_BYTES = 1 << 20;
 const EARLIEST = -2n;
 const LATEST = -1n;
 const CONTROL_BATCH = 0x20;
+const TOPIC_STRIDE = 2 ** 31;
+const LIST_MS = 30_000; // listing a large cluster is expensive
 
 /** The next offset to read, by partition. A missing partition is read from its beginning. */
 export type Offsets = Map<number, bigint>;
@@ -27,8 +30,7 @@ export interface Read {
 }
 
 /** The library has already emptied the batches of aborted transactions. */
-function take(data: fetchV17.FetchResponsePartition, cursor: Offsets): Read {
-  const partition = data.partitionIndex;
+function take(partition: number, data: fetchV17.FetchResponsePartition, cursor: Offsets): Read {
   const messages: Message[] = [];
   const start = cursor.get(partition) ?? 0n;
   let next = start;
@@ -48,41 +50,71 @@ export class TopicReader {
   private fetches = 0;
   private ends?: Promise<Offsets>;
   private nextEnds?: Promise<Offsets>;
+  private listed?: { at: number; names: string[] };
+  /** Every topic seen so far. */
+  private readonly numbered: string[] = [];
 
   constructor(
     readonly connection: Connection,
-    readonly topic: string,
+    private readonly results: string,
+    private readonly tenantId: string,
   ) {}
 
+  number(topic: string, partition: number): number {
+    if (!this.numbered.includes(topic)) this.numbered.push(topic);
+    return this.numbered.indexOf(topic) * TOPIC_STRIDE + partition;
+  }
+
+  /** The reverse of number(). */
+  locate(number: number): { topic: string; partition: number } {
+    return { topic: this.numbered[Math.floor(number / TOPIC_STRIDE)]!, partition: number % TOPIC_STRIDE };
+  }
+
   private get consumer(): Consumer {
-    if (!this.handle) {
-      this.handle = this.connection.consumer({ maxWaitTime: 0, maxBytes: FETCH_BYTES });
-      this.handle.topics.track(this.topic);
-    }
-    return this.handle;
+    return (this.handle ??= this.connection.consumer({ maxWaitTime: 0, maxBytes: FETCH_BYTES }));
   }
 
   private call<T>(request: () => Promise<T>): Promise<T> {
-    return this.connection.call(`reading ${this.topic}`, () =>
+    return this.connection.call(`reading ${this.results}`, () =>
       request().catch((error) => {
         this.handle?.clearMetadata(); // a leader may have moved
+        this.listed = undefined;
         throw error;
       }),
     );
   }
 
-  /** At most five seconds old. */
-  private async metadata(): Promise<ClusterTopicMetadata> {
-    return (await this.consumer.metadata({ topics: [this.topic] })).topics.get(this.topic)!;
+  /** The results topic and the routed ones, as far as the login can see them. */
+  private async topics(): Promise<string[]> {
+    if (this.listed && performance.now() - this.listed.at < LIST_MS) return this.listed.names;
+    const own = [this.results, `${this.results}.tenant.${this.tenantId}`];
+    const visible = await this.consumer.topicNames();
+    const names = visible.filter((name) => own.includes(name) || name.startsWith(`${this.results}.handler.`));
+    if (!names.length) names.push(this.results); // so that Kafka says why it is missing
+    this.consumer.topics.clear();
+    this.consumer.topics.trackAll(...names);
+    this.listed = { at: performance.now(), names };
+    return names;
   }
 
-  partitionCount(): Promise<number> {
-    return this.call(async () => (await this.metadata()).partitionsCount);
+  /** At most five seconds old. */
+  private async metadata(): Promise<Map<string, ClusterTopicMetadata>> {
+    const names = await this.topics();
+    const { topics } = await this.consumer.metadata({ topics: names });
+    return new Map(names.map((name) => [name, topics.get(name)!]));
+  }
+
+  private all(topics: Map<string, ClusterTopicMetadata>): number[] {
+    return [...topics].flatMap(([name, topic]) => topic.partitions.map((_, index) => this.number(name, index)));
+  }
+
+  partitions(): Promise<number[]> {
+    return this.call(async () => this.all(await this.metadata()));
   }
 
   private async offsets(timestamp: bigint): Promise<Offsets> {
-    const offsets = await this.consumer.listOffsets({ topics: [this.topic], timestamp });
-    return new Map(offsets.get(this.topic)!.entries());
+    const offsets = await this.consumer.listOffsets({ topics: await this.topics(), timestamp });
+    return new Map([...offsets].flatMap(([name, list]) => list.map((offset, i) => [this.number(name, i), offset])));
   }
 
   /** Returns offsets that are read after this call. Callers that arrive during a request share the next, or its failure. */
@@ -95,43 +127,48 @@ export class TopicReader {
   /** Advances `cursor` and returns the records on the way, without waiting for new ones. Default: every partition. */
   async read(cursor: Offsets, only?: number[]): Promise<Read[]> {
     const fetched = await this.call(async () => {
-      const topic = await this.metadata();
-      const partitions = only ?? [...topic.partitions.keys()];
+      const topics = await this.metadata();
+      const partitions = only ?? this.all(topics);
       // A broker fills its response in the order of the request, so each partition takes a turn at the front.
       const first = this.fetches++ % partitions.length;
-      const byLeader = new Map<number, number[]>();
-      for (const partition of [...partitions.slice(first), ...partitions.slice(0, first)]) {
-        const leader = topic.partitions[partition]?.leader ?? -1;
-        if (leader < 0) throw Object.assign(new Error(`partition ${partition} has no leader`), { canRetry: true });
-        byLeader.set(leader, [...(byLeader.get(leader) ?? []), partition]);
+      const requests = new Map<string, { node: number; topicId: string; numbers: number[] }>();
+      for (const number of [...partitions.slice(first), ...partitions.slice(0, first)]) {
+        const { topic, partition } = this.locate(number);
+        const node = topics.get(topic)?.partitions[partition]?.leader ?? -1;
+        if (node < 0) throw Object.assign(new Error(`${topic}:${partition} has no leader`), { canRetry: true });
+        const request = requests.get(`${topic} ${node}`) ?? { node, topicId: topics.get(topic)!.id, numbers: [] };
+        requests.set(`${topic} ${node}`, request);
+        request.numbers.push(number);
       }
-      return Promise.all([...byLeader].map(([node, led]) => this.fetch(node, topic.id, led, cursor)));
+      return Promise.all([...requests.values()].map((r) => this.fetch(r.node, r.topicId, r.numbers, cursor)));
     });
-    return fetched.flat().map((data) => take(data, cursor));
+    return fetched.flat().map(([number, data]) => take(number, data, cursor));
   }
 
+  /** Fetches partitions of one topic from their leader. */
   private async fetch(
     node: number,
     topicId: string,
     numbers: number[],
     cursor: Offsets,
-  ): Promise<fetchV17.FetchResponsePartition[]> {
-    const partitions = numbers.map((partition) => ({
-      partition,
-      fetchOffset: cursor.get(partition) ?? 0n,
+  ): Promise<[number, fetchV17.FetchResponsePartition][]> {
+    const base = this.number(this.locate(numbers[0]!).topic, 0);
+    const partitions = numbers.map((number) => ({
+      partition: number - base,
+      fetchOffset: cursor.get(number) ?? 0n,
       partitionMaxBytes: PARTITION_BYTES,
       currentLeaderEpoch: -1,
       lastFetchedEpoch: -1,
     }));
     try {
       const { responses } = await this.consumer.fetch({ node, topics: [{ topicId, partitions }] });
-      return responses.flatMap((response) => response.partitions);
+      return responses.flatMap((response) => response.partitions).map((data) => [base + data.partitionIndex, data]);
     } catch (error) {
       if (!causes(error).some((cause) => cause.apiId === "OFFSET_OUT_OF_RANGE")) throw error;
       const earliest = await this.offsets(EARLIEST);
       for (const topic of ((error as ResponseError).response as fetchV17.FetchResponse).responses)
         for (const { partitionIndex, errorCode } of topic.partitions)
-          if (errorCode === 1) cursor.set(partitionIndex, earliest.get(partitionIndex)!);
+          if (errorCode === 1) cursor.set(base + partitionIndex, earliest.get(base + partitionIndex)!);
       return this.fetch(node, topicId, numbers, cursor);
     }
   }
