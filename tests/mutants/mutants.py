@@ -9,6 +9,7 @@ from guards_ledger import LEDGER
 from guards_pod import POD
 from guards_retention import RETENTION
 from guards_live import LIVE
+from guards_rollback import ROLLBACK
 from guards_run import RUN
 from guards_scenes import scenes
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
@@ -123,6 +124,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + RUN + LIVE + LEDGER + FAILOVER + POD + RETENTION + EVENTS
+GUARDS = LISTED + RUN + LIVE + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

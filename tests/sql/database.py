@@ -43,7 +43,8 @@ CANCEL_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "ow
     "record": ("p_record", "jsonb")}
 RETRY_ITEM = {name: SUBMIT_ITEM[name] for name in ("tenant", "task", "key", "own_key", "digest", "source", "by", "run_id",
                                                    "allow_unsettled", "traceparent", "tracestate", "reason")} | {
-    "new_run_id": ("p_new_run_id", "uuid"), "fresh": ("p_fresh", "boolean"), "resume": ("p_resume", "boolean")}
+    "new_run_id": ("p_new_run_id", "uuid"), "fresh": ("p_fresh", "boolean"), "resume": ("p_resume", "boolean"),
+    "from_step": ("p_from", "text")}
 CLAIM_ITEM = {"operation_id": ("p_operation_ids", "text"), "owner": ("p_owners", "text"),
               "revision": ("p_revisions", "bigint"), "attempt": ("p_attempts", "integer"), "evidence": ("p_evidence", "jsonb")}
 OPEN_ITEM = CLAIM_ITEM | {"retry_ms": ("p_retry_ms", "bigint")}

@@ -78,6 +78,8 @@ def eventful_task(db, task="t"):
     converge(db, {"operation_id": claimed.operation_id, "result": [SECRET]})
     finish(db, spawn(db, run))
     finish(db, run, "failed")
+    call(db, "admin_rollback", task=task, by="ann")
+    drain(db)
     db.retry(task=task, resume=True, new_run_id=db.one("SELECT @schema@.new_run_id()"))
     last = finish(db, claim(db)[0])
     publish(db)

@@ -6,7 +6,7 @@ from retention_calls import call, dump, eventful_task, export, plan, purge, swee
 
 PURGED = {
     "agent_tasks", "agent_runs", "run_data", "worker_leases", "run_events", "run_epochs", "run_journal", "refusals",
-    "tool_operations", "operation_evidence", "child_runs", "keyed_runs",
+    "tool_operations", "operation_evidence", "child_runs", "keyed_runs", "rollbacks",
 }  # fmt: skip
 EXPIRED = {"requests", "claims", "signals", "purged_runs", "operator_actions"}
 BOUNDED = {

@@ -60,6 +60,9 @@ for functions in ALLOWED.values():
     functions.add("direct_writers")
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}
+    functions.add("admin_journal")
+WORKER.add("admin_retry_facts")
+OPERATOR |= {"admin_rollback", "admin_correct", "admin_retry_facts"}
 WORKER |= {"pod_report", "admin_record_action"}
 OPERATOR |= {"admin_record_action", "admin_run_schedule"}
 TABLES += ["pod_reports", "activity", "operator_actions"]

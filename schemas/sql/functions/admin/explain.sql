@@ -106,7 +106,7 @@ END $$;
 
 -- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
 --
--- Maps each ID in "runs" to {waiting, parent, input}. The input is null unless "input" is true and the login is an operator.
+-- Maps each ID in "runs" to {waiting, parent, rollback, has_steps, input}. The input is null unless "input" is true and the login is an operator.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -123,6 +123,8 @@ BEGIN
     PERFORM @schema@.read_committed('admin_run_details');
     RETURN QUERY
     SELECT coalesce(jsonb_object_agg(d.run_id, jsonb_build_object('waiting', @schema@.explain_run(d.run_id),
-               'parent', @schema@.run_parent(d.run_id), 'input', CASE WHEN v_input THEN d.input END)), '{}')
+               'parent', @schema@.run_parent(d.run_id), 'rollback', @schema@.rollback_report(d.run_id),
+               'has_steps', EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = d.run_id),
+               'input', CASE WHEN v_input THEN d.input END)), '{}')
       FROM @schema@.run_data d WHERE d.run_id = ANY (ARRAY(SELECT jsonb_array_elements_text(p_query -> 'runs')::uuid));
 END $$;

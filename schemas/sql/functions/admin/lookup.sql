@@ -4,7 +4,8 @@
 --   run       by "run", or else the latest of "tenant" and "task"
 --   request   by "tenant" and "key", or else the task's latest submission after "since" whose source begins with "source"
 --   purged    true if only a tombstone of the run or task remains
--- With "operation", the document is {body}: that operation's stored request, or null unless the login is an operator.
+-- With "operation", the document is {body, result_schema}: that operation's stored request, or null unless the login is an operator,
+-- and its tool's current schema. With "tool", it is {declaration}: what the pods last registered.
 -- run.superseded: an invalid submission came after the run's last change.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb)
@@ -26,7 +27,14 @@ BEGIN
         RETURN QUERY
         SELECT jsonb_build_object('body', (SELECT o.request_body FROM @schema@.tool_operations o
                                             WHERE o.operation_id = p_query ->> 'operation'
-                                              AND pg_has_role(session_user, '@role@operator', 'USAGE')));
+                                              AND pg_has_role(session_user, '@role@operator', 'USAGE')),
+                   'result_schema', (SELECT g.declaration -> 'result_schema' FROM @schema@.tool_operations o, @schema@.registry g
+                                      WHERE o.operation_id = p_query ->> 'operation' AND g.kind = 'tool' AND g.name = o.tool_name));
+        RETURN;
+    ELSIF p_query ? 'tool' THEN
+        RETURN QUERY
+        SELECT jsonb_build_object('declaration', (SELECT g.declaration - 'result_schema' FROM @schema@.registry g
+                                                   WHERE g.kind = 'tool' AND g.name = p_query ->> 'tool'));
         RETURN;
     END IF;
     v_run := coalesce((SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.as_uuid(p_query ->> 'run')),

@@ -165,8 +165,8 @@ CREATE OR REPLACE FUNCTION @schema@.counted_on_by(o @schema@.tool_operations) RE
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT y.run_id FROM @schema@.later_names(o) x
-              JOIN LATERAL (SELECT r.run_id, r.status FROM @schema@.agent_runs r WHERE r.run_id = x.run_id OFFSET 0) y
-                ON y.status IN ('pending', 'running', 'succeeded') LIMIT 1);
+              JOIN LATERAL (SELECT r.run_id, r.status, r.created_at FROM @schema@.agent_runs r WHERE r.run_id = x.run_id OFFSET 0) y
+                ON y.status IN ('pending', 'running', 'succeeded') AND NOT @schema@.rollback_overrides(o.operation_id, y.created_at) LIMIT 1);
 END $$;
 
 -- is_in_use(o) → whether a later run of the submission that goes on has the same effect: whether it is to be undone shows at its end.

@@ -5,13 +5,14 @@
 --   p_new_run_id         made by the caller, the same when the batch is repeated
 --   p_fresh              adopts nothing of what earlier runs have effected; `again` lists what will be done once more
 --   p_resume             starts from the checkpoint and the results of resume_source(); invalid with p_fresh
+--   p_from               an SDK task executes this step and later ones again; invalid with p_fresh or p_resume
 --   p_allow_unsettled    in spite of operations of that run that may have been sent and are not settled; kept with
 --                        p_by and p_reason
 --   p_traceparent, p_tracestate   NULL: those of the retried run
 --   p_task_wait_ms       as in submit
 --
 -- Outcomes: created, task_active, unsettled_operations (named: of the run that is retried; and of all runs of the submission the
---           effects that are being undone, or whose undoing failed), run_mismatch, missing; duplicate (first_outcome),
+--           effects that are being undone, or whose undoing failed; also any rollback in progress), run_mismatch, missing; duplicate (first_outcome),
 --           request_conflict; too_old; invalid; not_allowed (the run's payloads were erased).
 -- warning: set for a child task, whose parent does not receive the new run's result.
 -- A Kafka record with a request_id that is refused while no run is active emits submission.rejected, because its sender
@@ -25,7 +26,8 @@ DROP FUNCTION IF EXISTS @iface@.retry(text[], text[], text[], boolean[], text[],
 CREATE OR REPLACE FUNCTION @iface@.retry(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_new_run_id uuid[], p_fresh boolean[], p_allow_unsettled boolean[], p_reason text[],
-    p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL)
+    p_traceparent text[], p_tracestate text[], p_resume boolean[] DEFAULT NULL, p_task_wait_ms bigint DEFAULT NULL,
+    p_from text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, unsettled text[],
     again text[], warning text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -43,7 +45,8 @@ DECLARE
     v_n integer := @schema@.batch_check('retry', ARRAY[cardinality(p_tenant), cardinality(p_task), cardinality(p_key),
         cardinality(p_own_key), cardinality(p_digest), cardinality(p_source), cardinality(p_by), cardinality(p_run_id),
         cardinality(p_new_run_id), cardinality(p_fresh), cardinality(p_allow_unsettled), cardinality(p_reason),
-        cardinality(p_traceparent), cardinality(p_tracestate), coalesce(cardinality(p_resume), cardinality(p_tenant))]);
+        cardinality(p_traceparent), cardinality(p_tracestate), coalesce(cardinality(p_resume), cardinality(p_tenant)),
+        coalesce(cardinality(p_from), cardinality(p_tenant))]);
     v_keys    text[] := @schema@.request_keys(p_key, p_own_key);
     v_tasks   text[] := @schema@.control_tasks(p_tenant, p_task, p_run_id);
     v_bad     boolean[];
@@ -78,16 +81,18 @@ BEGIN
            array_agg(d.n) FILTER (WHERE d.outcome = 'created'),
            array_agg(CASE d.outcome
                WHEN 'created' THEN jsonb_strip_nulls(jsonb_build_object(
-                   'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n],
+                   'retry_of', d.run_id, 'reason', p_reason[d.n], 'by', p_by[d.n], 'from', p_from[d.n],
                    'resumed_from', CASE WHEN p_resume[d.n] THEN @schema@.resume_source(d.run_id) END,
                    'allow_unsettled', to_jsonb(d.doubt), 'warning', @schema@.child_retry_warning(d.run_id),
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
-               WHEN 'unsettled_operations' THEN jsonb_build_object('operations', to_jsonb(d.doubt))
+               WHEN 'unsettled_operations' THEN jsonb_strip_nulls(jsonb_build_object('operations', coalesce(d.doubt, '{}'),
+                   'warning', CASE WHEN d.rolling_back THEN 'a rollback is in progress; retry when it has ended' END))
                WHEN 'duplicate' THEN d.known_detail END)
     INTO v_outcome, v_first, v_run, v_prev, v_new, v_detail
     FROM (SELECT b.*, CASE
               WHEN v_bad[b.n] OR p_new_run_id[b.n] IS NULL THEN 'invalid'
               WHEN p_resume[b.n] AND p_fresh[b.n] THEN 'invalid'
+              WHEN p_from[b.n] IS NOT NULL AND (p_resume[b.n] OR p_fresh[b.n] OR length(p_from[b.n]) NOT BETWEEN 1 AND 200) THEN 'invalid'
               WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END
               WHEN @schema@.record_too_old(p_source[b.n], v_oldest) THEN 'too_old'
               WHEN b.run_id IS NULL AND (p_run_id[b.n] IS NULL OR b.active_run_id IS NULL) THEN 'missing'
@@ -95,11 +100,12 @@ BEGIN
                    OR b.run_id <> b.active_run_id THEN 'run_mismatch'
               WHEN b.status IN ('pending', 'running') THEN 'task_active'
               WHEN @schema@.is_erased(b.run_id) THEN 'not_allowed'
+              WHEN b.rolling_back THEN 'unsettled_operations'
               WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'
               ELSE 'created' END AS outcome
           FROM (SELECT g.n, q.outcome AS first_outcome, q.digest = p_digest[g.n] AND q.verb = 'retry' AS same,
                        q.run_id AS known_run_id, q.detail AS known_detail, k.active_run_id, r.run_id, r.tenant_id, r.task_id,
-                       r.status,
+                       r.status, @schema@.rolling_back(r.run_id) AS rolling_back,
                        CASE WHEN r.run_id IS NOT NULL THEN @schema@.in_doubt_before(r.run_id) END AS doubt,
                        CASE WHEN p_fresh[g.n] AND r.run_id IS NOT NULL THEN
                            (SELECT array_agg(o.operation_id ORDER BY o.operation_id)
@@ -136,6 +142,7 @@ BEGIN
         FROM unnest(h.run_ids, h.prevs) AS u(run_id, prev) LEFT JOIN @schema@.keyed_runs k ON k.run_id = u.prev;
         PERFORM @schema@.resume_runs(t, array_agg(p_new_run_id[k.n]), array_agg((v_detail[k.n] ->> 'resumed_from')::uuid))
         FROM unnest(v_new) AS k(n) WHERE p_resume[k.n] HAVING count(*) > 0;
+        PERFORM @schema@.rewind_journal(v_prev[k.n], ARRAY[p_from[k.n]]) FROM unnest(v_new) AS k(n) WHERE p_from[k.n] IS NOT NULL;
     END IF;
     PERFORM @schema@.keep_requests(t, 'retry', array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_keys[g.n] ORDER BY g.n),
         array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n),

@@ -41,6 +41,7 @@ BEGIN
     DELETE FROM @schema@.child_runs x WHERE x.parent_run_id = ANY (v_runs);
     DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.deadlines x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.rollbacks x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.refusals x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_epochs x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_events x WHERE x.run_id = ANY (v_runs);

@@ -15,6 +15,7 @@ LANGUAGE sql STABLE AS $$
                WHEN bool_or(r.status IN ('pending', 'running')) THEN 'active'
                WHEN bool_or((SELECT l.owner IS NOT NULL FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)) THEN 'active'
                WHEN bool_or(o.unsettled) THEN 'unsettled'
+               WHEN bool_or((SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = r.run_id)) THEN 'unsettled'
                WHEN bool_or(o.child_active) THEN 'active'
                WHEN max(greatest(r.updated_at, o.changed_at)) >= p_before THEN 'recent' END
       FROM @schema@.runs_of_chains(p_chains) r

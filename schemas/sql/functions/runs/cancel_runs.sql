@@ -33,7 +33,7 @@ BEGIN
     INSERT INTO @schema@.run_notices (process_id, run_id, at)
     SELECT @schema@.process_of(u.owner), u.run_id, p_t FROM unnest(h.run_ids, h.owners) AS u(run_id, owner) WHERE u.owner IS NOT NULL;
     PERFORM @schema@.cancel_open(p_t, h.run_ids);
-    PERFORM @schema@.runs_ended(h.run_ids);
+    PERFORM @schema@.runs_ended(h.run_ids), @schema@.start_declared_rollbacks(p_t, h.run_ids);
     -- What is in flight may finish; what its tool wants done about that is remembered until it is registered (undo_due).
     UPDATE @schema@.tool_operations o SET undo = @schema@.undo_of(o.declaration), undo_state = 'due'
     WHERE o.run_id = ANY (h.run_ids) AND o.status IN ('dispatching', 'unknown') AND o.compensates IS NULL

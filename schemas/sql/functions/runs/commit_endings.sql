@@ -34,6 +34,9 @@ BEGIN
         PERFORM @schema@.cancel_open(t, h.run_ids);
     END IF;
     v_followups := @schema@.runs_ended(h.run_ids) IS TRUE;
+    IF 'failed' = ANY (p_end) THEN
+        v_followups := @schema@.start_declared_rollbacks(t, h.run_ids) OR v_followups;
+    END IF;
     UPDATE @schema@.run_data d
     SET output = CASE WHEN p_end[k.n] = 'succeeded' THEN p_outputs[k.n] END,
         failure = CASE WHEN p_end[k.n] = 'failed' THEN p_outputs[k.n] END

@@ -177,7 +177,7 @@ RETURNS text LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT coalesce(o.adopted_from, o.operation_id)
             FROM @schema@.operations_of_chain(p_first_run_id, p_step) o
-            WHERE o.run_id <> p_run_id AND o.effect_version = p_version
+            WHERE o.run_id <> p_run_id AND (o.effect_version = p_version OR o.external_key LIKE '%/' || p_version) -- see correct.sql
               AND (o.tool_name, o.request_digest) <> (p_tool, p_digest) AND @schema@.effect_remains(o)
             ORDER BY o.created_at DESC LIMIT 1);
 END $$;

@@ -38,7 +38,7 @@ BEGIN
     FROM unnest(p_run_ids, p_reasons) AS u(run_id, reason) WHERE d.run_id = u.run_id;
 
     PERFORM @schema@.cancel_open(p_t, p_run_ids);
-    PERFORM @schema@.runs_ended(p_run_ids);
+    PERFORM @schema@.runs_ended(p_run_ids), @schema@.start_declared_rollbacks(p_t, p_run_ids);
 
     SELECT array_agg(r.run_id) AS run_ids, array_agg(r.tenant_id) AS tenants, array_agg(r.task_id) AS tasks,
            array_agg('failed'::text) AS kinds, array_agg('running'::text) AS befores, array_agg('failed'::text) AS afters,

@@ -78,7 +78,9 @@ BEGIN
            EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.detail ? 'resumed_from') AS resumed
     INTO p
     FROM @schema@.tool_operations o LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id WHERE o.operation_id = p_operation_id;
-    RETURN CASE WHEN p.same AND c.status IN ('pending', 'running', 'succeeded') THEN 'attach'
+    RETURN CASE WHEN @schema@.rolling_back(p_last_run_id) THEN NULL
+                WHEN p.same AND c.status IN ('pending', 'running', 'succeeded')
+                     AND NOT EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = p_last_run_id) THEN 'attach'
                 WHEN c.status IN ('pending', 'running') OR @schema@.in_doubt_before(p_last_run_id) IS NOT NULL THEN NULL
                 WHEN p.same AND p.resumed THEN 'resume'
                 ELSE 'retry' END;

@@ -130,6 +130,8 @@ BEGIN
         r := @schema@.complete_operations(p_ids, p_values);
     WHEN 'deliver_event' THEN
         r := @schema@.deliver_events(p_ids);
+    WHEN 'rollback' THEN
+        SELECT @schema@.advance_rollbacks(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
     WHEN 'settle_child' THEN
         r := @schema@.settle_children(p_ids, p_values);
     WHEN 'start_child' THEN
@@ -207,7 +209,8 @@ BEGIN
     -- A first miss is usually a short lock conflict.
     UPDATE @schema@.followups f
     SET due_at = CASE WHEN f.error IS NOT NULL THEN clock_timestamp() + interval '5 seconds'
-                      WHEN f.due_at = '-infinity' THEN 'epoch' ELSE clock_timestamp() + interval '250 milliseconds' END
+                      WHEN f.due_at = '-infinity' THEN 'epoch'
+                      ELSE greatest(f.due_at, clock_timestamp() + interval '250 milliseconds') END
     WHERE f.id = ANY (v_locked);
     applied := cardinality(v_done);
     RETURN NEXT;

@@ -1,0 +1,39 @@
+-- admin_journal(p_query) → document                                     interface; worker, operator, viewer
+--
+-- The journal of {run}, oldest row first: {handler, rows: [{run_id, revision, at, build, entries}], truncated}. With
+-- {inherited: true}, the rows of the runs that it retries come first. {rows} and {bytes} keep only the newest rows that fit, and
+-- at least one; A viewer gets no rows. Null if there is no such run.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_journal(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_run       uuid := p_query ->> 'run';
+    v_left      bigint := least((p_query ->> 'bytes')::bigint, 2 * @schema@.max_context_bytes()); -- encryption adds a third
+    v_rows      jsonb[] := '{}';
+    v_truncated boolean := false;
+    j           record;
+BEGIN
+    PERFORM @schema@.read_committed('admin_journal');
+    FOR j IN SELECT x.* FROM @schema@.journal_of(v_run, CASE WHEN NOT p_query @> '{"inherited": true}' THEN 0 END, 9223372036854775807) x
+             WHERE @schema@.sees_values() ORDER BY x.depth, x.revision DESC
+    LOOP
+        v_left := v_left - @schema@.body_bytes(j.entries);
+        v_truncated := cardinality(v_rows) > 0 AND (v_left < 0 OR cardinality(v_rows) >= (p_query ->> 'rows')::integer) IS TRUE;
+        EXIT WHEN v_truncated;
+        v_rows := v_rows || (SELECT jsonb_build_object('run_id', x.run_id, 'revision', x.revision, 'at', x.at, 'entries', x.entries,
+                                                       'build', @schema@.run_build(x.run_id, x.at, NULL))
+                             FROM @schema@.run_journal x WHERE x.run_id = j.run_id AND x.revision = j.revision);
+    END LOOP;
+    RETURN QUERY SELECT coalesce((
+        SELECT jsonb_build_object('handler', r.handler, 'truncated', v_truncated,
+                   'rows', (SELECT coalesce(jsonb_agg(u.item ORDER BY u.n DESC), '[]') FROM unnest(v_rows) WITH ORDINALITY AS u(item, n)))
+        FROM @schema@.agent_runs r WHERE r.run_id = v_run), 'null');
+END $$;

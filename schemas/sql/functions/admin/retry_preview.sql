@@ -1,0 +1,49 @@
+-- admin_retry_facts(p_query) → document                                 interface; worker, operator
+--
+-- What a retry of {tenant, task} or {run} would start from: {run_id, tenant_id, task_id, replays, outcome, unsettled, warning,
+-- resumes, calls}, or null if there is no such run. outcome is what retry() would answer without allow_unsettled. replays: it is
+-- an SDK task. calls has the decisive operation of each step, in the state remains, undone, failed, unsent or unsettled.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_retry_facts(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_run uuid := coalesce((p_query ->> 'run')::uuid, (SELECT k.active_run_id FROM @schema@.agent_tasks k
+                           WHERE k.tenant_id = coalesce(p_query ->> 'tenant', 'default') AND k.task_id = p_query ->> 'task'));
+BEGIN
+    PERFORM @schema@.read_committed('admin_retry_facts');
+    RETURN QUERY SELECT coalesce((
+        SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id,
+                   'replays', EXISTS (SELECT FROM @schema@.registry g
+                                      WHERE g.kind = 'handler' AND g.name = r.handler AND g.declaration ->> 'kind' = 'worker'),
+                   'outcome', CASE WHEN r.run_id <> (SELECT k.active_run_id FROM @schema@.agent_tasks k
+                                                     WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id) THEN 'run_mismatch'
+                                   WHEN r.status IN ('pending', 'running') THEN 'task_active'
+                                   WHEN @schema@.is_erased(r.run_id) THEN 'not_allowed'
+                                   WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
+                   'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
+                   'warning', @schema@.child_retry_warning(r.run_id),
+                   'resumes', (SELECT s.run_id FROM @schema@.agent_runs s
+                               WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),
+                   'calls', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', o.step_id, 'tool_name', o.tool_name, 'state', CASE
+                                        WHEN o.status = 'succeeded' THEN CASE WHEN o.remains THEN 'remains' ELSE 'undone' END
+                                        WHEN o.status = 'failed_final' THEN 'failed'
+                                        WHEN o.attempts = o.attempts_not_sent THEN 'unsent' ELSE 'unsettled' END)
+                                    ORDER BY o.created_at, o.step_id), '[]')
+                             FROM (SELECT DISTINCT ON (x.step_id) x.step_id, x.tool_name, x.status, x.attempts, x.attempts_not_sent,
+                                          x.created_at, @schema@.effect_remains(x) AS remains
+                                   FROM @schema@.operations_of_chain(r.first_run_id) x
+                                   WHERE NOT (x.compensates IS NOT NULL AND x.detached)
+                                   ORDER BY x.step_id, x.status IN ('cancelled', 'failed_final'), x.effect_version DESC,
+                                            remains DESC, x.created_at DESC) o))
+        FROM @schema@.agent_runs r,
+             LATERAL (SELECT @schema@.in_doubt_before(r.run_id), @schema@.rolling_back(r.run_id) OFFSET 0) AS d(doubt, rolling_back)
+        WHERE r.run_id = v_run), 'null');
+END $$;

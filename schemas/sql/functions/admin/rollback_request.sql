@@ -1,0 +1,79 @@
+-- rollback_report: the rollback of a run for an operator, or NULL if it has none. Internal.
+CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN (SELECT @schema@.rollback_summary(b.run_id) || jsonb_build_object(
+                       'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
+                       'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.chain_family(b.run_id)) END)
+            FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);
+END $$;
+
+-- admin_rollback(p_query) → document                                    interface; operator
+--
+-- Starts the rollback of {tenant, task}, or of {run}, which must be the last of its retry chain. With {cancel: true, request_id,
+-- source}, an active run is cancelled in the same transaction, and one that has succeeded is left alone. {by, reason} are
+-- recorded. {dry_run: true} changes nothing. Returns {outcome, detail, run_id, task_id, status, rollback}.
+-- Outcomes: ok; cancelled; exists (it is in progress, or has ended and nothing is left); missing; run_mismatch; task_active;
+--           already_terminal; not_allowed (erased, or a child whose parent has its result); those of cancel().
+-- Errors: 22023, 25001, 55P03. Locks: task, run; then as cancel().
+CREATE OR REPLACE FUNCTION @iface@.admin_rollback(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '5s'
+SET timezone = 'UTC'
+SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off
+SET enable_hashjoin = off
+SET enable_mergejoin = off
+SET jit = off
+AS $$
+DECLARE
+    v_tenant text := coalesce(p_query ->> 'tenant', 'default');
+    v_task   text := p_query ->> 'task';
+    v_run    uuid := p_query ->> 'run';
+    v_cancel boolean := p_query @> '{"cancel": true}';
+    v_answer text[]; -- outcome and detail
+    r        record;
+BEGIN
+    PERFORM @schema@.read_committed('admin_rollback'), @schema@.check_texts('admin_rollback', 'by', ARRAY[p_query ->> 'by']),
+            @schema@.check_texts('admin_rollback', 'reason', ARRAY[p_query ->> 'reason']);
+    IF v_run IS NOT NULL THEN
+        SELECT x.tenant_id, x.task_id INTO v_tenant, v_task FROM @schema@.agent_runs x WHERE x.run_id = v_run;
+    END IF;
+    SELECT coalesce(v_run, k.active_run_id) INTO v_run FROM @schema@.agent_tasks k
+    WHERE k.tenant_id = v_tenant AND k.task_id = v_task FOR NO KEY UPDATE;
+    SELECT x.first_run_id, x.status, x.status IN ('pending', 'running') AS active INTO r
+    FROM @schema@.agent_runs x WHERE x.run_id = v_run FOR NO KEY UPDATE;
+
+    v_answer := CASE
+        WHEN NOT FOUND THEN ARRAY['missing', 'there is no such task or run; check the spelling and the tenant']
+        WHEN @schema@.last_of_chain(r.first_run_id) <> v_run
+            THEN ARRAY['run_mismatch', 'the run was retried; roll back run ' || @schema@.last_of_chain(r.first_run_id)]
+        WHEN r.active AND NOT v_cancel THEN ARRAY['task_active', 'the run has not ended; cancel it with the rollback option']
+        WHEN r.status = 'succeeded' AND v_cancel
+            THEN ARRAY['already_terminal', 'the run has succeeded; holdfast rollback undoes it all the same']
+        WHEN @schema@.is_erased(v_run) THEN ARRAY['not_allowed', 'the payloads of the run were erased']
+        WHEN NOT r.active AND @schema@.rolling_back(v_run) THEN ARRAY['exists', 'a rollback is already in progress']
+        WHEN EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = v_run)
+             AND NOT EXISTS (SELECT FROM @schema@.rollback_calls(@schema@.chain_family(v_run)) o
+                             WHERE @schema@.rollback_state(o) = 'pending')
+            THEN ARRAY['exists', 'the run is already rolled back']
+        WHEN @schema@.parent_relies_on(v_run) THEN ARRAY['not_allowed', 'the parent task relies on this child; roll back the parent']
+        ELSE ARRAY[CASE WHEN r.active THEN 'cancelled' ELSE 'ok' END, NULL] END;
+
+    IF v_answer[1] IN ('ok', 'cancelled') AND NOT p_query @> '{"dry_run": true}' THEN
+        IF r.active THEN
+            SELECT ARRAY[c.outcome, NULL], c.status INTO v_answer, r.status
+            FROM @iface@.cancel(ARRAY[v_tenant], ARRAY[v_task], ARRAY[p_query ->> 'request_id'], '{true}', ARRAY['rollback:' || v_task],
+                     ARRAY[p_query ->> 'source'], ARRAY[p_query ->> 'by'], ARRAY[v_run], ARRAY[p_query ->> 'reason'], '{NULL}') c;
+        END IF;
+        -- The cancellation may have started it, through the handler's rollback_on.
+        IF v_answer[1] IN ('ok', 'cancelled') AND NOT @schema@.rolling_back(v_run) THEN
+            PERFORM @schema@.start_rollback(clock_timestamp(), v_run, p_query ->> 'by', p_query ->> 'reason');
+        END IF;
+    END IF;
+    RETURN QUERY
+    SELECT jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'run_id', v_run, 'task_id', v_task, 'status', r.status,
+               'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.rollback_summary(v_run) END);
+END $$;

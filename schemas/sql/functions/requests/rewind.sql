@@ -1,0 +1,21 @@
+-- last_of_chain: the run of a retry chain that no other run retries. Internal.
+CREATE OR REPLACE FUNCTION @schema@.last_of_chain(p_chain uuid) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT h.run_id FROM @schema@.chain_of(p_chain) AS h(run_id)
+            EXCEPT SELECT r.prev_run_id FROM @schema@.runs_of_chains(ARRAY[p_chain]) r);
+END $$;
+
+-- rewind_journal: makes a retry of this ended SDK run forget the earliest of p_steps and every later action. Internal.
+-- The journal may be encrypted, so only the names are stored; the pod works out the rest (schemas/messages/journal.h).
+-- The caller holds the task's lock.
+CREATE OR REPLACE FUNCTION @schema@.rewind_journal(p_run_id uuid, p_steps text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.run_journal (run_id, revision, entries)
+    SELECT r.run_id, greatest(r.revision, (SELECT max(j.revision) FROM @schema@.run_journal j WHERE j.run_id = r.run_id)) + 1,
+           jsonb_build_array(jsonb_build_object('type', 'rewind', 'steps', p_steps))
+    FROM @schema@.agent_runs r
+    WHERE r.run_id = p_run_id AND @schema@.has_journal(r.first_run_id)
+      AND (SELECT g.declaration ->> 'kind' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) = 'worker';
+END $$;

@@ -1,0 +1,251 @@
+-- Rollback: compensates the effects of a retry chain and of its children, one at a time and newest first. Internal.
+-- A follow-up marks the next effect as due; undo_due() and compensate() then treat it like any other. The ledger holds all
+-- progress, so any pod continues after a crash.
+
+-- child_links: the operations of a chain that started a child, with the child's chain. Detached children are independent.
+CREATE OR REPLACE FUNCTION @schema@.child_links(p_chain uuid) RETURNS TABLE (operation_id text, child uuid)
+LANGUAGE sql STABLE AS $$
+    SELECT o.operation_id, (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = c.run_id)
+    FROM @schema@.operations_of_chain(p_chain) o
+    CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.operation_id = o.operation_id OFFSET 0) c
+    WHERE o.tool_name = 'holdfast.task' AND NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+$$;
+
+-- chain_family: the chain of a run and all chains below it.
+CREATE OR REPLACE FUNCTION @schema@.chain_family(p_run_id uuid) RETURNS uuid[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(WITH RECURSIVE family(chain) AS (
+                     SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id
+                     UNION
+                     SELECT l.child FROM family f, @schema@.child_links(f.chain) l)
+                 SELECT f.chain FROM family f);
+END $$;
+
+-- parent_operations: the operations that started a run of this chain as a child that is not detached.
+CREATE OR REPLACE FUNCTION @schema@.parent_operations(p_chain uuid) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT o.* FROM @schema@.chain_of(p_chain) AS h(run_id)
+    CROSS JOIN LATERAL (SELECT x.operation_id FROM @schema@.child_runs x WHERE x.run_id = h.run_id OFFSET 0) c
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.operation_id = c.operation_id OFFSET 0) o
+    WHERE NOT o.detached AND NOT o.declaration @> '{"detached": true}'
+$$;
+
+-- rolling_back: whether an unfinished rollback covers the run: that of its chain, or of a parent's.
+CREATE OR REPLACE FUNCTION @schema@.rolling_back(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (WITH RECURSIVE above(chain) AS (
+                       SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id
+                       UNION
+                       SELECT (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id)
+                       FROM above a, @schema@.parent_operations(a.chain) o)
+                   SELECT FROM above a, @schema@.chain_of(a.chain) AS h(run_id)
+                   WHERE (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = h.run_id));
+END $$;
+
+-- parent_relies_on: whether a parent has received, or is about to receive, a successful result of the run's chain.
+CREATE OR REPLACE FUNCTION @schema@.parent_relies_on(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.agent_runs r, @schema@.parent_operations(r.first_run_id) o
+                   WHERE r.run_id = p_run_id
+                     AND (@schema@.effect_remains(o) OR (o.status = 'dispatching' AND r.status = 'succeeded')));
+END $$;
+
+-- rollback_overrides: whether a rollback chose this effect after a run that was created at p_since had adopted it.
+CREATE OR REPLACE FUNCTION @schema@.rollback_overrides(p_operation_id text, p_since timestamptz) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.operation_evidence e
+                   WHERE e.operation_id = p_operation_id AND e.kind = 'rollback' AND e.at > p_since);
+END $$;
+
+-- rollback_calls: the calls of these chains that have or may have an effect, newest first. An effect that several runs share
+-- appears once, as the operation that was sent.
+CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM (SELECT DISTINCT ON (o.tool_name, o.external_key) o.*
+                   FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o
+                   WHERE o.adopted_from IS NULL AND o.compensates IS NULL
+                     AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
+                     AND (o.tool_name <> 'holdfast.task' OR o.detached OR o.declaration @> '{"detached": true}')
+                   ORDER BY o.tool_name, o.external_key, o.status <> 'succeeded', o.created_at) o
+    ORDER BY o.created_at DESC, o.settled_at DESC, o.operation_id DESC
+$$;
+
+-- rollback_state: how far a call of rollback_calls() is from being undone.
+--   unsettled  its outcome is not known yet          pending  it will be compensated      undoing  it is being compensated
+--   failed     an operator must run op undone        undone   its effect is gone          kept     nothing will undo it
+CREATE OR REPLACE FUNCTION @schema@.rollback_state(o @schema@.tool_operations) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_by text;
+    x    record;
+BEGIN
+    IF o.tool_name = 'holdfast.task' THEN
+        RETURN 'kept';
+    ELSIF o.status <> 'succeeded' THEN
+        RETURN 'unsettled';
+    ELSIF o.undo = 'compensate' AND 'succeeded' IN (SELECT u.status FROM @schema@.tool_operations u WHERE u.compensates = o.operation_id) THEN
+        RETURN 'undone'; -- the usual case, without a search of the chain
+    END IF;
+    v_by := @schema@.compensated_by(o);
+    SELECT bool_or(s.undo_state = 'gone') AS gone, bool_or(s.undo_state = 'stands') AS stands,
+           bool_or(@schema@.undo_is_open(s)) AS open, bool_or(@schema@.is_to_be_undone(s)) AS due
+    INTO x FROM @schema@.same_effect(o) s;
+    RETURN CASE WHEN x.gone OR (SELECT u.status = 'succeeded' FROM @schema@.tool_operations u WHERE u.operation_id = v_by) THEN 'undone'
+                WHEN x.open THEN 'failed'
+                WHEN x.due OR v_by IS NOT NULL THEN 'undoing'
+                WHEN x.stands OR coalesce(o.declaration ->> 'compensate_tool', '') = '' THEN 'kept'
+                ELSE 'pending' END;
+END $$;
+
+-- rollback_obstacle: {reason, message, advice} if the rollback of these chains must wait, or else NULL.
+CREATE OR REPLACE FUNCTION @schema@.rollback_obstacle(p_chains uuid[]) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_task text;
+    x      record;
+BEGIN
+    SELECT r.task_id INTO v_task FROM @schema@.runs_of_chains(p_chains) r WHERE r.status IN ('pending', 'running') LIMIT 1;
+    IF FOUND THEN
+        RETURN @schema@.wait_reason('child', format('Task %s has not ended.', v_task));
+    END IF;
+    SELECT array_agg(o.operation_id) FILTER (WHERE o.status <> 'succeeded') AS open,
+           min(o.operation_id) FILTER (WHERE o.status = 'succeeded' AND @schema@.undo_is_open(o)) AS failed,
+           min(o.operation_id) FILTER (WHERE o.status = 'succeeded') AS due
+    INTO x FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o
+    WHERE CASE WHEN o.status IN ('prepared', 'dispatching', 'unknown')
+               THEN o.tool_name <> 'holdfast.task' OR NOT (o.detached OR o.declaration @> '{"detached": true}')
+               ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END;
+    RETURN coalesce(@schema@.explain_gate(), CASE
+        WHEN x.open IS NOT NULL THEN @schema@.explain_operations(x.open)
+        WHEN x.failed IS NOT NULL THEN @schema@.wait_reason('compensation_failed', format('Operation %s could not be undone.', x.failed),
+            'Check the remote system, then use holdfast op undone with --gone or --stands.')
+        WHEN x.due IS NOT NULL THEN @schema@.wait_reason('compensation', format('The compensation of %s is due.', x.due),
+            'If it is not sent, start a pod that has the compensating tool and the encryption keys.') END);
+END $$;
+
+-- rollback_summary: the rollback of a run as operators and events show it, or what one would do. Lists the newest 200 calls.
+CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN (SELECT jsonb_build_object('total', count(*), 'undone', count(*) FILTER (WHERE s.state = 'undone'),
+                       'kept', count(*) FILTER (WHERE s.state = 'kept'),
+                       'calls', coalesce(jsonb_agg(jsonb_build_object('operation_id', s.operation_id, 'step_id', s.step_id,
+                           'tool_name', s.tool_name, 'state', s.state, 'compensate_tool', s.compensate_tool,
+                           'task_id', (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = s.run_id))
+                           ORDER BY s.n) FILTER (WHERE s.n <= 200), '[]'))
+            FROM (SELECT o.operation_id, o.run_id, o.step_id, o.tool_name, @schema@.rollback_state(o) AS state,
+                         nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, row_number() OVER () AS n
+                  FROM @schema@.rollback_calls(@schema@.chain_family(p_run_id)) o OFFSET 0) s);
+END $$;
+
+-- start_rollback: the caller holds the lock of the run, which has ended, and has checked that it is not rolling back.
+CREATE OR REPLACE FUNCTION @schema@.start_rollback(p_t timestamptz, p_run_id uuid, p_by text, p_reason text) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.rollbacks (run_id, requested_by, reason, started_at, advanced_at) VALUES (p_run_id, p_by, p_reason, p_t, p_t)
+    ON CONFLICT (run_id) DO UPDATE SET requested_by = p_by, reason = p_reason, started_at = p_t, advanced_at = p_t, ended_at = NULL;
+    INSERT INTO @schema@.followups (kind, subject, tenant_id)
+    SELECT 'rollback', r.run_id, r.tenant_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
+END $$;
+
+-- start_declared_rollbacks: applies the rollback_on option to locked runs that have just ended. True if it started any.
+CREATE OR REPLACE FUNCTION @schema@.start_declared_rollbacks(p_t timestamptz, p_run_ids uuid[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    PERFORM @schema@.start_rollback(p_t, d.run_id, NULL, 'rollback_on = ' || d.policy)
+    FROM (SELECT r.run_id, r.status, (SELECT g.declaration ->> 'rollback_on' FROM @schema@.registry g
+                                      WHERE g.kind = 'handler' AND g.name = r.handler) AS policy
+          FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) OFFSET 0) d
+    WHERE CASE WHEN (d.status, d.policy) IN (('cancelled', 'cancel'), ('failed', 'failure'), ('cancelled', 'cancel_or_failure'),
+                                             ('failed', 'cancel_or_failure'))
+               THEN NOT @schema@.rolling_back(d.run_id) AND NOT @schema@.parent_relies_on(d.run_id) END;
+    RETURN FOUND;
+END $$;
+
+-- finish_rollback: makes sure that a retry builds on nothing that was undone, and emits the event. The family is locked.
+CREATE OR REPLACE FUNCTION @schema@.finish_rollback(p_t timestamptz, p_run_id uuid, p_chains uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    -- The undone calls, and the operations that started a child with such a call somewhere below it.
+    v_undone text[] := ARRAY(
+        WITH RECURSIVE undone(operation_id, run_id) AS (
+            SELECT o.operation_id, o.run_id FROM @schema@.rollback_calls(p_chains) o WHERE @schema@.rollback_state(o) = 'undone'
+            UNION
+            SELECT o.operation_id, o.run_id FROM undone u
+            CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
+            CROSS JOIN LATERAL @schema@.parent_operations(r.first_run_id) o
+            WHERE r.first_run_id <> p_chains[1])
+        SELECT u.operation_id FROM undone u);
+    c record;
+BEGIN
+    UPDATE @schema@.tool_operations o SET undo = 'compensate', undo_state = 'gone'
+    WHERE o.operation_id = ANY (v_undone) AND o.tool_name = 'holdfast.task' AND o.status = 'succeeded';
+    FOR c IN SELECT @schema@.last_of_chain(r.first_run_id) AS run_id, array_agg(DISTINCT o.step_id) AS steps
+             FROM @schema@.tool_operations o
+             CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r
+             WHERE o.operation_id = ANY (v_undone) GROUP BY r.first_run_id
+    LOOP
+        PERFORM @schema@.rewind_journal(c.run_id, c.steps);
+        INSERT INTO @schema@.rollbacks (run_id, reason, started_at, advanced_at, ended_at)
+        VALUES (c.run_id, 'its parent was rolled back', p_t, p_t, p_t) ON CONFLICT DO NOTHING;
+    END LOOP;
+    UPDATE @schema@.rollbacks b SET ended_at = p_t WHERE b.run_id = p_run_id;
+    -- Not "run.*": clients take the latest such event of a task for its result.
+    PERFORM @schema@.emit(p_t, ARRAY[r.run_id], ARRAY[r.tenant_id], ARRAY[r.task_id], '{submission.rolled_back}',
+                ARRAY[(SELECT l.epoch FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)], ARRAY[r.revision],
+                ARRAY[jsonb_build_object('rollback', @schema@.rollback_summary(r.run_id))])
+    FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
+END $$;
+
+-- advance_rollback: marks the next effect as due, or finishes. True if the rollback has ended.
+-- Locks: tasks, leases, runs and operations of the family (SKIP LOCKED), and only when nothing has to be waited for.
+CREATE OR REPLACE FUNCTION @schema@.advance_rollback(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_chains uuid[] := @schema@.chain_family(p_run_id);
+    o        @schema@.tool_operations;
+    t        timestamptz;
+BEGIN
+    IF @schema@.rollback_obstacle(v_chains) IS NOT NULL OR NOT @schema@.lock_chains(v_chains) @> v_chains THEN
+        RETURN false;
+    END IF;
+    IF NOT v_chains @> @schema@.chain_family(p_run_id) OR @schema@.rollback_obstacle(v_chains) IS NOT NULL THEN
+        RETURN false; -- changed before the locks were taken
+    END IF;
+    t := clock_timestamp();
+    FOR o IN SELECT * FROM @schema@.rollback_calls(v_chains) LOOP
+        CONTINUE WHEN @schema@.rollback_state(o) <> 'pending';
+        UPDATE @schema@.tool_operations x
+        SET undo = 'compensate', undo_state = 'due', settled_at = coalesce(x.settled_at, x.updated_at), updated_at = t
+        WHERE x.operation_id = o.operation_id;
+        WITH b AS (UPDATE @schema@.rollbacks x SET advanced_at = t WHERE x.run_id = p_run_id RETURNING x.*)
+        INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
+        SELECT t, o.operation_id, 'rollback', jsonb_strip_nulls(jsonb_build_object('by', b.requested_by, 'rollback_of', b.run_id)) FROM b;
+        RETURN false;
+    END LOOP;
+    PERFORM @schema@.finish_rollback(t, p_run_id, v_chains);
+    RETURN true;
+END $$;
+
+-- advance_rollbacks: applies follow-ups that the caller has locked. o_done: those whose rollback has ended.
+CREATE OR REPLACE FUNCTION @schema@.advance_rollbacks(p_ids bigint[], OUT o_done bigint[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_until timestamptz := clock_timestamp() + interval '200 milliseconds'; -- the pod's thread also acquires runs
+    f       record;
+BEGIN
+    FOR f IN SELECT x.id, x.subject::uuid AS run_id FROM @schema@.followups x WHERE x.id = ANY (p_ids) ORDER BY x.due_at, x.id LOOP
+        IF @schema@.advance_rollback(f.run_id) THEN
+            o_done := o_done || f.id;
+        ELSE
+            UPDATE @schema@.followups x
+            SET due_at = clock_timestamp() + least((clock_timestamp() - b.advanced_at) / 4, interval '5 seconds')
+            FROM @schema@.rollbacks b WHERE x.id = f.id AND b.run_id = f.run_id;
+        END IF;
+        EXIT WHEN clock_timestamp() > v_until;
+    END LOOP;
+END $$;
