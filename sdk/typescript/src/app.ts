@@ -40,6 +40,8 @@ export interface TaskOptions<In> {
   retryMs?: number;
   retryMaxMs?: number;
   onDiverged?: "fail" | "wait";
+  /** When the calls that succeeded are compensated, newest first. Default "never". */
+  rollbackOn?: "never" | "cancel" | "failure" | "cancel_or_failure";
   /** Any other option of [handler.NAME], in camelCase. */
   [option: string]: unknown;
 }
@@ -50,7 +52,9 @@ export interface ToolOptions<In> {
   /** How long the remote system remembers `op.key`. */
   retention?: Duration;
   timeout?: Duration;
-  /** Undoes a call that succeeds after its run was cancelled. */
+  /** A JSON Schema, or a schema with `toJSONSchema()` such as Zod's. A result that an operator supplies must match it. */
+  resultSchema?: object;
+  /** Undoes a call in a rollback, or if it succeeds after its run was cancelled. */
   compensate?: Tool<{ request: In; result: never }, unknown>;
   /** Validates the request before the function is entered. */
   input?: Schema<unknown>;
@@ -174,6 +178,9 @@ export class App {
         throw new RangeError(`tool ${name} would never be looked up; set capability: "query"`);
       Object.assign(options, { lookup: true }, options.capability === "idempotency_key" && { query: true });
     }
+    const schema = options.resultSchema as { toJSONSchema?: () => object; parse?: unknown } | undefined;
+    if (typeof schema?.toJSONSchema === "function") options.resultSchema = { ...schema.toJSONSchema() };
+    else if (schema?.parse) throw new TypeError(`the resultSchema of ${name} has no toJSONSchema(); pass a JSON Schema`);
     const undo = compensate && {
       onCancel: "compensate",
       compensateTool: compensate.name,

@@ -32,9 +32,10 @@ export type ResultEvent = Envelope &
     | { type: "run.failed" | "run.cancelled"; failure: unknown }
     | { type: "submission.rejected"; failure: { reason: string; detail?: string; request_id?: string } }
     | {
-        type: `operation.${"succeeded" | "failed" | "unknown" | "cancelled" | "contradiction"}`;
+        type: `operation.${"succeeded" | "failed" | "unknown" | "cancelled" | "contradiction" | "corrected"}`;
         operation: OperationState;
       }
+    | { type: "submission.rolled_back"; rollback: { total: number; undone: number; kept: number; calls: unknown[] } }
     | { type: "emitted"; name: string; data: unknown }
   );
 

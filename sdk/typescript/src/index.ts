@@ -24,6 +24,8 @@ export type { Json } from "./json.js";
 export type { MessageHeaders, Published } from "./publish.js";
 export { KafkaError } from "./kafka/connection.js";
 export type { KafkaOptions } from "./kafka/options.js";
+export { logContext } from "./logs.js";
+export type { LogContext } from "./logs.js";
 export { Accepted } from "./tools.js";
 export type { Handle } from "./action.js";
 export type { Retry } from "./steps.js";

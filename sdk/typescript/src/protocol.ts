@@ -5,6 +5,9 @@ import type { Publication } from "./publish.js";
 export interface Result {
   value?: string;
   error?: string;
+  /** Of a step: the duration of its last attempt, and how many failed before it. */
+  ms?: number;
+  failures?: number;
 }
 export interface StartEntry {
   type: "start";
@@ -32,6 +35,8 @@ export interface AttemptEntry {
   name: string;
   failures: number;
   until: number;
+  ms?: number;
+  error?: string;
 }
 export type Entry = { format?: number } & (
   | StartEntry

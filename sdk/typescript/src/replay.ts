@@ -35,6 +35,7 @@ import type {
   StepContext,
 } from "./protocol.js";
 import type { Request } from "./requests.js";
+import { originOf } from "./logs.js";
 import { insideStep, scope } from "./scope.js";
 import { backoffMs, isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
@@ -94,6 +95,8 @@ export class Run {
   private clockMs = 0;
   private received = 0;
   /** The engine's own callbacks belong to no step or branch. */
+  /** After its last recorded result, the function has already run until it was next idle, unless it failed there. */
+  private caughtUp: boolean;
   private readonly outside = scope.run({}, () => new AsyncResource("holdfast.Run"));
   private readonly foreign = new Foreign(() => this.touch());
   private readonly steps = new Steps(this);
@@ -145,6 +148,7 @@ export class Run {
     this.events = new EventWaits(this.journal, () =>
       this.ending ? [] : [...this.waits].filter((action) => action.signal?.includes("@") && this.isWanted(action)),
     );
+    this.caughtUp = Boolean(context.failures) || !context.journal?.some((row) => row.run_id === context.run_id);
     queueMicrotask(() => void this.execute(body));
   }
 
@@ -372,7 +376,9 @@ export class Run {
 
   private async execute(body: (run: Run) => unknown): Promise<void> {
     try {
-      const output = plain("the task's output", await scope.run({ foreign: this.foreign, strands: this.strands }, body, this));
+      const origin = originOf(this.context, undefined, () => !this.closed && (this.journal.replaying || !this.caughtUp));
+      const inside = { foreign: this.foreign, strands: this.strands, origin };
+      const output = plain("the task's output", await scope.run(inside, body, this));
       const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
       this.ending ??= { decision: "succeed", output };
@@ -623,6 +629,7 @@ export class Run {
   }
 
   private advance(): void {
+    this.caughtUp ||= !this.journal.replaying;
     if (!this.send || this.saving) return;
     if (this.ending) return this.end(this.ending);
     if (this.foreign.timers().some(({ firing }) => firing)) return;

@@ -1,12 +1,14 @@
 // Which run the calling code belongs to.
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Foreign } from "./foreign.js";
+import type { Origin } from "./logs.js";
 import type { Strands } from "./strands.js";
 
-/** Empty inside a step. */
+/** A step or tool has only `origin`. */
 export interface Scope {
   foreign?: Foreign;
   strands?: Strands;
+  origin?: Origin;
 }
 
 export const scope = new AsyncLocalStorage<Scope>();

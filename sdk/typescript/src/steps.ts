@@ -3,6 +3,7 @@ import type { AsyncResource } from "node:async_hooks";
 import type { Action } from "./action.js";
 import { describe, Fail, RetryAfter, unwrap, warn } from "./errors.js";
 import { stringify } from "./json.js";
+import { originOf } from "./logs.js";
 import type { AttemptEntry, Result } from "./protocol.js";
 import type { Run } from "./replay.js";
 import { scope } from "./scope.js";
@@ -25,6 +26,7 @@ export interface Step {
   timeoutMs?: number;
   /** Has the AsyncLocalStorage values of the code that called ctx.step(). */
   caller: AsyncResource;
+  startedAt?: number;
 }
 
 const DEFAULT_ATTEMPTS = 3;
@@ -67,7 +69,18 @@ export class Steps {
     return this.run.journal.attempts.get(step.action.name)?.failures ?? 0;
   }
 
+  /** What the journal keeps about this attempt for operators. */
+  private measured(step: Step): Result {
+    const [ms, failures] = [Math.round(performance.now() - step.startedAt!), this.failures(step)];
+    return failures ? { ms, failures } : { ms };
+  }
+
+  private inside<T>(step: Step, work: () => T): T {
+    return scope.run({ origin: originOf(this.run.context, step.action.name) }, work);
+  }
+
   async start(step: Step): Promise<void> {
+    step.startedAt = performance.now();
     const controller = new AbortController();
     const { signal } = controller;
     const timer = this.expireAt(step, performance.now() + (step.timeoutMs ?? this.run.timeoutMs));
@@ -75,10 +88,10 @@ export class Steps {
     this.running.set(step, { controller, timer });
     try {
       const execute = async () => await step.execute(signal);
-      const result = stored(await step.caller.runInAsyncScope(() => scope.run({}, execute)));
+      const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute)));
       if (signal.aborted) return;
       this.stop(step);
-      this.run.stepFinished(step.action, result);
+      this.run.stepFinished(step.action, { ...result, ...this.measured(step) });
     } catch (error) {
       if (signal.aborted) return;
       this.stop(step);
@@ -119,11 +132,14 @@ export class Steps {
     const { name } = step.action;
     const failures = this.failures(step) + 1;
     const error = unwrap(thrown);
-    warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown);
+    const failure: Record<string, unknown> = { ...describe(error), ...more };
+    const measured = this.measured(step);
+    this.inside(step, () => warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown));
     if (error instanceof Fail || failures >= (step.retry.attempts ?? DEFAULT_ATTEMPTS))
-      return run.stepFinished(step.action, { error: stringify({ ...describe(error), ...more }) });
+      return run.stepFinished(step.action, { error: stringify(failure), ...measured });
     const until = run.nowMs() + backoffMs(step.retry, failures - 1, error);
-    const entry: AttemptEntry = { type: "attempt", name, failures, until };
+    const summary = { reason: failure.reason, detail: [...String(failure.detail)].slice(0, 1000).join("") }; // the log has the stack
+    const entry: AttemptEntry = { type: "attempt", name, failures, until, ms: measured.ms, error: stringify(summary) };
     run.journal.attempts.set(name, entry);
     run.journal.add(entry);
     this.queued.set(name, step);

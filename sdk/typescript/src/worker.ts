@@ -6,10 +6,12 @@ import { Context } from "./context.js";
 import { ActionFailed, Fail, warn } from "./errors.js";
 import { around, runStopHooks, stepMiddleware } from "./hooks.js";
 import { parse, stringify } from "./json.js";
+import { captureOutput, originOf } from "./logs.js";
 import type { StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
 import { check } from "./replay-check.js";
 import { noteDefaults } from "./requests.js";
+import { scope } from "./scope.js";
 import { answer, TOOL_VERBS } from "./tools.js";
 
 const PROTOCOL = 2;
@@ -61,9 +63,8 @@ class Worker {
       this.active.get(id)?.close();
       this.active.delete(id);
     } else if (TOOL_VERBS.includes(verb)) {
-      void answer(this.app.tools.get(body.tool)!, verb, body).then(([reply, report]) =>
-        this.send(id, reply, report),
-      );
+      const answered = scope.run({ origin: originOf(body) }, answer, this.app.tools.get(body.tool)!, verb, body);
+      void answered.then(([reply, report]) => this.send(id, reply, report));
     } else if (verb === "check") {
       void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
     } else if (verb === "ping") {
@@ -108,6 +109,7 @@ export function serve(app: App): void {
     console.error("holdfast: this SDK needs holdfast 0.3.0 or later; upgrade the pod or install the SDK of its release");
     process.exit(1);
   }
+  captureOutput();
   const input = new Socket({ fd: INPUT_FD, readable: true, writable: false }).setEncoding("utf8");
   const output = new Socket({ fd: OUTPUT_FD, readable: false, writable: true });
   const lines: string[] = [];

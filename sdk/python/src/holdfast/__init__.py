@@ -3,6 +3,7 @@
 from . import events
 from ._actions import Retry
 from ._forms import register_converter
+from ._logs import log_context
 from ._replay import Handle
 from ._tools import Accepted
 from ._values import Duration
@@ -62,5 +63,6 @@ __all__ = [
     "Tool",
     "ToolOptions",
     "events",
+    "log_context",
     "register_converter",
 ]

@@ -4,12 +4,11 @@ import argparse
 import asyncio
 import gc
 import importlib
-import io
 import os
 import sys
 from pathlib import Path
 
-from . import _loop, _worker
+from . import _logs, _loop, _worker
 from .app import App
 
 
@@ -35,6 +34,7 @@ def load(target: str) -> App:
 
 async def serve(app: App) -> None:
     async with app.hooks.running():
+        _logs.keep_levels()
         await _worker.serve(app)
 
 
@@ -52,8 +52,7 @@ def main() -> None:
         sys.exit("holdfast: this SDK needs holdfast 0.3.0 or later; upgrade the pod or install the SDK of its release")
     for fd in (_worker.INPUT_FD, _worker.OUTPUT_FD):
         os.set_inheritable(fd, False)
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(line_buffering=True)
+    _logs.capture()
     app = load(target)
     gc.freeze()  # imported modules need not be scanned again
     with asyncio.Runner(loop_factory=_loop.Loop) as runner:

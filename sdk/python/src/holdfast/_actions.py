@@ -75,3 +75,4 @@ class Step:
     context: contextvars.Context
     task: asyncio.Task[None] | None = None  # the attempt that is executing
     timer: asyncio.TimerHandle | None = None
+    started_at: float = 0.0  # monotonic

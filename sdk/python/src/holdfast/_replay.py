@@ -80,6 +80,10 @@ class Run:
     def __init__(self, context: Object, body: Callable[["Run"], Awaitable[Any]]) -> None:
         self.context = context
         self.journal = Journal(context)
+        # After its last recorded result, the function has already run until it was next idle, unless it failed there.
+        self._caught_up = bool(context.get("failures")) or all(
+            row["run_id"] != context["run_id"] for row in context.get("journal") or ()
+        )
         self.actions: dict[str, Action] = {}
         self.races = 0
         self.closed = False
@@ -568,7 +572,12 @@ class Run:
 
     # Decisions.
 
+    def is_repeating(self) -> bool:
+        """Return whether the function is executing code that it has executed before."""
+        return not self.closed and (self.journal.replaying or not self._caught_up)
+
     def _advance(self) -> None:
+        self._caught_up |= not self.journal.replaying
         foreign = self.activity.foreign
         # A timer that ended or overtook a durable wait must do so again on replay.
         mattered = foreign.fired and self._overlapped and self._changes != self._changes_seen

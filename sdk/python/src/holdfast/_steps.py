@@ -5,9 +5,9 @@ import logging
 import time
 from typing import TYPE_CHECKING, Any
 
-from . import _loop, errors
+from . import _logs, _loop, errors
 from ._actions import Step, backoff_ms
-from ._values import dumps, encode, encode_result
+from ._values import Object, dumps, encode, encode_result
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -34,9 +34,16 @@ class Steps:
         attempt = self._run.journal.attempts.get(step.action.name)
         return attempt["failures"] if attempt else 0
 
+    def _measured(self, step: Step) -> Object:
+        """Return what the journal keeps about this attempt for operators."""
+        ms, failures = round((time.monotonic() - step.started_at) * 1000), self._failures(step)
+        return {"ms": ms, "failures": failures} if failures else {"ms": ms}
+
     def start(self, step: Step) -> None:
         del self.queued[step.action.name]
         self.running.add(step)
+        step.started_at = time.monotonic()
+        step.context.run(_logs.enter_step, step.action.name)
         step.task = asyncio.create_task(self._attempt(step), context=step.context.copy())
         limit_ms = self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms
         step.timer = asyncio.get_running_loop().call_later(limit_ms / 1000, self._expire, step)
@@ -83,16 +90,19 @@ class Steps:
         else:
             if task and step.task is task:
                 self._stop(step)
-                self._run.step_finished(step.action, {"value": text}, ends[-1] if ends else None)
+                self._run.step_finished(step.action, {"value": text} | self._measured(step), ends[-1] if ends else None)
 
     def _failed(self, step: Step, error: BaseException, **more: str) -> None:
         run, name, failures = self._run, step.action.name, self._failures(step) + 1
-        log.warning('task %s: attempt %d of step "%s" failed', run.context["task_id"], failures, name, exc_info=error)
+        message = 'task %s: attempt %d of step "%s" failed'
+        step.context.copy().run(log.warning, message, run.context["task_id"], failures, name, exc_info=error)
         error = errors.unwrap(error)
+        failure, measured = errors.describe(error) | more, self._measured(step)
         if isinstance(error, errors.Fail) or failures >= step.retry.attempts:
-            run.step_finished(step.action, {"error": dumps(errors.describe(error) | more)})
+            run.step_finished(step.action, {"error": dumps(failure)} | measured)
             return
         until = run.now_ms() + backoff_ms(step.retry, failures - 1, error)
         entry = run.journal.attempts[name] = {"type": "attempt", "name": name, "failures": failures, "until": until}
-        run.journal.add(journal=entry)
+        summary = {"reason": failure["reason"], "detail": failure["detail"][:1000]}  # the log has the traceback
+        run.journal.add(journal=entry | {"ms": measured["ms"], "error": dumps(summary)})
         self.queued[name] = step

@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-from . import _inputs, _loop, _replay_check, _tools
+from . import _inputs, _logs, _loop, _replay_check, _result_schema, _tools
 from ._build import build_id
 from ._replay import Run
 from ._values import Object, dumps, plain_output
@@ -27,6 +27,7 @@ _MAX_LINE_BYTES = 1 << 30
 
 
 async def run_task(task: Task[Any, Any], run: Run) -> Any:
+    _logs.enter_task(run.context, run.is_repeating)
     args = _inputs.arguments(task, run)
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
     enter = functools.partial(_loop.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)
@@ -44,7 +45,7 @@ class Worker:
 
     def hello(self) -> None:
         tasks = {name: task.options for name, task in sorted(self._app.tasks.items())}
-        tools = {name: tool.options for name, tool in sorted(self._app.tools.items())}
+        tools = {name: _result_schema.option(t.function) | t.options for name, t in sorted(self._app.tools.items())}
         self._send(0, "hello", {"protocol": PROTOCOL, "build": build_id(self._app), "tasks": tasks, "tools": tools})
 
     def receive(self, call_id: int, verb: str, body: Object) -> None:
@@ -72,6 +73,7 @@ class Worker:
         if verb == "check":
             self._send(call_id, "checked", {"failure": await _replay_check.check_async(self._app, call["context"])})
             return
+        _logs.enter_tool(call)
         reply, body = await _tools.answer(self._app.tools[call["tool"]], verb, call)
         self._send(call_id, reply, body)
 

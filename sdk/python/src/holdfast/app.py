@@ -210,7 +210,7 @@ class App:
         """Register `function(op, ...)` as a tool, by default under its own name.
 
         `capability` says what makes a second attempt safe, and `retention` how long the remote system remembers `op.key`.
-        `compensate(op, request, result)` undoes a call that succeeds after its run was cancelled.
+        `compensate(op, request, result)` undoes a call in a rollback, or if it succeeds after its run was cancelled.
         `options` are those of [tool.NAME].
         """
         declared = without_none(

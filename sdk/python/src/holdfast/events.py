@@ -51,6 +51,13 @@ class SubmissionDuplicate(Event):
 
 
 @dataclass(frozen=True)
+class RolledBack(Event):
+    """The rollback of the run has ended. `rollback` counts and lists the calls that were undone or kept."""
+
+    rollback: Object
+
+
+@dataclass(frozen=True)
 class OperationChanged(Event):
     """A tool call succeeded, failed, was cancelled or became unknown; see `type`."""
 
@@ -71,6 +78,7 @@ _CLASSES: dict[str, type[Event]] = {
     "run.cancelled": RunCancelled,
     "submission.rejected": SubmissionRejected,
     "submission.duplicate": SubmissionDuplicate,
+    "submission.rolled_back": RolledBack,
     "run.": Event,
     "submission.": Event,
     "operation.": OperationChanged,

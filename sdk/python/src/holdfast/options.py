@@ -12,6 +12,7 @@ class TaskOptions(TypedDict, total=False):
     timeout_ms: int
     retry_ms: int
     retry_max_ms: int
+    rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
     signals: Literal["next_decision", "until_waited"]
     on_diverged: Literal["fail", "wait"]
     exclude_unset: bool
@@ -55,3 +56,4 @@ class ToolOptions(TypedDict, total=False):
     compensate_request: str
     remote_cancel_tool: str
     remote_cancel_request: str
+    result_schema: str
