@@ -1,6 +1,7 @@
 // Cancel, retry and signal. Records pass through the decoder of the tasks topic.
-#include "admin/query_int.h"
+#include "admin/repair_int.h"
 #include "fence/calls/keyed_events.h"
+#include "schemas/codec/canon.h"
 #include "schemas/messages/message.h"
 
 struct answer {
@@ -25,10 +26,14 @@ static enum outcome cancel(struct fence *lane, const struct message *m, struct a
     return outcome;
 }
 
-static enum outcome retry(struct fence *lane, const struct message *m, struct arena *arena,
-                          struct answer *ret)
+static enum outcome retry(struct fence *lane, const struct message *m, struct span from,
+                          struct arena *arena, struct answer *ret)
 {
     struct fence_retry_item item = fence_retry_item_of(m, uuid_v7());
+    item.from = from;
+    if (!span_is_null(from)) // the same request ID with another step is a conflict
+        item.of.digest = digest_span(
+            span_of(arena_printf(arena, "%.*s %s", SPAN_ARG(item.of.digest), from.p)), arena);
     struct fence_retry_result *r;
     enum outcome outcome = fence_retry(lane, &item, 1, arena, &r);
     if (outcome == OUTCOME_OK)
@@ -98,9 +103,24 @@ static enum outcome check_handler(struct admin *a, struct span handler)
     return outcome == OUTCOME_OK ? OUTCOME_INVALID : outcome;
 }
 
-static struct admin_reply apply_record(struct admin *a, struct span record, const char *via,
-                                       const char *by)
+// Without the fields that only an operator's request has.
+static struct span as_record(const struct json_value *request, struct arena *arena)
 {
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *record = json_new_object(b);
+    for (struct json_iter it = json_iter(request); json_next(&it);)
+        if (!span_eq_text(it.key, "from") && !span_eq_text(it.key, "rollback") &&
+            !span_eq_text(it.key, "dry_run"))
+            json_put(b, record, it.key, json_new_copy(b, it.value));
+    return json_build(b, record);
+}
+
+static struct admin_reply apply_record(struct admin *a, const struct json_value *request,
+                                       const char *via, const char *by)
+{
+    struct span record = as_record(request, a->arena), from = value_text(request, "from");
+    if (!span_is_null(from) && admin_retry_preview(a, request).error != NULL) // checks the name
+        return a->failure;
     char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
     uuid_format(uuid_v7(), position);
     struct raw_record raw = {.cluster = span_of(via), .topic = span_of(position), .value = record};
@@ -121,7 +141,7 @@ static struct admin_reply apply_record(struct admin *a, struct span record, cons
         return admin_fail(a, outcome, NULL, "no pod ever declared a handler \"%.*s\"", SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
         outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
-                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, a->arena, &answer)
+                  : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, a->arena, &answer)
                                             : signal_run(a->lane, &m, a->arena, &answer);
     if (outcome == OUTCOME_OK)
         return reply_of(&answer, a->arena);
@@ -143,9 +163,16 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
     struct span type = value_text(request, "type");
     if (span_eq_text(type, "signal_or_start"))
         type = SPAN_LIT("signal"); // the same API operation
+    bool rollback = span_eq_text(type, "rollback") || json_bool(json_get(request, "rollback"));
+    if (json_bool(json_get(request, "dry_run")))
+        return rollback ? admin_rollback(a, request)
+               : span_eq_text(type, "retry")
+                   ? admin_retry_preview(a, request)
+                   : admin_fail(a, OUTCOME_INVALID, NULL, "only a retry or a rollback has a dry run");
     const char *action = arena_printf(a->arena, "%.*s%s", SPAN_ARG(type),
                                       json_get(request, "run_id") != NULL ? "Run" : "Task");
     if (!admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, request)))
         return a->failure;
-    return admin_audit_end(a, apply_record(a, record, via, by));
+    return admin_audit_end(a, rollback ? admin_rollback(a, request)
+                                       : apply_record(a, request, via, by));
 }

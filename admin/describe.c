@@ -1,8 +1,10 @@
 // Adds explanations and inputs to a task's history.
-#include "admin/query_int.h"
+#include "admin/repair_int.h"
 
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
+
+enum { STEP_BYTES = 4 << 20 };
 
 static struct admin_reply explain_missing(struct admin *a, struct span tenant, const char *task,
                                           struct admin_reply missing)
@@ -74,12 +76,16 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
         return details;
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *result = json_new_copy(b, task.value), *runs = json_new_array(b);
+    int64_t step_bytes = STEP_BYTES;
     for (struct json_iter it = json_iter(stored); json_next(&it);) {
         const struct json_value *extra =
             json_get_span(details.value, value_text(it.value, "run_id"));
         struct json_node *run = json_new_copy(b, it.value);
         json_set(b, run, SPAN_LIT("waiting"), json_new_copy(b, json_get(extra, "waiting")));
         json_set(b, run, SPAN_LIT("parent"), json_new_copy(b, json_get(extra, "parent")));
+        json_set(b, run, SPAN_LIT("rollback"), json_new_copy(b, json_get(extra, "rollback")));
+        if (json_bool(json_get(extra, "has_steps")))
+            admin_put_steps(a, b, run, value_text(it.value, "run_id"), &step_bytes);
         if (with_input)
             json_set(b, run, SPAN_LIT("input"),
                      visible_input(a, b, it.value, json_get(extra, "input")));

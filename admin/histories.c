@@ -2,6 +2,7 @@
 
 #include "admin/query_int.h"
 #include "fence/calls/open_runs.h"
+#include "schemas/messages/journal.h"
 #include "schemas/protect/seal.h"
 
 struct reader {
@@ -38,7 +39,11 @@ static const struct json_value *open_row(const struct reader *r, const struct op
     const struct json_value *rest = parse(r->admin, context, arena);
     const struct json_value *value =
         parse(r->admin, span_is_null(input) ? SPAN_LIT("{}") : input, arena);
-    return rest != NULL && value != NULL ? value_with(arena, rest, "input", value) : NULL;
+    if (rest == NULL || value == NULL)
+        return NULL;
+    struct span rows = journal_for_sdk(json_write(json_get(rest, "journal"), arena), arena);
+    return value_with(arena, value_with(arena, rest, "input", value), "journal",
+                      parse(r->admin, rows, arena));
 }
 
 // Visits some of the runs from `ids` on, and moves it past them.

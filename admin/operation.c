@@ -1,5 +1,6 @@
 // Operations with an unknown outcome, and operator decisions about them.
 #include "admin/query_int.h"
+#include "admin/repair.h"
 #include "fence/calls/ledger.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/intent.h"
@@ -220,8 +221,25 @@ static void put_evidence(struct admin *a, const char *seen, struct op_act *item)
 struct admin_reply admin_op_decide(struct admin *a, const struct db_call *call, struct op_act item,
                                    const char *seen)
 {
+    if (call == &op_resolve && span_eq_text(item.verdict, "succeeded") &&
+        !admin_result_fits(a, item.operation_id, item.result.text))
+        return a->failure;
     put_evidence(a, seen, &item);
     return act(a, call, &item);
+}
+
+// The tool as the pods last registered it. The configuration lacks the tools of SDK applications.
+static bool with_registered_tool(struct admin *a, struct span name, struct op_act *item)
+{
+    struct admin_reply found =
+        admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "tool", name));
+    const struct json_value *declaration = json_get(found.value, "declaration");
+    if (!json_is(declaration, JSON_OBJECT))
+        return false;
+    item->tool = name;
+    item->capability = value_text(declaration, "capability");
+    item->declaration.text = canon_write(declaration, a->arena);
+    return true;
 }
 
 // The tool as it is declared now.
@@ -229,6 +247,9 @@ static bool with_tool(struct admin *a, struct span name, struct op_act *item)
 {
     const struct config_tool *tool =
         span_is_null(name) ? NULL : config_tool(a->cfg, arena_dup_text(a->arena, name));
+    bool is_function = tool == NULL || (tool->kind == TOOL_WORKER && *tool->worker == '\0');
+    if (is_function && !span_is_null(name) && with_registered_tool(a, name, item))
+        return true;
     if (tool == NULL) {
         admin_fail(a, OUTCOME_INVALID, "declare it in the configuration, or name one with --tool",
                    "there is no tool \"%.*s\"", (int)name.n, name.n > 0 ? name.p : "");
@@ -247,6 +268,21 @@ struct admin_reply admin_op_raise(struct admin *a, struct op_act item)
     if (story == NULL || !with_tool(a, json_text(json_get(story, "tool_name")), &item))
         return a->failure;
     return act(a, &op_raise, &item);
+}
+
+// Null if this login cannot read or decrypt it.
+static struct span plain_request(struct admin *a, struct span id)
+{
+    struct admin_reply found =
+        admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "operation", id));
+    const struct json_value *body = json_get(found.value, "body");
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct span plain, why;
+    return body != NULL && seal_open(seal, json_write(body, a->arena),
+                                     seal_operation_place(id, "request", a->arena), a->arena,
+                                     &plain, &why) == SEAL_OPENED
+               ? plain
+               : SPAN_NULL;
 }
 
 // What the undoing tool is told: as the operation's declaration says.
@@ -272,7 +308,7 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
         .task_id = json_text(json_get(story, "task_id")),
         .step_id = json_text(json_get(story, "step_id")),
         .remote_id = json_text(json_get(story, "remote_id")),
-        .request = SPAN_NULL, // no part of a story: a viewer may not see it
+        .request = plain_request(a, operation_id),
         .result = result == NULL ? SPAN_NULL : json_write(result, a->arena),
     };
     struct span template =

@@ -144,6 +144,13 @@ const struct command command_table[] = {
      "or token gave; LOGIN is the database login.",
      OPTIONS({"limit", 'n', "N", "show at most N entries (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast audit", "see who did what, and why"})},
+    {"steps", "TASK|RUN [STEP]", 1, 2, command_steps, "print what the steps of an SDK run returned",
+     "Prints each attempt with its duration and its whole result or error, decrypted and masked.\n"
+     "For a task, it reads the latest run.",
+     OPTIONS(OPTION_TENANT),
+     EXAMPLES_AND_JSON({"holdfast steps order-7", "every step"},
+                       {"holdfast steps order-7 address --json | jq '.items[-1].result'",
+                        "the result of one step"})},
     {"tail", "", 0, 0, command_tail, "print result events as they are committed", NULL,
      OPTIONS({"from-beginning", 0, NULL, "start with the oldest event"},
              {"task", 0, "TASK", "only this task"},
@@ -158,10 +165,20 @@ const struct command command_table[] = {
      "Tool calls that may have been sent keep their status; the tool's on_cancel option decides\n"
      "whether they are compensated.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+             {"rollback", 0, NULL, "also undo the calls that succeeded (operator)"},
+             {"dry-run", 0, NULL, "with --rollback: only list the calls"},
              {"request-id", 0, "ID", "idempotency key (default: a new one)"}),
      EXAMPLES_AND_JSON({"holdfast cancel invoice-2041 --reason 'customer withdrew'",
                         "cancel the task's active run"}),
      .section = "Control work"},
+    {"rollback", "TASK|RUN", 1, 1, command_rollback, "undo the effects of a finished task (operator)",
+     "The pods compensate the tool calls that succeeded, including those of children, one at a\n"
+     "time and newest first. A call whose tool declares no compensation is kept. The rollback\n"
+     "waits for unknown calls and failed compensations. Needs --reason.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+             {"dry-run", 0, NULL, "only list the calls"}),
+     EXAMPLES_AND_JSON({"holdfast rollback order-7 --dry-run", "preview"},
+                       {"holdfast rollback order-7 --reason 'out of stock'", "start the rollback"})},
     {"retry", "TASK|RUN", 1, 1, command_retry, "start a new run of a finished task",
      "The results of successful tool calls are reused. If the new run changes the request of\n"
      "such a call, it is not sent and the run fails; use --resume or --fresh. A retry is refused\n"
@@ -171,11 +188,14 @@ const struct command command_table[] = {
          OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
          {"resume", 0, NULL, "start from the previous checkpoint, with the results so far"},
          {"fresh", 0, NULL, "repeat tool calls that already succeeded"},
+         {"from", 0, "STEP", "execute this step of an SDK task and later ones again"},
+         {"dry-run", 0, NULL, "only list what would be reused and what would be repeated"},
          {"allow-unsettled", 0, NULL,
           "proceed despite an unknown operation, whose effect may be repeated (needs --reason)"},
          {"request-id", 0, "ID", "idempotency key (default: a new one)"}),
      EXAMPLES_AND_JSON(
          {"holdfast retry invoice-2041", "retry the latest run"},
+         {"holdfast retry order-7 --from address --dry-run", "preview a retry after a fix"},
          {"holdfast retry invoice-2041 --resume", "continue where the last run stopped"},
          {"holdfast retry newsletter-7 --request-id resend-7 "
           "--allow-unsettled --reason 'a second mail does no harm'",
@@ -320,6 +340,19 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast op resolve $OP --succeeded --revision 3 --evidence 'ledger line "
                         "7' --result '{\"id\": \"p-7\"}' --reason 'bank statement'",
                         "let the run continue with this result"})},
+    {"op correct", "OPERATION", 1, 1, command_op_correct, "correct a wrong resolution (operator)",
+     "Replaces the result or the verdict that an operator gave with op resolve. Both decisions stay\n"
+     "in the evidence. The run must have ended; retry it afterwards.",
+     OPTIONS({"succeeded", 0, NULL, "the effect happened"},
+             {"failed", 0, NULL, "the effect did not happen and never will"},
+             {"evidence", 0, "TEXT", "what you checked, and where"},
+             {"revision", 0, "N", "the revision that op show printed"},
+             {"remote-id", 0, "ID", "the remote system's ID for the effect"},
+             {"result", 0, "JSON", "the response that a retry receives (required with --succeeded)"},
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast op correct $OP --succeeded --revision 4 --evidence 'ledger line "
+                        "8' --result '{\"id\": \"p-8\"}' --reason 'wrong line'",
+                        "replace the result"})},
     {"op cancel", "OPERATION", 1, 1, command_op_cancel,
      "cancel an operation that was not sent (operator)",
      "If the operation may have been sent, the command refuses and prints the tool's\n"

@@ -116,6 +116,8 @@ NAMED(tool, compensate_request, TEXT, "", 0, 0, "", DECLARED,
 NAMED(tool, remote_id, TEXT, "/id", 0, 0, "", DECLARED, "JSON pointer (RFC 6901) to the service's own ID in the response")
 NAMED(tool, remote_cancel_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that cancels a call of this one")
 NAMED(tool, remote_cancel_request, TEXT, "", 0, 0, "", DECLARED, "JSON template of the cancellation request, as for compensate_request")
+NAMED(tool, result_schema, TEXT, "", 0, 0, "", 0,
+      "JSON Schema that a result must match when an operator supplies it. The SDKs derive it from the tool's result type")
 NAMED(tool, ca_file, TEXT, "", 0, 0, "", 0, "Certificate authorities (PEM) to trust. Empty: the system's")
 NAMED(tool, cert_file, TEXT, "", 0, 0, "", 0, "Client certificate (PEM) for mutual TLS; read again for each connection")
 NAMED(tool, key_file, TEXT, "", 0, 0, "", 0, "Unencrypted private key (PEM) of the client certificate. Empty: it is in cert_file")
@@ -165,6 +167,8 @@ NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_wait
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the step after a wait_signal for its name. next_decision: by the first step that sees it")
 NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", 0,
       "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [CHANGING-CODE.md](CHANGING-CODE.md)")
+NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", 0,
+      "When a run is [rolled back](MANAGING-RUNS.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 

@@ -314,6 +314,7 @@ struct config_tool {
     const char *remote_id;
     const char *remote_cancel_tool;
     const char *remote_cancel_request;
+    const char *result_schema;
     const char *ca_file;
     const char *cert_file;
     const char *key_file;
@@ -352,6 +353,12 @@ enum config_handler_kind {
     HANDLER_WORKER
 };
 enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
+enum config_rollback_on {
+    ROLLBACK_NEVER,
+    ROLLBACK_ON_CANCEL,
+    ROLLBACK_ON_FAILURE,
+    ROLLBACK_ON_CANCEL_OR_FAILURE
+};
 enum config_on_diverged { ON_DIVERGED_FAIL, ON_DIVERGED_WAIT };
 struct config_handler {
     const char *name;
@@ -359,6 +366,7 @@ struct config_handler {
     const char *worker; /* that declares it; "" before config_extend() */
     enum config_signals signals;
     enum config_on_diverged on_diverged;
+    enum config_rollback_on rollback_on;
     const char *command;
     const char *env; /* names of variables */
     int64_t processes;

@@ -62,6 +62,25 @@ static struct span handler_declaration(const struct config_handler *handler, str
     }
     if (handler->rate_burst > 0)
         json_put_integer(b, d, "rate_burst", handler->rate_burst);
+    static const char *const endings[] = {[ROLLBACK_ON_CANCEL] = "cancel",
+                                          [ROLLBACK_ON_FAILURE] = "failure",
+                                          [ROLLBACK_ON_CANCEL_OR_FAILURE] = "cancel_or_failure"};
+    if (handler->rollback_on != ROLLBACK_NEVER)
+        json_put_text(b, d, "rollback_on", span_of(endings[handler->rollback_on]));
+    return canon_write(json_seal(b, d), arena);
+}
+
+/* The schema is registered only, because the rest of a declaration is stored with each call. */
+static struct span with_result_schema(struct span declaration, const char *schema,
+                                      struct arena *arena)
+{
+    const struct json_value *value;
+    struct json_error error;
+    if (*schema == '\0' || !json_parse(declaration, NULL, arena, &value, &error))
+        return declaration;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *d = json_new_copy(b, value);
+    json_put_text(b, d, "result_schema", span_of(schema));
     return canon_write(json_seal(b, d), arena);
 }
 
@@ -90,7 +109,8 @@ struct names *names_new(const struct config *cfg)
     for (size_t i = 0; i < cfg->n_tools; i++) {
         const struct config_tool *tool = &cfg->tools[i];
         struct span declaration = tool_declaration(tool, n->own);
-        declare(n, SPAN_LIT("tool"), tool->name, declaration);
+        declare(n, SPAN_LIT("tool"), tool->name,
+                with_result_schema(declaration, tool->result_schema, n->own));
         n->tools[n->tool_n++] = (struct plan_tool){
             .name = span_of(tool->name),
             .capability = config_capability_word(tool->capability),

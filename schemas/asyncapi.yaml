@@ -48,6 +48,8 @@ channels:
     messages:
       runStarted: {$ref: '#/components/messages/runStarted'}
       runTakenOver: {$ref: '#/components/messages/runTakenOver'}
+      submissionRolledBack: {$ref: '#/components/messages/submissionRolledBack'}
+      operationCorrected: {$ref: '#/components/messages/operationCorrected'}
       runSucceeded: {$ref: '#/components/messages/runSucceeded'}
       runFailed: {$ref: '#/components/messages/runFailed'}
       runCancelled: {$ref: '#/components/messages/runCancelled'}
@@ -186,6 +188,30 @@ components:
       payload:
         schemaFormat: application/schema+json;version=draft-2020-12
         schema: {$ref: './json/result.run.taken_over.schema.json'}
+      bindings:
+        kafka:
+          key: {type: string, description: task_id}
+    submissionRolledBack:
+      name: submissionRolledBack
+      title: submission.rolled_back
+      headers:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.headers.schema.json'}
+      payload:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.submission.rolled_back.schema.json'}
+      bindings:
+        kafka:
+          key: {type: string, description: task_id}
+    operationCorrected:
+      name: operationCorrected
+      title: operation.corrected
+      headers:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.headers.schema.json'}
+      payload:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.operation.corrected.schema.json'}
       bindings:
         kafka:
           key: {type: string, description: task_id}

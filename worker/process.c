@@ -9,13 +9,12 @@
 #include "base/environment.h"
 #include "base/log.h"
 #include "base/process.h"
-#include "schemas/protect/seal_log.h"
 #include "worker/worker_int.h"
 
 #define RESTART_US CLOCK_SECOND
 #define PING_US CLOCK_SECOND
 #define IDLE_US (60 * CLOCK_SECOND)
-enum { MESSAGE_BYTES = 16 << 20, OUTPUT_BYTES = 65536, KILL_WAIT_MS = 500 };
+enum { MESSAGE_BYTES = 16 << 20, OUTPUT_BYTES = 1 << 20, KILL_WAIT_MS = 500 };
 
 static void close_fd(int *fd)
 {
@@ -35,9 +34,7 @@ void worker_process_init(struct worker_process *p, struct worker *worker, bool o
 static void log_output(struct worker_process *p, struct span line)
 {
     health_note_output(p, line);
-    struct text sealed CLEANUP(text_free) = TEXT_EMPTY;
-    log_event(LOG_INFO, "worker.output", LOG_TEXT("worker", p->worker->config->name),
-              LOG_SPAN("text", seal_log_line(line, &sealed)));
+    worker_log_output(p->worker->config->name, line);
 }
 
 static void read_output(struct worker_process *p, bool last)

@@ -86,4 +86,7 @@ MUST_CHECK struct config *worker_apply_hellos(const struct config *cfg,
 /* The protocol that a hello asks for. worker_apply_hellos() refuses unsupported ones. */
 int worker_hello_protocol(struct span hello);
 
+/* Logs one line of standard output or error, with the fields of an SDK's record if it is one. */
+void worker_log_output(const char *worker, struct span line);
+
 #endif

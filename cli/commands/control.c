@@ -3,6 +3,7 @@
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
+#include "cli/commands/repair_text.h"
 #include "cli/session.h"
 
 #include <string.h>
@@ -36,6 +37,12 @@ static struct span record_of(const struct invocation *inv, const char *type, con
         json_put_bool(b, o, "resume", true);
     if (invocation_flag(inv, "fresh"))
         json_put_bool(b, o, "fresh", true);
+    if (invocation_value(inv, "from") != NULL)
+        json_put_text(b, o, "from", span_of(invocation_value(inv, "from")));
+    if (invocation_flag(inv, "rollback"))
+        json_put_bool(b, o, "rollback", true);
+    if (invocation_flag(inv, "dry-run"))
+        json_put_bool(b, o, "dry_run", true);
     if (invocation_flag(inv, "allow-unsettled"))
         json_put_bool(b, o, "allow_unsettled", true);
     return json_build(b, o);
@@ -56,7 +63,7 @@ static void print_answer(const struct admin_reply *r)
         printf("  warning: %s\n", field_text(r->value, "warning"));
     if (r->outcome == OUTCOME_NOT_ALLOWED)
         puts("  the run's input was erased; submit a new task instead");
-    if (r->outcome == OUTCOME_UNSETTLED_OPERATIONS)
+    if (r->outcome == OUTCOME_UNSETTLED_OPERATIONS && json_get(r->value, "warning") == NULL)
         printf("  check the remote system and record the result (holdfast op resolve, or op undone), "
                "then retry;\n"
                "  --allow-unsettled repeats the call although it may have been executed\n");
@@ -80,7 +87,7 @@ static void note_other_signal(struct admin *a, const char *run_id, const char *s
 
 static int control(struct invocation *inv, const char *type)
 {
-    static const char *const ids[] = {"tenant", "request-id", "signal-id", "reason", "start", "input"};
+    static const char *const ids[] = {"tenant", "request-id", "signal-id", "reason", "start", "input", "from"};
     for (size_t i = 0; i < COUNT_OF(ids); i++) // probably an unset shell variable
         if (span_eq_text(span_of(invocation_value(inv, ids[i])), ""))
             return say_usage(inv, "--%s is empty", ids[i]);
@@ -105,7 +112,10 @@ static int control(struct invocation *inv, const char *type)
     struct admin_reply reply = admin_control(&a, record, "cli", session_by(inv));
     if (reply.error != NULL && reply.outcome == OUTCOME_INVALID)
         return say_usage(inv, "%s", reply.error);
-    int code = session_finish(inv, reply, print_answer);
+    bool dry_run = invocation_flag(inv, "dry-run");
+    if (json_get(reply.value, "rollback") != NULL)
+        return session_finish(inv, reply, dry_run ? print_rollback_preview : print_rollback);
+    int code = session_finish(inv, reply, dry_run ? print_retry_preview : print_answer);
     if (!is_run && (reply.outcome == OUTCOME_MISSING || reply.outcome == OUTCOME_WAITING) &&
         !invocation_flag(inv, "json"))
         say_error(NULL, "%s",
@@ -120,6 +130,13 @@ static int control(struct invocation *inv, const char *type)
 int command_cancel(struct invocation *inv)
 {
     return control(inv, "cancel");
+}
+
+int command_rollback(struct invocation *inv)
+{
+    if (!invocation_flag(inv, "dry-run") && !session_has_reason(inv))
+        return EXIT_CANNOT_RUN;
+    return control(inv, "rollback");
 }
 
 int command_signal(struct invocation *inv)

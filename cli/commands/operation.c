@@ -1,4 +1,5 @@
 // holdfast op …: operations in doubt, and what a person decides about them.
+#include "admin/repair.h"
 #include "cli/commands.h"
 #include "cli/session.h"
 
@@ -184,7 +185,7 @@ static void print_answer(const struct admin_reply *r)
     putchar('\n');
 }
 
-int command_op_resolve(struct invocation *inv)
+static int resolve(struct invocation *inv, bool corrects)
 {
     struct admin a CLEANUP(admin_close) = {0};
     struct op_act item = {0};
@@ -203,7 +204,20 @@ int command_op_resolve(struct invocation *inv)
     item.remote_id = span_of(invocation_value(inv, "remote-id"));
     if (!json_option(inv, "result", a.arena, &item.result))
         return EXIT_CANNOT_RUN;
-    return session_finish(inv, admin_op_decide(&a, &op_resolve, item, evidence), print_answer);
+    return session_finish(inv,
+                          corrects ? admin_op_correct(&a, item, evidence)
+                                   : admin_op_decide(&a, &op_resolve, item, evidence),
+                          print_answer);
+}
+
+int command_op_resolve(struct invocation *inv)
+{
+    return resolve(inv, false);
+}
+
+int command_op_correct(struct invocation *inv)
+{
+    return resolve(inv, true);
 }
 
 int command_op_undone(struct invocation *inv)

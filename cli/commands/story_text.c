@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/outcome.h"
+#include "cli/commands/repair_text.h"
 
 enum { TIME_SHOWN = 23 }; // "2026-12-01T06:51:21.820" of the server's rendering
 
@@ -268,6 +269,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     add_json(t, "checkpoint", json_get(run, "checkpoint"), arena);
     add_history(t, run, arena);
     add_builds(t, run);
+    repairs_text(run, arena, t);
     add_operations(t, run, arena);
     add_refusals(t, run);
 }

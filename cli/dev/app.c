@@ -77,6 +77,23 @@ uint64_t app_fingerprint(const char *file)
     return fingerprint;
 }
 
+// Each line of the text and traceback, after the task and step that printed it.
+static void print_output(const struct json_value *record)
+{
+    static const char *const fields[] = {"text", "traceback"};
+    struct span task = json_text(json_get(record, "task_id"));
+    struct span step = json_text(json_get(record, "step"));
+    for (size_t i = 0; i < COUNT_OF(fields); i++)
+        for (const char *line = json_text(json_get(record, fields[i])).p; line != NULL;) {
+            size_t n = strcspn(line, "\n");
+            printf("app | ");
+            if (task.n > 0)
+                printf("[%s%s%s] ", task.p, step.n > 0 ? " " : "", step.n > 0 ? step.p : "");
+            printf("%.*s\n", (int)n, line);
+            line = line[n] != '\0' ? line + n + 1 : NULL;
+        }
+}
+
 static void print_line(struct span line)
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
@@ -88,7 +105,7 @@ static void print_line(struct span line)
     }
     struct span event = json_text(json_get(record, "event"));
     if (span_eq_text(event, "worker.output"))
-        printf("app | %.*s\n", SPAN_ARG(json_text(json_get(record, "text"))));
+        print_output(record);
     else if (span_eq_text(event, "worker.ended"))
         printf("%.*s\n", SPAN_ARG(json_text(json_get(record, "detail"))));
     else if (span_eq_text(event, "step.failed"))

@@ -2,6 +2,7 @@
 #include "console/api/api_int.h"
 
 #include "admin/queries.h"
+#include "admin/repair.h"
 #include "admin/schedule.h"
 #include "admin/unknown.h"
 #include "base/clock.h"
@@ -58,6 +59,15 @@ static struct admin_reply get_task(struct api_call *c)
 {
     return admin_describe(c->admin, value_text(c->params, "tenant"),
                           value_text(c->params, "task_id").p, true);
+}
+
+static struct admin_reply list_steps(struct api_call *c)
+{
+    struct span run = value_text(c->params, "run_id");
+    struct admin_reply found = admin_find_run(c->admin, run);
+    return found.error != NULL
+               ? found
+               : admin_steps(c->admin, SPAN_NULL, run.p, value_text(c->params, "name"));
 }
 
 static struct span signed_record(const struct api_call *c, const struct json_value *record)
@@ -153,6 +163,8 @@ static struct admin_reply resolve_operation(struct api_call *c)
         return (struct admin_reply){
             .outcome = OUTCOME_INVALID,
             .error = "result is required with succeeded; use null if there is none"};
+    if (operation_starts_with(c, "correct"))
+        return admin_op_correct(c->admin, act, value_text(c->body, "evidence").p);
     return admin_op_decide(c->admin, &op_resolve, act, value_text(c->body, "evidence").p);
 }
 
@@ -291,6 +303,9 @@ static const struct route {
     {"cancelRun", .run = control},
     {"retryRun", .run = control},
     {"signalRun", .run = control},
+    {"rollbackRun", .run = control},
+    {"listSteps", .run = list_steps},
+    {"rollbackTask", .run = control},
     {"submitTask", .run = submit},
     {"getTask", .run = get_task},
     {"cancelTask", .run = control},
@@ -304,6 +319,7 @@ static const struct route {
     {"listFailedCompensations", .query = admin_failed_compensations},
     {"getOperation", .run = get_operation},
     {"resolveOperation", .run = resolve_operation},
+    {"correctOperation", .run = resolve_operation},
     {"cancelOperation", .run = cancel_operation},
     {"raiseOperation", .run = raise_operation},
     {"compensateOperation", .run = compensate_operation},

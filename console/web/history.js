@@ -35,6 +35,7 @@ const EVIDENCE = {
   converged: "Outcome confirmed",
   absent: "The remote service has no record of the call",
   manual: "Operator decision",
+  rollback: "Chosen by a rollback",
   lost_history: "May have been sent before a failover",
 };
 

@@ -1,7 +1,7 @@
 // Retry, cancel and signal, for one run.
-import { action, checkbox, field, jsonField, radios } from "./actions.js";
+import { action, field, jsonField, radios } from "./actions.js";
 import { path, post } from "./api.js";
-import { taskUrl } from "./components.js";
+import { retryAction, rollbackAction, rollbackChoice } from "./repair.js";
 
 export const retryModes = () =>
   radios(
@@ -20,24 +20,8 @@ export const withMode = ({ mode, ...values }) => (mode === "resume" || mode === 
 /** @param {Task} task @param {Run} run */
 export function runActions(task, run) {
   const url = path`/runs/${run.run_id}`;
-  const unsettled = run.operations.some(({ status }) => status === "unknown" || status === "dispatching");
   if (run.run_id !== task.active_run_id) return null;
-  if (run.condition === "ended") {
-    return action("Retry", () => ({
-      title: `Retry ${task.task_id}`,
-      text: "This creates a new run with the same input.",
-      confirm: "Retry",
-      fields: [
-        retryModes(),
-        unsettled && checkbox("Retry despite unsettled operations", "allow_unsettled", "Their effects may happen twice."),
-      ],
-      async run(values, { requestId }) {
-        const { run_id, warning } = await post(`${url}/retry`, { ...withMode(values), request_id: requestId });
-        location.hash = taskUrl({ ...task, run_id });
-        return warning ? `Created a new run, but ${warning}.` : "Created a new run.";
-      },
-    }));
-  }
+  if (run.condition === "ended") return [rollbackAction(task, run), retryAction(task, run)];
   const awaited = run.waits_for?.signal?.split(" ") ?? [];
   return [
     action("Send signal", () => ({
@@ -55,6 +39,7 @@ export function runActions(task, run) {
       text: "The run stops, and its unsent tool calls are never sent. Calls in progress may still take effect.",
       confirm: "Cancel run",
       danger: true,
+      fields: rollbackChoice(run),
       run: (values, { requestId }) =>
         post(`${url}/cancel`, { ...values, request_id: requestId }).then(() => "Cancelled the run."),
     })),

@@ -40,9 +40,10 @@ function epochRow(epoch) {
 }
 
 /** @param {Run["steps"][number]} step @returns {Row} */
-function stepRow({ name, at, status }) {
-  const style = `instant ${status === "succeeded" ? "good" : "bad"}`;
-  return { name, note: "step", marks: [{ style, from: Date.parse(at), text: capitalize(words(status)) }] };
+function stepRow({ name, at, status, duration_ms }) {
+  const [tone, end, text] = [status === "succeeded" ? "good" : "bad", Date.parse(at), capitalize(words(status))];
+  if (!duration_ms) return { name, note: "step", marks: [{ style: `instant ${tone}`, from: end, text }] };
+  return { name, note: "step", marks: [{ style: `bar ${tone}`, from: end - duration_ms, to: end, text }], result: duration(duration_ms) };
 }
 
 /** @param {Task} task @param {Operation} operation @returns {Row} */

@@ -95,9 +95,31 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   refusals: { verb: string; reason: string; epoch: number; owner: string | null; count: number; first_at: string }[];
   build: string | null;
   refused_by: string[] | null;
-  steps: { name: string; at: string; status: string; build: string | null }[];
+  steps: Step[];
+  steps_truncated?: boolean;
+  steps_error?: string | null;
+  rollback: Rollback | null;
   operations: Operation[];
 }
+
+interface Step extends Record<"name" | "at" | "status", string> {
+  build: string | null;
+  attempt?: number | null;
+  duration_ms?: number | null;
+  result?: unknown;
+  error?: unknown;
+}
+
+interface RollbackCall extends Record<"operation_id" | "task_id" | "step_id" | "tool_name", string> {
+  compensate_tool: string | null;
+  state: "unsettled" | "pending" | "undoing" | "failed" | "undone" | "kept";
+}
+
+type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: RollbackCall[] };
+type Rollback = RollbackSummary & Record<"by" | "reason" | "ended_at", string | null> & Pick<Run, "waiting">;
+type PreviewItem = Record<"name" | "kind" | "note", string>;
+type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &
+  Record<"refusal" | "warning" | "resumes", string | null> & { replays: boolean };
 
 interface Task extends TaskReference {
   active_run_id: string;
@@ -112,7 +134,7 @@ interface Evidence {
   kind: string;
   attempt: number | null;
   dispatch_owner: string | null;
-  detail: { who?: string; why?: string; evidence?: { status?: number; detail?: string } } | null;
+  detail: { who?: string; why?: string; verb?: string; verdict?: string; evidence?: { status?: number; detail?: string } } | null;
 }
 
 interface Operation extends Record<

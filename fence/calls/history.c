@@ -1,6 +1,7 @@
 #include "fence/calls/history.h"
 
 #include "fence/fence_int.h"
+#include "schemas/messages/journal.h"
 
 struct history_in {
     struct uuid run_id;
@@ -68,6 +69,7 @@ enum outcome fence_history(struct fence *f, struct fence_history *items, size_t 
             item->row->journal = got->journal;
             item->row->earlier = got->earlier;
             sealed_open_history(fence_seal(f), item->row, arena);
+            item->row->journal.text = journal_for_sdk(item->row->journal.text, arena);
         }
     }
     for (; done < n; done++)

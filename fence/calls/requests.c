@@ -113,6 +113,7 @@ static const struct db_param retry_params[] = {
     RETRY(tracestate),
     RETRY(resume),
     DB_SCALAR(struct fence_session, task_wait_ms),
+    RETRY(from),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

@@ -14,7 +14,7 @@
 #include "schemas/messages/undo.h"
 #include "schemas/protect/tool_key.h"
 
-enum { UNDO_MAX = 200, LOOK_MS = 1000 };
+enum { UNDO_MAX = 200, LOOK_MS = 1000, EAGER_LOOK_MS = 100, EAGER_MS = 3000 };
 
 static const char *request_of(const struct config_tool *tool, struct span kind)
 {
@@ -200,7 +200,7 @@ void undo_look(struct undoing *u, struct arena *arena)
     if (now < u->look_us) {
         return;
     }
-    u->look_us = now + LOOK_MS * CLOCK_MS;
+    u->look_us = now + (now < u->eager_until_us ? EAGER_LOOK_MS : LOOK_MS) * CLOCK_MS;
     u->told = false;
     size_t n = list(u, arena, &due);
     if (n == 0) {
@@ -217,6 +217,10 @@ void undo_look(struct undoing *u, struct arena *arena)
         } else if (is_refused) {
             refused[refused_n++] = act;
         }
+    }
+    if (acts_n > 0) { // a rollback makes its next effect due soon
+        u->eager_until_us = now + EAGER_MS * CLOCK_MS;
+        u->look_us = now + EAGER_LOOK_MS * CLOCK_MS;
     }
     refused_n += enrol(u, acts, acts_n, refused + refused_n, arena);
     refuse(u, refused, refused_n, arena);

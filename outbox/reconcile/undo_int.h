@@ -9,12 +9,14 @@ struct undoing {
     struct outbox *outbox;
     struct fence *lane;
     int64_t look_us; // not before
+    int64_t eager_until_us;
     bool told;       // in this look: why something could not be registered
     // Where the last look stopped, because there was more. Empty: the next one begins anew.
     struct text after_tool, after_operation;
 };
 
-// Registers what is due, at most once a second. Thread: reconcile.
+// Registers what is due, once a second, and more often after it found something.
+// Thread: reconcile.
 void undo_look(struct undoing *u, struct arena *arena);
 void undo_end(struct undoing *u);
 

@@ -487,6 +487,7 @@ static const char *const of_the_pod[] = {
     "lookup",
     "start_timeout_ms",
     "mask",
+    "result_schema",
     "url",
     "method",
     "encoding",

@@ -106,6 +106,9 @@ static const struct {
     {"operation.unknown", OPERATION},
     {"operation.cancelled", OPERATION},
     {"operation.contradiction", OPERATION},
+    {"operation.corrected", OPERATION},
+    {"submission.rolled_back",
+     "{\"rollback\": {\"total\": 0, \"undone\": 0, \"kept\": 0, \"calls\": []}}"},
     {"submission.duplicate", "{\"submission\": {\"source\": \"t/0/1/2\", \"request_id\": \"r\", "
                              "\"first_outcome\": \"created\"}}"},
     {"submission.rejected",

@@ -31,11 +31,14 @@ async function decide({ operation_id, revision }, verb, values) {
   return "Recorded the outcome.";
 }
 
-/** @param {OperationDetail} operation @returns {import("../actions.js").Dialog} */
-const resolveDialog = (operation) => ({
-  title: `Resolve ${operation.step_id}`,
-  text: `Check ${operation.tool_name} first. The run continues with your decision, which cannot be changed.`,
-  confirm: "Resolve",
+/** @param {OperationDetail} operation @param {"Resolve" | "Correct"} verb @returns {import("../actions.js").Dialog} */
+const resolveDialog = (operation, verb = "Resolve") => ({
+  title: `${verb} ${operation.step_id}`,
+  text:
+    verb === "Resolve"
+      ? `Check ${operation.tool_name} first. The run continues with your decision.`
+      : "This replaces the earlier decision, which stays in the evidence. The run must have ended; retry it afterwards.",
+  confirm: verb,
   fields: [
     radios("verdict", {
       succeeded: ["It succeeded", "The effect happened."],
@@ -48,7 +51,7 @@ const resolveDialog = (operation) => ({
   run(values) {
     if (values.verdict === "succeeded" && !values.result)
       throw new Problem(400, "A success needs a result.", "Enter null if the call returns nothing.");
-    return decide(operation, "resolve", values);
+    return decide(operation, verb.toLowerCase(), values);
   },
 });
 
@@ -144,13 +147,15 @@ export async function operationPage(route) {
   /** @type {OperationDetail} */
   const operation = await getExact(path`/operations/${route.id}`);
   const { status, evidence } = operation;
+  const decided = evidence.findLast(({ kind, detail }) => kind === "manual" && detail?.verdict)?.detail;
   return {
     title: operation.step_id,
     badge: badge(status),
-    actions:
-      status === "unknown" &&
-      operation.may_have_been_sent &&
-      action("Resolve", () => resolveDialog(operation), { class: "primary" }),
+    actions: decided
+      ? action("Correct", () => resolveDialog(operation, "Correct"))
+      : status === "unknown" &&
+        operation.may_have_been_sent &&
+        action("Resolve", () => resolveDialog(operation), { class: "primary" }),
     body: [
       facts({
         Tool: operation.tool_name,
@@ -163,6 +168,8 @@ export async function operationPage(route) {
         "Idempotency key": operation.remote_key !== operation.operation_id && code(operation.remote_key),
       }),
       status === "unknown" && unknownNotice(operation),
+      decided?.verb === "correct" &&
+        notice("info", `Corrected by ${decided.who}: the call ${decided.verdict === "succeeded" ? "succeeded" : "failed"}.`, decided.why),
       operation.request !== null && payload("Request", json(operation.request)),
       (status === "succeeded" || status === "failed_final") && payload("Result", json(operation.result)),
       card(

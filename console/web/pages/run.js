@@ -21,6 +21,7 @@ import {
 import { h } from "../dom.js";
 import { capitalize, clock, count, dateTime, duration } from "../format.js";
 import { eventsOf, finalEntry } from "../history.js";
+import { rollbackCard, stepsCard } from "../repair.js";
 import { runActions } from "../run-actions.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
 
@@ -131,6 +132,11 @@ async function load({ id, query }) {
 /** @param {Route} route @returns {Promise<View>} */
 export async function runPage(route) {
   const [task, run] = await load(route);
+  if (run.steps_truncated && route.query.has("all")) {
+    /** @type {{items: Step[], truncated: boolean}} */
+    const { items, truncated } = await getExact(path`/runs/${run.run_id}/steps`);
+    Object.assign(run, { steps: items, steps_truncated: truncated });
+  }
   const hasCheckpoint = Object.keys(run.checkpoint ?? {}).length > 0;
   const progress =
     run.status === "succeeded"
@@ -146,8 +152,9 @@ export async function runPage(route) {
     actions: runActions(task, run),
     body: [
       summary(task, run),
-      h("div.stack", {}, notices(task, run), failure),
+      h("div.stack", {}, notices(task, run), rollbackCard(task, run), failure),
       timeline(task, run),
+      stepsCard(route, run),
       h("div.columns", {}, payload("Input", json(run.input)), progress),
       lists(route, task, run),
     ],

@@ -1,0 +1,26 @@
+// The parts of admin_control() and admin_describe() that concern repairs. A `request` is a control
+// record: task_id or run_id, tenant_id, and the fields of its type.
+#ifndef HOLDFAST_ADMIN_REPAIR_INT_H
+#define HOLDFAST_ADMIN_REPAIR_INT_H
+
+#include "admin/query_int.h"
+#include "admin/repair.h"
+#include "fence/calls/repair.h"
+
+// {"run", "tenant", "task"}, as the SQL functions name a run.
+const struct json_value *admin_run_query(struct admin *a, const struct json_value *request);
+// As admin_query(), with the outcome that the document states. Encrypts "reason".
+struct admin_reply admin_act(struct admin *a, const struct db_call *call,
+                             const struct json_value *query);
+// The type is rollback, or cancel to end an active run first. Also reads dry_run.
+struct admin_reply admin_rollback(struct admin *a, const struct json_value *request);
+// What a retry would reuse and repeat. An unknown step in `from` is the error OUTCOME_INVALID.
+struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request);
+
+// The document of the SQL function admin_journal(), decrypted as far as the keys reach.
+struct admin_reply admin_journal(struct admin *a, const struct json_value *query);
+// Replaces "steps" of a run's story with its latest attempts. *bytes_left limits all runs together.
+void admin_put_steps(struct admin *a, struct json_builder *b, struct json_node *run,
+                     struct span run_id, int64_t *bytes_left);
+
+#endif

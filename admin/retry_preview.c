@@ -1,0 +1,217 @@
+// What a retry would reuse, and what it would execute or send again.
+#include "admin/repair_int.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/nearest.h"
+#include "schemas/messages/intent.h"
+#include "schemas/messages/journal.h"
+
+// One step, call, child, sleep, signal wait or event.
+struct action {
+    struct span name, kind;
+    size_t position;
+    const struct json_value *call; // its state in the ledger
+    bool recorded;                 // the retry inherits its result or error from the journal
+    bool failed;
+};
+
+struct actions {
+    struct action *v;
+    size_t n;
+};
+
+static int by_position(const void *left, const void *right)
+{
+    const struct action *a = left, *b = right;
+    return (a->position > b->position) - (a->position < b->position);
+}
+
+static int by_name(const void *left, const void *right)
+{
+    const struct action *a = left, *b = right;
+    int order = strcmp(a->name.p, b->name.p);
+    return order != 0 ? order : by_position(a, b);
+}
+
+static struct action from_entry(const struct journal_entry *entry, size_t position)
+{
+    struct span kind = value_text(entry->value, "kind");
+    bool done = span_eq_text(value_text(entry->value, "type"), "done");
+    return (struct action){.name = entry->name,
+                           .kind = span_is_null(kind) ? SPAN_LIT("step") : kind, // an attempt
+                           .position = position,
+                           .recorded = entry->kept && (done || span_eq_text(kind, "event")),
+                           .failed = done && json_get(entry->value, "error") != NULL};
+}
+
+// Joins the journal and the ledger by name, in the order in which the actions began.
+static struct actions list_actions(const struct json_value *rows, const struct json_value *calls,
+                                   struct span from, struct arena *arena)
+{
+    size_t entry_n, n = 0;
+    const struct journal_entry *entries = journal_entries(rows, from, arena, &entry_n);
+    struct action *v = arena_array(arena, entry_n + json_count(calls) + 1, sizeof(*v));
+    for (size_t i = 0; i < entry_n; i++)
+        if (entries[i].name.p[0] != '$' || // other such names are the SDK's own bookkeeping
+            span_eq_text(value_text(entries[i].value, "kind"), "event"))
+            v[n++] = from_entry(&entries[i], i);
+    for (struct json_iter it = json_iter(calls); json_next(&it);) {
+        bool is_child = span_eq_text(value_text(it.value, "tool_name"), INTENT_CHILD_TOOL);
+        v[n++] = (struct action){.name = value_text(it.value, "name"),
+                                 .kind = span_of(is_child ? "child" : "call"),
+                                 .position = entry_n + it.index,
+                                 .call = it.value};
+    }
+    qsort(v, n, sizeof(*v), by_name);
+    struct actions joined = {v, 0};
+    for (size_t i = 0; i < n; i++) {
+        if (joined.n == 0 || !span_eq(v[joined.n - 1].name, v[i].name)) {
+            v[joined.n++] = v[i];
+            continue;
+        }
+        struct action *last = &v[joined.n - 1];
+        last->recorded |= v[i].recorded;
+        last->failed |= v[i].failed;
+        last->call = v[i].call != NULL ? v[i].call : last->call;
+    }
+    qsort(v, joined.n, sizeof(*v), by_position);
+    return joined;
+}
+
+struct fate {
+    bool reused;
+    const char *note;
+};
+
+static struct fate fate_of(const struct action *action, bool fresh)
+{
+    struct span state = value_text(action->call, "state");
+    bool is_child = span_eq_text(action->kind, "child");
+    if (action->recorded && action->failed && !fresh)
+        return (struct fate){true, "its failure is replayed"};
+    if (action->call == NULL && action->recorded && !fresh)
+        return (struct fate){true, "its record is kept"};
+    if (span_starts_with(action->name, SPAN_LIT("$publish:")) && !fresh)
+        return (struct fate){false, "is published only if it has changed"};
+    if (action->call == NULL)
+        return (struct fate){false, span_eq_text(action->kind, "signal") ? "needs a new signal"
+                                                                         : "is executed again"};
+    if (span_eq_text(state, "remains"))
+        return fresh ? (struct fate){false, "has succeeded, so its effect happens twice"}
+                     : (struct fate){true, "is adopted; a changed request would be refused"};
+    if (span_eq_text(state, "unsettled"))
+        return (struct fate){false, "has no known outcome, so its effect may happen twice"};
+    if (span_eq_text(state, "unsent"))
+        return (struct fate){false, "was never sent"};
+    if (span_eq_text(state, "undone"))
+        return (struct fate){false, "was undone"};
+    return (struct fate){false, is_child && !fresh ? "failed; it is retried and keeps its own effects"
+                                                   : "failed"};
+}
+
+static void put_actions(struct json_builder *b, struct json_node *preview, struct actions actions,
+                        bool fresh)
+{
+    struct json_node *reused = json_new_array(b), *repeated = json_new_array(b);
+    for (const struct action *action = actions.v; action < actions.v + actions.n; action++) {
+        struct fate fate = fate_of(action, fresh);
+        struct json_node *item = json_new_object(b);
+        json_put_text(b, item, "name", action->name);
+        json_put_text(b, item, "kind", action->kind);
+        json_put_text(b, item, "tool_name",
+                      span_eq_text(action->kind, "call") ? value_text(action->call, "tool_name")
+                                                         : SPAN_NULL);
+        json_put_text(b, item, "note", span_of(fate.note));
+        json_push(b, fate.reused ? reused : repeated, item);
+    }
+    json_put_node(b, preview, "reused", reused);
+    json_put_node(b, preview, "repeated", repeated);
+}
+
+static bool knows_step(struct admin *a, struct actions actions, struct span from)
+{
+    struct span *names = arena_array(a->arena, actions.n + 1, sizeof(*names));
+    for (size_t i = 0; i < actions.n; i++) {
+        if (span_eq(actions.v[i].name, from))
+            return true;
+        names[i] = actions.v[i].name;
+    }
+    struct span near = nearest_name(from, names, actions.n);
+    admin_fail(a, OUTCOME_INVALID, "holdfast retry --dry-run lists the steps",
+               "the task has recorded no step \"%s\"%s", from.p,
+               near.n > 0 ? arena_printf(a->arena, "; did you mean \"%s\"?", near.p) : "");
+    return false;
+}
+
+// NULL: see a->failure.
+static const struct json_value *read_rows(struct admin *a, const struct json_value *facts)
+{
+    const struct json_value *query = value_with(a->arena, NULL, "run", json_get(facts, "run_id"));
+    struct admin_reply journal = admin_journal(a, value_with_true(a->arena, query, "inherited"));
+    const struct json_value *rows = json_get(journal.value, "rows");
+    for (struct json_iter it = json_iter(rows); json_next(&it);) {
+        struct span why = value_text(it.value, "entries");
+        if (span_is_null(why))
+            continue;
+        admin_fail(a, OUTCOME_CHECK_FAILED, "add the pods' [key.NAME] section to this configuration",
+                   "the journal cannot be decrypted: %s", why.p);
+        return NULL;
+    }
+    return rows;
+}
+
+static struct span refusal_of(const struct json_value *facts, const struct json_value *request)
+{
+    struct span outcome = value_text(facts, "outcome");
+    bool allowed = span_eq_text(outcome, "unsettled_operations") &&
+                   json_bool(json_get(request, "allow_unsettled"));
+    if (json_bool(json_get(facts, "rolling_back")))
+        return SPAN_LIT("a rollback is in progress; retry when it has ended");
+    enum outcome code;
+    if (allowed || span_eq_text(outcome, "created") || !outcome_from_word(outcome, &code))
+        return SPAN_NULL;
+    return span_of(code == OUTCOME_NOT_ALLOWED ? "the run's input was erased"
+                                               : outcome_sentence(code));
+}
+
+struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request)
+{
+    struct span from = value_text(request, "from");
+    bool fresh = json_bool(json_get(request, "fresh"));
+    bool resume = json_bool(json_get(request, "resume"));
+    if (fresh + resume + !span_is_null(from) > 1)
+        return admin_fail(a, OUTCOME_INVALID, NULL, "from, resume and fresh exclude each other");
+    struct admin_reply found = admin_query(a, &query_retry_facts, admin_run_query(a, request));
+    const struct json_value *facts = found.value, *rows = NULL;
+    if (found.error != NULL)
+        return found;
+    if (!json_is(facts, JSON_OBJECT))
+        return admin_fail(a, OUTCOME_MISSING, "check the spelling and the tenant",
+                          "there is no such task or run");
+    bool replays = json_bool(json_get(facts, "replays"));
+    if (!replays && !span_is_null(from))
+        return admin_fail(a, OUTCOME_INVALID, NULL,
+                          "only an SDK task can be retried from a step; a plain retry runs every "
+                          "step of this handler again");
+    if (replays && (rows = read_rows(a, facts)) == NULL)
+        return a->failure;
+    struct actions actions = list_actions(rows, json_get(facts, "calls"), from, a->arena);
+    if (!span_is_null(from) && !knows_step(a, actions, from))
+        return a->failure;
+
+    const char *mode = fresh ? "fresh" : resume ? "resume" : span_is_null(from) ? "plain" : "from";
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *preview = json_new_object(b);
+    json_put_bool(b, preview, "dry_run", true);
+    json_put_copy(b, preview, "run_id", json_get(facts, "run_id"));
+    json_put_text(b, preview, "mode", span_of(mode));
+    json_put_bool(b, preview, "replays", replays);
+    json_put_copy(b, preview, "resumes", resume ? json_get(facts, "resumes") : NULL);
+    json_put_text(b, preview, "refusal", refusal_of(facts, request));
+    json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
+    json_put_copy(b, preview, "warning", json_get(facts, "warning"));
+    put_actions(b, preview, actions, fresh);
+    return admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);
+}

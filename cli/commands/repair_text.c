@@ -1,0 +1,188 @@
+#include "cli/commands/repair_text.h"
+
+#include "cli/session.h"
+
+enum { VALUE_SHOWN = 160 };
+
+static bool is(const struct json_value *object, const char *key, const char *text)
+{
+    return span_eq_text(json_text(json_get(object, key)), text);
+}
+
+static void add_name(struct text *t, const struct json_value *object, const char *key)
+{
+    text_add_json(t, span_of(field_text(object, key)));
+}
+
+static void add_value(struct text *t, const struct json_value *value, bool whole,
+                      struct arena *arena)
+{
+    struct span json = json_write(value, arena);
+    size_t n = whole || json.n <= VALUE_SHOWN ? json.n : VALUE_SHOWN;
+    while (n < json.n && ((unsigned char)json.p[n] & 0xC0) == 0x80)
+        n--;
+    text_addf(t, "%.*s", (int)n, json.p);
+    if (n < json.n)
+        text_addf(t, "... (%zu bytes)", json.n);
+}
+
+static void add_error(struct text *t, const struct json_value *error, bool whole,
+                      struct arena *arena)
+{
+    const struct json_value *detail = json_get(error, "detail");
+    add_value(t, detail != NULL ? detail : error, whole, arena);
+    const char *traceback = whole ? field_text(error, "traceback") : "";
+    for (const char *c = traceback; *c != '\0'; c++) {
+        if (c == traceback || c[-1] == '\n')
+            text_add_str(t, "\n      | ");
+        if (*c != '\n')
+            text_add_char(t, *c);
+    }
+}
+
+void steps_text(const struct json_value *steps, bool whole, struct arena *arena, struct text *t)
+{
+    for (struct json_iter it = json_iter(steps); json_next(&it);) {
+        const struct json_value *step = it.value, *error = json_get(step, "error");
+        bool succeeded = is(step, "status", "succeeded");
+        const char *at = field_text(step, "at");
+        text_addf(t, "    %.10s %.8s  ", at, *at != '\0' ? at + sizeof("2030-01-31") : at);
+        add_name(t, step, "name");
+        text_add_str(t, succeeded ? ": succeeded" : ": failed");
+        if (json_is(json_get(step, "duration_ms"), JSON_NUMBER))
+            text_addf(t, " in %lld ms", field_integer(step, "duration_ms"));
+        if (field_integer(step, "attempt") > is(step, "status", "succeeded"))
+            text_addf(t, ", attempt %lld", field_integer(step, "attempt"));
+        if (succeeded && json_get(step, "result") != NULL) {
+            text_add_str(t, "  ");
+            add_value(t, json_get(step, "result"), whole, arena);
+        } else if (json_kind(error) != JSON_NULL) {
+            text_add_str(t, "  ");
+            add_error(t, error, whole, arena);
+        }
+        text_add_char(t, '\n');
+    }
+}
+
+static const char *state_text(const struct json_value *call)
+{
+    if (is(call, "state", "kept"))
+        return is(call, "tool_name", "holdfast.task")          ? "kept: a detached child"
+               : *field_text(call, "compensate_tool") == '\0' ? "kept: its tool has no compensation"
+                                                              : "kept: recorded as standing";
+    return is(call, "state", "pending")     ? "to be undone"
+           : is(call, "state", "unsettled") ? "waiting for its outcome"
+           : is(call, "state", "undoing")   ? "being undone"
+           : is(call, "state", "failed")    ? "could not be undone"
+                                            : field_text(call, "state");
+}
+
+static void rollback_calls_text(const struct json_value *rollback, struct text *t)
+{
+    const struct json_value *calls = json_get(rollback, "calls");
+    for (struct json_iter it = json_iter(calls); json_next(&it);) {
+        text_add_str(t, "    ");
+        add_name(t, it.value, "step_id");
+        text_addf(t, " (tool %s) of task ", field_text(it.value, "tool_name"));
+        add_name(t, it.value, "task_id");
+        text_addf(t, ": %s\n", state_text(it.value));
+    }
+    long long more = field_integer(rollback, "total") - (long long)json_count(calls);
+    if (more > 0)
+        text_addf(t, "    and %lld older calls\n", more);
+}
+
+static void add_rollback(struct text *t, const struct json_value *rollback)
+{
+    const struct json_value *waiting = json_get(rollback, "waiting");
+    text_addf(t, "  %-10s %s: %lld of %lld calls undone, %lld kept", "rollback",
+              *field_text(rollback, "ended_at") != '\0' ? "ended" : "in progress",
+              field_integer(rollback, "undone"), field_integer(rollback, "total"),
+              field_integer(rollback, "kept"));
+    text_add_str(t, *field_text(rollback, "by") != '\0' ? "; by " : "");
+    add_name(t, rollback, "by");
+    text_add_str(t, *field_text(rollback, "reason") != '\0' ? "; " : "");
+    add_name(t, rollback, "reason");
+    text_add_char(t, '\n');
+    static const char *const lines[] = {"message", "advice"};
+    for (size_t i = 0; i < COUNT_OF(lines); i++)
+        if (*field_text(waiting, lines[i]) != '\0')
+            text_addf(t, "  %-10s %s\n", "", field_text(waiting, lines[i]));
+    rollback_calls_text(rollback, t);
+}
+
+void repairs_text(const struct json_value *run, struct arena *arena, struct text *t)
+{
+    const struct json_value *steps = json_get(run, "steps");
+    if (*field_text(run, "steps_error") != '\0')
+        text_addf(t, "  %-10s incomplete: %s\n", "steps", field_text(run, "steps_error"));
+    else if (json_bool(json_get(run, "steps_truncated")))
+        text_addf(t, "  %-10s only the latest; see holdfast steps %s\n", "steps",
+                  field_text(run, "run_id"));
+    else if (json_count(steps) > 0)
+        text_add_str(t, "  steps\n");
+    steps_text(steps, false, arena, t);
+    if (json_is(json_get(run, "rollback"), JSON_OBJECT))
+        add_rollback(t, json_get(run, "rollback"));
+}
+
+static void add_actions(struct text *t, const char *title, const struct json_value *actions)
+{
+    text_addf(t, "%s%s\n", title, json_count(actions) == 0 ? " nothing" : "");
+    for (struct json_iter it = json_iter(actions); json_next(&it);) {
+        const char *tool = field_text(it.value, "tool_name");
+        text_addf(t, "  %-7s ", field_text(it.value, "kind"));
+        add_name(t, it.value, "name");
+        if (*tool != '\0')
+            text_addf(t, " (tool %s)", tool);
+        text_addf(t, ": %s\n", field_text(it.value, "note"));
+    }
+}
+
+static void retry_preview_text(const struct json_value *preview, struct text *t)
+{
+    text_addf(t, "preview of a retry of run %s; nothing was changed\n", field_text(preview, "run_id"));
+    if (*field_text(preview, "resumes") != '\0')
+        text_addf(t, "continues from the checkpoint of run %s\n", field_text(preview, "resumes"));
+    add_actions(t, "reuses:", json_get(preview, "reused"));
+    add_actions(t, "executes or sends again:", json_get(preview, "repeated"));
+    if (*field_text(preview, "warning") != '\0')
+        text_addf(t, "warning: %s\n", field_text(preview, "warning"));
+    if (*field_text(preview, "refusal") != '\0')
+        text_addf(t, "it would be refused now: %s\n", field_text(preview, "refusal"));
+}
+
+void print_retry_preview(const struct admin_reply *r)
+{
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    retry_preview_text(r->value, &t);
+    print_safely(stdout, text_span(&t).p);
+}
+
+static void print_calls(const struct admin_reply *r, const char *accepted)
+{
+    struct text t CLEANUP(text_free) = TEXT_EMPTY;
+    const struct json_value *rollback = json_get(r->value, "rollback");
+    const char *detail = field_text(r->value, "detail");
+    if (r->outcome == OUTCOME_OK || r->outcome == OUTCOME_CANCELLED)
+        text_addf(&t, "run %s %s\n", field_text(r->value, "run_id"), accepted);
+    else
+        text_addf(&t, "%s: %s\n", outcome_word(r->outcome),
+                  *detail != '\0' ? detail : outcome_sentence(r->outcome));
+    if (json_is(rollback, JSON_OBJECT) && field_integer(rollback, "total") == 0)
+        text_add_str(&t, "    no call has had an effect\n");
+    rollback_calls_text(rollback, &t);
+    print_safely(stdout, text_span(&t).p);
+}
+
+void print_rollback(const struct admin_reply *r)
+{
+    print_calls(r, r->outcome == OUTCOME_CANCELLED
+                       ? "is cancelled and being rolled back; holdfast show reports the progress"
+                       : "is being rolled back; holdfast show reports the progress");
+}
+
+void print_rollback_preview(const struct admin_reply *r)
+{
+    print_calls(r, "would be rolled back in this order; nothing was changed");
+}

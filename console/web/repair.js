@@ -1,0 +1,210 @@
+// The steps and the rollback of a run, and the dialogs that retry it or roll it back after a preview.
+import { action, checkbox, radios } from "./actions.js";
+import { path, post } from "./api.js";
+import { badge, block, card, errorNotice, here, json, link, notice, operationUrl, small, table, taskUrl, time } from "./components.js";
+import { h, patch } from "./dom.js";
+import { capitalize, clock, count, duration, plural } from "./format.js";
+
+const VALUE_SHOWN = 70;
+const PREVIEW = { dry_run: true, reason: "Preview" };
+
+/** @type {Record<RollbackCall["state"], [label: string, tone: string]>} */
+const STATES = {
+  unsettled: ["outcome not known yet", "warn"],
+  pending: ["to be undone", "wait"],
+  undoing: ["being undone", "info"],
+  failed: ["could not be undone", "bad"],
+  undone: ["undone", "good"],
+  kept: ["kept", "neutral"],
+};
+
+/** @param {Step} step */
+function stepValue({ status, result, error }) {
+  const failed = status !== "succeeded";
+  if (failed && error == null) return null;
+  const { traceback, ...failure } = /** @type {Record<string, unknown>} */ (failed ? Object(error) : {});
+  const text = typeof failure.detail === "string" ? failure.detail : JSON.stringify((failed ? error : result) ?? null);
+  if (!failed && text.length <= VALUE_SHOWN) return h("code", {}, text);
+  const summary = h("summary", {}, h("code", {}, text.length > VALUE_SHOWN ? `${text.slice(0, VALUE_SHOWN)}…` : text));
+  return h("details.value", {}, summary, json(failed ? failure : result), typeof traceback === "string" && block(traceback));
+}
+
+/** @param {Route} route @param {Run} run */
+export function stepsCard(route, run) {
+  const steps = run.steps ?? [];
+  if (!steps.length && !run.steps_error) return null;
+  const more = run.steps_truncated && (route.query.has("all") ? "Only the latest" : link(here(route, { all: 1 }), "Only the latest; show all"));
+  const rows = table(steps, {
+    Step: ({ name }) => name,
+    Status: ({ status }) => badge(status === "succeeded" ? status : "failed"),
+    Attempt: ({ attempt }) => attempt,
+    Duration: ({ duration_ms }) => duration_ms != null && duration(duration_ms),
+    Ended: ({ at }) => time(at, clock),
+    "Result or error": stepValue,
+  });
+  return card("Steps", [run.steps_error && h("p.note", {}, `Some steps cannot be read: ${run.steps_error}.`), rows], more);
+}
+
+/** @param {RollbackCall} call */
+function keptBecause({ state, tool_name, compensate_tool }) {
+  if (state !== "kept") return null;
+  if (tool_name === "holdfast.task") return "a detached child";
+  return compensate_tool ? "recorded as standing" : "its tool has no compensation";
+}
+
+/** @param {RollbackSummary} rollback */
+const olderCalls = ({ total, calls }) => total > calls.length && h("p.note", {}, `And ${count(total - calls.length)} older calls.`);
+
+/** @param {Task} task @param {Run} run */
+export function rollbackCard(task, { rollback }) {
+  if (!rollback) return null;
+  const { waiting, ended_at, undone, total, by, reason } = rollback;
+  const stuck = waiting && ["unknown_operation", "compensation_failed", "gate"].includes(waiting.reason);
+  const rows = table(rollback.calls, {
+    Step: (call) => link(operationUrl(call), call.step_id),
+    State: (call) => [badge(...STATES[call.state]), " ", small(keptBecause(call))],
+    Tool: (call) => call.tool_name,
+    "Undone by": (call) => call.compensate_tool,
+    Task: ({ task_id }) => (task_id === task.task_id ? "this task" : link(taskUrl({ ...task, task_id }), "child")),
+  });
+  const progress = `${count(undone)} of ${plural(total, "call")} undone`;
+  const title = `${ended_at ? "Rolled back" : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
+  const text = waiting ? `${waiting.message} ${waiting.advice ?? ""}` : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
+  return [notice(stuck ? "warn" : "info", title, text), total > 0 && card("Rollback", [rows, olderCalls(rollback)])];
+}
+
+/** @param {string} title @param {Child[]} items */
+const previewList = (title, items) =>
+  h("section", { "aria-label": title }, h("h3", {}, title), items.length ? h("ul", {}, items.map((item) => h("li", {}, item))) : small("Nothing."));
+
+/** @param {RollbackSummary} rollback */
+function rollbackPreview(rollback) {
+  const calls = (/** @type {string[]} */ ...states) => rollback.calls.filter(({ state }) => states.includes(state));
+  /** @param {RollbackCall} call */
+  const undoing = ({ step_id, state, compensate_tool }) => [
+    `${step_id} `,
+    small(state === "unsettled" ? "waits for its outcome first" : `with ${compensate_tool}`),
+  ];
+  return [
+    previewList("Undoes, in this order", calls("unsettled", "pending", "undoing", "failed").map(undoing)),
+    previewList("Cannot undo", calls("kept").map((call) => [`${call.step_id} `, small(keptBecause(call))])),
+    olderCalls(rollback),
+  ];
+}
+
+/** A checkbox for the cancel dialog, which previews the rollback. @param {Run} run */
+export function rollbackChoice(run) {
+  const preview = h("div.preview", { role: "status" });
+  const box = checkbox("Roll back", "rollback", "Compensate the calls that succeeded, newest first, including those of children.");
+  box.onchange = async () => {
+    const { checked } = /** @type {HTMLInputElement} */ (box.querySelector("input"));
+    preview.hidden = !checked;
+    if (!checked) return;
+    /** @type {Promise<{rollback: RollbackSummary}>} */
+    const request = post(path`/runs/${run.run_id}/cancel`, { ...PREVIEW, rollback: true });
+    patch(preview, await request.then(({ rollback }) => rollbackPreview(rollback), errorNotice));
+  };
+  preview.hidden = true;
+  return [box, preview];
+}
+
+/** @param {Task} task @param {Run} run */
+export function rollbackAction(task, run) {
+  const url = path`/runs/${run.run_id}/rollback`;
+  if (run.rollback || !task.runs.some(({ operations }) => operations.length > 0)) return null;
+  return action("Roll back", () => {
+    const preview = h("div.preview", { role: "status" }, "Loading the preview…");
+    return {
+      title: `Roll back ${task.task_id}`,
+      text: "This compensates the calls that succeeded, newest first, including those of children.",
+      confirm: "Roll back",
+      danger: true,
+      fields: preview,
+      async prepare() {
+        /** @type {Promise<{rollback: RollbackSummary}>} */
+        const request = post(url, PREVIEW);
+        const { rollback } = await request.finally(() => patch(preview, null));
+        patch(preview, rollbackPreview(rollback));
+        return true;
+      },
+      run: (values) => post(url, values).then(() => "Started the rollback."),
+    };
+  });
+}
+
+/** @param {Record<string, unknown>} values */
+function retryRequest({ mode, from, ...values }) {
+  if (mode === "from") return { ...values, from };
+  return mode === "restart" ? values : { ...values, [String(mode)]: true };
+}
+
+/** @param {RetryPreview} preview */
+function retryPreview({ reused, repeated, refusal, warning, resumes }) {
+  const item = (/** @type {PreviewItem} */ { name, kind, note }) => [`${name} `, small(`${kind}: ${note}`)];
+  return [
+    refusal && notice("warn", "This retry would be refused now.", `${capitalize(refusal)}.`),
+    warning && notice("warn", `${capitalize(warning)}.`),
+    previewList("Reuses", [...(resumes ? ["the last checkpoint"] : []), ...reused.map(item)]),
+    previewList("Executes or sends again", repeated.map(item)),
+  ];
+}
+
+/** @param {Task} task @param {Run} run */
+export function retryAction(task, run) {
+  const url = path`/runs/${run.run_id}/retry`;
+  const unsettled = run.operations.some(({ status }) => status === "unknown" || status === "dispatching");
+  return action("Retry", () => {
+    const preview = h("div.preview", { role: "status" }, "Loading the preview…");
+    const steps = h("select", { name: "from" });
+    const stepField = h("label.field", { hidden: true }, "Step", steps);
+    const modes = radios(
+      "mode",
+      {
+        restart: ["Start again", "Tool calls that succeeded and recorded steps are reused."],
+        from: ["From a step", "That step and later ones are executed again. Unchanged calls are reused."],
+        resume: ["Resume", "Continue from the last checkpoint."],
+        fresh: ["Repeat everything", "Every tool call is made again, including those that succeeded."],
+      },
+      "restart",
+    );
+    const fromChoice = /** @type {HTMLElement} */ (modes.children[1]);
+    const allow = unsettled && checkbox("Retry despite unsettled operations", "allow_unsettled", "Their effects may happen twice.");
+    let latest = 0;
+    /** @returns {Promise<RetryPreview | undefined>} */
+    async function refresh() {
+      const form = new FormData(/** @type {HTMLFormElement} */ (preview.closest("form")));
+      const chosen = { mode: form.get("mode"), from: form.get("from"), allow_unsettled: form.has("allow_unsettled") };
+      const turn = ++latest;
+      stepField.hidden = chosen.mode !== "from";
+      try {
+        /** @type {RetryPreview} */
+        const answer = await post(url, { ...retryRequest(chosen), ...PREVIEW });
+        if (turn === latest) patch(preview, retryPreview(answer));
+        return answer;
+      } catch (error) {
+        if (turn === latest) patch(preview, errorNotice(error));
+        return undefined;
+      }
+    }
+    fromChoice.hidden = true;
+    for (const control of [modes, steps, allow]) if (control) control.onchange = refresh;
+    return {
+      title: `Retry ${task.task_id}`,
+      text: "This creates a new run with the same input.",
+      confirm: "Retry",
+      fields: [modes, stepField, allow, preview],
+      async prepare() {
+        const first = await refresh();
+        const names = first?.replays ? [...first.reused, ...first.repeated].map(({ name }) => name) : [];
+        patch(steps, names.map((name) => h("option", { value: name }, name)));
+        fromChoice.hidden = !names.length;
+        return true;
+      },
+      async run(values, { requestId }) {
+        const { run_id, warning } = await post(url, { ...retryRequest(values), request_id: requestId });
+        location.hash = taskUrl({ ...task, run_id });
+        return warning ? `Created a new run, but ${warning}.` : "Created a new run.";
+      },
+    };
+  });
+}

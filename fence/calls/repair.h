@@ -1,0 +1,9 @@
+// Bindings of the document functions behind admin/repair.h.
+#ifndef HOLDFAST_FENCE_CALLS_REPAIR_H
+#define HOLDFAST_FENCE_CALLS_REPAIR_H
+
+#include "fence/calls/documents.h"
+
+extern const struct db_call query_journal, query_retry_facts, request_rollback, request_correction;
+
+#endif

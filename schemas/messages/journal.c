@@ -1,0 +1,163 @@
+#include "schemas/messages/journal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct walk {
+    struct arena *arena;
+    struct journal_entry *entries;
+    size_t n;
+    struct span run;
+    const struct json_value *reset; /* the names of the run's last entry, if that is a reset */
+};
+
+static bool is_type(const struct json_value *entry, const char *type)
+{
+    return span_eq_text(json_text(json_get(entry, "type")), type);
+}
+
+static bool is_inheritable(const struct json_value *entry)
+{
+    return is_type(entry, "start") || is_type(entry, "done") || is_type(entry, "lost") ||
+           is_type(entry, "fired");
+}
+
+static int compare(const void *left, const void *right)
+{
+    const struct span *a = left, *b = right;
+    if (a->n != b->n)
+        return a->n < b->n ? -1 : 1;
+    return a->n == 0 ? 0 : memcmp(a->p, b->p, a->n);
+}
+
+struct names {
+    struct span *v; /* sorted */
+    size_t n;
+};
+
+static bool has(struct names names, struct span name)
+{
+    return bsearch(&name, names.v, names.n, sizeof(*names.v), compare) != NULL;
+}
+
+static struct names names_of(const struct json_value *array, struct arena *arena)
+{
+    struct names names = {arena_array(arena, json_count(array) + 1, sizeof(*names.v)), 0};
+    for (struct json_iter it = json_iter(array); json_next(&it);)
+        names.v[names.n++] = json_text(it.value);
+    qsort(names.v, names.n, sizeof(*names.v), compare);
+    return names;
+}
+
+static void apply_reset(struct walk *w)
+{
+    struct names names = names_of(w->reset, w->arena);
+    for (size_t i = 0; names.n > 0 && i < w->n; i++)
+        w->entries[i].kept &= !has(names, w->entries[i].name);
+    w->reset = NULL;
+}
+
+/* An action that began before the step cannot depend on it, so it keeps its result. */
+static void rewind_to(struct walk *w, struct names steps)
+{
+    struct names before = {arena_array(w->arena, w->n + 1, sizeof(*before.v)), 0};
+    size_t i = 0;
+    for (; i < w->n; i++) {
+        if (!is_inheritable(w->entries[i].value))
+            continue;
+        if (has(steps, w->entries[i].name))
+            break;
+        before.v[before.n++] = w->entries[i].name;
+    }
+    qsort(before.v, before.n, sizeof(*before.v), compare);
+    for (; i < w->n; i++)
+        w->entries[i].kept &= has(before, w->entries[i].name);
+}
+
+static void next_run(struct walk *w, struct span run)
+{
+    apply_reset(w);
+    size_t kept = 0;
+    for (size_t i = 0; i < w->n; i++)
+        if (w->entries[i].kept)
+            w->entries[kept++] = w->entries[i];
+    w->n = kept;
+    w->run = run;
+}
+
+/* True if the row ends with a rewind. */
+static bool read_row(struct walk *w, const struct json_value *row)
+{
+    bool rewound = false;
+    struct span run = json_text(json_get(row, "run_id"));
+    if (!span_eq(run, w->run))
+        next_run(w, run);
+    for (struct json_iter it = json_iter(json_get(row, "entries")); json_next(&it);) {
+        struct span name = json_text(json_get(it.value, "name"));
+        rewound = is_type(it.value, "rewind");
+        if (rewound) {
+            apply_reset(w);
+            rewind_to(w, names_of(json_get(it.value, "steps"), w->arena));
+        } else if (!span_is_null(name)) {
+            w->entries[w->n++] = (struct journal_entry){it.value, name, is_inheritable(it.value)};
+        }
+        w->reset = is_type(it.value, "reset") ? json_get(it.value, "names") : NULL;
+    }
+    return rewound;
+}
+
+static struct walk walk_for(const struct json_value *rows, struct arena *arena)
+{
+    size_t n = 1;
+    for (struct json_iter it = json_iter(rows); json_next(&it);)
+        n += json_count(json_get(it.value, "entries"));
+    return (struct walk){.arena = arena,
+                         .entries = arena_array(arena, n, sizeof(struct journal_entry))};
+}
+
+struct journal_entry *journal_entries(const struct json_value *rows, struct span from,
+                                      struct arena *arena, size_t *ret_n)
+{
+    struct walk w = walk_for(rows, arena);
+    for (struct json_iter it = json_iter(rows); json_next(&it);)
+        (void)read_row(&w, it.value);
+    apply_reset(&w);
+    if (!span_is_null(from))
+        rewind_to(&w, (struct names){&from, 1});
+    *ret_n = w.n;
+    return w.entries;
+}
+
+static struct json_node *reset_entries(const struct walk *w, struct json_builder *b)
+{
+    struct json_node *entries = json_new_array(b), *reset = json_new_object(b);
+    struct json_node *names = json_new_array(b);
+    for (size_t i = 0; i < w->n; i++)
+        if (!w->entries[i].kept && is_inheritable(w->entries[i].value))
+            json_push(b, names, json_new_text(b, w->entries[i].name));
+    json_put_text(b, reset, "type", SPAN_LIT("reset"));
+    json_put_node(b, reset, "names", names);
+    json_push(b, entries, reset);
+    return entries;
+}
+
+struct span journal_for_sdk(struct span rows, struct arena *arena)
+{
+    static const char mark[] = "\"rewind\"";
+    const struct json_limits limits = {.any_number = true};
+    const struct json_value *parsed;
+    struct json_error error;
+    if (span_is_null(rows) || memmem(rows.p, rows.n, mark, sizeof(mark) - 1) == NULL ||
+        !json_parse(rows, &limits, arena, &parsed, &error))
+        return rows;
+    struct walk w = walk_for(parsed, arena);
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *result = json_new_array(b);
+    for (struct json_iter it = json_iter(parsed); json_next(&it);) {
+        struct json_node *row = json_new_copy(b, it.value);
+        if (read_row(&w, it.value) && json_count(json_get(it.value, "entries")) == 1)
+            json_set(b, row, SPAN_LIT("entries"), reset_entries(&w, b));
+        json_push(b, result, row);
+    }
+    return json_build(b, result);
+}

@@ -1,0 +1,25 @@
+/* Which entries of an SDK journal a retry keeps (docs/WORKER-PROTOCOL.md, "Journal and replay").
+ *
+ * `rows` is a decrypted array of {"run_id", "entries"}, oldest first. The database appends
+ * {"type": "rewind", "steps": [...]} to the journal of an ended run: its retry forgets the earliest
+ * of these steps and every action that began later. Results live in the arena. Threads: any. */
+#ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
+#define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
+
+#include "schemas/codec/json.h"
+
+struct journal_entry {
+    const struct json_value *value;
+    struct span name;
+    bool kept; /* by a retry of the last run */
+};
+
+/* The named entries of the last run, after those that it inherited. `from` (may be null) is a
+ * step to rewind to. */
+struct journal_entry *journal_entries(const struct json_value *rows, struct span from,
+                                      struct arena *arena, size_t *ret_n);
+
+/* The text of `rows` for an SDK: each rewind becomes a reset that names all forgotten actions. */
+struct span journal_for_sdk(struct span rows, struct arena *arena);
+
+#endif

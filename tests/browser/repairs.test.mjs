@@ -1,0 +1,136 @@
+// Repairing one SDK task in the web console, with encryption. The tests share one stack and run in order.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import fs from "node:fs";
+import { join } from "node:path";
+import { after, afterEach, before, describe, it } from "node:test";
+import { inspect, launch, newPage } from "./browser.mjs";
+import { ROOT, Stack, TOKENS } from "./stack.mjs";
+
+const stack = new Stack();
+const problems = [];
+let browser, page;
+
+const see = (text, within = "main") => page.locator(within).getByText(text).first().waitFor();
+const press = (name) => page.getByRole("button", { name, exact: true }).first().click();
+const section = (title) => `section[aria-label="${title}"]`;
+const write = (name, text) => fs.writeFileSync(stack.path(name), text);
+const submitDialog = () => page.locator("dialog button").last().click();
+
+/** Returns the effects since the last call. */
+function effects() {
+  const lines = fs.readFileSync(stack.path("default.effects"), "utf8").trim().split("\n");
+  write("default.effects", "");
+  return lines;
+}
+
+async function start(task, handler, wanted) {
+  await stack.submit(task, {}, { handler });
+  await stack.run(task, wanted);
+  await page.goto(`${stack.url}/#/runs/${task}`);
+  await page.getByRole("heading", { level: 1, name: task, exact: true }).waitFor();
+}
+
+async function confirm() {
+  await page.getByLabel("Reason").fill("Incident 8");
+  await submitDialog();
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+async function decide(result) {
+  await page.getByLabel("It succeeded").check();
+  await page.getByLabel("Result (JSON)").fill(result);
+  await page.getByLabel("Evidence").last().fill("Statement, line 7");
+  await page.getByLabel("Reason").fill("Incident 8");
+  await submitDialog();
+}
+
+describe("repairs", () => {
+  before(async () => {
+    await stack.start(() => {
+      write("key", randomBytes(32).toString("hex"));
+      write("label", "L-1");
+      const python = `PYTHONPATH=${join(ROOT, "sdk/python/src")} exec ${join(ROOT, ".venv/bin/python")}`;
+      const app = `D=${stack.folder} ${python} -m holdfast ${join(ROOT, "tests/sdk/apps/repairs.py")}`;
+      return [`worker.shop.command=${app}`, `key.k1.file=${stack.path("key")}`, "encryption.write_key=k1", "privacy.mask=/card"];
+    }, 1);
+    browser = await launch();
+    page = await newPage(browser, stack.url, problems);
+    await page.goto(stack.url);
+    await page.getByLabel("Access token").fill(TOKENS.operator);
+    await page.keyboard.press("Enter");
+    await page.getByRole("button", { name: "Sign out" }).waitFor();
+  });
+  after(() => Promise.all([browser?.close(), stack.stop()]));
+  afterEach(() => assert.deepEqual(problems.splice(0), []));
+
+  it("shows what each step returned and how long it took", async () => {
+    await start("talk-1", "talk", (run) => run.waits_for?.signal);
+    await see("ValueError: first attempt", section("Steps"));
+    await see('{"card":"[masked]","note":"plain-text"}', section("Steps"));
+    assert.match(await page.locator(`${section("Steps")} tbody tr`).last().innerText(), /Succeeded\s+2\s+[\d.]+ m?s/);
+    await inspect(page, "steps");
+    effects();
+  });
+
+  it("retries from a step after a preview", async () => {
+    write("address", "wrong");
+    await start("order-1", "address", "failed");
+    write("address", "right");
+    await press("Retry");
+    await see("street", `dialog ${section("Reuses")}`);
+    await page.getByLabel("Repeat everything").check();
+    await see("its effect happens twice", `dialog ${section("Executes or sends again")}`);
+    await page.getByLabel("From a step").check();
+    await page.locator("dialog select").selectOption("street");
+    await see("before", `dialog ${section("Reuses")}`);
+    await see("street", `dialog ${section("Executes or sends again")}`);
+    await inspect(page, "retry-from");
+    await confirm();
+    await see("Succeeded", ".heading");
+    assert.deepEqual(effects(), ["do pay", "do fee", "do right"]);
+  });
+
+  it("rolls back a finished task", async () => {
+    await press("Roll back");
+    await see("with undo", `dialog ${section("Undoes, in this order")}`);
+    await confirm();
+    await see("Rolled back: 3 of 3 calls undone.");
+    assert.deepEqual(effects(), ["undo right RIGHT", "undo fee FEE", "undo pay PAY"]);
+  });
+
+  it("cancels a half-finished order and undoes it", async () => {
+    await start("order-2", "order", (run) => run.waits_for?.signal);
+    write("hold-pay", "");
+    await press("Cancel run");
+    await page.getByLabel("Roll back").check();
+    await see("reserve", `dialog ${section("Undoes, in this order")}`);
+    await inspect(page, "cancel-rollback");
+    await confirm();
+    await see("1 of 3 calls undone.");
+    fs.rmSync(stack.path("hold-pay"));
+    await see("Rolled back: 3 of 3 calls undone.");
+    await inspect(page, "rollback");
+    assert.deepEqual([...new Set(effects())].slice(3), ["undo ship SHIP", "undo pay PAY", "undo reserve RESERVE"]);
+  });
+
+  it("refuses a result of the wrong type, and corrects a wrong one", async () => {
+    await start("order-3", "doubt", (run) => run.operations[0]?.status === "unknown");
+    await page.getByRole("link", { name: "Review the evidence" }).click();
+    await press("Resolve");
+    await decide("null");
+    await see('result must be of type "object"', "dialog");
+    await inspect(page, "wrong-type");
+    await decide('{"id": "wrong"}');
+    await stack.run("order-3", "failed");
+    await press("Correct");
+    await decide('{"id": "right"}');
+    await see("Corrected by oncall: the call succeeded.");
+    await inspect(page, "corrected");
+    await page.getByRole("link", { name: "order-3", exact: true }).click();
+    await press("Retry");
+    await confirm();
+    await see("Succeeded", ".heading");
+    assert.deepEqual(effects(), ["do lost"]);
+  });
+});

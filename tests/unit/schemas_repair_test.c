@@ -1,0 +1,92 @@
+/* JSON Schema checks, and the rewinding of journals. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "schemas/codec/json_schema.h"
+#include "schemas/messages/journal.h"
+
+/* Apostrophes stand for quotation marks. */
+static const struct json_value *parse(const char *text, struct arena *arena)
+{
+    char *json = arena_dup_text(arena, span_of(text));
+    for (char *c = json; (c = strchr(c, '\'')) != NULL;)
+        *c = '"';
+    const struct json_value *value;
+    struct json_error error;
+    assert_true(json_parse(span_of(json), NULL, arena, &value, &error));
+    return value;
+}
+
+static void each_keyword_accepts_and_refuses(void **state)
+{
+    (void)state;
+    static const char *const cases[][4] = {
+        {"{'type':'object'}", "{}", "null", "r must be of type \"object\", not null"},
+        {"{'type':['integer','null']}", "12345678901234567890", "1.5", "r must be of type"},
+        {"{'enum':[1,'a',{'x':[]}]}", "1.0", "'b'", "r must be one of"},
+        {"{'const':{'a':1,'b':2}}", "{'b':2,'a':1}", "{}", "r must be {"},
+        {"{'required':['id']}", "{'id':null}", "{}", "r.id is required"},
+        {"{'properties':{'a':true},'additionalProperties':false}", "{'a':1}", "{'b':1}",
+         "r.b is not allowed"},
+        {"{'prefixItems':[{}],'items':{'minimum':0}}", "[-1,0]", "[0,-1]", "r[1] violates minimum"},
+        {"{'maxLength':1,'maximum':0}", "'\xc3\xa9'", "'ab'", "r violates maxLength 1"},
+        {"{'anyOf':[{'minItems':1,'type':'array'},{'type':'null'}]}", "null", "[]", "r violates"},
+        {"{'allOf':[{'$ref':'#/$defs/n'}],'$defs':{'n':{'type':'array','items':{'$ref':'#'}}}}",
+         "[[[]]]", "[[1]]", "r[0][0] must be of type"},
+        {"{'items':{'$ref':'#/items'},'format':7}", "[]", "[1]", "the schema is circular"},
+        {"{'anyOf':[{'type':'null'},{'$ref':'#'},{'$ref':'#'}]}", "null", "1", "r must be"},
+    };
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        const struct json_value *schema = parse(cases[i][0], arena);
+        assert_null(json_schema_problem(schema, parse(cases[i][1], arena), "r", arena));
+        const char *problem = json_schema_problem(schema, parse(cases[i][2], arena), "r", arena);
+        assert_non_null(problem);
+        assert_memory_equal(problem, cases[i][3], strlen(cases[i][3]));
+    }
+}
+
+#define START(name) "{'type':'start','name':'" name "'},"
+#define DONE(name) "{'type':'done','name':'" name "'},"
+#define RESET(name) "{'type':'reset','names':['" name "']}"
+#define ROW(run, entries) "{'run_id':'" run "','entries':[" entries "]}"
+#define REWIND(run, name) "," ROW(run, "{'type':'rewind','steps':['" name "']}")
+
+static const char *forgotten(const char *rows, struct arena *arena)
+{
+    struct span text = journal_for_sdk(json_write(parse(rows, arena), arena), arena);
+    const struct json_value *result = parse(text.p, arena);
+    const struct json_value *last = json_at(result, json_count(result) - 1);
+    const struct json_value *reset = json_at(json_get(last, "entries"), 0);
+    assert_string_equal(json_text(json_get(reset, "type")).p, "reset");
+    return json_write(json_get(reset, "names"), arena).p;
+}
+
+static void a_rewind_forgets_the_step_and_what_began_later(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+#define FIRST ROW("1", DONE("a") START("call") DONE("b") DONE("call") DONE("c") RESET("c"))
+    assert_string_equal(forgotten("[" FIRST REWIND("1", "b") "]", arena), "[\"b\",\"c\"]");
+    assert_string_equal(forgotten("[" FIRST REWIND("1", "none") "]", arena), "[\"c\"]");
+    assert_string_equal(forgotten("[" FIRST REWIND("1", "b") REWIND("1", "c") "]", arena),
+                        "[\"b\",\"c\"]");
+    /* The second run has inherited b, and has executed c again. */
+    assert_string_equal(
+        forgotten("[" FIRST "," ROW("2", DONE("d") DONE("c") "{}") REWIND("2", "b") "]", arena),
+        "[\"b\",\"d\",\"c\"]");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_keyword_accepts_and_refuses),
+        cmocka_unit_test(a_rewind_forgets_the_step_and_what_began_later),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
