@@ -20,6 +20,7 @@ export function compare(a: Order, b: Order, bySequence = true): number {
 export interface Waiter {
   strand: Strand;
   wake: () => void;
+  cancel: (error: Error) => void;
 }
 
 /** Something that the task function started: a step, call, child, sleep, signal wait, event or recorded value. */
@@ -61,12 +62,14 @@ export class Action<T = unknown> implements Handle<T> {
     rejected?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
     const strand = this.run.strands.wait();
-    return Strands.assign(strand, () =>
+    const promise = Strands.assign(strand, () =>
       new Promise<T>((resolve, reject) => {
         const wake = () => (this.error ? reject(this.error) : resolve(this.value as T));
-        this.run.wait(this, { strand, wake });
+        this.run.wait(this, { strand, wake, cancel: reject });
       }).then(fulfilled, rejected),
     );
+    strand.promise = promise;
+    return promise;
   }
 
   catch<B = never>(rejected?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {

@@ -44,3 +44,10 @@ export function isLost(strand: Strand, defeat?: Defeat, known: Known = new Map()
   known.set(strand, false);
   return false;
 }
+
+/** Keeps a rejection of the strand from being reported as unhandled, wherever it ends. */
+export function silence(strand: Strand): void {
+  const reached = new Set([strand]);
+  for (const { consumers } of reached) for (const consumer of consumers.keys()) reached.add(consumer);
+  for (const { promise } of reached) if (promise) void Promise.prototype.then.call(promise, undefined, () => {});
+}

@@ -74,7 +74,7 @@ export async function race(run: Run, work: Record<string, unknown>): Promise<{ k
     strand.consumers.set(own, Infinity);
     if (direct) {
       const wake = () => queueMicrotask(() => settle(!!branch.error, branch.error ?? branch.value));
-      const waiter = { strand, wake };
+      const waiter = { strand, wake, cancel: (error: Error) => settle(true, error) };
       run.wait(branch, waiter);
       withdrawals.push((defeat) => run.withdraw(branch, waiter, defeat));
       continue;

@@ -2,7 +2,7 @@
 // Results reach the function one per turn of the event loop, in recorded order, so promise chains replay identically.
 import { AsyncResource } from "node:async_hooks";
 import { Action, compare, type Handle, type Order, type Waiter } from "./action.js";
-import { isLost } from "./branches.js";
+import { isLost, silence } from "./branches.js";
 import {
   ActionFailed,
   CallFailed,
@@ -58,6 +58,10 @@ const KEEPALIVE_MS = 30_000;
 /** A run keeps its lease for a foreign timer up to this long. */
 const SHORT_TIMER_MS = 1000;
 const MAX_SKIPPED_TIMERS = 1000;
+/** The name of the `lost` entry that cancels every suspended loser. */
+const ALL_RACES = "$race:0";
+/** Ends a loop that catches each cancellation and tries again. */
+const MAX_REPEATED_CANCELS = 1000;
 /** Turns of the event loop in which a step that has finished unnoticed can still beat a timer. */
 const GRACE_TURNS = 20;
 
@@ -137,6 +141,9 @@ export class Run {
   private recheck?: ReturnType<typeof setTimeout>;
   private heldSince?: number;
   private graceTurns = 0;
+  /** Losers were cancelled, and the function has made no progress since. */
+  private released = false;
+  private repeatedCancels = 0;
   /** When the pod last restarted the task's timeout. */
   private savedAt = 0;
 
@@ -191,7 +198,7 @@ export class Run {
     this.touch();
   }
 
-  /** Pending awaits never settle, so no catch or finally block of the function runs. */
+  /** Only awaits of steps and of losing branches are rejected. The others never settle. */
   close(): void {
     this.closed = true;
     this.send = undefined;
@@ -199,6 +206,7 @@ export class Run {
     clearTimeout(this.keepalive);
     this.foreign.close();
     this.steps.cancel();
+    this.release();
   }
 
   // Requests from the task function.
@@ -238,6 +246,7 @@ export class Run {
     const action = new Action<T>(this, name, kind, this.actions.size);
     this.actions.set(name, action);
     this.changed = true;
+    this.released = false;
     this.heldSince = undefined;
     this.touch();
     return action;
@@ -318,6 +327,7 @@ export class Run {
     }
     action.waiters.add(waiter);
     this.awaited.add(action);
+    if ((this.released || this.closed) && this.repeatedCancels++ < MAX_REPEATED_CANCELS) this.cancel(action, waiter);
     this.touch();
   }
 
@@ -488,6 +498,7 @@ export class Run {
     action.order = [result.at ?? 0, timer ? 1 : 0, this.sequence++];
     this.heldSince = undefined;
     this.skippedTimers = this.graceTurns = 0;
+    this.released = false;
     for (const unfinished of [this.calls, this.unregistered, this.waits]) unfinished.delete(action);
     this.steps.queued.delete(action.name);
     if (result.error)
@@ -520,6 +531,7 @@ export class Run {
         if (!timer && this.foreign.hasIo() && this.hold()) return;
         timer?.fire();
       }
+      if (entry.name === ALL_RACES) this.release();
       this.uncut.get(entry.name)?.();
       this.uncut.delete(entry.name);
       results.shift();
@@ -635,7 +647,7 @@ export class Run {
     if (this.foreign.timers().some(({ firing }) => firing)) return;
     for (const action of this.awaited) if (action.done && this.isAwaited(action)) return this.wake(action);
     const awaiting = this.isAwaiting();
-    if (!awaiting && this.isStranded()) return;
+    if (!awaiting && this.rescue()) return;
     if (this.journal.replaying) {
       if (awaiting) this.replayOne();
       return;
@@ -654,21 +666,54 @@ export class Run {
     if (!(awaiting && this.completeOne())) this.work(awaiting);
   }
 
-  /** Fails the run if only a losing branch could let the function continue. */
-  private isStranded(): boolean {
-    if (!this.awaited.size || this.steps.running.size || this.foreign.pending()) return false;
+  /** Acts if only a losing branch can let the function continue, as when it holds the slot of a limiter. */
+  private rescue(): boolean {
+    const { journal } = this;
+    const recorded = journal.results[0]?.name === ALL_RACES;
+    if (!recorded && (this.steps.running.size || this.foreign.pending())) return false;
+    if (recorded || (!this.released && this.awaited.size && !this.hold())) {
+      if (recorded) journal.results.shift();
+      else if (!journal.replaying) journal.add({ type: "lost", name: ALL_RACES, late: true });
+      this.release();
+      return true;
+    }
     // A promise that is newer than the defeat more likely belongs to something else, such as a shared limiter.
-    if (this.awaitsExternal(this.strands.lostAt) || this.hold()) return false;
-    const names = [...this.awaited].slice(0, 5).map(({ name }) => `"${name}"`);
-    const detail = `the task waits for a branch that lost ctx.race() and is suspended at ${names.join(", ")}`;
-    const error = new Fail(`${detail}; await the branch itself to resume it`, { reason: "invalid_use" });
-    this.ending = { decision: "fail", failure: describe(error) };
+    if (!this.released || this.awaitsExternal(this.strands.lostAt) || this.hold()) return false;
+    const detail = "the task waits for a branch that lost ctx.race(); await the branch itself to resume it";
+    this.ending = { decision: "fail", failure: describe(new Fail(detail, { reason: "invalid_use" })) };
     this.touch();
     return true;
   }
 
+  /** Rejects the waits of losing branches and, in a closed run, of steps, so that they give up what they hold. */
+  private release(): void {
+    this.released = true;
+    this.heldSince = undefined;
+    const waits = [...this.awaited].flatMap((action) => [...action.waiters].map((waiter) => ({ action, waiter })));
+    for (const { action, waiter } of waits) this.cancel(action, waiter);
+    if (!this.closed) this.touch();
+  }
+
+  private cancel(action: Action, waiter: Waiter): void {
+    if (!(this.closed && action.kind === "step") && !isLost(waiter.strand)) return;
+    action.waiters.delete(waiter);
+    if (!action.waiters.size) this.awaited.delete(action);
+    const detail = this.closed
+      ? "this execution of the task has ended"
+      : "this branch lost ctx.race() and was cancelled, because the task waited for something that it may hold";
+    queueMicrotask(() => {
+      silence(waiter.strand);
+      waiter.cancel(new Fail(detail, { reason: "invalid_use" }));
+    });
+  }
+
+  /** True if closing the run may free something that another run waits for. */
+  get hasSuspendedLosers(): boolean {
+    return [...this.awaited].some(({ waiters }) => [...waiters].some(({ strand }) => isLost(strand)));
+  }
+
   /** Returns whether the function waits for a promise that only code outside the run may resolve. */
-  private awaitsExternal(bornAfter = 0): boolean {
+  awaitsExternal(bornAfter = 0): boolean {
     for (const strand of this.strands.external)
       if (strand.born > bornAfter && strand.consumers.size && !isLost(strand)) return true;
     return false;

@@ -25,6 +25,8 @@ export class Strand {
   readonly consumers = new Map<Strand, number>();
   readonly born = tick();
   defeat?: Defeat;
+  /** Its result, until that is settled. */
+  promise?: Promise<unknown>;
 
   constructor(
     readonly run: Strands,
@@ -213,6 +215,7 @@ export class Strands {
     }
     if (!parent && open.at(-1)?.depth === sites.length) open.pop(); // an earlier call of the same function
     const strand = new Strand(this, this.innermost());
+    strand.promise = promise as Promise<unknown>;
     this.link(strand);
     source?.consumers.set(strand, 0);
     if (!parent) {
@@ -242,5 +245,7 @@ function onBefore(promise: object): void {
 
 function onSettled(promise: object): void {
   const tag = tags.get(promise);
-  if (tag && !tag.borrowed) tag.strand.run.external.delete(tag.strand);
+  if (!tag || tag.borrowed) return;
+  tag.strand.run.external.delete(tag.strand);
+  if (tag.strand.promise === promise) tag.strand.promise = undefined;
 }

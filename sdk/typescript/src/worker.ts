@@ -70,6 +70,17 @@ class Worker {
     } else if (verb === "ping") {
       this.send("0", "pong", {});
       this.evict();
+      this.evictLosers();
+    }
+  }
+
+  /** A suspended loser may hold something that another run waits for. Its own run can be replayed. */
+  private evictLosers(): void {
+    if (![...this.active.values()].some((run) => run.awaitsExternal())) return;
+    for (const [runId, { run }] of this.parked) {
+      if (!run.hasSuspendedLosers) continue;
+      this.parked.delete(runId);
+      run.close();
     }
   }
 

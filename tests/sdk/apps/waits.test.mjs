@@ -144,6 +144,48 @@ test("a task that depends on a suspended loser fails with the remedy", async () 
   await assert.rejects(result, ({ failure }) => failure.reason === "invalid_use" && /await the branch/.test(failure.detail));
 });
 
+function limiter() {
+  let last = Promise.resolve();
+  return async (work) => {
+    const before = last;
+    let release;
+    last = new Promise((resolve) => (release = resolve));
+    await before;
+    try {
+      return await work();
+    } finally {
+      release();
+    }
+  };
+}
+
+test("a loser gives up the slot of a limiter, to other runs and to its own", async () => {
+  const slow = (ctx) => ctx.step("slow", (signal) => delay(600_000, null, { signal }));
+  const shared = limiter();
+  const poison = async (ctx) => {
+    const both = async () => (void shared(() => slow(ctx)), await shared(() => slow(ctx)));
+    return (await ctx.race({ both, timer: ctx.sleep(10) })).key;
+  };
+  assert.equal(await resultOf(poison), "timer");
+  assert.equal(await resultOf((ctx) => shared(() => ctx.step("next", () => 1))), 1);
+
+  const result = await resultOf(async (ctx) => {
+    const limit = limiter();
+    await ctx.race({ work: limit(() => ctx.signal("never")), timer: ctx.sleep("1h") });
+    await limit(() => ctx.call("next", "act"));
+    await ctx.sleep("1h");
+    return "replayed";
+  });
+  assert.equal(result, "replayed");
+});
+
+test("a loser that ignores its cancellation does not spin", async () => {
+  const stubborn = async (ctx) => {
+    for (;;) await ctx.signal("never").catch(ignore);
+  };
+  assert.equal((await resultOf((ctx) => ctx.race({ a: stubborn(ctx), timer: ctx.sleep("1h") }))).key, "timer");
+});
+
 test("a slow shared promise after a race is not blamed on the loser", async () => {
   const limiter = delay(1500, "free");
   const result = await resultOf(async (ctx) => {
