@@ -8,6 +8,7 @@ import pytest
 
 import holdfast
 from holdfast.testing import Blocked, Runner, each_crash, replay
+from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
 from tests.sdk.test_replay import TOOLS, app_of, start
 
@@ -142,6 +143,10 @@ def test_late_futures_and_the_configured_timeout_on_a_pod(request, build, postgr
         with pytest.raises(holdfast.TaskFailed, match="timeout of 6000 ms"):
             hangs.result(PATIENCE)
         assert late.result(PATIENCE) == "outside" and (tmp_path / "starts").read_text() == "x"
+        if language == "typescript":  # the suspended loser of a parked run holds a limiter
+            cluster.client.submit("holder")
+            wait_until((tmp_path / "lost").exists, PATIENCE, "the race has ended")
+            assert cluster.client.submit("victim").result(PATIENCE) == "done"
     finally:
         cluster.finish()
 

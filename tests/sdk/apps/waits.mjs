@@ -13,4 +13,17 @@ app.task("late", async (ctx) => {
 
 const hang = () => new Promise(() => appendFileSync(`${process.env.D}/starts`, "x"));
 app.task("hangs", (ctx) => ctx.step("hang", hang, { retry: { attempts: 1 } }));
+
+let taken = Promise.resolve();
+function limited(work) {
+  const result = taken.then(work);
+  taken = result.catch(() => {});
+  return result;
+}
+app.task("holder", async (ctx) => {
+  await ctx.race({ work: limited(() => ctx.signal("never")), timer: ctx.sleep(10) });
+  await ctx.step("lost", () => appendFileSync(`${process.env.D}/lost`, ""));
+  await ctx.signal("never");
+});
+app.task("victim", (ctx) => limited(() => ctx.step("work", () => "done")));
 app.serve();
