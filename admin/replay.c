@@ -5,6 +5,7 @@
 // replay of a record takes effect.
 #include "admin/query_int.h"
 
+#include <stdio.h>
 #include <strings.h>
 
 #include "base/clock.h"
@@ -18,25 +19,32 @@ enum { FLUSH_MS = 30000, CONFIRM_MS = 5000, HASH_CHARS = 32 };
 static const char id_prefix[] = "replay-";
 static const char pass_record[] = "pass a corrected record (holdfast dlq replay --record FILE)";
 
+struct delivery {
+    enum broker_result result;
+    struct broker_error error;
+};
+
 static void on_delivery(void *opaque, enum broker_result result, int32_t partition, int64_t offset,
                         const char *text)
 {
-    (void)partition, (void)offset, (void)text;
-    *(enum broker_result *)opaque = result;
+    (void)partition, (void)offset;
+    struct delivery *d = opaque;
+    d->result = result;
+    if (result != BROKER_OK)
+        (void)snprintf(d->error.text, sizeof d->error.text, "%s", text);
 }
 
 static bool send_message(struct admin *a, const struct broker_message *message)
 {
     struct broker_producer *producer = NULL;
-    struct broker_error error = {.text = "the record was not acknowledged"};
-    enum broker_result delivery = BROKER_UNKNOWN;
-    bool sent = broker_producer_open(a->broker, &producer, &error) == BROKER_OK &&
-                broker_produce(producer, message, on_delivery, &delivery, &error) == BROKER_OK &&
-                broker_flush(producer, FLUSH_MS) == BROKER_OK && delivery == BROKER_OK;
+    struct delivery d = {BROKER_UNKNOWN, {.text = "the record was not acknowledged"}};
+    bool sent = broker_producer_open(a->broker, &producer, &d.error) == BROKER_OK &&
+                broker_produce(producer, message, on_delivery, &d, &d.error) == BROKER_OK &&
+                broker_flush(producer, FLUSH_MS) == BROKER_OK && d.result == BROKER_OK;
     broker_producer_close(producer);
     if (!sent)
         admin_fail(a, OUTCOME_KAFKA_ERROR, "run holdfast topics check; replaying again is safe",
-                   "Kafka: %s", error.text);
+                   "Kafka: %s", d.error.text);
     return sent;
 }
 
@@ -60,8 +68,8 @@ static bool produce(struct admin *a, const struct stored_letter *letter, struct 
 }
 
 // A task's message goes out unchanged. Its own headers end with its ID.
-static struct admin_reply replay_publication(struct admin *a, const struct stored_letter *letter,
-                                             bool corrected)
+static struct admin_reply replay_publication(struct admin *a, struct span id,
+                                             const struct stored_letter *letter, bool corrected)
 {
     const struct raw_record *record = &letter->record;
     struct broker_header *headers = arena_array(a->arena, record->n_headers, sizeof *headers);
@@ -75,6 +83,13 @@ static struct admin_reply replay_publication(struct admin *a, const struct store
         return admin_fail(a, OUTCOME_NOT_ALLOWED, NULL,
                           "a task's message can only be sent unchanged, if it could be decrypted, "
                           "to a topic of publish.topics");
+    // The user's topic does not deduplicate, so the audit log has to.
+    struct admin_reply known = admin_dead_letter(a, id, false);
+    if (known.error != NULL)
+        return known;
+    if (!span_is_null(value_text(known.value, "replayed_at")))
+        return admin_request_reply(
+            a, value_with_text(a->arena, NULL, "outcome", SPAN_LIT("duplicate")));
     const struct broker_message message = {.topic = letter->facts.topic.p,
                                            .partition = BROKER_BY_KEY,
                                            .key = record->key,
@@ -211,7 +226,7 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     if (!admin_read_letter(a, id, &letter))
         return a->failure;
     if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
-        return replay_publication(a, &letter, corrected != NULL);
+        return replay_publication(a, id, &letter, corrected != NULL);
     const struct json_value *record = corrected != NULL ? corrected : letter.parsed;
     bool is_binary = corrected == NULL && !letter.facts.omitted &&
                      config_topic_format(a->cfg, letter.facts.topic) != SOURCE_FORMAT_JSON;

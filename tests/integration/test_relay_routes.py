@@ -172,6 +172,14 @@ def test_a_message_that_kafka_refuses_becomes_a_dead_letter(house):
     assert (letter.value(), dict(letter.headers())["reason"]) == (b"keyless", b"not_published")
     pod.stop()
 
+    house.set_topic("orders", "cleanup.policy", "delete")
+    replay = [f"{house.build}/cli/holdfast", "dlq", "replay", f"{letter.partition()}:{letter.offset()}", "--json"]
+    replay += ["--config", f"{house.folder}/pod-1.conf", "--set", f"publish.topics={house.topic('orders')}"]
+    replay += ["--reason", "fixed", "--set", f"postgres.dsn={house.pod_dsn.replace('pod@', 'postgres@')}"]
+    outcomes = [json.loads(subprocess.run(replay, capture_output=True, check=False).stdout) for _ in range(2)]
+    assert [reply["outcome"] for reply in outcomes] == ["ok", "duplicate"]
+    assert sorted(values(house, "orders", 3)) == [b"first", b"keyless", b"last"]
+
 
 @pytest.mark.full
 def test_routed_results_survive_a_crash(house):

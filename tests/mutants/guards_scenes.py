@@ -9,8 +9,8 @@ def of(name, guard, harm, edits, letter=None):
 ANSWERED = without("submit", "              WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END\n")
 FENCE = without("commit_fence", "b.owner = p_owners[n] AND b.epoch = p_epochs[n] AND ")
 LOCKED = "    PERFORM 1 FROM @schema@.{} WHERE {}.run_id = ANY (p_run_ids) ORDER BY {}.run_id FOR NO KEY UPDATE;\n"
-OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\", relay->relay_topic,\n                       (int)number);",
-                 "sizeof s->transactional_id, \"%s-%d-%lld\", relay->relay_topic,\n                       (int)number, (long long)clock_mono_us());"),)
+OWN_PRODUCER = (("outbox/relay/relay.c", "sizeof s->transactional_id, \"%s-%d\",\n                       relay->results.state_topic, (int)number);",
+                 "sizeof s->transactional_id, \"%s-%d-%lld\",\n                       relay->results.state_topic, (int)number, (long long)clock_mono_us());"),)
 
 SHOWN = (
     of("A_continuous_checkpoints", "revision", "a write leaves no trace that the next one could tell",
