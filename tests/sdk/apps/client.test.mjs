@@ -6,7 +6,7 @@ import { connect, createServer } from "node:net";
 import test from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import tls from "node:tls";
-import { ApiError, Client, KafkaError, TaskNotFound } from "holdfast-sdk";
+import { ApiError, Client, KafkaError, ResultGone, TaskNotFound } from "holdfast-sdk";
 
 const result = async (submission) => (await submission).result({ timeout: "120s" });
 
@@ -194,6 +194,21 @@ test("secured: TLS, each way to log in, and refusals", async (t) => {
   await refused({ ssl, sasl: { ...plain, password: "wrong" } }, /failed: .*SASL authentication failed/);
   await refused({ ssl, sasl: { mechanism: "oauthbearer", oauthBearerProvider: async () => ({ value: "x" }) } }, /SASL/);
   await refused({ ssl: true, sasl: plain, retry: { retries: 0 } }, /self-signed certificate/);
+});
+
+test("token: Kafka and the API stand in for each other", async (t) => {
+  const client = open(t);
+  const warnings = [];
+  const stranger = open(t, { token: "wrong", kafka: { logCreator: () => (entry) => warnings.push(entry.log.message) } });
+  const large = await client.submit("large");
+  assert.equal(await result(large), "x".repeat(700_000));
+  await assert.rejects(result(stranger.task(large.taskId)), ResultGone);
+  assert.match(warnings[0], /from Kafka instead/);
+  await assert.rejects(stranger.list(), { status: 401 });
+
+  const doubtful = await client.submit("echo", { text: "[masked]" });
+  assert.deepEqual(await result(doubtful), { text: "[masked]" });
+  assert.deepEqual(await result(client.task(doubtful.taskId)), { text: "[masked]" });
 });
 
 test("up: status, lists and earlier results", async (t) => {

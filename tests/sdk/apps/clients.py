@@ -14,3 +14,8 @@ async def echo(ctx, input):
 async def hold(ctx, input):
     ctx.emit("holding")
     return [input, await ctx.signal("go")]
+
+
+@app.task
+async def large(ctx):
+    return "x" * 700_000

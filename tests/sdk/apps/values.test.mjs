@@ -51,7 +51,7 @@ test("pod: values round-trip", async (t) => {
   t.after(() => client.close());
   const values = fc.sample(value, { seed: 3, numRuns: 300 });
   // As jsonb, the last is larger than max_body_bytes.
-  const inputs = [0, 100, 200].map((start) => values.slice(start, start + 100)).concat([Array(85_000).fill(1)]);
+  const inputs = [0, 100, 200].map((start) => values.slice(start, start + 100)).concat([Array(78_000).fill(1)]);
   for (const it of inputs) {
     const task = await client.submit(paths, { it });
     await client.signal(task.taskId, "value", { it });
