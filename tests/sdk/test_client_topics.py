@@ -5,6 +5,7 @@ import json
 import os
 import socket
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -13,6 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 import holdfast
 from holdfast import _reader
+from tests.lib import stack
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, node_tests, python_worker, run
 from tests.sdk.conftest import NODE_MODULES, TEST_MODULES
 
@@ -170,3 +172,22 @@ def test_a_rebalance_repeats_no_event(kafka, node_project):
         producer.produce(prefix + "results", **succeeded(f"t{n}", n))
     assert producer.flush(PATIENCE) == 0
     node_tests(node_project, "group:", address(kafka, prefix))
+
+
+@pytest.mark.full
+def test_readers_outlast_an_outage(node_project, tmp_path):
+    with stack.Kafka() as kafka, ThreadPoolExecutor() as pool:
+
+        def publish(task_id, output):
+            producer = Producer({"bootstrap.servers": kafka.bootstrap})
+            producer.produce("outage.results", **succeeded(task_id, output))
+            assert producer.flush(PATIENCE) == 0
+
+        create_topic(kafka, "outage.results")
+        publish("before", 1)
+        ready = tmp_path / "ready"
+        tests = pool.submit(node_tests, node_project, "outage:", address(kafka, "outage.") | {"READY": str(ready)})
+        stack.wait_until(lambda: ready.exists() or tests.done(), PATIENCE, "the readers have started")
+        kafka.restart(kill=True)
+        publish("after", 2)
+        tests.result()

@@ -128,6 +128,14 @@ def test_a_value_that_would_change_is_refused(annotation, value, message):
         arrivals(annotation, value)
 
 
+def test_an_oversized_output_fails_at_once():
+    app, executions = holdfast.App(), []
+    job = app.task("job")(lambda ctx: executions.append(1) or "x" * 900_000)
+    with pytest.raises(holdfast.TaskFailed, match="output exceeds 800000 bytes"):
+        Runner(app).start(job).result()
+    assert executions == [1]
+
+
 def test_a_converter_and_a_long_text():
     holdfast.register_converter(Fraction, str, Fraction)
     assert arrivals(list, [Fraction(1, 3)]) == [[Fraction(1, 3)]] * 3

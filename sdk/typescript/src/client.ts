@@ -268,7 +268,7 @@ export class Client {
   private async *readAll(): AsyncGenerator<Message> {
     const cursor: Offsets = new Map();
     for (;;) {
-      const reads = await this.reader.read(cursor);
+      const reads = (await this.reader.read(cursor).catch((error) => this.reader.outlast(error))) ?? [];
       for (const read of reads) yield* read.messages;
       if (reads.every((read) => read.atEnd)) await delay(POLL_MS);
     }

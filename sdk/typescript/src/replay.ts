@@ -20,6 +20,7 @@ import { EventWaits } from "./event-waits.js";
 import { Foreign } from "./foreign.js";
 import { Journal, type Loaded, MAX_BATCH_BYTES, PATCH, sizeOf } from "./journal.js";
 import { checked, parse, parseChecked, stringify, unescape } from "./json.js";
+import { plainOutput } from "./output.js";
 import type {
   Batch,
   Decision,
@@ -39,7 +40,6 @@ import { originOf } from "./logs.js";
 import { insideStep, scope } from "./scope.js";
 import { backoffMs, isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
-import { plain } from "./values.js";
 
 type Send = (...message: Message) => void;
 interface Due {
@@ -388,7 +388,7 @@ export class Run {
     try {
       const origin = originOf(this.context, undefined, () => !this.closed && (this.journal.replaying || !this.caughtUp));
       const inside = { foreign: this.foreign, strands: this.strands, origin };
-      const output = plain("the task's output", await scope.run(inside, body, this));
+      const output = plainOutput(await scope.run(inside, body, this));
       const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
       this.ending ??= { decision: "succeed", output };

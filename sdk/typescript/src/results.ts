@@ -70,7 +70,7 @@ export class Results {
     try {
       reads = await this.reader.read(pass.cursor);
     } catch (error) {
-      for (const wait of pass.waits) wait.reject(error);
+      await this.reader.outlast(error).catch(() => pass.waits.forEach((wait) => wait.reject(error)));
       return false;
     }
     const messages = reads.flatMap((read) => read.messages);

@@ -1,7 +1,7 @@
 // The client against real services. The Python tests set them up and select these tests by name.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import test from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
@@ -165,6 +165,20 @@ test("group: a member that joins does not repeat a slow event", async (t) => {
   await consume(clients[0]);
   await second;
   assert.equal(seen.length, 60);
+});
+
+test("outage: waits and loops outlast a restart of the broker", async (t) => {
+  const client = open(t, { kafka: { requestTimeout: 3000, logLevel: 0 } });
+  const started = new Set();
+  async function consume(options) {
+    const seen = [];
+    for await (const event of client.events(options)) {
+      if (started.add(options).size === 2) writeFileSync(process.env.READY, "");
+      if (seen.push(event.output) === 2) return seen;
+    }
+  }
+  const outputs = [consume({}), consume({ group: "g" }), client.task("after").result({ timeout: "280s" })];
+  assert.deepEqual(await Promise.all(outputs), [[1, 2], [1, 2], 2]);
 });
 
 test("secured: TLS, each way to log in, and refusals", async (t) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import fc from "fast-check";
-import { Client } from "holdfast-sdk";
+import { App, Client } from "holdfast-sdk";
 import { Runner } from "holdfast-sdk/testing";
 import { app, paths } from "./values.mjs";
 
@@ -44,6 +44,14 @@ test("runner: what would be lost is refused by name", () => {
     await assert.rejects(inRunner({ it }), (error) => error.message.includes(`: ${["it", ...path].join(".")} `));
   });
   return fc.assert(property, { seed: 2, numRuns: 150 });
+});
+
+test("runner: an oversized output fails at once", async () => {
+  const jobs = new App();
+  let executions = 0;
+  const run = await new Runner(jobs).start(jobs.task("job", () => (executions++, "x".repeat(900_000))));
+  await assert.rejects(run.result(), /output exceeds 800000 bytes/);
+  assert.equal(executions, 1);
 });
 
 test("pod: values round-trip", async (t) => {

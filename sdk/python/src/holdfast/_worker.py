@@ -17,6 +17,7 @@ from ._replay import Run
 from ._values import Object, dumps, plain_output
 from .app import App, Task
 from .context import Context, SyncContext
+from .errors import Fail
 from .hooks import around_task
 
 PROTOCOL = 2
@@ -32,7 +33,10 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
     enter = functools.partial(_loop.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)
     output = await around_task(task.hooks, task.name, run.context, enter)
-    return plain_output(task.function, output, exclude_unset=task.exclude_unset)
+    try:
+        return plain_output(task.function, output, exclude_unset=task.exclude_unset)
+    except ValueError as error:  # another attempt would repeat a plain job for nothing
+        raise Fail(str(error), reason="invalid_result") from None
 
 
 class Worker:

@@ -10,7 +10,16 @@ const QUIET_MS = 60_000;
 const REQUEST_MS = 30_000;
 
 /** Kafka refused a request, or did not answer in time. A record that was being sent may have been stored. */
-export class KafkaError extends HoldfastError {}
+export class KafkaError extends HoldfastError {
+  constructor(
+    message: string,
+    /** False for a refusal, which another attempt would meet again. */
+    readonly retriable: boolean,
+    options?: ErrorOptions,
+  ) {
+    super(message, options);
+  }
+}
 
 /** Loads the libraries on first use, so that a worker without a client does not pay for them. */
 export function library(): typeof Library {
@@ -34,6 +43,7 @@ export function causes(error: unknown): Failure[] {
 
 function isTransient(error: unknown): boolean {
   const all = causes(error);
+  if (all[0]?.message?.startsWith("Cannot find broker")) return true; // it left between two metadata requests
   return all.some((cause) => cause.canRetry) && !all.some((cause) => cause.canRetry === false);
 }
 
@@ -109,12 +119,11 @@ export class Connection {
   call<T>(what: string, request: () => Promise<T>, deadlineMs = this.requestMs): Promise<T> {
     const attempts: { over: boolean; last?: unknown } = { over: false };
     return new Promise<T>((resolve, reject) => {
-      const fail = (problem: string, cause: unknown) => end(new KafkaError(`${what} failed: ${problem}`, { cause }));
+      const fail = (problem: string, retriable: boolean, cause: unknown) =>
+        end(new KafkaError(`${what} failed: ${problem}`, retriable, { cause }));
       const timer = setTimeout(() => {
-        fail(
-          `no answer from Kafka in ${deadlineMs} ms${attempts.last ? `: ${explain(attempts.last)}` : ""}`,
-          attempts.last,
-        );
+        const { last } = attempts;
+        fail(`no answer from Kafka in ${deadlineMs} ms${last ? `: ${explain(last)}` : ""}`, true, last);
       }, deadlineMs);
       const finish = () => {
         attempts.over = true;
@@ -132,7 +141,7 @@ export class Connection {
           finish();
           resolve(value as T);
         },
-        (error) => fail(explain(error), error),
+        (error) => fail(explain(error), isTransient(error), error),
       );
     });
   }

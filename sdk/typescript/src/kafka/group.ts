@@ -34,34 +34,46 @@ export class GroupMember {
   /** A record counts as handled when the next is requested. */
   async *messages(): AsyncGenerator<Message> {
     const timer = setInterval(() => void this.commit(), COMMIT_MS).unref();
-    let done = () => {};
     try {
       while (!this.left) {
-        if (this.state === "outside") await this.join();
-        const { joins } = this;
-        const current = () => this.state === "member" && this.joins === joins && !this.left;
-        const partitions = (this.consumer!.assignments ?? []).flatMap(({ topic, partitions }) =>
-          partitions.map((partition) => this.reader.number(topic, partition)),
-        );
-        const cursor = current() ? await this.positions(partitions) : undefined;
-        while (cursor && current()) {
-          const reads = await this.reader.read(cursor, partitions);
-          for (const message of reads.flatMap((read) => read.messages)) {
-            if (!current()) break;
-            this.handling = new Promise((resolve) => (done = resolve));
-            yield message;
-            for (const offsets of [this.handled, this.uncommitted]) offsets.set(message.partition, message.offset + 1n);
-            done();
-          }
-          if (current() && (await this.reader.partitions()).length !== this.partitionCount) this.state = "outside";
-          if (reads.every((read) => read.atEnd)) await delay(POLL_MS);
+        try {
+          if (this.state === "outside") await this.join();
+          yield* this.untilRebalance();
+          await delay(POLL_MS);
+        } catch (error) {
+          await this.reader.outlast(error);
+          this.state = "outside";
         }
-        await delay(POLL_MS);
       }
     } finally {
       clearInterval(timer);
-      done();
       await this.leave();
+    }
+  }
+
+  private async *untilRebalance(): AsyncGenerator<Message> {
+    const { joins } = this;
+    const current = () => this.state === "member" && this.joins === joins && !this.left;
+    if (!current()) return;
+    const partitions = (this.consumer!.assignments ?? []).flatMap(({ topic, partitions }) =>
+      partitions.map((partition) => this.reader.number(topic, partition)),
+    );
+    const cursor = await this.positions(partitions);
+    while (current()) {
+      const reads = await this.reader.read(cursor, partitions);
+      for (const message of reads.flatMap((read) => read.messages)) {
+        if (!current()) return;
+        let done!: () => void;
+        this.handling = new Promise((resolve) => (done = resolve));
+        try {
+          yield message;
+          for (const offsets of [this.handled, this.uncommitted]) offsets.set(message.partition, message.offset + 1n);
+        } finally {
+          done();
+        }
+      }
+      if ((await this.reader.partitions()).length !== this.partitionCount && current()) this.state = "outside";
+      if (reads.every((read) => read.atEnd)) await delay(POLL_MS);
     }
   }
 

@@ -1,10 +1,12 @@
 // Reads the committed records of a tenant's results topics from offsets that the caller keeps.
 // The partitions of all these topics are numbered together; see TopicReader.number().
+import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterTopicMetadata, fetchV17, ResponseError } from "@platformatic/kafka";
-import { causes, type Connection } from "./connection.js";
+import { causes, type Connection, KafkaError } from "./connection.js";
 import type { Consumer } from "./library.js";
 
 export const POLL_MS = 50;
+const OUTAGE_PAUSE_MS = 1000;
 const FETCH_BYTES = 8 << 20;
 const PARTITION_BYTES = 1 << 20;
 const EARLIEST = -2n;
@@ -48,6 +50,7 @@ function take(partition: number, data: fetchV17.FetchResponsePartition, cursor: 
 export class TopicReader {
   private handle?: Consumer;
   private fetches = 0;
+  private answered = false;
   private ends?: Promise<Offsets>;
   private nextEnds?: Promise<Offsets>;
   private listed?: { at: number; names: string[] };
@@ -74,14 +77,22 @@ export class TopicReader {
     return (this.handle ??= this.connection.consumer({ maxWaitTime: 0, maxBytes: FETCH_BYTES }));
   }
 
-  private call<T>(request: () => Promise<T>): Promise<T> {
-    return this.connection.call(`reading ${this.results}`, () =>
+  /** Throws `error` unless it is an outage of a cluster that has answered before. Readers outlast those. */
+  async outlast(error: unknown): Promise<void> {
+    if (!this.answered || !(error instanceof KafkaError) || !error.retriable) throw error;
+    await delay(OUTAGE_PAUSE_MS);
+  }
+
+  private async call<T>(request: () => Promise<T>): Promise<T> {
+    const answer = await this.connection.call(`reading ${this.results}`, () =>
       request().catch((error) => {
         this.handle?.clearMetadata(); // a leader may have moved
         this.listed = undefined;
         throw error;
       }),
     );
+    this.answered = true;
+    return answer;
   }
 
   /** The results topic and the routed ones, as far as the login can see them. */
