@@ -119,10 +119,6 @@ static void note(struct question *q, const char *name, const char *text)
 
 void query_judge_found(struct question *q, const struct json_value *found)
 {
-    if (is_empty(found)) {
-        q->finding = FOUND_ABSENT;
-        return;
-    }
     const char *differs =
         q->declared->capability == CAPABILITY_DETERMINISTIC_ID ? compare(q, found) : NULL;
     if (differs != NULL) {
@@ -160,7 +156,10 @@ static void look_for_it(struct question *q, const struct json_value *body)
         note(q, "reading", "not_as_declared");
         return;
     }
-    query_judge_found(q, found);
+    if (is_empty(found))
+        q->finding = FOUND_ABSENT;
+    else
+        query_judge_found(q, found);
 }
 
 void query_judge(struct question *q, const struct http_answer *answer)

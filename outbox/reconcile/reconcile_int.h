@@ -38,7 +38,7 @@ struct question {
 // query_judge.c: finding, remote_id, result, evidence and retry_ms out of an answer. Pure but for
 // the arena.
 void query_judge(struct question *q, const struct http_answer *answer);
-// The same from a value that was found, or not (NULL), by other means. evidence is set already.
+// The same from a value that was found, even an empty one, by other means. evidence is set already.
 void query_judge_found(struct question *q, const struct json_value *found);
 // The address with the operation's identities in it. NULL: it asks for a remote_id, and none is
 // known.

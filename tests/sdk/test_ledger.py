@@ -18,12 +18,14 @@ def test_an_accepted_call_is_looked_up(command, build, postgres, kafka, tmp_path
     cluster, account = Cluster(build, postgres, kafka, tmp_path, command), 1234567890123456789
     try:
         cluster.start().await_events("pod.running", PATIENCE)
+        empties = cluster.client.submit("empties")
         assert cluster.client.submit("ledger", {"account": account}).result(PATIENCE) == {
             "found": {"remote": f"r{account}", "account": account, "epoch": True},
             "same": True,
             "boom": True,
             "seen": ["lookup", "start", "step", "task", "tool"],
         }
+        assert empties.result(PATIENCE) == [[], False, {}, "", 0]
     finally:
         cluster.finish()
     assert (tmp_path / "stopped").exists()

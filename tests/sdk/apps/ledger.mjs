@@ -20,6 +20,8 @@ const stuck = app.tool("stuck", options, (op) => {
   writeFileSync(first, String(process.pid));
   return new Promise(() => {});
 });
+const empty = app.tool("empty", { capability: "query", lookup: (op, { value }) => value }, () => new Accepted());
+app.task("empties", (ctx) => ctx.all([[], false, {}, "", 0].map((value, n) => ctx.call(`c${n}`, empty, { value }))));
 app.task("absent", (ctx) => ctx.call("stuck", stuck));
 
 app.task("ledger", async (ctx, input) => {

@@ -44,6 +44,19 @@ def stuck(op):
 stuck.lookup(lambda op: None)
 
 
+@app.tool(capability="query")
+def empty(op, value):
+    raise holdfast.Accepted()
+
+
+empty.lookup(lambda op, value: value)
+
+
+@app.task
+async def empties(ctx):
+    return await ctx.all(*(ctx.call(f"c{n}", empty, value) for n, value in enumerate([[], False, {}, "", 0])))
+
+
 @app.task
 async def absent(ctx):
     return await ctx.call("stuck", stuck)
