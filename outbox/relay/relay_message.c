@@ -107,6 +107,18 @@ static struct broker_message publication_of(struct relay_lane *lane, const struc
     };
 }
 
+// PostgreSQL writes a space after each comma and colon. Those must not cost an event its body.
+static struct span fitting_body(struct span body, struct arena *arena)
+{
+    enum { FITS = VALUE_BYTES_MAX - 8192 }; // leaves room for the envelope
+    const struct json_value *value;
+    struct json_error error;
+    if (body.n <= FITS || body.n > 2 * (size_t)FITS || !json_parse(body, NULL, arena, &value, &error))
+        return body;
+    struct span compact = json_write(value, arena);
+    return compact.n <= FITS ? compact : body;
+}
+
 struct broker_message relay_message_of(struct relay_lane *lane, const struct shard *s,
                                        const struct ledger_event *row)
 {
@@ -125,7 +137,7 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
         .revision = row->revision,
         .timeline = row->timeline,
         .at_us = row->at.us,
-        .body = row->body.text,
+        .body = fitting_body(row->body.text, lane->arena),
         .traceparent = row->traceparent,
         .tracestate = row->tracestate,
     };
