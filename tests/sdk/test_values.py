@@ -128,6 +128,11 @@ def test_a_value_that_would_change_is_refused(annotation, value, message):
         arrivals(annotation, value)
 
 
+def test_a_request_keeps_the_key_that_marks_unset_fields():
+    value = {"$holdfast_unset": ["a"], "a": 1}
+    assert arrivals(dict, value)[0] == value
+
+
 def test_an_oversized_output_fails_at_once():
     app, executions = holdfast.App(), []
     job = app.task("job")(lambda ctx: executions.append(1) or "x" * 900_000)

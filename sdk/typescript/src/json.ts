@@ -125,8 +125,8 @@ export function parseChecked(text: string): ReturnType<typeof JSON.parse> {
   return text.startsWith(" ") ? parse(text) : JSON.parse(text);
 }
 
-/** Restores the strings that the pod escaped in a tool's reply. */
-export function unescape(value: unknown): unknown {
+/** Restores the strings that the pod escaped in a tool's reply. A request holds a reply only as `result`. */
+export function unescape(value: unknown, isReply = true): unknown {
   if (typeof value === "string" && value.startsWith(ESCAPED)) {
     try {
       return JSON.parse(`"${value.slice(1)}"`);
@@ -135,9 +135,9 @@ export function unescape(value: unknown): unknown {
     }
   }
   if (typeof value !== "object" || value === null) return value;
-  if (Array.isArray(value)) return value.map(unescape);
-  const fields = Object.entries(value).filter(([key]) => key !== UNSET);
-  return Object.fromEntries(fields.map(([key, item]) => [unescape(key), unescape(item)]));
+  if (Array.isArray(value)) return value.map((item) => unescape(item, isReply));
+  const fields = Object.entries(value).filter(([key]) => !isReply || key !== UNSET);
+  return Object.fromEntries(fields.map(([key, item]) => [unescape(key), unescape(item, isReply || key === "result")]));
 }
 
 /** Returns a copy of a JSON value with the keys of each object sorted. */

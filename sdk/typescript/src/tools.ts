@@ -48,7 +48,7 @@ function refuse(error: InvalidArguments): Reply {
 
 function requestOf(tool: Tool, call: Call): never {
   try {
-    const request = unescape(call.request);
+    const request = unescape(call.request, false);
     return (tool.input ? tool.input.parse(request) : request) as never;
   } catch (error) {
     throw new InvalidArguments(`invalid request: ${error}`);

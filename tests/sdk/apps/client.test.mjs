@@ -169,6 +169,7 @@ test("group: a member that joins does not repeat a slow event", async (t) => {
 
 test("outage: waits and loops outlast a restart of the broker", async (t) => {
   const client = open(t, { kafka: { requestTimeout: 3000, logLevel: 0 } });
+  while (!(await result(client.task("before")).catch((error) => assert.ok(error.retriable)))); // a busy machine
   const started = new Set();
   async function consume(options) {
     const seen = [];

@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
-from . import _annotations, _dropped, _loop, errors
+from . import _annotations, _dropped, _forms, _loop, errors
 from ._values import Duration, Object, decode, milliseconds, plain_reply, problems
 from .app import Operation, Tool
 from .hooks import Invocation
@@ -54,7 +54,8 @@ def _arguments(function: Callable[..., Any], signature: inspect.Signature, reque
         signature.bind(**request)
         arguments = {}
         for name, value in request.items():
-            arguments[name] = decode(_annotations.of_argument(function, signature, name), value, escaped=True)
+            given = _forms.unmarked(value, omit=False) if name == "result" else value  # of a call to compensate
+            arguments[name] = decode(_annotations.of_argument(function, signature, name), given, escaped=True)
         return arguments
     except (TypeError, ValueError) as error:
         raise _InvalidArguments(f"invalid request: {f'{name}: ' if name else ''}{problems(error)}") from None

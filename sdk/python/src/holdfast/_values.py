@@ -76,8 +76,8 @@ def decode(declared: Declared | None, value: Any, *, escaped: bool = False, own_
     `escaped` says that it may come from a tool's reply, and `own_type` that `declared` is the type it was written for.
     """
     text = _encode(value)
-    if (escaped or own_type) and _forms.UNSET in text:
-        value = _forms.unmarked(value, omit=own_type and declared is not None)
+    if own_type and _forms.UNSET in text:
+        value = _forms.unmarked(value, omit=declared is not None)
         text = _encode(value)
     if (escaped and _json.ESCAPED in text) or _forms.TAG in text or _json.escape_surrogates(text) != text:
         value = _forms.revive(_json.unescape(value) if escaped else value)
