@@ -61,7 +61,8 @@ static enum outcome signal_run(struct fence *lane, const struct message *m, stru
     struct fence_signal_result *r;
     enum outcome outcome =
         m->type == MESSAGE_SIGNAL_OR_START
-            ? fence_signal_or_start(lane, &(struct fence_start_item){item, start_of(m)}, 1, arena, &r)
+            ? fence_signal_or_start(lane, &(struct fence_start_item){item, start_of(m)}, 1, arena,
+                                    &r)
             : fence_signal(lane, &item, 1, arena, &r);
     if (outcome == OUTCOME_OK)
         *ret = (struct answer){.outcome = r->outcome,
@@ -138,7 +139,8 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
     if (outcome == OUTCOME_OK && m.type == MESSAGE_SIGNAL_OR_START)
         outcome = check_handler(a, m.handler);
     if (outcome == OUTCOME_INVALID)
-        return admin_fail(a, outcome, NULL, "no pod ever declared a handler \"%.*s\"", SPAN_ARG(m.handler));
+        return admin_fail(a, outcome, NULL, "no pod ever declared a handler \"%.*s\"",
+                          SPAN_ARG(m.handler));
     if (outcome == OUTCOME_OK)
         outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
                   : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, a->arena, &answer)

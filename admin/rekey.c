@@ -16,9 +16,11 @@ struct rekey {
     struct text why;              // of the first that was left
 };
 
-static const char *const parts[] = {"input",   "output",  "failure",  "checkpoint",
-                                    "request", "result",  "evidence", "keyed_event", "signal",
-                                    "event",   "journal", "schedule", "reason"};
+// Values that become signals come before "signal", because their ciphertext is copied.
+static const char *const parts[] = {"input",          "output",      "failure",  "checkpoint",
+                                    "request",        "result",      "evidence", "waiting_payload",
+                                    "waiting_record", "keyed_event", "signal",   "event",
+                                    "journal",        "schedule",    "reason"};
 
 static bool is_document(const char *part)
 {

@@ -103,7 +103,8 @@ static struct admin_reply replay_publication(struct admin *a, struct span id,
 
 static const char *id_field(const struct json_value *record)
 {
-    return span_starts_with(value_text(record, "type"), SPAN_LIT("signal")) ? "signal_id" : "request_id";
+    return span_starts_with(value_text(record, "type"), SPAN_LIT("signal")) ? "signal_id"
+                                                                            : "request_id";
 }
 
 // The same for every dead letter of one request, including those of its rejected replays.

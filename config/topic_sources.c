@@ -75,7 +75,8 @@ static bool parse_start(struct config_topic_source *s)
 /* The options that belong to some actions only. */
 static void check_action(const struct source_check *c, const struct config_topic_source *s)
 {
-    static const char *const words[] = {"start", "signal", "signal_or_start", "cancel", "event", "complete"};
+    static const char *const words[] = {"start",  "signal", "signal_or_start",
+                                        "cancel", "event",  "complete"};
     enum { START = 1, SIGNAL = 2, EITHER = 4, CANCEL = 8, EVENT = 16, COMPLETE = 32 };
     static const struct {
         const char *option;
@@ -100,9 +101,12 @@ static void check_action(const struct source_check *c, const struct config_topic
         bool is_set = config_setting(c->loading->cfg, c->section, rules[i].option) != NULL;
         if (is_set && !(rules[i].allowed & 1U << s->action))
             require(c, false, rules[i].option,
-                    arena_printf(arena, "has no effect with action = %s; remove it or change the action", action));
+                    arena_printf(arena,
+                                 "has no effect with action = %s; remove it or change the action",
+                                 action));
         if (!is_set && rules[i].required & 1U << s->action)
-            require(c, false, rules[i].option, arena_printf(arena, "must be set for action = %s", action));
+            require(c, false, rules[i].option,
+                    arena_printf(arena, "must be set for action = %s", action));
     }
 }
 
@@ -145,8 +149,8 @@ static void check_options(const struct source_check *c, struct config_topic_sour
     require(c, !*s->task_id_prefix || is_word(s->task_id_prefix, TOPIC_CHARACTERS ":/", 64),
             "task_id_prefix", "must be up to 64 characters out of A-Z a-z 0-9 _ . : - /");
     require(c, !*s->dedup_key || is_selector(s->dedup_key), "dedup_key", selector);
-    require(c, !*s->dedup_key || s->action != ACTION_START || !same(s->task_id, "position"), "dedup_key",
-            "needs task_id, because a resent event has a new position");
+    require(c, !*s->dedup_key || s->action != ACTION_START || !same(s->task_id, "position"),
+            "dedup_key", "needs task_id, because a resent event has a new position");
     require(c, !*s->filter || is_selector(s->filter), "filter", selector);
     require(c, !*s->filter == !*s->filter_value, "filter", "and filter_value must be set together");
     require(c, !*s->start_time || parse_start(s), "start_time",
@@ -166,7 +170,8 @@ static void check_pair(const struct source_check *c, const struct config_topic_s
                              "can never match: source.%s takes these events first; give the "
                              "sources different filters",
                              earlier->name));
-    if (s->action == ACTION_START && earlier->action == ACTION_START && same(s->tenant, earlier->tenant) && same(s->task_id_prefix, earlier->task_id_prefix) &&
+    if (s->action == ACTION_START && earlier->action == ACTION_START &&
+        same(s->tenant, earlier->tenant) && same(s->task_id_prefix, earlier->task_id_prefix) &&
         !same(s->task_id, "position") && !same(earlier->task_id, "position"))
         require(c, false, "task_id_prefix",
                 arena_printf(arena, "must differ from that of source.%s, or task IDs may collide",

@@ -8,8 +8,8 @@ enum { LIST_LIMIT = 50, LIST_LIMIT_MAX = 1000 };
 
 static void print_event(const struct json_value *event, bool kept)
 {
-    printf("%s  key %s, tenant %s, received %.19s, %s %.19s%s, from %s\n", field_text(event, "name"),
-           field_text(event, "key"), field_text(event, "tenant_id"),
+    printf("%s  key %s, tenant %s, received %.19s, %s %.19s%s, from %s\n",
+           field_text(event, "name"), field_text(event, "key"), field_text(event, "tenant_id"),
            field_text(event, "received_at"), kept ? "kept until" : "expired",
            field_text(event, "expires_at"),
            json_bool(json_get(event, "claimed")) ? ", delivered" : "", field_text(event, "source"));

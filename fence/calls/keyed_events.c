@@ -3,8 +3,8 @@
 #include "fence/fence_int.h"
 
 /* For functions that return one row per item, in order. */
-static enum outcome call_batch(struct fence *f, const struct db_call *call, const void *scalars, const void *items,
-                               size_t n, struct arena *arena, void *ret_rows)
+static enum outcome call_batch(struct fence *f, const struct db_call *call, const void *scalars,
+                               const void *items, size_t n, struct arena *arena, void *ret_rows)
 {
     const struct db_group group = {items, n};
     size_t row_n = 0;
@@ -16,16 +16,34 @@ static enum outcome call_batch(struct fence *f, const struct db_call *call, cons
 #define SIGNAL(name) DB_ITEM_AS(#name, 0, struct fence_start_item, signal.name)
 #define START(name) DB_ITEM_AS(#name, 0, struct fence_start_item, start.name)
 static const struct db_param start_params[] = {
-    RECORD(tenant), RECORD(task), RECORD(key), RECORD(own_key), RECORD(digest), RECORD(source),
-    RECORD(by), SIGNAL(signal_id), SIGNAL(name), SIGNAL(payload), START(handler), START(run_id),
-    START(input), START(priority), START(not_before), START(deadline), START(max_attempts),
-    START(labels), START(traceparent), START(tracestate), START(concurrency_key),
-    START(concurrency_limit), DB_SCALAR(struct fence_session, task_wait_ms),
+    RECORD(tenant),
+    RECORD(task),
+    RECORD(key),
+    RECORD(own_key),
+    RECORD(digest),
+    RECORD(source),
+    RECORD(by),
+    SIGNAL(signal_id),
+    SIGNAL(name),
+    SIGNAL(payload),
+    START(handler),
+    START(run_id),
+    START(input),
+    START(priority),
+    START(not_before),
+    START(deadline),
+    START(max_attempts),
+    START(labels),
+    START(traceparent),
+    START(tracestate),
+    START(concurrency_key),
+    START(concurrency_limit),
+    DB_SCALAR(struct fence_session, task_wait_ms),
 };
 #define STARTED(name) DB_COLUMN(struct fence_signal_result, name)
 static const struct db_column start_columns[] = {
-    STARTED(item), STARTED(outcome), STARTED(first_outcome), STARTED(run_id), STARTED(woke),
-    STARTED(epoch),
+    STARTED(item),   STARTED(outcome), STARTED(first_outcome),
+    STARTED(run_id), STARTED(woke),    STARTED(epoch),
 };
 static const struct db_call call_start = DB_CALL("signal_or_start", start_params, start_columns, 0);
 
@@ -49,10 +67,18 @@ struct event_item {
 };
 #define EVENT(name, member) DB_ITEM_AS(name, 0, struct event_item, signal.member)
 static const struct db_param store_params[] = {
-    EVENT("tenant", of.tenant), EVENT("key", of.key), EVENT("own_key", of.own_key),
-    EVENT("digest", of.digest), EVENT("source", of.source), EVENT("by", of.by),
-    EVENT("signal_id", signal_id), EVENT("name", name), EVENT("event_key", of.task),
-    EVENT("payload", payload), DB_ITEM(0, struct event_item, verdict), EVENT("keep_ms", keep_ms),
+    EVENT("tenant", of.tenant),
+    EVENT("key", of.key),
+    EVENT("own_key", of.own_key),
+    EVENT("digest", of.digest),
+    EVENT("source", of.source),
+    EVENT("by", of.by),
+    EVENT("signal_id", signal_id),
+    EVENT("name", name),
+    EVENT("event_key", of.task),
+    EVENT("payload", payload),
+    DB_ITEM(0, struct event_item, verdict),
+    EVENT("keep_ms", keep_ms),
 };
 #define STORED(name) DB_COLUMN(struct fence_stored_event, name)
 static const struct db_column store_columns[] = {STORED(item), STORED(outcome),

@@ -30,11 +30,11 @@ static const struct {
     const char *name;
     size_t offset;
 } text_fields[] = {
-    TEXT_FIELD(name),      TEXT_FIELD(topic),   TEXT_FIELD(handler),
-    TEXT_FIELD(tenant),    TEXT_FIELD(task_id), TEXT_FIELD(task_id_prefix),
-    TEXT_FIELD(dedup_key), TEXT_FIELD(filter),  TEXT_FIELD(filter_value),
-    TEXT_FIELD(signal), TEXT_FIELD(event), TEXT_FIELD(event_key), TEXT_FIELD(tool),
-    TEXT_FIELD(operation_key), TEXT_FIELD(remote_id),
+    TEXT_FIELD(name),      TEXT_FIELD(topic),         TEXT_FIELD(handler),
+    TEXT_FIELD(tenant),    TEXT_FIELD(task_id),       TEXT_FIELD(task_id_prefix),
+    TEXT_FIELD(dedup_key), TEXT_FIELD(filter),        TEXT_FIELD(filter_value),
+    TEXT_FIELD(signal),    TEXT_FIELD(event),         TEXT_FIELD(event_key),
+    TEXT_FIELD(tool),      TEXT_FIELD(operation_key), TEXT_FIELD(remote_id),
 };
 
 static const char **field_of(struct config_topic_source *source, size_t field)
@@ -77,8 +77,8 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
         return false;
     ret->format = (enum config_source_format)format;
     int64_t action, outcome;
-    if (!json_integer(json_get(item, "action"), &action) || action < 0 || action > ACTION_COMPLETE ||
-        !json_integer(json_get(item, "outcome"), &outcome))
+    if (!json_integer(json_get(item, "action"), &action) || action < 0 ||
+        action > ACTION_COMPLETE || !json_integer(json_get(item, "outcome"), &outcome))
         return false;
     ret->action = (enum config_source_action)action;
     ret->outcome = outcome == COMPLETES_FAILED ? COMPLETES_FAILED : COMPLETES_SUCCEEDED;

@@ -80,7 +80,8 @@ static bool select_receiver(const struct config_topic_source *source, const stru
     }
     if (source->action == ACTION_COMPLETE) {
         bool by_key = source->operation_key[0] != '\0';
-        m->name = span_of(arena_printf(e->arena, "%s/%s", source->tool, by_key ? "key" : "remote_id"));
+        m->name =
+            span_of(arena_printf(e->arena, "%s/%s", source->tool, by_key ? "key" : "remote_id"));
         m->verdict = span_of(source->outcome == COMPLETES_FAILED ? "failed_final" : "succeeded");
         return select_id(e, by_key ? "operation_key" : "remote_id",
                          by_key ? source->operation_key : source->remote_id, "", &m->task_id);
@@ -100,10 +101,12 @@ static bool read_value(const struct event *e, const char *field, struct message 
 static bool make_message(const struct config_topic_source *source, const struct event *e,
                          struct message *m)
 {
-    static const enum message_type types[] = {
-        [ACTION_START] = MESSAGE_SUBMIT,  [ACTION_SIGNAL] = MESSAGE_SIGNAL,
-        [ACTION_SIGNAL_OR_START] = MESSAGE_SIGNAL_OR_START, [ACTION_CANCEL] = MESSAGE_CANCEL,
-        [ACTION_EVENT] = MESSAGE_EVENT,   [ACTION_COMPLETE] = MESSAGE_EVENT};
+    static const enum message_type types[] = {[ACTION_START] = MESSAGE_SUBMIT,
+                                              [ACTION_SIGNAL] = MESSAGE_SIGNAL,
+                                              [ACTION_SIGNAL_OR_START] = MESSAGE_SIGNAL_OR_START,
+                                              [ACTION_CANCEL] = MESSAGE_CANCEL,
+                                              [ACTION_EVENT] = MESSAGE_EVENT,
+                                              [ACTION_COMPLETE] = MESSAGE_EVENT};
     *m = (struct message){.type = types[source->action],
                           .tenant_id = arena_dup(e->arena, span_of(source->tenant)),
                           .handler = arena_dup(e->arena, span_of(source->handler)),

@@ -269,6 +269,16 @@ def test_a_child_links_to_its_parent(stack):
     stack.await_run("parent", "succeeded")
 
 
+def test_a_signal_can_start_its_task(stack):
+    body = {"name": "other", "handler": "job", "input": WAIT}
+    assert [stack.call("signalTask", "started", body)["outcome"] for _ in range(2)] == ["created", "delivered"]
+    stack.await_run("started", "signal")
+    stack.call("signalTask", "typo", body | {"handler": "jbo"}, expect=400)
+    stack.call("signalTask", "started", {"name": "approved"})
+    stack.await_run("started", "succeeded")
+    assert stack.pages("listUnclaimedEvents", name="paid") == []
+
+
 def test_access_checks(stack):
     for name in OPERATIONS:
         stack.call(name, "x", token=None, expect=401)

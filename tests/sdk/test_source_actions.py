@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 import uuid
 
@@ -10,8 +11,10 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
 
 import holdfast
+from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
+from tests.upgrade.release import released_binary
 
 pytestmark = pytest.mark.timeout(600)
 LANGUAGES = pytest.mark.parametrize("language", ["python", "typescript"])
@@ -53,14 +56,15 @@ class Shop(Cluster):
         self.until("keyed_events", "@schema@.event_key(name) = %s", key)
 
     def cli(self, *words):
-        return [json.loads(line) for line in run(*self.command(*words, "--json")).splitlines()]
+        command = self.command(*words, "--json", settings={"postgres.dsn": self.db.dsn})
+        return [json.loads(line) for line in run(*command).splitlines()]
 
     def letter(self, reason):
         def find():
             return [letter for letter in self.cli("dlq", "list") if letter["reason"] == reason]
 
         wait_until(find, PATIENCE, f"a dead letter: {reason}")
-        return find()[0]
+        return "{partition}:{offset}".format(**find()[0])
 
 
 @pytest.fixture(scope="module")
@@ -152,6 +156,22 @@ def test_signals_and_cancels_may_come_before_their_task(shop, key):
         stopped.result(PATIENCE)
 
 
+def test_rekey_covers_events_and_signals_that_wait(shop, key, tmp_path):
+    shop.send("item", key, 1)
+    shop.send("paid", key, 2)
+    shop.stored(key)
+    (tmp_path / "key").write_text(os.urandom(32).hex())
+    for write_key in ("k2", "k1"):
+        settings = {"key.k2.file": tmp_path / "key", "encryption.write_key": write_key, "postgres.dsn": shop.db.dsn}
+        run(*shop.command("rekey", settings=settings))
+        used = shop.db.sql("SELECT key, part FROM @iface@.sealed_keys() WHERE part IN ('waiting', 'keyed_event')")
+        assert [(row.key, row.part) for row in used] == [(write_key, "keyed_event"), (write_key, "waiting")]
+    cart = shop.client.submit("python-cart", {"n": 0}, task_id=key)
+    shop.send("item", key, 3)
+    assert cart.result(PATIENCE) == [0, 1, 3]
+    assert shop.client.submit("python-pay", {"key": key, "count": 1}).result(PATIENCE) == [2]
+
+
 def test_signal_or_start_from_a_source_both_clients_and_the_cli(shop, key, node_project):
     for n in (1, 2):
         shop.send("cart", key, n)
@@ -193,15 +213,60 @@ def test_dead_letters_of_sources_are_replayed(shop, key, tmp_path):
     missed = shop.letter("missing")
     cart = shop.client.submit("python-cart", {"n": 0}, task_id=key)
     shop.until("agent_runs", "task_id = %s", key)
-    shop.cli("dlq", "replay", missed["id"])
+    shop.cli("dlq", "replay", "--reason=test", missed)
     shop.send("item", key, 2)
     assert cart.result(PATIENCE) == [0, 1, 2]
 
     shop.send("paid", None)
     (tmp_path / "fixed").write_text(json.dumps({"type": "paid", "key": key, "id": key, "n": 3}))
-    replay = ("dlq", "replay", shop.letter("missing_field")["id"], "--record", str(tmp_path / "fixed"))
+    replay = ("dlq", "replay", "--reason=test", shop.letter("missing_field"), "--record", str(tmp_path / "fixed"))
     assert [shop.cli(*replay)[0]["outcome"] for _ in range(2)] == ["recorded", "duplicate"]
     assert shop.client.submit("python-pay", {"key": key, "count": 1}).result(PATIENCE) == [3]
+
+
+@pytest.mark.full
+def test_a_pod_of_release_0_2_0_loses_nothing(build, postgres, kafka, tmp_path):
+    shop = Shop(build, postgres, kafka, tmp_path, "")
+    del shop.settings["worker.app.command"]
+    topic = shop.topic("shop")
+    shop.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(PATIENCE)
+    (tmp_path / "handler.py").write_text(HANDLER)
+    handler = {"handler.exec.command": f"python3 {tmp_path}/handler.py"}
+    source = {f"source.paid.{option}": value for option, value in (SOURCES["paid"] | {"topic": topic}).items()}
+
+    def start_old(settings):
+        shop.pods.append(Pod("old", f"{tmp_path}/old{len(shop.pods)}.log", f"{shop.stops}/old{len(shop.pods)}"))
+        return shop.pods[-1].launch([released_binary("0.2.0"), *shop.command("run", settings=settings)[1:]])
+
+    def stop(pod):
+        pod.signal(signal.SIGTERM)
+        assert pod.wait(PATIENCE) == 0
+
+    try:
+        old = start_old({})
+        shop.client.signal_or_start("early", "item", {"n": 1}, task="exec", input={"key": 0}, signal_id="s")
+        letter = shop.letter("out_of_range")
+        new = shop.start(handler | source)
+        new.await_events("pod.running", PATIENCE)
+        tasks = [shop.client.submit("exec", {"key": n}) for n in range(9)]
+        for n in range(8):
+            shop.send("paid", n, n)
+        assert [task.result(PATIENCE) for task in tasks[:8]] == list(range(8))
+        shop.waiting(8)
+        stop(old)
+        shop.cli("dlq", "replay", "--reason=test", letter)
+        shop.until("agent_runs", "task_id = 'early' AND status = 'succeeded'")
+
+        # The new pod dies after storing an event. An old one delivers it and continues the run.
+        stop(new)
+        shop.db.sql(
+            "SELECT @iface@.store_events('{default}', '{e}', '{t}', '{d}', '{NULL}', '{NULL}', '{e}', '{paid}', '{8}', "
+            """ARRAY[jsonb '{"n": 8}'], '{NULL}', '{60000}')"""
+        )
+        start_old(handler)
+        assert tasks[8].result(PATIENCE) == 8
+    finally:
+        shop.finish()
 
 
 @pytest.mark.parametrize(
@@ -218,5 +283,7 @@ def test_dead_letters_of_sources_are_replayed(shop, key, tmp_path):
 )
 def test_incomplete_sources_are_refused(build, options, problem):
     flags = [word for option in ["topic=t", *options.split()] for word in ("--set", f"source.s.{option}")]
-    done = subprocess.run([f"{build}/cli/holdfast", "config", "check", *flags], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [f"{build}/cli/holdfast", "config", "check", *flags], capture_output=True, text=True, check=False
+    )
     assert (done.returncode, f"source.s.{problem}" in done.stderr) == (1, True), done.stderr

@@ -457,7 +457,9 @@ def test_signal_or_start_races(db):
 
 def test_a_control_from_a_source_waits_as_long_as_the_source_says(db):
     common = "'{default}', '{t}', %s, '{t}', '{d}', '{NULL}', '{NULL}', '{NULL}'"
-    db.sql(f"SELECT @iface@.signal({common}, '{{s}}', '{{go}}', '{{NULL}}', '{{NULL}}', p_keep_ms => '{{7200000}}')", ["s"])
+    db.sql(
+        f"SELECT @iface@.signal({common}, '{{s}}', '{{go}}', '{{NULL}}', '{{NULL}}', p_keep_ms => '{{7200000}}')", ["s"]
+    )
     db.sql(f"SELECT @iface@.cancel({common}, '{{NULL}}', '{{NULL}}', p_keep_ms => '{{3600000}}')", ["c"])
     rows = db.sql("SELECT extract(epoch FROM waiting_until - created_at) AS s FROM @schema@.requests ORDER BY 1")
     assert [row.s for row in rows] == [3600, 7200]

@@ -77,6 +77,18 @@ BEGIN
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
               AND s.signal_id = @schema@.id_part(u.id, 3) AND @schema@.digest_of(s.payload::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
+    WHEN 'waiting_payload', 'waiting_record' THEN
+        PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.requests q
+             ON q.tenant_id = split_part(u.id, '/', 1) AND q.request_key = @schema@.id_part(u.id, 2)
+        ORDER BY q.tenant_id, q.request_key FOR NO KEY UPDATE OF q;
+        WITH done AS (
+            UPDATE @schema@.requests q SET payload = CASE p_part WHEN 'waiting_payload' THEN u.value ELSE q.payload END,
+                                           record = CASE p_part WHEN 'waiting_record' THEN u.value ELSE q.record END
+            FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
+            WHERE q.tenant_id = split_part(u.id, '/', 1) AND q.request_key = @schema@.id_part(u.id, 2)
+              AND @schema@.digest_of((CASE p_part WHEN 'waiting_payload' THEN q.payload ELSE q.record END)::text) = u.mark
+            RETURNING u.id)
+        SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'keyed_event' THEN
         WITH done AS (
             UPDATE @schema@.keyed_events e SET payload = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)

@@ -99,6 +99,14 @@ BEGIN
             WHERE p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
                   > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2), @schema@.id_part(p_after, 3))
             ORDER BY s.tenant_id, s.task_id, s.signal_id LIMIT p_limit;
+    WHEN 'waiting_payload', 'waiting_record' THEN
+        RETURN QUERY SELECT q.tenant_id || '/' || @schema@.escape_id(q.request_key COLLATE "default"),
+                            CASE p_part WHEN 'waiting_payload' THEN 'signal/' || q.tenant_id || '/' || (q.detail ->> 'signal_id')
+                                        ELSE 'request/' || q.tenant_id || '/' || q.request_key COLLATE "default" END,
+                            CASE p_part WHEN 'waiting_payload' THEN q.payload ELSE q.record END
+            FROM (SELECT * FROM @schema@.requests x WHERE x.outcome = 'waiting' OFFSET 0) q
+            WHERE p_after IS NULL OR (q.tenant_id, q.request_key) > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2))
+            ORDER BY q.tenant_id, q.request_key LIMIT p_limit;
     WHEN 'keyed_event' THEN
         RETURN QUERY SELECT e.seq::text, 'signal/' || e.tenant_id || '/' || e.signal_id, e.payload FROM @schema@.keyed_events e
             WHERE p_after IS NULL OR e.seq > p_after::bigint ORDER BY e.seq LIMIT p_limit;

@@ -15,8 +15,8 @@ from typing import Any, Generic, Self, TypeVar, cast
 
 from . import _arguments, _inputs, _loop, errors
 from ._actions import Action, Retry, Step
-from ._foreign import awaits_external
 from ._event_waits import EventWaits
+from ._foreign import awaits_external
 from ._journal import MAX_BATCH_BYTES, PATCH, Journal
 from ._loop import Branch, branch
 from ._requests import Request

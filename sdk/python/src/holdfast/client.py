@@ -446,7 +446,9 @@ class AsyncClient:
         input: In | None = None,
         **options: Unpack[StartOptions],
     ) -> None:
-        await self._call(lambda: self._client.signal_or_start(task_id, name, payload, task=task, input=input, **options))
+        await self._call(
+            lambda: self._client.signal_or_start(task_id, name, payload, task=task, input=input, **options)
+        )
 
     async def cancel(self, task_id: str, reason: str | None = None) -> None:
         await self._call(lambda: self._client.cancel(task_id, reason))
