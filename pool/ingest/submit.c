@@ -189,6 +189,9 @@ static void finish_record(struct submit *s, struct task_record *r, enum outcome 
         record_done(r);
     else if (!span_is_null(r->reject))
         dead_send(s->pool->dead, r, r->dead_reason, r->dead_detail);
+    else if (reason == DEAD_INVALID && !span_is_null(r->message.payload)) /* the rest was checked */
+        dead_send(s->pool->dead, r, reason,
+                  SPAN_LIT("the payload exceeds max_body_bytes, or the input max_output_bytes"));
     else
         dead_send(s->pool->dead, r, reason, span_of(dead_reason_meaning(reason)));
 }

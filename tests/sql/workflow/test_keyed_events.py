@@ -447,6 +447,12 @@ def test_signal_or_start_does_both_or_neither(db, fields):
     assert count(db, "agent_tasks") == count(db, "signals") == 0
 
 
+def test_payloads_are_measured_before_encryption(db):
+    payload = {"$sealed": "v1.k.m." + "x" * (880_000 // 3 * 4)}
+    assert (signal_or_start(db, payload=payload).outcome, count(db, "signals")) == ("created", 1)
+    assert (send(db, payload=payload), complete(db, payload=payload)) == ("recorded", "recorded")
+
+
 def test_signal_or_start_races(db):
     second = race(db, signal_or_start, signal_or_start)
     assert (second.outcome, count(db, "agent_runs")) == ("delivered", 1)

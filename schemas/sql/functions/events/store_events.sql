@@ -45,7 +45,7 @@ BEGIN
     v_oldest := @schema@.oldest_record(t);
 
     SELECT array_agg(CASE
-               WHEN v_bad[g.n] OR coalesce(pg_column_size(p_payload[g.n]) > c.max_body_bytes, false)
+               WHEN v_bad[g.n] OR coalesce(@schema@.payload_bytes(p_payload[g.n], c.max_body_bytes) > c.max_body_bytes, false)
                     OR NOT coalesce(length(p_signal_id[g.n]) BETWEEN 1 AND 200 AND p_keep_ms[g.n] BETWEEN 1 AND 31622400000
                         AND length(p_name[g.n]) <= 80 AND p_name[g.n] ~ CASE WHEN p_verdict[g.n] IS NULL THEN '^[^ @/]+$'
                             WHEN p_verdict[g.n] IN ('succeeded', 'failed_final') THEN '^[^ @/]+/(key|remote_id)$' END, false) THEN 'invalid'

@@ -27,6 +27,13 @@ LANGUAGE sql STABLE AS $$
     FROM @schema@.control c, generate_series(1, cardinality(p_tenants)) AS g(n)
 $$;
 
+-- bad_signal: the limits of a signal. signal_or_start relies on signal() accepting exactly what passes here.
+CREATE OR REPLACE FUNCTION @schema@.bad_signal(p_signal_id text, p_name text, p_payload jsonb, p_max_bytes integer) RETURNS boolean
+LANGUAGE sql STABLE AS $$
+    SELECT NOT coalesce(length(p_signal_id) BETWEEN 1 AND 200 AND length(p_name) BETWEEN 1 AND 64, false)
+           OR coalesce(@schema@.payload_bytes(p_payload, p_max_bytes) > p_max_bytes, false)
+$$;
+
 -- lock_controls: the locking half of cancel and signal: tasks, then runs, each in key order. For a task that is not there a row
 -- is inserted, and forget_tasks() deletes it again: the submission that makes it at this moment waits, and then sees what is
 -- waiting for it.

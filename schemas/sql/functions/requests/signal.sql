@@ -53,9 +53,7 @@ BEGIN
     PERFORM @schema@.check_records('signal', p_tenant, v_tasks, v_keys);
     SELECT * INTO STRICT c FROM @schema@.control k WHERE k.the_one;
     v_bad := @schema@.bad_controls(p_tenant, v_tasks, v_keys, p_digest, p_run_id, p_source, p_by, '{}', p_record);
-    SELECT coalesce(array_agg(v_bad[g.n] OR NOT coalesce(length(p_signal_id[g.n]) BETWEEN 1 AND 200
-                                 AND length(p_name[g.n]) BETWEEN 1 AND 64, false)
-                              OR coalesce(@schema@.payload_bytes(p_payload[g.n], c.max_body_bytes) > c.max_body_bytes, false)
+    SELECT coalesce(array_agg(v_bad[g.n] OR @schema@.bad_signal(p_signal_id[g.n], p_name[g.n], p_payload[g.n], c.max_body_bytes)
                               ORDER BY g.n), '{}')
     INTO v_bad FROM generate_series(1, v_n) AS g(n);
 

@@ -50,8 +50,8 @@ BEGIN
 
     -- No run is started for a signal that would be refused.
     SELECT array_agg(g.n ORDER BY g.n) INTO v_new FROM @schema@.control c CROSS JOIN generate_series(1, v_n) AS g(n)
-    WHERE NOT v_bad[g.n] AND length(p_signal_id[g.n]) BETWEEN 1 AND 200 AND length(p_name[g.n]) BETWEEN 1 AND 64
-      AND coalesce(pg_column_size(p_payload[g.n]), 0) <= c.max_body_bytes
+    WHERE NOT v_bad[g.n]
+      AND NOT @schema@.bad_signal(p_signal_id[g.n], p_name[g.n], p_payload[g.n], c.max_body_bytes)
       AND NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = v_lock.o_runs[g.n] AND r.status IN ('pending', 'running') OFFSET 0)
       AND NOT EXISTS (SELECT FROM @schema@.requests q WHERE q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n] OFFSET 0)
       AND NOT EXISTS (SELECT FROM @schema@.signals x
