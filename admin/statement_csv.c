@@ -163,7 +163,8 @@ static const char *no_header(struct span text, const struct span *columns, size_
 {
     struct text names CLEANUP(text_free) = TEXT_EMPTY;
     for (size_t i = 0; i < n; i++)
-        text_addf(&names, "%s\"%.*s\"", i > 0 ? " and " : "", SPAN_ARG(columns[i]));
+        if (i == 0 || !statement_same_name(columns[i], columns[i - 1]))
+            text_addf(&names, "%s\"%.*s\"", i > 0 ? " and " : "", SPAN_ARG(columns[i]));
     text = statement_trim(text);
     struct span first = statement_trim((struct span){text.p, line_length(text)});
     return arena_printf(arena, "no header with %s is in its first %d lines; the first is: %.*s",

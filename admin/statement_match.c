@@ -62,6 +62,28 @@ static struct sorted with_key(const struct sorted *s, struct span key)
     return (struct sorted){s->entries + first, bound(s, key, true) - first};
 }
 
+// Rewrites 1,250.00, 1.250,00 and 12,50 as JSON numbers. 1,250 could mean two things, and stays.
+static struct span without_grouping(struct span text, struct arena *arena)
+{
+    char *digits = arena_dup_text(arena, text);
+    const char *comma = strrchr(digits, ','), *point = strrchr(digits, '.');
+    if (comma == NULL || strspn(digits, "0123456789.,-") != text.n)
+        return text;
+    const char *mark = point != NULL && point > comma ? point : comma;
+    if (strchr(digits, *mark) != mark || (point == NULL && strlen(mark + 1) == 3))
+        return text;
+    size_t n = 0;
+    for (size_t i = 0; i < text.n; i++) {
+        if (digits + i == mark)
+            digits[n++] = '.';
+        else if (text.p[i] != '.' && text.p[i] != ',')
+            digits[n++] = text.p[i];
+        else if (strspn(text.p + i + 1, "0123456789") != 3)
+            return text;
+    }
+    return (struct span){digits, n};
+}
+
 // The null span if a field is empty. Numbers compare by value: 12.50 equals 12.5.
 static struct span exact_key(const struct matcher *m, const struct json_value *const *values)
 {
@@ -73,12 +95,19 @@ static struct span exact_key(const struct matcher *m, const struct json_value *c
         struct json_error problem;
         if (text.n == 0)
             return SPAN_NULL;
-        if (m->numeric[i] && json_parse(text, NULL, arena, &number, &problem) &&
+        if (m->numeric[i] && 
+            json_parse(without_grouping(text, arena), NULL, arena, &number, &problem) &&
             json_is(number, JSON_NUMBER))
             text = canon_by_value(canon_write(number, arena), arena);
         text_addf(&key, "%zu:%.*s", text.n, SPAN_ARG(text));
     }
     return arena_dup(arena, text_span(&key));
+}
+
+// A letter with a combining accent must count like the same letter in one character.
+static bool has_accent(struct span text, size_t at)
+{
+    return at + 1 < text.n && (text.p[at + 1] == '\xCC' || text.p[at + 1] == '\xCD');
 }
 
 // What survives a spreadsheet and a change of encoding: ASCII letters and digits without case,
@@ -94,7 +123,8 @@ static struct span loose_key(struct span text, struct arena *arena)
     char *key = arena_alloc(arena, end + 1);
     size_t n = 0;
     for (size_t i = 0; i < end; i++)
-        if (isalnum((unsigned char)text.p[i]) && (n > 0 || text.p[i] != '0'))
+        if (isalnum((unsigned char)text.p[i]) && !has_accent(text, i) &&
+            (n > 0 || text.p[i] != '0'))
             key[n++] = (char)tolower((unsigned char)text.p[i]);
     for (size_t i = SPREADSHEET_DIGITS; strspn(key, "0123456789") == n && i < n; i++)
         key[i] = '0';
@@ -120,7 +150,7 @@ static bool index_rows(const struct matcher *m, struct sorted *ret)
         const struct json_value *cells[MAX_MATCH_FIELDS];
         for (size_t i = 0; i < m->n_columns; i++) {
             cells[i] = statement_cell(row->value, m->columns[i]);
-            if (is_rounded(cells[i])) {
+            if (i == m->identifier && is_rounded(cells[i])) {
                 admin_fail(m->admin, OUTCOME_INVALID,
                            "use the provider's original file, or import the column as text",
                            "statement line %zu: a spreadsheet has rounded \"%.*s\" to %s",

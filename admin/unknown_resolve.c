@@ -214,10 +214,15 @@ static bool plan(struct resolution *r)
         (r->n_fields > 0 && !statement_match(a, &r->statement, r->columns, r->n_fields,
                                              r->candidates, r->n, &r->other_rows)))
         return false;
-    for (size_t i = 0; i < r->n; i++)
+    bool any_row = r->n == 0;
+    for (size_t i = 0; i < r->n; i++) {
+        any_row |= r->candidates[i].row != NULL;
         if (!decide(r, &r->candidates[i]))
             return false;
-    return true;
+    }
+    return any_row || !json_bool(json_get(r->request, "absent_failed")) ||
+           refuse(r, "no row matches any operation, so the file or the column may be wrong; if "
+                     "all of them did fail, resolve them by filter instead");
 }
 
 // A failure includes the revision, because a call that was sent again may have succeeded since.

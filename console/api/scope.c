@@ -25,6 +25,7 @@ static const struct {
     {"listOperations", SCOPE_LIST},
     {"listFailedCompensations", SCOPE_LIST},
     {"exportOperations", SCOPE_LIST},
+    {"listUnclaimedEvents", SCOPE_LIST},
     {"listSchedules", SCOPE_LIST},
     {"bulkCancel", SCOPE_FILTER},
     {"bulkRetry", SCOPE_FILTER},

@@ -73,6 +73,7 @@ SAVED = {
     "utf-16 with tabs": TABLE.replace(",", "\t").replace("\n", "\r\n").encode("utf-16"),
     "windows-1252 with semicolons": ("sep=;\n" + TABLE.replace(",", ";")).encode("cp1252"),
     "title, blank rows and total": "Payments, May\n\n" + TABLE.replace("\n", ",,\n,,,,\n") + ",15.5\n",
+    "decimal commas": "Order;Sum;Status\nMüller-1;12,50;paid\n007;3.00E+00;declined",
     "carriage returns": TABLE.replace("\n", "\r"),
     "padding and text formulas": ' ORDER ,sum,Status\n"Müller-1\xa0",12.5, PAID \n="007",3.0,declined',
     "line break in a cell": 'Note,Order,Sum,Status\n"a\nb, ""c""",Müller-1,12.5,paid\n,007,3,declined\n',
@@ -87,7 +88,7 @@ def test_files_as_spreadsheets_save_them(shop, form):
     assert preview(shop, "shop", SAVED[form], **RULES) == {"a": ("matched", "succeeded"), "b": ("matched", "failed")}
 
 
-@pytest.mark.parametrize("rows", ["müller-1,12.5,paid\n7,3,paid", 'Müller-1,"12,50",paid\n007,4,paid', "M?ller-1,,\n7.0,,"])
+@pytest.mark.parametrize("rows", ["müller-1,12.5,paid\n7,3,paid", 'Mu\u0308ller-1,12.5,paid\n007,"3,000",paid', "M?ller-1,,\n7.0,,"])
 def test_a_similar_row_is_never_taken_for_absence(shop, rows):
     found = preview(shop, "shop", f"order,sum,status\n{rows}", absent_failed=True, **RULES)
     assert set(found.values()) == {("ambiguous", None)}
@@ -110,6 +111,11 @@ def test_a_similar_row_is_never_taken_for_absence(shop, rows):
 )
 def test_a_damaged_file_is_refused(shop, statement, message):
     assert message in preview(shop, "shop", statement, expect=400, **RULES)
+
+
+@pytest.mark.parametrize("rows", ["", ",12.5,paid", "ch_1,12.5,paid"])
+def test_absence_needs_one_row_that_matches(shop, rows):
+    assert "may be wrong" in preview(shop, "shop", f"order,sum,status\n{rows}", 400, absent_failed=True, **RULES)
 
 
 def test_the_export_has_no_formulas_and_can_be_read_back(console):

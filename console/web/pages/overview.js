@@ -125,7 +125,7 @@ export async function overviewPage(route) {
     stat("Running", status.runs.running, `on ${plural(status.pods.length, "pod")}`),
     stat("Queued", status.runs.ready, "for a free slot"),
     stat("Waiting", status.runs.waiting, "for an event or time"),
-    stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, `#/failures?ended_since=${seconds}s`, "bad"),
+    stat("Failed", failed, `in the last ${duration(1000 * seconds)}`, `#/failures?ended_since=${seconds % 3600 ? `${Math.ceil(seconds / 60)}m` : `${seconds / 3600}h`}`, "bad"),
     stat("Unknown", status.unknown_operations, "operation outcomes", "#/operations", "warn"),
     stat("Kafka lag", status.lag, "records to read"),
   ];
