@@ -35,7 +35,8 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
 struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retry,
                               const struct json_value *request);
 
-// Stores why the workers of this pod did not start (workers_errors()), if the database is reachable.
+// Stores why the workers of this pod did not start (workers_errors()), if the database is
+// reachable.
 void admin_report_failed_start(struct admin *a, struct span worker_errors);
 
 // A short digest of what a dry run selected, to detect a change before the action. In the arena.

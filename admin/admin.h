@@ -35,10 +35,10 @@ struct admin_audit {
 // Set cfg and arena, and optionally the next five fields.
 struct admin {
     const struct config *cfg;
-    struct arena *arena; // freed by admin_close()
+    struct arena *arena;      // freed by admin_close()
     struct admin_actor actor; // for the audit log
-    bool any_server;     // also accept a standby
-    bool one_tenant; // errors must not mention other tenants
+    bool any_server;          // also accept a standby
+    bool one_tenant;          // errors must not mention other tenants
     // Receives list rows and progress. The arguments are valid during the call only.
     void (*on_item)(void *opaque, const struct json_value *item, struct span note);
     void *opaque;
@@ -46,7 +46,7 @@ struct admin {
     struct db *db;
     struct fence *lane;
     struct broker *broker;
-    int64_t lag, lag_expires_us;    // cached by admin_status()
+    int64_t lag, lag_expires_us; // cached by admin_status()
     struct admin_audit audit;
 };
 void admin_close(struct admin *a);

@@ -1,8 +1,8 @@
 // holdfast failover audit: compares PostgreSQL with what Kafka remembers, before the gate is opened
 // after a promotion or a restore.
 #include "fence/calls/failover.h"
-#include "admin/query_int.h"
 #include "admin/failover_memory.h"
+#include "admin/query_int.h"
 
 #include "base/clock.h"
 

@@ -294,7 +294,8 @@ static bool undo_body(const struct json_value *story, bool cancel, struct admin 
     const struct json_value *sent = sent_story(story, a);
     if (sent == NULL)
         return false;
-    struct span key = admin_remote_key(sent, a), operation_id = json_text(json_get(sent, "operation_id"));
+    struct span key = admin_remote_key(sent, a),
+                operation_id = json_text(json_get(sent, "operation_id"));
     bool hashed = !span_eq(key, json_text(json_get(sent, "external_key")));
     if (span_is_null(key)) {
         admin_fail(a, OUTCOME_INVALID, "declare it as the pods do, or pass the body with --request",

@@ -43,7 +43,9 @@ struct admin_reply admin_schedules(struct admin *a, struct span tenant)
             json_put_copy(b, schedule, "input",
                           mask_run_value(a->cfg, value_text(it.value, "handler"), input, a->arena));
         else
-            json_put_text(b, schedule, "input", span_is_null(text) ? text : SPAN_LIT("not shown: it cannot be decrypted"));
+            json_put_text(b, schedule, "input",
+                          span_is_null(text) ? text
+                                             : SPAN_LIT("not shown: it cannot be decrypted"));
         json_push(b, schedules, schedule);
     }
     json_put_node(b, reply, "schedules", schedules);

@@ -95,7 +95,7 @@ static struct span exact_key(const struct matcher *m, const struct json_value *c
         struct json_error problem;
         if (text.n == 0)
             return SPAN_NULL;
-        if (m->numeric[i] && 
+        if (m->numeric[i] &&
             json_parse(without_grouping(text, arena), NULL, arena, &number, &problem) &&
             json_is(number, JSON_NUMBER))
             text = canon_by_value(canon_write(number, arena), arena);

@@ -23,7 +23,7 @@ enum match_result { MATCH_FOUND, MATCH_AMBIGUOUS, MATCH_ABSENT };
 
 // One operation to look for. Lives in a->arena.
 struct candidate {
-    const struct json_value *summary;                   // IDs and revision
+    const struct json_value *summary;                  // IDs and revision
     const struct json_value *values[MAX_MATCH_FIELDS]; // of the fields to match
     enum match_result match;
     const struct statement_row *row; // the row that matches or resembles it, or NULL

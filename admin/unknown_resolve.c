@@ -176,10 +176,10 @@ static bool decide(struct resolution *r, struct candidate *c)
     if (c->match != MATCH_FOUND)
         return true;
     c->verdict = r->verdict;
-    if (r->n_conditions > 0)
+    if (c->row != NULL && r->n_conditions > 0)
         apply_conditions(r, c);
     struct span column = value_text(r->request, "remote_id_column");
-    if (!span_is_null(column))
+    if (c->row != NULL && !span_is_null(column))
         c->remote_id = statement_text(statement_cell(c->row->value, column), arena);
     if (c->remote_id.n == 0)
         c->remote_id = SPAN_NULL;
@@ -272,7 +272,8 @@ static struct json_node *item_of(struct json_builder *b, const struct candidate 
     json_put_text(b, item, "verdict", span_of(c->verdict));
     if (!span_is_null(c->result) && json_parse(c->result, NULL, arena, &result, &problem))
         json_put_copy(b, item, "result", result);
-    struct span detail = done.error != NULL ? span_of(done.error) : value_text(done.value, "detail");
+    struct span detail =
+        done.error != NULL ? span_of(done.error) : value_text(done.value, "detail");
     json_put_text(b, item, "note", value_utf8(arena, c->note != NULL ? span_of(c->note) : detail));
     json_put_text(b, item, "outcome",
                   done.error != NULL ? span_of(outcome_word(done.outcome))

@@ -45,8 +45,8 @@ static bool read_statement(const char *path, struct arena *arena, struct span *r
 }
 
 // NULL: a usage error was printed.
-static const struct json_value *
-read_request(const struct invocation *inv, const struct json_value *filter, struct arena *arena)
+static const struct json_value *read_request(const struct invocation *inv,
+                                             const struct json_value *filter, struct arena *arena)
 {
     static const char *const lists[][2] = {
         {"match", "match"}, {"succeeded-if", "succeeded_if"}, {"failed-if", "failed_if"}};

@@ -37,7 +37,10 @@ static struct admin_reply get_session(struct api_call *c)
     struct json_builder *b = json_builder_new(c->arena);
     struct json_node *session = json_new_object(b);
     json_put_text(b, session, "name", value_utf8(c->arena, span_of(c->who.by)));
-    json_put_text(b, session, "role", span_of(!c->is_operator ? "viewer" : c->role == ROLE_READER ? "reader" : "operator"));
+    json_put_text(b, session, "role",
+                  span_of(!c->is_operator          ? "viewer"
+                          : c->role == ROLE_READER ? "reader"
+                                                   : "operator"));
     json_put_copy(b, session, "tenants", api_tenants(c));
     json_put_bool(b, session, "by_proxy", c->by_proxy);
     json_put_bool(b, session, "authenticated", c->authenticated);

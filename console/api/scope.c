@@ -186,9 +186,8 @@ bool api_authorize(struct api_call *c, struct api_sessions *lookups)
     case SCOPE_LIST:
     case SCOPE_FILTER:
     case SCOPE_RECORD:
-        return authorize_named(c, scope) &&
-               (!uuid_parse(value_text(c->params, "task_id"), &run) ||
-                api_sessions_run(lookups, c, exclude_other_runs));
+        return authorize_named(c, scope) && (!uuid_parse(value_text(c->params, "task_id"), &run) ||
+                                             api_sessions_run(lookups, c, exclude_other_runs));
     case SCOPE_INSTALLATION:
         break;
     }

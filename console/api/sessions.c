@@ -12,7 +12,7 @@ enum { QUEUE_SECONDS = 10 };
 
 struct api_session {
     struct admin admin; // first, so that its address is the session's
-    bool busy; // guarded by the pool's lock; the other fields belong to the request
+    bool busy;          // guarded by the pool's lock; the other fields belong to the request
     bool login_known, is_operator, is_worker;
 };
 

@@ -4,8 +4,9 @@
 
 static const char *const annotations[] = {"description", "default", "title", "examples"};
 static const char *const assertions[] = {
-    "type",     "enum",     "format",  "required", "properties", "additionalProperties", "items",
-    "minItems", "maxItems", "minimum", "maximum",  "minLength",  "maxLength"};
+    "type",     "enum",     "format",   "required", "properties", "additionalProperties",
+    "items",    "minItems", "maxItems", "minimum",  "maximum",    "minLength",
+    "maxLength"};
 
 static bool has_type(const struct json_value *value, struct span type)
 {

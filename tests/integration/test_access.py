@@ -56,7 +56,9 @@ def request_for(name, other):
     _, _, operation = OPERATIONS[name]
     parameters = {p["name"]: p["in"] for p in operation.get("parameters", [])}
     key = next((other.get(p, "0:0") for p, place in parameters.items() if place == "path"), "")
-    body = example(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else {}
+    body = (
+        example(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else {}
+    )
     body |= {"filter": {"tenant": "other"}} if name in BULK else {"tenant_id": "other"} if name == "submitTask" else {}
     return key, body, {"tenant": "other"} if "tenant" in parameters else {}
 
@@ -153,7 +155,11 @@ def test_tokens_are_reloaded_and_refusals_are_logged(console, tmp_path):
             rewrite(f"new:{BOTH}\n", "api.reloaded")
             assert (status(BOTH), status(ACME)) == (200, 401)
             entry = console.lines("audit", "-n", "1")[0]
-            assert (entry["action"], entry["outcome"], entry["target"]) == ("login", "not_allowed", {"address": "127.0.0.1"})
+            assert (entry["action"], entry["outcome"], entry["target"]) == (
+                "login",
+                "not_allowed",
+                {"address": "127.0.0.1"},
+            )
             assert "api.refused" in log.read_text() and ACME not in log.read_text() + json.dumps(entry)
             rewrite("typo[acme:short\n", "api.reload_failed")
             assert status(BOTH) == 200
@@ -174,7 +180,9 @@ def test_a_schedule_shows_its_input_and_runs_now(console, other):
     task = console.call("runSchedule", "acme-task", token=ACME)["task_id"]
     assert console.await_run(task, "succeeded", "acme")["output"] == listed["input"]
     assert console.call("listSchedules", tenant="acme")["items"][0]["next_at"] == listed["next_at"]
-    console.call("setSchedule", "busy", {"schedule": SCHEDULE | {"handler": "plan", "input": LOST, "overlap": "skip"}}, 201)
+    console.call(
+        "setSchedule", "busy", {"schedule": SCHEDULE | {"handler": "plan", "input": LOST, "overlap": "skip"}}, 201
+    )
     console.cli("schedule", "run", "busy")
     assert "overlap = skip" in console.cli("schedule", "run", "busy", code=1).stdout
     assert "no schedule" in console.cli("schedule", "run", "typo", code=1).stderr

@@ -80,7 +80,9 @@ def test_a_bulk_action_takes_exactly_what_it_previewed(console):
     console.submit("w2", WAIT, tenant_id="exact")
     await_count(console, 3, tenant="exact", status="running")
     code = re.search(r"--expect (\w+)", preview)[1]
-    assert "nothing was done" in console.cli("bulk", "cancel", "-t", "exact", "--expect", code, "-r", "x", code=1).stderr
+    assert (
+        "nothing was done" in console.cli("bulk", "cancel", "-t", "exact", "--expect", code, "-r", "x", code=1).stderr
+    )
 
     selected = {"run": [run["run_id"] for run in first]}
     assert console.call("bulkCancel", body={"filter": selected | {"tenant": "other"}})["matched"] == 0

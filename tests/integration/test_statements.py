@@ -88,7 +88,9 @@ def test_files_as_spreadsheets_save_them(shop, form):
     assert preview(shop, "shop", SAVED[form], **RULES) == {"a": ("matched", "succeeded"), "b": ("matched", "failed")}
 
 
-@pytest.mark.parametrize("rows", ["müller-1,12.5,paid\n7,3,paid", 'Mu\u0308ller-1,12.5,paid\n007,"3,000",paid', "M?ller-1,,\n7.0,,"])
+@pytest.mark.parametrize(
+    "rows", ["müller-1,12.5,paid\n7,3,paid", 'Mu\u0308ller-1,12.5,paid\n007,"3,000",paid', "M?ller-1,,\n7.0,,"]
+)
 def test_a_similar_row_is_never_taken_for_absence(shop, rows):
     found = preview(shop, "shop", f"order,sum,status\n{rows}", absent_failed=True, **RULES)
     assert set(found.values()) == {("ambiguous", None)}

@@ -47,7 +47,9 @@ def test_unit_is_valid_and_sandboxed(package, tmp_path, name):
 def test_the_examples_of_the_packaged_configuration_are_valid(package, tmp_path):
     text = (package / "etc/holdfast/holdfast.conf").read_text()
     (tmp_path / "conf").write_text(re.sub(r"^; (\[|[a-z_.]+ = )", r"\1", text, flags=re.M))
-    assert "venv/bin/python -m holdfast" in run(package / "usr/bin/holdfast", "config", "print", "-c", tmp_path / "conf")
+    assert "venv/bin/python -m holdfast" in run(
+        package / "usr/bin/holdfast", "config", "print", "-c", tmp_path / "conf"
+    )
 
 
 def test_service_command_runs_a_task_without_root(package, site):
