@@ -3,6 +3,7 @@
 
 #include <strings.h>
 
+#include "admin/repair.h"
 #include "schemas/codec/canon.h"
 #include "schemas/codec/json_ref.h"
 
@@ -155,16 +156,29 @@ static void apply_conditions(const struct resolution *r, struct candidate *c)
 struct row_source {
     struct json_builder *b;
     const struct json_value *row;
+    struct arena *arena;
 };
 
 static struct json_node *fill_cell(void *opaque, const struct json_value *ref, struct span place,
                                    struct json_ref_fault *ret_fault)
 {
     const struct row_source *source = opaque;
-    const struct json_value *cell = statement_cell(source->row, json_ref_pointer(ref));
-    if (cell != NULL && !span_is_null(json_ref_pointer(ref)))
+    struct span column = value_text(ref, "$ref");
+    const struct json_value *cell = statement_cell(source->row, column);
+    bool as_json = span_eq_text(value_text(ref, "as"), "json");
+    struct json_error error;
+    const char *problem = NULL;
+    if (json_count(ref) != 1U + as_json)
+        problem = "may have only \"as\": \"json\" beside $ref";
+    else if (cell == NULL)
+        problem = "is not a column of the row";
+    else if (as_json &&
+             !json_parse(statement_text(cell, source->arena), NULL, source->arena, &cell, &error))
+        problem = "is not valid JSON";
+    if (problem == NULL)
         return json_new_copy(source->b, cell);
-    *ret_fault = (struct json_ref_fault){place, value_text(ref, "$ref")};
+    *ret_fault = (struct json_ref_fault){
+        place, span_of(arena_printf(source->arena, "%s %s", column.p, problem))};
     return NULL;
 }
 
@@ -185,18 +199,22 @@ static bool decide(struct resolution *r, struct candidate *c)
         c->remote_id = SPAN_NULL;
     if (!span_eq_text(span_of(c->verdict), "succeeded"))
         return true;
-    struct row_source source = {json_builder_new(arena), c->row != NULL ? c->row->value : NULL};
+    struct row_source source = {json_builder_new(arena), c->row != NULL ? c->row->value : NULL,
+                                arena};
     struct json_ref_fault fault = {0};
     struct json_node *result = json_ref_fill(source.b, json_get(r->request, "result"), SPAN_LIT(""),
                                              fill_cell, &source, arena, &fault);
+    struct span id = value_text(c->summary, "operation_id");
     if (result == NULL)
-        return refuse(r, arena_printf(arena,
-                                      "the result refers to %.*s, which is not a column of the "
-                                      "statement's row for %s",
-                                      SPAN_ARG(fault.detail),
-                                      value_text(c->summary, "operation_id").p));
+        return refuse(r, arena_printf(arena, "cannot build the result of %s: %.*s", id.p,
+                                      SPAN_ARG(fault.detail)));
     c->result = canon_write(json_seal(source.b, result), arena);
-    return true;
+    if (admin_result_fits(r->admin, id, c->result))
+        return true;
+    struct admin_reply failure = r->admin->failure;
+    admin_fail(r->admin, failure.outcome, failure.fix, "%s: %s; nothing was done", id.p,
+               failure.error);
+    return false;
 }
 
 static bool plan(struct resolution *r)

@@ -16,7 +16,6 @@ struct api {
     struct api_sessions *operators, *viewers;
     struct http_server *server;
     const char *url;
-    api_tool_loader *load_tools;
     struct api_refusals refusals;
     struct lock lock;
     struct api_access *access; // replaced under the lock
@@ -91,11 +90,8 @@ static void serve(void *opaque, const struct http_server_request *request,
     }
     struct api_access *access CLEANUP(access_drop) = access_hold(api);
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct api_call call = {.request = request,
-                            .answer = answer,
-                            .arena = arena,
-                            .spec = api->spec,
-                            .load_tools = api->load_tools};
+    struct api_call call = {
+        .request = request, .answer = answer, .arena = arena, .spec = api->spec};
     respond(api, &call, access);
     if (call.refusal != NULL)
         api_log_refusal(&call, &api->refusals, api->operators);
@@ -117,13 +113,12 @@ const char *api_reload(struct api *api, const struct config *cfg)
     return NULL;
 }
 
-struct api *api_start(const struct config *cfg, api_tool_loader *load_tools, const char **ret_error)
+struct api *api_start(const struct config *cfg, const char **ret_error)
 {
     struct arena *arena = arena_new();
     struct api *api = arena_alloc(arena, sizeof *api);
     *api = (struct api){.arena = arena,
                         .options = &cfg->api,
-                        .load_tools = load_tools,
                         .operators = api_sessions_new(cfg, false),
                         .viewers = api_sessions_new(cfg, true)};
     lock_init(&api->lock);

@@ -8,14 +8,9 @@
 #include "config/config.h"
 
 struct api;
-struct admin;
-
-// Adds the tools that applications declare to a->cfg, for the life of a->arena. False if it cannot.
-typedef bool api_tool_loader(struct admin *a);
 
 // NULL if the [api] options are invalid or the address is unavailable; *ret_error is then static.
-MUST_CHECK struct api *api_start(const struct config *cfg, api_tool_loader *load_tools,
-                                 const char **ret_error);
+MUST_CHECK struct api *api_start(const struct config *cfg, const char **ret_error);
 // Takes the tokens, groups, hosts and proxy options of `cfg`, which is not kept. Returns a static
 // error and changes nothing if they are invalid. Thread: the one that called api_start().
 MUST_CHECK const char *api_reload(struct api *api, const struct config *cfg);

@@ -7,7 +7,6 @@
 
 #include "admin/actions.h"
 #include "admin/value.h"
-#include "console/api/api.h"
 #include "net/http_server.h"
 
 #define API_SEPARATORS ", \t\r\n"
@@ -50,7 +49,6 @@ struct api_call {
     bool is_scoped;      // the role is not valid in all tenants
     bool is_operator;    // the database login is an operator's, so the caller may see payloads
     const char *refusal; // for api_log_refusal()
-    api_tool_loader *load_tools;
     struct admin *admin;
     const char *content_type; // of a success; NULL: JSON
 };

@@ -182,42 +182,15 @@ static struct admin_reply close_compensation(struct api_call *c)
                            value_text(c->body, "evidence").p);
 }
 
-// The configuration lacks the tools that an application declares. Starting it takes seconds, so
-// that happens only if the request fails without them.
-static struct admin_reply with_declared_tools(struct api_call *c,
-                                              struct admin_reply (*run)(struct api_call *))
-{
-    const struct config *cfg = c->admin->cfg;
-    struct admin_reply reply = run(c);
-    if (reply.outcome != OUTCOME_INVALID || cfg->n_workers == 0)
-        return reply;
-    if (c->load_tools(c->admin))
-        reply = run(c);
-    else
-        reply.fix = "holdfast serve could not start the application to read its tools; see its log";
-    c->admin->cfg = cfg;
-    return reply;
-}
-
-static struct admin_reply raise_with_tool(struct api_call *c)
+static struct admin_reply raise_operation(struct api_call *c)
 {
     return admin_op_raise(c->admin, decision(c));
 }
 
-static struct admin_reply raise_operation(struct api_call *c)
-{
-    return with_declared_tools(c, raise_with_tool);
-}
-
-static struct admin_reply compensate_with_tool(struct api_call *c)
+static struct admin_reply compensate_operation(struct api_call *c)
 {
     return admin_op_compensate(c->admin, decision(c), canonical_field(c, "request"),
                                flag(c, "remote_cancel"));
-}
-
-static struct admin_reply compensate_operation(struct api_call *c)
-{
-    return with_declared_tools(c, compensate_with_tool);
 }
 
 static struct admin_reply get_dead_letter(struct api_call *c)

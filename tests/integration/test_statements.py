@@ -115,6 +115,16 @@ def test_a_damaged_file_is_refused(shop, statement, message):
     assert message in preview(shop, "shop", statement, expect=400, **RULES)
 
 
+def test_a_cell_can_be_read_as_json(shop):
+    def result(template, expect):
+        body = {"filter": {"tenant": "shop", "task": "a"}, "dry_run": True, "result": template} | RULES
+        return shop.call("bulkResolve", body=body | {"statement": base64.b64encode(TABLE.encode()).decode()}, expect=expect)
+
+    assert result([{"$ref": "/Sum"}, {"$ref": "/Sum", "as": "json"}], 200)["items"][0]["result"] == ["12.50", 12.5]
+    assert "/Status is not valid JSON" in result({"$ref": "/Status", "as": "json"}, 400)["detail"]
+    assert "/Typo is not a column" in result({"$ref": "/Typo"}, 400)["detail"]
+
+
 @pytest.mark.parametrize("rows", ["", ",12.5,paid", "ch_1,12.5,paid"])
 def test_absence_needs_one_row_that_matches(shop, rows):
     assert "may be wrong" in preview(shop, "shop", f"order,sum,status\n{rows}", 400, absent_failed=True, **RULES)

@@ -1,4 +1,4 @@
-"""Status while an SDK application cannot start."""
+"""Operator requests about an SDK application, also while it cannot start."""
 
 import os
 import signal
@@ -22,6 +22,12 @@ def refund(op: holdfast.Operation, request: dict, result: int) -> int:
 @app.tool(compensate=refund)
 def charge(op: holdfast.Operation) -> int:
     return 1
+@app.tool()
+def lose(op: holdfast.Operation) -> int:
+    raise ConnectionResetError
+@app.task
+async def lost(ctx, _):
+    return await ctx.call("lose", lose)
 @app.task
 async def order(ctx, _):
     await ctx.call("charge", charge)
@@ -50,9 +56,9 @@ def test_status_has_the_last_error_until_the_application_is_back(shop):
 
     os.kill(first["output"], signal.SIGKILL)
     [down] = wait_until(lambda: stack.call("getStatus")["workers_down"], 60, "the report")
-    assert (down["name"], down["pods"], down["handlers"]) == ("shop", ["p1", "p2"], ["order"])
+    assert (down["name"], down["pods"], sorted(down["handlers"])) == ("shop", ["p1", "p2"], ["lost", "order"])
     assert down["output"].endswith("AssertionError: the settings are wrong\n")
-    assert [h["name"] for h in stack.call("getStatus")["handlers"] if h["down"]] == ["order"]
+    assert [h["name"] for h in stack.call("getStatus")["handlers"] if h["down"]] == ["lost", "order"]
     assert stack.call("getStatus", token=VIEWER)["workers_down"][0]["output"] is None
     text = stack.cli("status").stdout
     assert "APPLICATION DOWN" in text and "| AssertionError: the settings are wrong" in text
@@ -65,3 +71,12 @@ def test_the_api_compensates_with_a_tool_of_the_application(shop):
     stack, _, first = shop
     body = {"request": {"request": {}, "result": 1}}
     assert stack.call("compensateOperation", first["operations"][0]["operation_id"], body)["outcome"] == "registered"
+
+
+def test_a_dry_run_checks_the_result_against_the_declared_type(shop):
+    stack, _, _ = shop
+    stack.submit("lost", handler="lost")
+    stack.await_run("lost", "unknown_operation")
+    command = ["bulk", "resolve", "--tool", "lose", "--succeeded", "--dry-run", "--result"]
+    assert "does not fit the type" in stack.cli(*command, "null", code=2).stderr
+    assert "1 would be resolved" in stack.cli(*command, "1").stderr
