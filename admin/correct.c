@@ -6,7 +6,8 @@
 
 static struct admin_reply look_up(struct admin *a, struct span operation_id)
 {
-    return admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "operation", operation_id));
+    return admin_query(a, &query_lookup,
+                       value_with_text(a->arena, NULL, "operation", operation_id));
 }
 
 // NULL: see a->failure.
@@ -73,8 +74,8 @@ static const struct json_value *query_of(struct admin *a, const struct op_act *i
 {
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     const struct seal_scope scope = {.operation = item->operation_id};
-    struct span why, evidence = json_write(value_with_text(a->arena, NULL, "seen", span_of(seen)),
-                                           a->arena);
+    struct span why,
+        evidence = json_write(value_with_text(a->arena, NULL, "seen", span_of(seen)), a->arena);
     CHECK(seal_document(seal, SEAL_ACT_SEAL, evidence, &scope, a->arena, &evidence, &why) ==
           SEAL_OPENED);
     const struct json_value *query =

@@ -107,8 +107,8 @@ static struct fate fate_of(const struct action *action, bool fresh)
         return (struct fate){false, "was never sent"};
     if (span_eq_text(state, "undone"))
         return (struct fate){false, "was undone"};
-    return (struct fate){false, is_child && !fresh ? "failed; it is retried and keeps its own effects"
-                                                   : "failed"};
+    return (struct fate){
+        false, is_child && !fresh ? "failed; it is retried and keeps its own effects" : "failed"};
 }
 
 static void put_actions(struct json_builder *b, struct json_node *preview, struct actions actions,
@@ -155,7 +155,8 @@ static const struct json_value *read_rows(struct admin *a, const struct json_val
         struct span why = value_text(it.value, "entries");
         if (span_is_null(why))
             continue;
-        admin_fail(a, OUTCOME_CHECK_FAILED, "add the pods' [key.NAME] section to this configuration",
+        admin_fail(a, OUTCOME_CHECK_FAILED,
+                   "add the pods' [key.NAME] section to this configuration",
                    "the journal cannot be decrypted: %s", why.p);
         return NULL;
     }

@@ -19,7 +19,8 @@ struct admin_reply admin_act(struct admin *a, const struct db_call *call,
         admin_query(a, call, value_with_text(a->arena, query, "reason", reason));
     if (reply.error == NULL &&
         !outcome_from_word(value_text(reply.value, "outcome"), &reply.outcome))
-        return admin_fail(a, OUTCOME_DB_DRIFT, "holdfast doctor", "%s: unknown outcome", call->name);
+        return admin_fail(a, OUTCOME_DB_DRIFT, "holdfast doctor", "%s: unknown outcome",
+                          call->name);
     return reply;
 }
 

@@ -134,7 +134,8 @@ struct admin_reply admin_steps(struct admin *a, struct span tenant, const char *
                           "add the pods' [key.NAME] section to this configuration",
                           "the journal cannot be decrypted: %s", l.unreadable.p);
     if (l.n == 0 && !span_is_null(name))
-        return admin_fail(a, OUTCOME_MISSING, "a reused step is recorded in the run that executed it",
+        return admin_fail(a, OUTCOME_MISSING,
+                          "a reused step is recorded in the run that executed it",
                           "run %s has executed no step \"%.*s\"", run_id.p, SPAN_ARG(name));
     struct json_node *result = json_new_object(l.b);
     json_put_text(l.b, result, "run_id", run_id);

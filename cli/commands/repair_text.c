@@ -67,7 +67,7 @@ void steps_text(const struct json_value *steps, bool whole, struct arena *arena,
 static const char *state_text(const struct json_value *call)
 {
     if (is(call, "state", "kept"))
-        return is(call, "tool_name", "holdfast.task")          ? "kept: a detached child"
+        return is(call, "tool_name", "holdfast.task")         ? "kept: a detached child"
                : *field_text(call, "compensate_tool") == '\0' ? "kept: its tool has no compensation"
                                                               : "kept: recorded as standing";
     return is(call, "state", "pending")     ? "to be undone"
@@ -141,7 +141,8 @@ static void add_actions(struct text *t, const char *title, const struct json_val
 
 static void retry_preview_text(const struct json_value *preview, struct text *t)
 {
-    text_addf(t, "preview of a retry of run %s; nothing was changed\n", field_text(preview, "run_id"));
+    text_addf(t, "preview of a retry of run %s; nothing was changed\n",
+              field_text(preview, "run_id"));
     if (*field_text(preview, "resumes") != '\0')
         text_addf(t, "continues from the checkpoint of run %s\n", field_text(preview, "resumes"));
     add_actions(t, "reuses:", json_get(preview, "reused"));

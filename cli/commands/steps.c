@@ -24,8 +24,8 @@ int command_steps(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     a.any_server = true;
     struct span name = invocation_count(inv) > 1 ? span_of(invocation_argument(inv, 1)) : SPAN_NULL;
-    return session_finish(
-        inv,
-        admin_steps(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0), name),
-        print_steps);
+    return session_finish(inv,
+                          admin_steps(&a, span_of(invocation_value(inv, "tenant")),
+                                      invocation_argument(inv, 0), name),
+                          print_steps);
 }

@@ -35,6 +35,7 @@ const EVIDENCE = {
   converged: "Outcome confirmed",
   absent: "The remote service has no record of the call",
   manual: "Operator decision",
+  undone_by: "Compensation registered",
   rollback: "Chosen by a rollback",
   lost_history: "May have been sent before a failover",
 };
@@ -43,7 +44,8 @@ const EVIDENCE = {
 export const describeCause = (epoch) => CAUSES[epoch.cause ?? ""] ?? "Resumed";
 
 /** @param {Evidence} evidence */
-export const describeEvidence = ({ kind }) => EVIDENCE[kind] ?? capitalize(words(kind));
+export const describeEvidence = ({ kind, detail }) =>
+  detail?.verb === "correct" ? "Operator correction" : (EVIDENCE[kind] ?? capitalize(words(kind)));
 
 /** @param {Run["refusals"][number]} refusal */
 export const describeRefusal = ({ verb, reason, count }) =>

@@ -50,7 +50,7 @@ function stepRow({ name, at, status, duration_ms }) {
 function operationRow(task, operation) {
   const { status, evidence, tool_name, remote_id } = operation;
   const created = Date.parse(operation.created_at);
-  const end = Date.parse(["prepared", "dispatching", "unknown"].includes(status) ? task.now : operation.updated_at);
+  const end = Date.parse(["prepared", "dispatching", "unknown"].includes(status) ? task.now : (operation.settled_at ?? operation.updated_at));
   const claims = evidence.filter(({ kind }) => kind === "claimed").map(({ at }) => Date.parse(at));
   const starts = claims.length ? claims : [created];
   const marks = starts.map((from, i) =>

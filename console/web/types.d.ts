@@ -144,6 +144,7 @@ interface Operation extends Record<
   revision: number;
   attempts: number;
   may_have_been_sent: boolean;
+  settled_at?: string | null;
   remote_id: string | null;
   result: unknown;
   evidence: Evidence[];

@@ -28,6 +28,7 @@ INSERT INTO @schema@.operation_transition (from_status, verb, to_status, authori
     ('',            'commit',           'succeeded',    'holder'),     -- adopted from an earlier run of the chain
     ('',            'commit',           'dispatching',  'claim'),      -- registered and claimed together
     ('',            'compensate',       'prepared',     'control'),
+    ('',            'admin_correct',    'succeeded',    'operator'),   -- the effect of a call that was wrongly resolved as failed
     ('',            'audit',            'unknown',      'operator'),   -- an effect that Kafka knows and a lost history registered
     ('prepared',    'claim_operations', 'dispatching',  'claim'),
     ('unknown',     'claim_operations', 'dispatching',  'claim'),      -- unsent

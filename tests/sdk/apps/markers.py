@@ -23,7 +23,7 @@ def declines(op) -> None:
 
 
 @app.tool()
-def raises(op) -> None:
+def raises(op) -> str:
     raise ValueError("MARK-tool-exception")
 
 

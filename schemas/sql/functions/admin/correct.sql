@@ -61,6 +61,7 @@ DECLARE
     r         @schema@.agent_runs;
     t         timestamptz;
 BEGIN
+    PERFORM @schema@.read_committed('admin_correct');
     IF coalesce(v_verdict, '') NOT IN ('succeeded', 'failed_final') THEN
         RAISE EXCEPTION 'admin_correct: the verdict must be succeeded or failed_final' USING ERRCODE = '22023';
     END IF;

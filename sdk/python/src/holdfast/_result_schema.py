@@ -17,7 +17,7 @@ def _reduce(schema: Any) -> Any:
         return [_reduce(item) for item in schema]
     if not isinstance(schema, dict):
         return schema
-    reduced = {}
+    reduced: Object = {}
     for key, value in schema.items():
         if key in _BY_NAME:
             reduced[key] = {name: _reduce(inner) for name, inner in value.items()}
