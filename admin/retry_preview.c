@@ -105,6 +105,8 @@ static struct fate fate_of(const struct action *action, bool fresh)
         return (struct fate){false, "has no known outcome, so its effect may happen twice"};
     if (span_eq_text(state, "unsent"))
         return (struct fate){false, "was never sent"};
+    if (span_eq_text(state, "stale"))
+        return (struct fate){false, "has changed; its latest run is used or retried"};
     if (span_eq_text(state, "undone"))
         return (struct fate){false, "was undone"};
     return (struct fate){

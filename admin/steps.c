@@ -35,19 +35,26 @@ struct admin_reply admin_journal(struct admin *a, const struct json_value *query
 
 // The journal holds values as JSON text. A step often returns what a tool did, so the masks of the
 // tools apply too.
-static struct json_node *visible(const struct listing *l, const struct json_value *stored)
+static void put_value(const struct listing *l, struct json_node *step, const char *key,
+                      struct span json)
 {
     const struct json_limits limits = {.any_number = true};
-    const struct json_value *value;
-    struct json_error problem;
+    const struct config *cfg = l->admin->cfg;
     struct arena *arena = l->admin->arena;
-    if (!json_is(stored, JSON_STRING))
-        return json_new_null(l->b);
-    if (!json_parse(json_text(stored), &limits, arena, &value, &problem))
-        return json_new_text(l->b, SPAN_LIT("not shown: the value is nested too deeply or has "
-                                            "characters that JSON text cannot hold"));
-    value = mask_run_value(l->admin->cfg, l->handler, value, arena);
-    return json_new_copy(l->b, mask_tool_value(l->admin->cfg, NULL, value, arena));
+    const struct json_value *value = NULL;
+    struct json_error problem;
+    if (span_is_null(json)) {
+        json_put_copy(l->b, step, key, NULL);
+    } else if (json_parse(json, &limits, arena, &value, &problem)) {
+        value = mask_tool_value(cfg, NULL, mask_run_value(cfg, l->handler, value, arena), arena);
+        json_put_copy(l->b, step, key, value);
+    } else { // it has U+0000 or a lone surrogate, or is nested too deeply, so masks cannot apply
+        bool masked = mask_is_on(cfg, NULL);
+        for (size_t i = 0; i < cfg->n_handlers; i++)
+            masked |= cfg->handlers[i].masks.n > 0;
+        json_put_copy(l->b, step, key, NULL);
+        json_set(l->b, step, SPAN_LIT("raw"), json_new_text(l->b, masked ? SPAN_LIT("[masked]") : json));
+    }
 }
 
 static void add_entry(struct listing *l, const struct json_value *row,
@@ -72,8 +79,8 @@ static void add_entry(struct listing *l, const struct json_value *row,
     else
         json_put_copy(l->b, step, "attempt", NULL);
     json_put_copy(l->b, step, "duration_ms", ms);
-    json_put_node(l->b, step, "result", visible(l, json_get(entry, "value")));
-    json_put_node(l->b, step, "error", visible(l, error));
+    put_value(l, step, "result", value_text(entry, "value"));
+    put_value(l, step, "error", json_text(error));
     json_push(l->b, l->items, step);
     l->n++;
 }

@@ -53,7 +53,9 @@ void steps_text(const struct json_value *steps, bool whole, struct arena *arena,
             text_addf(t, " in %lld ms", field_integer(step, "duration_ms"));
         if (field_integer(step, "attempt") > is(step, "status", "succeeded"))
             text_addf(t, ", attempt %lld", field_integer(step, "attempt"));
-        if (succeeded && json_get(step, "result") != NULL) {
+        if (json_get(step, "raw") != NULL) {
+            text_addf(t, whole ? "  %s" : "  %.160s", field_text(step, "raw"));
+        } else if (succeeded && json_get(step, "result") != NULL) {
             text_add_str(t, "  ");
             add_value(t, json_get(step, "result"), whole, arena);
         } else if (json_kind(error) != JSON_NULL) {

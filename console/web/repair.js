@@ -19,7 +19,8 @@ const STATES = {
 };
 
 /** @param {Step} step */
-function stepValue({ status, result, error }) {
+function stepValue({ status, result, error, raw }) {
+  if (raw) return h("details.value", {}, h("summary", {}, "JSON text"), block(raw));
   const failed = status !== "succeeded";
   if (failed && error == null) return null;
   const { traceback, ...failure } = /** @type {Record<string, unknown>} */ (failed ? Object(error) : {});
@@ -111,7 +112,8 @@ export function rollbackChoice(run) {
 /** @param {Task} task @param {Run} run */
 export function rollbackAction(task, run) {
   const url = path`/runs/${run.run_id}/rollback`;
-  if (run.rollback || !task.runs.some(({ operations }) => operations.length > 0)) return null;
+  const done = run.rollback && !(run.rollback.ended_at && run.rollback.undone + run.rollback.kept < run.rollback.total);
+  if (done || !task.runs.some(({ operations }) => operations.length > 0)) return null;
   return action("Roll back", () => {
     const preview = h("div.preview", { role: "status" }, "Loading the preview…");
     return {

@@ -106,6 +106,7 @@ interface Step extends Record<"name" | "at" | "status", string> {
   build: string | null;
   attempt?: number | null;
   duration_ms?: number | null;
+  raw?: string;
   result?: unknown;
   error?: unknown;
 }

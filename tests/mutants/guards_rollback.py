@@ -12,6 +12,7 @@ ORDER = "effects_are_undone_newest_first_with_those_of_children"
 ALONE = "a_child_that_was_retried_alone_is_waited_for"
 CHILD = "a_retried_parent_runs_an_undone_child_again"
 ADOPTED = "an_effect_that_a_successful_retry_adopted_is_undone_once"
+STALE = "a_retried_parent_notices_a_change_below_a_child"
 HAPPENED = "a_call_that_did_happen_is_adopted_by_a_retry"
 
 ROLLBACK = (
@@ -56,6 +57,10 @@ ROLLBACK = (
     guard("rollback_journal", "an SDK retry keeps steps that used an undone result",
           "the_journal_of_an_sdk_task_is_rewound",
           "rollback", "        PERFORM @schema@.rewind_journal(c.run_id, c.steps);\n"),
+    guard("rollback_stale_adopted", "a parent adopts a child whose payment was refunded", STALE,
+          "commit_intents", " AND NOT @schema@.is_stale_child(o)"),
+    guard("rollback_stale_attached", "a parent attaches to a child whose payment was refunded", STALE,
+          "children", "c.status = 'succeeded' AND @schema@.changed_below(p_last_run_id)", "false"),
     guard("correct_response", "a response of the service is overwritten", "a_response_of_the_service_is_not_corrected",
           "correct", "WHEN v_before IS NULL THEN", "WHEN false THEN"),
     guard("correct_active", "a result changes under a run", "an_active_run_keeps_the_result_that_it_may_have_read",

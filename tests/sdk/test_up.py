@@ -88,7 +88,7 @@ def test_a_python_app_reloads_and_keeps_its_runs_and_ports(build, project, pytho
     with up(build, app.name, **environment) as process, holdfast.Client() as client:
         before = addresses()
         client.submit("ask", task_id="t")
-        await_output(process, "app | asked Ada")
+        await_output(process, "app | [t] asked Ada")
         edit(app, "def broken(")
         await_output(process, "waiting for the next edit")
         await_output(process, "SyntaxError")

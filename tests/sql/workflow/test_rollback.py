@@ -180,6 +180,47 @@ def test_a_retried_parent_runs_an_undone_child_again(db, run):
     assert db.operation(effect(db, again, "pay")).adopted_from is None
 
 
+@pytest.mark.parametrize("change", ["nothing", "compensate", "correct", "retry"])
+def test_a_retried_parent_notices_a_change_below_a_child(db, change):
+    declare(db, kind="worker")
+    run = start(db)
+    commit(db, run, journal=[{"type": "start", "name": "child"}])
+    middle = child(db, run)
+    bottom = child(db, middle)
+    pay = effect(db, bottom, "pay", verdict=None)
+    sent(db, pay)
+    resolve(db, {"operation_id": pay, "revision": db.operation(pay).revision, "result": "wrong"})
+    for one, status in (bottom, "succeeded"), (middle, "succeeded"), (run, "failed"):
+        end(db, one, status)
+    if change == "compensate":
+        [made] = compensate(db, {"operation_id": pay, "tool": "refund"})
+        answered(db, db.dispatch("d1", made.operation_id)[0])
+    elif change == "correct":
+        query = {"operation": pay, "target": pay, "revision": db.operation(pay).revision, "verdict": "succeeded"}
+        call(db, "admin_correct", **query, result="right", by="bob", reason="typo", evidence={"seen": "line 7"})
+    elif change == "retry":
+        db.retry(task=bottom.task_id)
+        commit(db, claim(db)[0], finish="succeeded", output="newer")
+    [planned] = call(db, "admin_retry_facts", task="t")["calls"]
+    assert planned["state"] == ("remains" if change == "nothing" else "stale")
+    again = retry(db)
+    rewinds = [row["entries"][0].get("steps") for row in call(db, "admin_journal", run=str(run.run_id))["rows"][1:]]
+    assert rewinds == ([] if change == "nothing" else [["child"]])
+    step = intent(again, "child", tool="holdfast.task", declaration={"handler": "plan"})
+    commit(db, again, intents=[step])
+    if change == "nothing":
+        assert claim(db) == [] and db.operation(step["operation_id"]).adopted_from
+        return
+    [middle] = claim(db)
+    step = intent(middle, "child", tool="holdfast.task", declaration={"handler": "plan"})
+    commit(db, middle, intents=[step])
+    if change == "retry":
+        assert claim(db) == [] and db.operation(step["operation_id"]).result == "newer"
+    else:
+        paid = db.operation(effect(db, claim(db)[0], "pay"))
+        assert (paid.adopted_from, paid.result) == ((pay, "right") if change == "correct" else (None, None))
+
+
 def test_a_retried_parent_waits_for_the_rollback_of_its_child(db, run):
     below = child(db, run)
     effect(db, below, "pay")

@@ -83,6 +83,9 @@ BEGIN
             THEN ARRAY['not_allowed', @schema@.correction_problem(o, r.first_run_id, v_verdict)]
         WHEN EXISTS (SELECT FROM @schema@.runs_of_chains(ARRAY[r.first_run_id]) x WHERE x.status IN ('pending', 'running'))
             THEN ARRAY['task_active', 'the run may have read the wrong result; cancel it, correct the operation, then retry']
+        WHEN v_verdict = 'failed_final' THEN ARRAY['ok', 'the call is recorded as having had no effect, and a retry sends it']
+        WHEN v_target <> v_id AND EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = @schema@.last_of_chain(r.first_run_id))
+            THEN ARRAY['ok', 'the task was rolled back without this effect; roll it back again to undo it']
         ELSE ARRAY['ok', NULL] END;
 
     IF v_answer[1] = 'ok' AND p_query ? 'target' THEN
@@ -113,7 +116,7 @@ BEGIN
     END IF;
     RETURN QUERY
     SELECT jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'operation_id', coalesce(x.operation_id, v_target),
-                              'status', x.status, 'revision', x.revision)
+                              'status', CASE WHEN v_verdict = 'succeeded' THEN x.status END, 'revision', x.revision)
     FROM (VALUES (CASE v_answer[1] WHEN 'ok' THEN v_target ELSE v_id END)) AS u(id)
     LEFT JOIN @schema@.tool_operations x ON x.operation_id = u.id;
 END $$;

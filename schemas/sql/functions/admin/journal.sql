@@ -1,7 +1,7 @@
 -- admin_journal(p_query) → document                                     interface; worker, operator, viewer
 --
 -- The journal of {run}, oldest row first: {handler, rows: [{run_id, revision, at, build, entries}], truncated}. With
--- {inherited: true}, the rows of the runs that it retries come first. {rows} and {bytes} keep only the newest rows that fit, and
+-- {inherited: true}, it is what a retry would start from, with the rows of earlier runs. {rows} and {bytes} keep only the newest rows that fit, and
 -- at least one; A viewer gets no rows. Null if there is no such run.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_journal(p_query jsonb)
@@ -22,6 +22,10 @@ DECLARE
     j           record;
 BEGIN
     PERFORM @schema@.read_committed('admin_journal');
+    IF p_query @> '{"inherited": true}' THEN
+        v_rows := ARRAY(SELECT jsonb_build_object('run_id', v_run, 'entries', jsonb_build_array(jsonb_build_object('type', 'rewind', 'steps', s.steps)))
+                        FROM @schema@.stale_children(v_run) AS s(steps) WHERE s.steps IS NOT NULL);
+    END IF;
     FOR j IN SELECT x.* FROM @schema@.journal_of(v_run, CASE WHEN NOT p_query @> '{"inherited": true}' THEN 0 END, 9223372036854775807) x
              WHERE @schema@.sees_values() ORDER BY x.depth, x.revision DESC
     LOOP

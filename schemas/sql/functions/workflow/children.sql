@@ -80,7 +80,8 @@ BEGIN
     FROM @schema@.tool_operations o LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id WHERE o.operation_id = p_operation_id;
     RETURN CASE WHEN @schema@.rolling_back(p_last_run_id) THEN NULL
                 WHEN p.same AND c.status IN ('pending', 'running', 'succeeded')
-                     AND NOT EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = p_last_run_id) THEN 'attach'
+                     AND NOT EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = p_last_run_id)
+                     AND NOT (c.status = 'succeeded' AND @schema@.changed_below(p_last_run_id)) THEN 'attach'
                 WHEN c.status IN ('pending', 'running') OR @schema@.in_doubt_before(p_last_run_id) IS NOT NULL THEN NULL
                 WHEN p.same AND p.resumed THEN 'resume'
                 ELSE 'retry' END;
@@ -129,6 +130,7 @@ BEGIN
     WHERE u.prev IS NULL ORDER BY 1, 2;
     PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, n.firsts,
                                  n.prevs, n.fresh, n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
+    PERFORM @schema@.rewind_stale_children(n.prevs) WHERE v_actions && '{retry,resume}';
     PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
     PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);

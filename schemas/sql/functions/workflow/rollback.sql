@@ -50,7 +50,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.agent_runs r, @schema@.parent_operations(r.first_run_id) o
                    WHERE r.run_id = p_run_id
-                     AND (@schema@.effect_remains(o) OR (o.status = 'dispatching' AND r.status = 'succeeded')));
+                     AND ((o.status = 'succeeded' AND o.undo_state IS NULL) OR (o.status = 'dispatching' AND r.status = 'succeeded')));
 END $$;
 
 -- rollback_overrides: whether a rollback chose this effect after a run that was created at p_since had adopted it.

@@ -1,0 +1,47 @@
+-- The result of a child that succeeded is stale once an operator has changed what it rests on. A retried parent then does not
+-- adopt it: it takes the child's newer run, or retries the child. Internal.
+
+-- changed_below: whether, since this run ended, it or a task below it was retried, or an operator corrected or undid a call.
+CREATE OR REPLACE FUNCTION @schema@.changed_below(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_ended timestamptz := (SELECT r.updated_at FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+BEGIN
+    RETURN EXISTS (
+        SELECT FROM @schema@.runs_of_chains(@schema@.chain_family(p_run_id)) r
+        WHERE (r.prev_run_id IS NOT NULL AND r.created_at > v_ended)
+           OR EXISTS (SELECT FROM @schema@.tool_operations o
+                      CROSS JOIN LATERAL (SELECT * FROM @schema@.operation_evidence x WHERE x.operation_id = o.operation_id OFFSET 0) e
+                      WHERE o.run_id = r.run_id AND e.at > v_ended
+                        AND ((e.kind = 'manual' AND e.detail ->> 'verb' = 'correct')
+                             OR (e.kind = 'undone_by' AND e.detail ->> 'by' <> 'on_cancel')) OFFSET 0));
+END $$;
+
+CREATE OR REPLACE FUNCTION @schema@.is_stale_child(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF o.tool_name <> 'holdfast.task' OR o.status <> 'succeeded' OR o.declaration @> '{"detached": true}' THEN
+        RETURN false;
+    END IF;
+    RETURN EXISTS (SELECT FROM @schema@.child_runs c
+                   WHERE c.operation_id = coalesce(o.adopted_from, o.operation_id) AND @schema@.changed_below(c.run_id));
+END $$;
+
+-- stale_children: the steps of a run's chain whose latest result is stale; NULL if there are none.
+CREATE OR REPLACE FUNCTION @schema@.stale_children(p_run_id uuid) RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT array_agg(s.step_id)
+            FROM (SELECT DISTINCT ON (o.step_id) o.step_id, @schema@.is_stale_child(o) AS stale
+                  FROM @schema@.operations_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) o
+                  WHERE o.tool_name = 'holdfast.task' ORDER BY o.step_id, o.created_at DESC OFFSET 0) s
+            WHERE s.stale);
+END $$;
+
+-- rewind_stale_children: makes the retries of these runs forget what they did with a stale result. The tasks are locked.
+CREATE OR REPLACE FUNCTION @schema@.rewind_stale_children(p_run_ids uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    PERFORM @schema@.rewind_journal(u.run_id, s.steps) FROM unnest(array_remove(p_run_ids, NULL)) AS u(run_id),
+            @schema@.stale_children(u.run_id) AS s(steps) WHERE s.steps IS NOT NULL;
+END $$;
