@@ -1,10 +1,11 @@
-"""Charge a card and ship the order; refund the payment if shipping is refused."""
+"""Two ways to handle an order: `checkout` charges a card itself, and `fulfil` follows events on Kafka."""
 
 import json
 import os
 import urllib.error
 import urllib.request
 from dataclasses import dataclass
+from decimal import Decimal
 
 import holdfast
 
@@ -54,3 +55,28 @@ def checkout(ctx: holdfast.SyncContext, order: Order) -> dict[str, str]:
         return {"payment": payment, "shipment": ctx.call("ship", ship, order.country)}
     except holdfast.CallFailed:
         return {"payment": payment, "refund": ctx.call("refund", refund, payment)}
+
+
+@dataclass
+class OrderCreated:
+    order_id: str
+    payment_id: str
+    total: Decimal
+    country: str
+
+
+@dataclass
+class PaymentSettled:
+    amount: Decimal
+
+
+@app.task(on_diverged="wait")
+def fulfil(ctx: holdfast.SyncContext, order: OrderCreated) -> str:
+    payment = ctx.event("payment.settled", order.payment_id, type=PaymentSettled, timeout="3d")
+    if payment.amount != order.total:
+        return f"not shipped: paid {payment.amount} of {order.total}"
+    shipment = ctx.call("ship", ship, order.country)
+    ctx.publish(
+        "order.shipped", order.order_id, {"order_id": order.order_id, "shipment": shipment, "paid": order.total}
+    )
+    return shipment
