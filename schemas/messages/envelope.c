@@ -131,8 +131,8 @@ static bool parse_record(const struct raw_record *record, struct arena *arena,
             ret_reject, arena, REJECT_CONTENT_TYPE, SPAN_LIT("header content-encoding"),
             "content-encoding \"%s\" is not supported; let the Kafka client compress",
             message_shown(span_of(coding), arena));
-    bool ok = parse_bytes(record->value, record_header(record, "content-type"), arena, ret,
-                          ret_reject);
+    bool ok =
+        parse_bytes(record->value, record_header(record, "content-type"), arena, ret, ret_reject);
     if (ok || *ret != NULL)
         return ok;
     const char *framing = registry_framing(record);
