@@ -28,6 +28,8 @@ bool admin_audit_begin(struct admin *a, struct admin_actor who, const char *acti
     }
     a->audit = (struct admin_audit){0};
     struct json_builder *b = json_builder_new(a->arena);
+    if (span_eq_text(value_text(target, "verdict"), "failed_final")) // the API's word for it
+        target = value_with_text(a->arena, target, "verdict", SPAN_LIT("failed"));
     const struct json_value *entry = value_with(
         a->arena, NULL, "target", target != NULL ? target : json_seal(b, json_new_object(b)));
     entry = value_with_text(a->arena, entry, "id", span_of(uuid_format(uuid_v7(), a->audit.id)));

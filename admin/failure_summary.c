@@ -60,11 +60,13 @@ static bool is_word_byte(char c)
     return isalnum((unsigned char)c) || (c != '\0' && strchr("-_.@", c) != NULL);
 }
 
+// Also as the end of a word, as in status_code and statusCode.
 static bool introduces_code(struct span word)
 {
     static const char *const words[] = {"http", "status", "code", "errno", "error", "signal"};
     for (size_t i = 0; i < COUNT_OF(words); i++)
-        if (word.n == strlen(words[i]) && strncasecmp(word.p, words[i], word.n) == 0)
+        if (word.n >= strlen(words[i]) &&
+            strncasecmp(word.p + word.n - strlen(words[i]), words[i], strlen(words[i])) == 0)
             return true;
     return false;
 }
@@ -82,9 +84,11 @@ static void add_pattern(struct text *pattern, struct span text)
             text_add_char(pattern, text.p[at++]);
             continue;
         }
-        bool is_code = word.n <= 3 && introduces_code(previous);
+        size_t length = word.n - (word.p[word.n - 1] == '.'); // without a full stop
+        bool is_code = length <= 3 && introduces_code(previous);
         text_add_span(pattern, varies && !is_code ? SPAN_LIT("#") : word);
-        previous = word;
+        if (!is_code || memchr(word.p, '.', length) == NULL) // skips the version in HTTP/1.1 503
+            previous = word;
     }
     text_add_char(pattern, '\n');
 }

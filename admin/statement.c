@@ -3,28 +3,60 @@
 
 #include <ctype.h>
 #include <iconv.h>
+#include <locale.h>
+#include <pthread.h>
+#include <wctype.h>
 
 #include "schemas/codec/json_stream.h"
 
 enum { ROW_BYTES = 1 << 20, FIRST_ROWS = 64 };
 
-static bool is_name_byte(char c)
+static locale_t unicode; // null if the system lacks it; then only ASCII has case
+
+static void load_unicode(void)
 {
-    return isalnum((unsigned char)c) || (unsigned char)c >= 0x80;
+    unicode = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
+}
+
+// Takes the next character, in lower case; 0 at the end. `in_name` skips ASCII punctuation.
+static wint_t next_lower(struct span *text, bool in_name)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    while (text->n > 0) {
+        const unsigned char *c = (const unsigned char *)text->p;
+        size_t n = utf8_length(c, text->n);
+        n += n == 0;
+        *text = (struct span){text->p + n, text->n - n};
+        if (n == 1 && in_name && *c < 0x80 && !isalnum(*c))
+            continue;
+        if (n == 1)
+            return (wint_t)tolower(*c);
+        wint_t code = c[0] & (0xFFU >> (n + 1));
+        for (size_t i = 1; i < n; i++)
+            code = code << 6 | (c[i] & 0x3FU);
+        pthread_once(&once, load_unicode);
+        return unicode != (locale_t)0 ? towlower_l(code, unicode) : code;
+    }
+    return 0;
+}
+
+static bool same_ignoring_case(struct span a, struct span b, bool as_names)
+{
+    for (;;) {
+        wint_t x = next_lower(&a, as_names), y = next_lower(&b, as_names);
+        if (x != y || x == 0)
+            return x == y;
+    }
 }
 
 bool statement_same_name(struct span a, struct span b)
 {
-    for (size_t i = 0, j = 0;; i++, j++) {
-        while (i < a.n && !is_name_byte(a.p[i]))
-            i++;
-        while (j < b.n && !is_name_byte(b.p[j]))
-            j++;
-        if (i == a.n || j == b.n)
-            return i == a.n && j == b.n;
-        if (tolower((unsigned char)a.p[i]) != tolower((unsigned char)b.p[j]))
-            return false;
-    }
+    return same_ignoring_case(a, b, true);
+}
+
+bool statement_same_value(struct span a, struct span b)
+{
+    return same_ignoring_case(a, b, false);
 }
 
 struct span statement_trim(struct span text)

@@ -27,6 +27,8 @@ MUST_CHECK const char *statement_read(struct span file, const struct span *colum
 const struct json_value *statement_cell(const struct json_value *row, struct span column);
 // A string without surrounding white space, or the JSON text of another value. Empty for null.
 struct span statement_text(const struct json_value *value, struct arena *arena);
+// Compares UTF-8 without case.
+bool statement_same_value(struct span a, struct span b);
 
 // Shared with statement_csv.c. `text` is UTF-8 without NUL.
 bool statement_same_name(struct span a, struct span b);

@@ -226,7 +226,7 @@ static size_t match_loosely(const struct matcher *m, struct candidate *candidate
 
 bool statement_match(struct admin *a, const struct statement *statement, const struct span *columns,
                      size_t n_columns, struct candidate *candidates, size_t n,
-                     size_t *ret_other_rows)
+                     size_t *ret_other_rows, size_t *ret_identifier)
 {
     struct matcher m = {
         .admin = a, .statement = statement, .columns = columns, .n_columns = n_columns};
@@ -236,6 +236,7 @@ bool statement_match(struct admin *a, const struct statement *statement, const s
         if (!m.numeric[i])
             m.identifier = i;
     }
+    *ret_identifier = m.identifier;
     struct sorted rows;
     if (!index_rows(&m, &rows))
         return false;

@@ -2,8 +2,6 @@
 #include "admin/repair.h"
 #include "admin/unknown_int.h"
 
-#include <strings.h>
-
 #include "admin/repair.h"
 #include "schemas/codec/canon.h"
 #include "schemas/codec/json_ref.h"
@@ -26,7 +24,7 @@ struct resolution {
     struct row_condition conditions[MAX_CONDITIONS];
     size_t n_conditions;
     struct statement statement;
-    size_t other_rows;
+    size_t other_rows, identifier;
     struct candidate *candidates;
     size_t n;
 };
@@ -138,7 +136,7 @@ static void apply_conditions(const struct resolution *r, struct candidate *c)
     bool conflict = false;
     for (const struct row_condition *k = r->conditions; k < r->conditions + r->n_conditions; k++) {
         struct span cell = statement_text(statement_cell(c->row->value, k->column), arena);
-        if (cell.n != k->value.n || strncasecmp(cell.p, k->value.p, cell.n) != 0)
+        if (!statement_same_value(cell, k->value))
             continue;
         conflict |= c->verdict != NULL && strcmp(c->verdict, k->verdict) != 0;
         c->verdict = k->verdict;
@@ -218,6 +216,26 @@ static bool decide(struct resolution *r, struct candidate *c)
     return false;
 }
 
+// A row that shows a success but identifies no call could belong to any absent one.
+static bool check_unidentified_rows(struct resolution *r)
+{
+    struct arena *arena = r->admin->arena;
+    for (size_t i = 0; i < r->statement.n; i++) {
+        struct candidate probe = {.row = &r->statement.rows[i], .verdict = r->verdict};
+        struct span column = r->columns[r->identifier];
+        if (statement_text(statement_cell(probe.row->value, column), arena).n > 0)
+            continue;
+        if (r->n_conditions > 0)
+            apply_conditions(r, &probe);
+        if (span_eq_text(span_of(probe.verdict), "succeeded"))
+            return refuse(r, arena_printf(arena,
+                                          "absence proves nothing while line %zu shows a success "
+                                          "without \"%.*s\"; complete or remove that row",
+                                          probe.row->line, SPAN_ARG(column)));
+    }
+    return true;
+}
+
 static bool plan(struct resolution *r)
 {
     struct admin *a = r->admin;
@@ -231,7 +249,7 @@ static bool plan(struct resolution *r)
     r->candidates = arena_array(a->arena, MAX_OPERATIONS, sizeof *r->candidates);
     if (!unknown_each(a, json_get(r->request, "filter"), add_candidate, r) ||
         (r->n_fields > 0 && !statement_match(a, &r->statement, r->columns, r->n_fields,
-                                             r->candidates, r->n, &r->other_rows)))
+                                             r->candidates, r->n, &r->other_rows, &r->identifier)))
         return false;
     bool any_row = r->n == 0;
     for (size_t i = 0; i < r->n; i++) {
@@ -239,9 +257,11 @@ static bool plan(struct resolution *r)
         if (!decide(r, &r->candidates[i]))
             return false;
     }
-    return any_row || !json_bool(json_get(r->request, "absent_failed")) ||
-           refuse(r, "no row matches any operation, so the file or the column may be wrong; if "
-                     "all of them did fail, resolve them by filter instead");
+    if (!json_bool(json_get(r->request, "absent_failed")))
+        return true;
+    return any_row ? check_unidentified_rows(r)
+                   : refuse(r, "no row matches any operation, so the file or the column may be "
+                               "wrong; if all of them did fail, resolve them by filter instead");
 }
 
 // A failure includes the revision, because a call that was sent again may have succeeded since.

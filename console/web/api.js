@@ -102,7 +102,7 @@ export const hasToken = () => TOKEN in sessionStorage;
 
 // The token is kept only in open tabs. A new tab asks the others for it.
 const tabs = new BroadcastChannel(`holdfast ${location.pathname}`);
-tabs.onmessage = ({ data }) => {
+tabs.onmessage = (/** @type {MessageEvent} */ { data }) => {
   if (data.wanted && hasToken()) tabs.postMessage({ token: sessionStorage.getItem(TOKEN) });
   if ((data.token && !hasToken()) || (data.signedOut && hasToken())) {
     setToken(data.token ?? null);

@@ -55,6 +55,14 @@ def test_failures_are_grouped_and_a_group_is_retried(console):
     assert len(console.lines("list", "-t", "spike", "--status", "failed", "--latest")) == 6
 
 
+def test_status_codes_separate_groups_however_they_are_written(console):
+    forms = ['{"status_code": %d}', "statusCode: %d", "HTTP/1.1 %d", "got HTTP %d."]
+    details = [form % status for form in forms for status in (429, 503)]
+    console.submit_all(failing(f"code-{n}", {"detail": detail}, "codes") for n, detail in enumerate(details))
+    await_count(console, len(details), tenant="codes", status="failed")
+    assert console.call("listFailures", tenant="codes")["groups"] == len(details)
+
+
 def test_ended_since_ignores_when_a_run_was_created(console):
     console.submit_all(
         {"task_id": task, "tenant_id": "ended", "input": WAIT} for task in ("early", "late", "done", "open")
@@ -131,6 +139,7 @@ def test_every_command_is_audited_once_with_its_login(console):
     log = console.lines("audit", "-n", str(len(commands)))[::-1]
     assert [entry["action"] for entry in log] == list(commands)
     assert {(entry["by"], entry["reason"], entry["login"]) for entry in log} == {("ann", "why", "holdfast_person")}
+    assert log[1]["target"]["verdict"] == "failed"
     assert log[0]["target"] == {"task_id": "paid", "fresh": True} and "private" not in json.dumps(log)
 
     other = console.lines("op", "list")[0]["task_id"]

@@ -118,7 +118,9 @@ def test_a_damaged_file_is_refused(shop, statement, message):
 def test_a_cell_can_be_read_as_json(shop):
     def result(template, expect):
         body = {"filter": {"tenant": "shop", "task": "a"}, "dry_run": True, "result": template} | RULES
-        return shop.call("bulkResolve", body=body | {"statement": base64.b64encode(TABLE.encode()).decode()}, expect=expect)
+        return shop.call(
+            "bulkResolve", body=body | {"statement": base64.b64encode(TABLE.encode()).decode()}, expect=expect
+        )
 
     assert result([{"$ref": "/Sum"}, {"$ref": "/Sum", "as": "json"}], 200)["items"][0]["result"] == ["12.50", 12.5]
     assert "/Status is not valid JSON" in result({"$ref": "/Status", "as": "json"}, 400)["detail"]
@@ -128,6 +130,17 @@ def test_a_cell_can_be_read_as_json(shop):
 @pytest.mark.parametrize("rows", ["", ",12.5,paid", "ch_1,12.5,paid"])
 def test_absence_needs_one_row_that_matches(shop, rows):
     assert "may be wrong" in preview(shop, "shop", f"order,sum,status\n{rows}", 400, absent_failed=True, **RULES)
+
+
+def test_a_success_without_an_identifier_rules_out_absence(shop):
+    rows = "order,sum,status\n007,3,declined\n,15.5,\n"
+    assert preview(shop, "shop", rows, absent_failed=True, **RULES)["a"] == ("absent", "failed")
+    assert "line 4 shows a success" in preview(shop, "shop", rows + ",12.5,paid", 400, absent_failed=True, **RULES)
+
+
+def test_case_is_ignored_beyond_ascii(shop):
+    rules = {"match": ["/order=größe"], "succeeded_if": ["status=ausgeführt"]}
+    assert preview(shop, "shop", "GRÖßE,Status\n007,AUSGEFÜHRT", **rules)["b"] == ("matched", "succeeded")
 
 
 def test_the_export_has_no_formulas_and_can_be_read_back(console):
