@@ -119,6 +119,7 @@ def test_an_event_arrives_while_a_step_executes(shop, language, key):
     assert shop.client.submit(f"{language}-busy", {"key": key, "timeout": "0s"}).result(PATIENCE) == "paid"
 
 
+@pytest.mark.full
 @LANGUAGES
 def test_a_retry_after_a_timeout_gets_only_the_late_event(shop, language, key):
     shop.send("paid", key, 1)
@@ -156,6 +157,7 @@ def test_signals_and_cancels_may_come_before_their_task(shop, key):
         stopped.result(PATIENCE)
 
 
+@pytest.mark.full
 def test_rekey_covers_events_and_signals_that_wait(shop, key, tmp_path):
     shop.send("item", key, 1)
     shop.send("paid", key, 2)
@@ -208,6 +210,7 @@ def test_completions_by_remote_id_and_by_key(shop, key):
         task.result(PATIENCE)
 
 
+@pytest.mark.full
 def test_dead_letters_of_sources_are_replayed(shop, key, tmp_path):
     shop.send("hasty", key, 1)
     missed = shop.letter("missing")
