@@ -463,7 +463,7 @@ static void the_page_says_the_same(void **state)
     const char *limits[] = {
         arena_printf(arena, "| %d,000 bytes |", MESSAGE_MAX_BYTES / 1000),
         arena_printf(arena, "| Nesting of arrays and objects | %d |", JSON_MAX_DEPTH),
-        arena_printf(arena, "step and tool | %d characters |", MESSAGE_MAX_TENANT),
+        arena_printf(arena, "step and tool | %d characters;", MESSAGE_MAX_TENANT),
         arena_printf(arena, "`signal_id` | %d characters |", MESSAGE_MAX_TASK),
         arena_printf(arena, "| `by` | %d bytes", MESSAGE_MAX_BY),
         arena_printf(arena, "| `reason` | %d bytes", MESSAGE_MAX_REASON),
