@@ -66,9 +66,9 @@ def test_a_call_that_did_happen_is_adopted_by_a_retry(db):
     new = correct(db, pay)["operation_id"]
     assert (db.operation(pay).status, db.operation(new).external_key) == ("failed_final", pay)
     assert correct(db, pay)["detail"] == f"{new} has replaced it"
+    assert planned_again(db, digest="sha256:2") == "intent_conflict"
     again = planned_again(db)
     assert (again.adopted_from, again.result) == (new, "right")
-    assert planned_again(db, digest="sha256:2") == "intent_conflict"
     assert correct(db, new, result="better")["outcome"] == "ok"
     assert compensate(db, {"operation_id": new, "tool": "refund"})[0].outcome == "registered"
     assert correct(db, new)["detail"] == "its effect is undone, or is about to be"

@@ -139,7 +139,7 @@ def test_a_child_that_was_retried_alone_is_waited_for(db, run):
     assert undo_all(db) == []
     effect(db, again, "ship")
     end(db, again)
-    assert db.retry(task=below.task_id)[0].outcome == "unsettled_operations"
+    assert db.retry(task=below.task_id, allow_unsettled=True)[0].outcome == "unsettled_operations"
     assert undo_all(db) == ["ship", "pay"]
 
 
