@@ -108,7 +108,8 @@ struct admin_reply admin_op_correct(struct admin *a, struct op_act item, const c
 {
     const struct json_value *target =
         value_with_text(a->arena, NULL, "operation_id", item.operation_id);
-    struct span verdict = span_eq_text(item.verdict, "succeeded") ? item.verdict : SPAN_LIT("failed");
+    struct span verdict =
+        span_eq_text(item.verdict, "succeeded") ? item.verdict : SPAN_LIT("failed");
     if (!admin_audit_begin(a, a->actor, "correctOperation",
                            value_with_text(a->arena, target, "verdict", verdict)))
         return a->failure;

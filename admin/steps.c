@@ -53,7 +53,8 @@ static void put_value(const struct listing *l, struct json_node *step, const cha
         for (size_t i = 0; i < cfg->n_handlers; i++)
             masked |= cfg->handlers[i].masks.n > 0;
         json_put_copy(l->b, step, key, NULL);
-        json_set(l->b, step, SPAN_LIT("raw"), json_new_text(l->b, masked ? SPAN_LIT("[masked]") : json));
+        json_set(l->b, step, SPAN_LIT("raw"),
+                 json_new_text(l->b, masked ? SPAN_LIT("[masked]") : json));
     }
 }
 

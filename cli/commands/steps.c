@@ -11,8 +11,8 @@ static void print_steps(const struct admin_reply *r)
     const struct json_value *items = json_get(r->value, "items");
     text_addf(&t, "run %s%s\n", field_text(r->value, "run_id"),
               json_bool(json_get(r->value, "truncated")) ? ", only the latest steps (times in UTC)"
-              : json_count(items) == 0                   ? " has recorded no step, or the login is a viewer"
-                                                         : " (times in UTC)");
+              : json_count(items) == 0 ? " has recorded no step, or the login is a viewer"
+                                       : " (times in UTC)");
     steps_text(items, true, arena, &t);
     print_safely(stdout, text_span(&t).p);
 }
