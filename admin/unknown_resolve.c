@@ -1,5 +1,4 @@
 // Decides about every operation first, then applies the decisions.
-#include "admin/repair.h"
 #include "admin/unknown_int.h"
 
 #include "admin/repair.h"
@@ -340,9 +339,6 @@ static struct admin_reply apply(struct resolution *r, bool dry_run)
                                   (long long)a->audit.applied);
             a->audit.applied += class == CLASS_DONE;
             a->audit.refused += class != CLASS_DONE;
-        } else if (c->verdict != NULL && strcmp(c->verdict, "succeeded") == 0 &&
-                   !admin_result_fits(a, value_text(c->summary, "operation_id"), c->result)) {
-            done = a->failure; // the dry run shows what would be refused
         }
         json_push(b, items, item_of(b, c, done, a->arena));
     }
