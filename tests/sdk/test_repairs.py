@@ -78,6 +78,7 @@ def site(request, build, postgres, kafka, tmp_path_factory):
     (folder / "key").write_text(os.urandom(32).hex())
     (folder / "label").write_text("first")
     made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "privacy.mask": "/card"}
+    made.settings["encryption.program_output"] = "false"
     made.start()
     yield made
     made.finish()
