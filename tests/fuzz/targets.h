@@ -78,8 +78,12 @@ static inline void fuzz_msgpack(struct span bytes, struct arena *arena)
 static inline void fuzz_source(struct span bytes, struct arena *arena)
 {
     static const struct config_topic_source sources[] = {
-        {"a", "t", "h", "x", "key", "", "header:ce_id", "header:ce_type", "t", "", 0, 3},
-        {"b", "t", "h", "x", "/task_id", "b-", "key:/handler", "", "", "", 0, 3}};
+        {.name = "a", .topic = "t", .handler = "h", .tenant = "x", .task_id = "key",
+         .task_id_prefix = "", .dedup_key = "header:ce_id", .filter = "header:ce_type",
+         .filter_value = "t", .max_attempts = 3},
+        {.name = "b", .topic = "t", .handler = "h", .tenant = "x", .task_id = "/task_id",
+         .task_id_prefix = "b-", .dedup_key = "key:/handler", .filter = "", .filter_value = "",
+         .max_attempts = 3}};
     const struct config cfg = {.sources = sources, .n_sources = COUNT_OF(sources)};
     struct raw_record record = {.topic = SPAN_LIT("t"), .key = bytes, .value = bytes};
     struct message m;

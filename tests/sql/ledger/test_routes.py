@@ -40,7 +40,7 @@ def test_messages_commit_with_their_step_in_order_and_once(db):
         ("publish/a", "a"),
         ("publish/b", "b"),
     ]
-    assert db.one("SELECT outbox_rows FROM @iface@.stats()") == 5
+    assert db.one("SELECT outbox FROM @iface@.stats()") == 5
 
 
 def test_a_stale_worker_publishes_nothing(db):
