@@ -170,7 +170,8 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
         return rollback ? admin_rollback(a, request)
                : span_eq_text(type, "retry")
                    ? admin_retry_preview(a, request)
-                   : admin_fail(a, OUTCOME_INVALID, NULL, "only a retry or a rollback has a dry run");
+                   : admin_fail(a, OUTCOME_INVALID, NULL,
+                                "only a retry or a rollback has a dry run");
     const char *action = arena_printf(a->arena, "%.*s%s", SPAN_ARG(type),
                                       json_get(request, "run_id") != NULL ? "Run" : "Task");
     if (!admin_audit_begin(a, a->actor, action, admin_audit_target(a, NULL, request)))

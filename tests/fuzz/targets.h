@@ -186,7 +186,7 @@ static inline void fuzz_small(struct span bytes, struct arena *arena)
 static inline void fuzz_seal(struct span bytes, struct arena *arena)
 {
     struct config_key key = {.name = "k1", .bytes = {7, 7, 7, 7}};
-    struct config cfg = {.keys = &key, .n_keys = 1, .encryption = {"k1"}};
+    struct config cfg = {.keys = &key, .n_keys = 1, .encryption = {.write_key = "k1"}};
     struct seal *seal CLEANUP(seal_drop) = seal_new(&cfg);
     const struct seal_scope scope = {.tenant = {"t", 1}, .run = {"r", 1}, .operation = {"o", 1}};
     struct span plain, why = SPAN_NULL, again, sealed;
