@@ -22,9 +22,9 @@
     "AAECAwQFBgcICQoLY6OIUic4pOZhP/GlJsVLdBRMacQS0zo=\",\"place\":\"run/" RUN "/checkpoint\"}"
 
 static struct config_key keys[2] = {{.name = "k1"}, {.name = "k2"}};
-static struct config on = {.keys = keys, .n_keys = 2, .encryption = {"k1"}};
-static struct config second = {.keys = keys, .n_keys = 2, .encryption = {"k2"}};
-static struct config off = {.encryption = {""}};
+static struct config on = {.keys = keys, .n_keys = 2, .encryption = {.write_key = "k1"}};
+static struct config second = {.keys = keys, .n_keys = 2, .encryption = {.write_key = "k2"}};
+static struct config off = {.encryption = {.write_key = ""}};
 static struct arena *arena;
 static struct seal *seal, *other, *none;
 
@@ -140,7 +140,7 @@ static void a_wrong_key_and_no_key_are_told_apart(void **state)
 {
     (void)state;
     struct config_key wrong = {.name = "k1"};
-    struct config cfg = {.keys = &wrong, .n_keys = 1, .encryption = {"k1"}};
+    struct config cfg = {.keys = &wrong, .n_keys = 1, .encryption = {.write_key = "k1"}};
     memset(wrong.bytes, 8, sizeof(wrong.bytes));
     struct seal *with CLEANUP(seal_drop) = seal_new(&cfg);
     refuses(with, SEAL_REFUSED, SPAN_LIT(VECTOR), PLACE, "with this key");
@@ -284,7 +284,7 @@ static struct config masked = {.tools = tools,
                                .handlers = handlers,
                                .n_handlers = 2,
                                .privacy = {"", MASKS("/password")},
-                               .encryption = {""}};
+                               .encryption = {.write_key = ""}};
 
 static const struct json_value *value(const char *json)
 {
