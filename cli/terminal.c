@@ -64,6 +64,8 @@ static FILE *guard(struct filter *f, FILE *out, int buffering)
 
 void terminal_guard(void)
 {
+    if (output.out != NULL) // a second filter would write to itself
+        return;
     stdout = guard(&output, stdout, isatty(STDOUT_FILENO) ? _IOLBF : _IOFBF);
     stderr = guard(&errors, stderr, _IONBF);
 }

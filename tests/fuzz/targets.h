@@ -80,10 +80,10 @@ static inline void fuzz_source(struct span bytes, struct arena *arena)
     static const struct config_topic_source sources[] = {
         {.name = "a", .topic = "t", .handler = "h", .tenant = "x", .task_id = "key",
          .task_id_prefix = "", .dedup_key = "header:ce_id", .filter = "header:ce_type",
-         .filter_value = "t", .max_attempts = 3},
+         .filter_value = "t", .signal = "", .max_attempts = 3},
         {.name = "b", .topic = "t", .handler = "h", .tenant = "x", .task_id = "/task_id",
          .task_id_prefix = "b-", .dedup_key = "key:/handler", .filter = "", .filter_value = "",
-         .max_attempts = 3}};
+         .signal = "", .max_attempts = 3}};
     const struct config cfg = {.sources = sources, .n_sources = COUNT_OF(sources)};
     struct raw_record record = {.topic = SPAN_LIT("t"), .key = bytes, .value = bytes};
     struct message m;

@@ -497,6 +497,7 @@ static const char *const of_the_pod[] = {
     "oauth_scope",
     "oauth_audience", "oauth_resource",
         "retry_header", "error_code", "final_errors", "rate_limit_attempts",
+    "rate_limit_timeout_ms",
     "oauth_auth",
     "cert_file",
     "key_file",

@@ -77,7 +77,7 @@ static struct result_event event_of(const char *type, const char *body)
         .event_id = uuid_of(EVENT),
         .tenant_id = SPAN_LIT("default"),
         .task_id = SPAN_LIT("invoice-2041"),
-        .has_run = strncmp(type, "submission.r", 12) != 0,
+        .has_run = strcmp(type, "submission.rejected") != 0,
         .run_id = uuid_of(RUN),
         .type = span_of(type),
         .epoch = 3,
@@ -454,6 +454,7 @@ static void offer_tasks(FILE *to, struct arena *arena)
         "{\"type\":\"retry\",\"run_id\":\"" RUN "\"}",
         "{\"type\":\"signal\",\"task_id\":\"t1\",\"signal_id\":\"s\",\"name\":\"n\",\"payload\":[1]"
         "}",
+        "{\"type\":\"signal_or_start\",\"task_id\":\"t1\",\"name\":\"n\",\"handler\":\"h\"}",
     };
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
         struct raw_record record = {.topic = SPAN_LIT("t"), .value = span_of(texts[i])};
