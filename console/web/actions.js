@@ -61,6 +61,7 @@ export function readForm(form, optional = []) {
  * @property {string} confirm the label of the submit button
  * @property {Child} [fields]
  * @property {boolean} [danger]
+ * @property {boolean} [focusReason] the fields are optional, so typing starts in the reason
  * @property {(closed: AbortSignal) => Promise<boolean>} [prepare] the submit button is enabled if this returns true
  * @property {(values: Record<string, unknown>, context: {requestId: string, closed: AbortSignal}) => Promise<string>} run
  *   performs the action and returns the confirmation to show
@@ -69,7 +70,7 @@ export function readForm(form, optional = []) {
 const newRequestId = () => `console-${crypto.getRandomValues(new BigUint64Array(2)).join("-")}`;
 
 /** @param {Dialog} options */
-function openDialog({ title, text, confirm, fields, danger, prepare, run }) {
+function openDialog({ title, text, confirm, fields, danger, focusReason, prepare, run }) {
   const closing = new AbortController();
   const errors = h("div", { role: "alert" });
   const submit = h("button", { class: danger ? "danger" : "primary", disabled: Boolean(prepare) }, confirm);
@@ -101,6 +102,7 @@ function openDialog({ title, text, confirm, fields, danger, prepare, run }) {
   };
   document.body.append(dialog);
   dialog.showModal();
+  if (focusReason) reason.querySelector("input")?.focus();
   prepare?.(closing.signal).then((ready) => submit.toggleAttribute("disabled", !ready), fail);
 }
 

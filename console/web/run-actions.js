@@ -40,6 +40,7 @@ export function runActions(task, run) {
       confirm: "Cancel run",
       danger: true,
       fields: rollbackChoice(run),
+      focusReason: true,
       run: (values, { requestId }) =>
         post(`${url}/cancel`, { ...values, request_id: requestId }).then(() => "Cancelled the run."),
     })),

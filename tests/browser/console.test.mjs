@@ -69,7 +69,6 @@ describe("web console", () => {
     const hints = {
       "Unknown operations": "Nothing to resolve",
       "Dead letters": "No dead letters",
-      "Audit log": "No actions yet",
       Runs: "No runs yet",
     };
     for (const [name, hint] of Object.entries(hints)) {
@@ -77,6 +76,11 @@ describe("web console", () => {
       await see(hint);
     }
     await inspect(page, "empty");
+    await follow("Audit log");
+    await heading("Audit log");
+    await rows(1); // the mistyped token
+    await follow("Runs");
+    await heading("Runs");
   });
 
   it("draws a takeover, with the refused write in the stale pod's lane", async () => {

@@ -149,7 +149,7 @@ describe("incidents", () => {
     await open("/schedules", "Schedules");
     await page.getByText("Input").click();
     await see('"pdf"');
-    await press("Run schedule report now");
+    await press("Run now: schedule report");
     await confirm();
     await see("Succeeded", ".heading");
   });

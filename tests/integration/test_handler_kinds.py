@@ -71,6 +71,7 @@ class Site(Sealed):
         text += f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}{name}\n"
         text += (
             f"enabled = {str(name == 'pod').lower()}\n[key.k]\nfile = {self.folder}/k\n[encryption]\nwrite_key = k\n"
+            "program_output = false\n"
         )
         text += f"[pool]\nmax_running = {2 * CROWD}\ngrace_ms = 0\n[lease]\nheartbeat_ms = 500\n"
         text += "ttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"

@@ -312,9 +312,10 @@ def test_rekey_seals_what_was_stored_before(house):
     house.command(sealing, "rekey", "--plain")
     assert [s for s in SECRETS if s in house.dump()] == []
     assert "CANARY-BODY" in house.command(sealing, "op", "show", operation)
-    before = house.dump()
+    before = house.dump().splitlines()
     house.command(sealing, "rekey", "--plain")
-    assert house.dump() == before, "a second time there is nothing to do"
+    changed = set(house.dump().splitlines()) ^ set(before)
+    assert [line.split()[2] for line in changed] == ["holdfast.operator_actions"], "a second time there is only its audit entry"
 
 
 def test_a_pod_without_the_key_gives_the_run_to_one_that_has_it(house):

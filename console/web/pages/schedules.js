@@ -39,7 +39,7 @@ export async function schedulesPage(route) {
       last_status ? link(withQuery("#/runs", { search: last_run_id, tenant: tenant_id }), badge(last_status)) : "–",
     "Next run": ({ paused, next_at }) => !paused && time(next_at),
     Actions: ({ name, tenant_id, paused }) => [
-      action("Run now", () => runDialog(name, tenant_id), { "aria-label": `Run schedule ${name} now` }),
+      action("Run now", () => runDialog(name, tenant_id), { "aria-label": `Run now: schedule ${name}` }),
       " ",
       pauseAction("schedule", name, paused, tenant_id),
       " ",
