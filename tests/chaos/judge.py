@@ -149,7 +149,7 @@ class Judge:
         operations = await self.world.sql(
             "select operation_id, external_key, status, capability, attempts, attempts_not_sent, adopted_from"
             " , declaration ->> 'on_cancel' = 'remote_cancel' and run_id in (select run_id from holdfast.agent_runs"
-            "   where status = 'cancelled') from holdfast.tool_operations where tool_name <> 'holdfast.task'")
+            "   where status = 'cancelled') from holdfast.tool_operations where tool_name not in ('holdfast.task', 'notify')")
         known = {key for _, key, *_ in operations}
         for key in executions:
             if key not in known:

@@ -45,6 +45,7 @@ def new_notify(op, to: str, language: str = "en"):
     return language
 
 
+# It reaches no remote, so the checks of effects leave it out.
 notify = app.tool("notify", capability="safe_to_repeat", max_attempts=1000)(new_notify if NEW else old_notify)
 
 

@@ -33,11 +33,13 @@ create trigger witness_step after update of status on holdfast.{rows} for each r
 
 # Into a doubt without having been sent: only by a history that was lost, which takes a failover (experiment H).
 LOST_HISTORY = "x.from_status in ('', 'prepared') and x.to_status = 'unknown'"
+# The simulated operator resolves from the remote's own records, so it has nothing to correct.
+CORRECTION = "x.verb = 'admin_correct'"
 
 TAKEN = " union all ".join(
     f"select '{rows}' as rows_of, x.from_status, x.verb, x.to_status, count(s.rows_of) as times from holdfast.{table} x"
     f" left join public.steps_taken s on s.rows_of = '{rows}' and s.from_status = x.from_status and s.to_status = x.to_status"
-    f" and x.verb = any (s.verbs) where not ({LOST_HISTORY}) group by 1, 2, 3, 4" for rows, table in MACHINES.items())
+    f" and x.verb = any (s.verbs) where not ({LOST_HISTORY} or {CORRECTION}) group by 1, 2, 3, 4" for rows, table in MACHINES.items())
 STRAY = " union all ".join(
     f"select distinct s.rows_of, s.from_status, s.to_status, s.verbs from public.steps_taken s where s.rows_of = '{rows}'"
     f" and not exists (select from holdfast.{table} x where x.from_status = s.from_status and x.to_status = s.to_status"
