@@ -160,7 +160,7 @@ static void check_server(struct doctor *d, const struct server_row *s)
     else
         must(d, s->gate_open, VERDICT_FAIL, "gate", "open",
              arena_printf(d->arena, "closed: %.*s", SPAN_ARG(s->gate_reason)),
-             "run holdfast gate status and follow docs/FAILOVER.md");
+             "run holdfast gate status and follow docs/operations/failover.md");
 }
 
 static void check_login(struct doctor *d, const struct server_row *s)
@@ -169,7 +169,7 @@ static void check_login(struct doctor *d, const struct server_row *s)
     must(d, !s->login_superuser, in_production(d), "login.superuser",
          arena_printf(d->arena, "%s is not a superuser", login),
          arena_printf(d->arena, "%s is a superuser and can write to the tables directly", login),
-         "create a login IN ROLE holdfast_worker; see docs/OPERATIONS.md");
+         "create a login IN ROLE holdfast_worker; see docs/operations/deployment.md");
     must(d, s->login_worker, VERDICT_WARN, "login.worker", "has the worker role",
          "lacks the worker role, which only pods need",
          "GRANT holdfast_worker TO the login of the pods");
@@ -183,7 +183,7 @@ static void check_login(struct doctor *d, const struct server_row *s)
          "lock_timeout, statement_timeout, idle_in_transaction_session_timeout or "
          "client_connection_check_interval is not "
          "set",
-         "set them with ALTER ROLE; see docs/OPERATIONS.md");
+         "set them with ALTER ROLE; see docs/operations/deployment.md");
     must(d,
          d->cfg->lease.ttl_ms <= s->max_lease_ttl_ms &&
              d->cfg->dispatch.claim_ttl_ms <= s->max_claim_ttl_ms,
@@ -206,7 +206,7 @@ static void check_direct_writers(struct doctor *d, struct db *db)
     }
     if (row->others.n > 0)
         found(d, VERDICT_WARN, check,
-              "revoke their table privileges or memberships; see docs/ROLLOUT.md",
+              "revoke their table privileges or memberships; see docs/operations/upgrading.md",
               "these roles can write to the tables and bypass fencing: %.*s",
               SPAN_ARG(row->others));
     else
@@ -290,7 +290,8 @@ static void check_retention(struct doctor *d)
         found(d, VERDICT_WARN, "retention", call_fix(d, policy.fix), "cannot read the policy: %s",
               policy.error);
     else if (keep == NULL)
-        found(d, VERDICT_WARN, "retention", "holdfast retention set 30d; see docs/RETENTION.md",
+        found(d, VERDICT_WARN, "retention",
+              "holdfast retention set 30d; see docs/operations/stored-data.md",
               "off: the database grows unless you run holdfast purge");
     else
         found(d, VERDICT_OK, "retention", NULL, "finished runs are deleted after %s", keep);
@@ -410,7 +411,7 @@ static void check_postgres(struct doctor *d)
     check_keys(d, db);
     const char *differing = pod_config_problem(db, d->arena);
     must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
-         "finish the deploy, or give every pod the same settings (docs/ROLLOUT.md)");
+         "finish the deploy, or give every pod the same settings (docs/operations/upgrading.md)");
     check_workflows(d, db);
     check_retention(d);
     check_slots(d);
@@ -497,7 +498,7 @@ static void check_readable(struct doctor *d, struct broker *broker, const char *
                        "kafka-transactions.sh abort --topic %s --partition %d --start-offset %lld",
                        topic, (int)error.hidden_partition, (long long)error.hidden_from),
           "partition %d: a hanging transaction blocks consumers at offset %lld. Aborting it on the "
-          "results topic can lose events; see docs/TROUBLESHOOTING.md",
+          "results topic can lose events; see docs/operations/monitoring.md",
           (int)error.hidden_partition, (long long)error.hidden_from);
 }
 

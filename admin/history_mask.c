@@ -1,4 +1,4 @@
-// Applies the masks to a run's history. docs/WORKER-PROTOCOL.md describes the journal entries.
+// Applies the masks to a run's history. For its entries, see docs/internals/worker-protocol.md.
 #include "admin/histories.h"
 
 #include "admin/value.h"

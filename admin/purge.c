@@ -40,7 +40,7 @@ static bool apply(struct purge *p, const struct json_value *plan)
     struct span closed = value_text(reply.value, "gate_closed");
     if (!span_is_null(closed)) {
         admin_fail(p->admin, OUTCOME_GATE_CLOSED,
-                   "run holdfast gate status and follow docs/FAILOVER.md",
+                   "run holdfast gate status and follow docs/operations/failover.md",
                    "cannot purge while the failover gate is closed: %s", closed.p);
         return false;
     }

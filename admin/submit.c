@@ -63,7 +63,7 @@ bool admin_submit(struct submission *s, struct span record)
     struct message m;
     const char *problem = decode(s->admin->cfg, s->dedup, &record, arena, &m);
     if (problem != NULL) {
-        admin_fail(s->admin, OUTCOME_INVALID, "correct the record; see docs/MESSAGES.md",
+        admin_fail(s->admin, OUTCOME_INVALID, "correct the record; see docs/reference/messages.md",
                    "record %zu: %s", s->sent + 1, problem);
         return false;
     }

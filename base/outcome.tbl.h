@@ -79,7 +79,7 @@ OUTCOME(DB_UNKNOWN, "db_unknown", UNKNOWN, "the database's response was lost; th
 OUTCOME(DB_RETRY, "db_retry", RETRY, "the transaction was rolled back by a transient error; try again")
 OUTCOME(DB_DOWN, "db_down", RETRY, "not connected to the database; nothing was sent")
 OUTCOME(NOT_PRIMARY, "not_primary", RETRY, "this server is not the writable primary, or not the latest one")
-OUTCOME(OTHER_SYSTEM, "other_system", BUG, "the database's system identifier has changed; see docs/FAILOVER.md")
+OUTCOME(OTHER_SYSTEM, "other_system", BUG, "the database's system identifier has changed; see docs/operations/failover.md")
 OUTCOME(DB_REFUSED, "db_refused", BUG, "the database denied the connection, the login or a privilege")
 OUTCOME(DB_DRIFT, "db_drift", BUG, "the database schema is missing, damaged or incompatible with this version")
 OUTCOME(DB_BUG, "db_bug", BUG, "unexpected database error, caused by a bug in holdfast or its schema")

@@ -1,4 +1,4 @@
-"""Measures the unit costs in docs/CAPACITY.md, and computes that page's estimates from them."""
+"""Measures the unit costs in docs/operations/scaling.md, and computes that page's estimates from them."""
 
 import argparse
 import math
@@ -13,7 +13,7 @@ import stack as servers
 import systems
 
 ROOT = Path(__file__).resolve().parents[1]
-PAGE = ROOT / "docs/CAPACITY.md"
+PAGE = ROOT / "docs/operations/scaling.md"
 COLUMNS = ["PostgreSQL CPU (ms)", "Pod and SDK CPU (ms)", "WAL (kB)", "Disk (kB)"]
 PER_RUN = 5  # steps or calls of a task in sdk/capacity_app.py
 LEASES_PER_POD, HEARTBEAT_S, CONNECTIONS_PER_POD = 1000, 5, 15

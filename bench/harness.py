@@ -247,7 +247,7 @@ class Soak:
 
 
 class Capacity:
-    """CPU, WAL and disk per run, step, tool call and lease renewal, for docs/CAPACITY.md."""
+    """CPU, WAL and disk per run, step, tool call and lease renewal, for docs/operations/scaling.md."""
 
     @staticmethod
     def measure_with(options):

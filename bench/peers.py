@@ -1,4 +1,4 @@
-"""Throughput, latency, storage and idle cost of holdfast and its peers. docs/BENCHMARKS.md describes the method."""
+"""Throughput, latency, storage and idle cost of holdfast and its peers. See docs/reference/benchmarks.md."""
 
 import argparse
 import statistics

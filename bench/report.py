@@ -4,7 +4,7 @@ import json
 from collections.abc import Collection
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[1] / "docs/BENCHMARKS.md"
+PAGE = Path(__file__).resolve().parents[1] / "docs/reference/benchmarks.md"
 
 
 def selected(names: str | None, known: Collection[str]) -> list[str]:
@@ -29,7 +29,7 @@ def table(header: list[str], rows: list[list[str]]) -> str:
 
 
 def write(name: str, text: str) -> None:
-    """Replaces a marked part of docs/BENCHMARKS.md."""
+    """Replaces a marked part of docs/reference/benchmarks.md."""
     begin, end = f"<!-- bench/run {name} --write -->\n", f"<!-- end of {name} -->\n"
     page = PAGE.read_text()
     PAGE.write_text(f"{page[: page.index(begin)]}{begin}\n{text}\n\n{page[page.index(end) :]}")

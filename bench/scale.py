@@ -1,4 +1,4 @@
-"""holdfast with many ended runs, many leases and many pods. docs/BENCHMARKS.md describes the method."""
+"""holdfast with many ended runs, many leases and many pods. docs/reference/benchmarks.md describes the method."""
 
 import argparse
 import shlex

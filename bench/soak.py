@@ -1,4 +1,4 @@
-"""A fixed load with retention on: do disk usage, pod memory and throughput stay flat? See docs/RETENTION.md."""
+"""A fixed load with retention on: do disk, memory and throughput stay flat? See docs/reference/benchmarks.md."""
 
 import contextlib
 import json

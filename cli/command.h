@@ -1,7 +1,7 @@
 // The command table: each command is one row (name, arguments, function, sentence, options,
 // examples).
 //
-// Purpose: parsing, --help at every level, docs/CLI.md, shell completion and dispatch are all made
+// Purpose: parsing, --help at every level, docs/reference/cli.md, shell completion and dispatch are all made
 // from the
 //          rows in table.c, so that none of them can disagree with another.
 // Ownership: rows are static. An invocation borrows argv; what it owns is freed by command_main().

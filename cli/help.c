@@ -1,4 +1,4 @@
-// Help at every level and docs/CLI.md, both printed from the command table.
+// Help at every level and docs/reference/cli.md, both printed from the command table.
 #include "cli/command.h"
 
 #include <string.h>

@@ -74,7 +74,7 @@ const struct command command_table[] = {
     {"serve", "", 0, 0, command_serve, "serve the HTTP API and the web console",
      "Listens on api.listen and executes no tasks. Actions need an operator login in "
      "postgres.dsn.\n"
-     "See docs/HTTP-API.md for tokens and remote access.",
+     "See docs/reference/http-api.md for tokens and remote access.",
      NULL, EXAMPLES({"holdfast serve -c holdfast.conf", "serve on http://127.0.0.1:7420"})},
 
     {"submit", "[FILE]", 0, 1, command_submit, "submit tasks to Kafka",
@@ -299,7 +299,7 @@ const struct command command_table[] = {
      "resolve unknown operations by filter or statement (operator)",
      "Without --statement, every operation that matches the filter gets the same verdict. With it,\n"
      "an operation is resolved if exactly one row matches it. Ambiguous and absent ones stay\n"
-     "unknown. Needs --evidence and --reason. See docs/MANAGING-RUNS.md.",
+     "unknown. Needs --evidence and --reason. See docs/operations/managing-runs.md.",
      OPTIONS(OPTIONS_OPERATIONS, {"all", 0, NULL, "proceed without a filter or statement"},
              {"succeeded", 0, NULL, "every match succeeded"},
              {"failed", 0, NULL, "every match failed, and never will succeed"},
@@ -430,7 +430,7 @@ const struct command command_table[] = {
      "Replays the open runs of APP's tasks, or of the configured workers, and lists divergent\n"
      "runs by step. Executes no step or tool and writes nothing. Needs a worker or operator\n"
      "login, and accepts a standby. Progress goes to standard error. Exits with 1 if a run\n"
-     "diverges. See docs/CHANGING-CODE.md.",
+     "diverges. See docs/guides/sdk.md.",
      OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
              {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"}),
      EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},
@@ -505,8 +505,8 @@ const struct command command_table[] = {
      "For a staging environment. Creates its own schema, roles, topics and groups under one\n"
      "prefix and removes them afterwards, also on Ctrl-C. Refuses a schema or topics that it did\n"
      "not create. Needs the login that runs holdfast migrate. The last line of standard output\n"
-     "is a JSON object. Exits with 1 if an experiment fails. docs/DRILL.md describes the\n"
-     "experiments A to O.",
+     "is a JSON object. Exits with 1 if an experiment fails. docs/operations/deployment.md\n"
+     "describes the experiments A to O.",
      OPTIONS(
          {"report", 0, "FILE", "write the report: FILE gets JSON, FILE.txt the text"},
          {"prefix", 0, "NAME", "prefix of all created objects (default: holdfast_drill_<random>)"},
@@ -558,7 +558,7 @@ const struct command command_table[] = {
     {"man", "", 0, 0, command_man, "print the manual page", NULL, NULL,
      EXAMPLES({"holdfast man | man -l -", "read it without installing"}), .section = "Reference"},
     {"docs", "", 0, 0, command_docs, "print the reference of all commands as Markdown", NULL, NULL,
-     EXAMPLES({"holdfast docs > docs/CLI.md", "regenerate the reference"})},
+     EXAMPLES({"holdfast docs > docs/reference/cli.md", "regenerate the reference"})},
     {"completion", "bash|zsh|fish", 1, 1, command_completion, "print a shell completion script",
      NULL, NULL,
      EXAMPLES({"source <(holdfast completion bash)", "enable it in bash"},

@@ -137,7 +137,7 @@ void config_print(const struct config *cfg, struct text *t);
 /* What was given, wherever, as a file for another process, with its secrets; without tools
  * and handlers, which need the variables and files that they name. */
 void config_print_given(const struct config *cfg, struct text *t);
-/* docs/CONFIGURATION.md and config/holdfast.conf; tests compare the files. */
+/* docs/reference/configuration.md and config/holdfast.conf; tests compare the files. */
 void config_print_document(struct text *t);
 void config_print_example(struct text *t);
 

@@ -138,7 +138,7 @@ NAMED(tool, mcp_revision, CHOICE, "auto", 0, 0, "auto|2025-03-26|2025-06-18|2025
       "kind = mcp: the protocol revision. auto: the newest that the server supports. 2024-11-05 is for stdio only")
 NAMED(tool, start_timeout_ms, INT, "120000", 100, 3600000, "ms", 0, "kind = mcp: how long a stdio server may take to start and list its tools")
 
-NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes a step; see HANDLERS.md")
+NAMED(handler, kind, CHOICE, "exec", 0, 0, "plan|exec|http|plugin|command|worker", 0, "What executes a step; see [Handlers](../guides/handlers.md)")
 NAMED(handler, command, TEXT, "", 0, 0, "", 0, "Command line of the child processes, for /bin/sh")
 NAMED(handler, env, TEXT, "", 0, 0, "", 0,
       "Environment variables that a child process inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ: names, separated by commas")
@@ -166,13 +166,13 @@ NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-
 NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", 0,
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the step after a wait_signal for its name. next_decision: by the first step that sees it")
 NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", 0,
-      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [CHANGING-CODE.md](CHANGING-CODE.md)")
+      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/sdk.md#changing-code)")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", 0,
-      "When a run is [rolled back](MANAGING-RUNS.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
+      "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 
-NAMED(source, topic, TEXT, "", 0, 0, "", REQUIRED, "Full name of an existing topic of your own events; see [SOURCES.md](SOURCES.md)")
+NAMED(source, topic, TEXT, "", 0, 0, "", REQUIRED, "Full name of an existing topic of your own events; see [Sources](../guides/events.md#sources)")
 NAMED(source, action, CHOICE, "start", 0, 0, "start|signal|signal_or_start|cancel|event|complete", 0, "What an event does")
 NAMED(source, handler, TEXT, "", 0, 0, "", 0, "start, signal_or_start: the handler that receives the event as its input")
 NAMED(source, signal, TEXT, "", 0, 0, "", 0, "signal, signal_or_start: the name of the signal")
@@ -192,9 +192,9 @@ NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka times
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
 NAMED(source, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails")
 NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
-      "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [FORMATS.md](FORMATS.md)")
+      "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](../guides/events.md#formats)")
 
-NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see SDK.md")
+NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see the [SDK guide](../guides/sdk.md)")
 NAMED(worker, env, TEXT, "", 0, 0, "", 0,
       "Comma-separated environment variables that it inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ")
 NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it must change whenever the code does. Empty: derived from the code")

@@ -2,7 +2,7 @@
  *
  * KIND: TEXT, INT (min to max, unit), BOOL, CHOICE (words a|b|c in the order of the enum).
  * flags: SECRET (masked when printed), REQUIRED (a pod does
- * not start without). Included with OPTION defined. docs/CONFIGURATION.md and config/holdfast.conf
+ * not start without). Included with OPTION defined. docs/reference/configuration.md and config/holdfast.conf
  * are printed from here. */
 /* clang-format off */
 
@@ -30,7 +30,7 @@ OPTION(redis, key_ttl_ms, INT, "5000", 100, 600000, "ms", 0, "Lifetime of a pre-
 OPTION(redis, prefix, TEXT, "holdfast:", 0, 0, "", 0, "Prefix of all keys")
 
 OPTION(schema_registry, url, TEXT, "", 0, 0, "", 0,
-       "Schema Registry for sources with format = avro; see [FORMATS.md](FORMATS.md). Several URLs, separated by commas, are tried in turn")
+       "Schema Registry for sources with format = avro. Several URLs, separated by commas, are tried in turn")
 OPTION(schema_registry, username, TEXT, "", 0, 0, "", 0, "User or API key for HTTP Basic authentication, or the OAuth2 client ID")
 OPTION(schema_registry, password, TEXT, "", 0, 0, "", SECRET, "Password, API secret or OAuth2 client secret")
 OPTION(schema_registry, token, TEXT, "", 0, 0, "", SECRET, "Bearer token, instead of username")

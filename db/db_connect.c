@@ -245,7 +245,7 @@ enum outcome db_check_wal_functions(struct db *db)
         return OUTCOME_OK;
     return db_fail(db, OUTCOME_DB_REFUSED,
                    "the server refuses functions that holdfast needs to detect a failover (see "
-                   "Supported servers in FAILOVER.md)%s",
+                   "Supported servers in docs/operations/failover.md)%s",
                    failed.p);
 }
 

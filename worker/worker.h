@@ -1,6 +1,6 @@
 /* Worker processes: applications that execute many steps and tool calls over one pair of pipes
- * (docs/WORKER-PROTOCOL.md). This module supervises the processes and routes their messages. The
- * pool and the outbox interpret them.
+ * (docs/internals/worker-protocol.md). This module supervises the processes and routes their
+ * messages. The pool and the outbox interpret them.
  *
  * Threads: one of its own. Callbacks never run concurrently and must not block. */
 #ifndef HOLDFAST_WORKER_WORKER_H

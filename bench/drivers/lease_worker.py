@@ -1,4 +1,4 @@
-"""A minimal worker (docs/WORKER-PROTOCOL.md) for scale.py.
+"""A minimal worker (docs/internals/worker-protocol.md) for scale.py.
 
 `hold` records one step and then keeps its lease. `resume` needs three leases: it continues, sleeps and succeeds.
 """

@@ -85,8 +85,8 @@ int command_serve(struct invocation *inv)
     const char *error;
     struct api *api = api_start(cfg, &error);
     if (api == NULL) {
-        say_error("correct the [api] options; see docs/HTTP-API.md", "cannot serve on %s: %s",
-                  cfg->api.listen, error);
+        say_error("correct the [api] options; see docs/reference/http-api.md",
+                  "cannot serve on %s: %s", cfg->api.listen, error);
         return EXIT_CANNOT_RUN;
     }
     watch(inv, cfg, api, &signals);

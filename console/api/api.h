@@ -1,4 +1,4 @@
-// The HTTP API and the web console's files (docs/HTTP-API.md).
+// The HTTP API and the web console's files (docs/reference/http-api.md).
 //
 // Ownership: the configuration is borrowed until api_stop(). Threads: one per HTTP connection; they
 // inherit the caller's signal mask. Database connections are opened on first use.

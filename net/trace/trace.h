@@ -1,4 +1,4 @@
-// OpenTelemetry tracing, configured by the OTEL_* environment variables (docs/TRACING.md).
+// OpenTelemetry tracing, configured by the OTEL_* variables (docs/operations/monitoring.md).
 //
 // The pods that work on a run share no trace state. The ID of the run's span is derived from the
 // run ID, so each pod can name it as the parent of its own spans.

@@ -54,7 +54,7 @@ bool lane_outlasted(struct relay_lane *lane, struct shard *s, int32_t partition,
             LOG_INT("partition", partition), LOG_INT("offset", from),
             LOG_TEXT("detail",
                      "a hanging transaction blocks consumers at this offset. kafka-transactions.sh "
-                     "abort ends it but can lose events; see docs/TROUBLESHOOTING.md"));
+                     "abort ends it but can lose events; see docs/operations/monitoring.md"));
     }
     return true;
 }

@@ -171,7 +171,7 @@ static enum turn results_hidden(struct relay_lane *lane, struct shard *s,
               LOG_INT("partition", error->hidden_partition), LOG_INT("offset", error->hidden_from),
               LOG_TEXT("detail",
                        "a hanging transaction blocks this shard's recovery. kafka-transactions.sh "
-                       "abort ends it but can lose events; see docs/TROUBLESHOOTING.md"));
+                       "abort ends it but can lose events; see docs/operations/monitoring.md"));
     return TURN_LATER;
 }
 

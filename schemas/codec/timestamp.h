@@ -1,4 +1,4 @@
-/* Times as producers print them; docs/MESSAGES.md lists the forms. Pure; any thread. */
+/* Times as producers print them; docs/reference/messages.md lists the forms. Pure; any thread. */
 #ifndef HOLDFAST_SCHEMAS_CODEC_TIMESTAMP_H
 #define HOLDFAST_SCHEMAS_CODEC_TIMESTAMP_H
 

@@ -29,7 +29,7 @@ struct dead_letter {
 };
 
 /* All reasons there are: those of a record that cannot be read, under the names of enum
- * reject_reason, then the others. docs/MESSAGES.md lists them; a test compares. */
+ * reject_reason, then the others. docs/reference/messages.md lists them; a test compares. */
 enum dead_reason {
 #define REJECT(ID, word, meaning) DEAD_##ID,
 #include "schemas/messages/reject.tbl.h"

@@ -9,7 +9,7 @@
 #include "schemas/codec/json.h"
 
 /*
- * Encryption at rest: a JSON value as a sealed one and back (docs/ENCRYPTION.md).
+ * Encryption at rest: a JSON value as a sealed one and back (docs/operations/stored-data.md).
  *
  *   {"$sealed": "v1.KEY.MARK.DATA", "place": "run/<run_id>/checkpoint"}
  *

@@ -1,4 +1,5 @@
-/* Encrypted free text: reasons, and the output of programs in the log (docs/ENCRYPTION.md).
+/* Encrypted free text: reasons, and the output of programs in the log
+ * (docs/operations/stored-data.md).
  *
  *   $sealed:v1.KEY.MARK.DATA$
  *

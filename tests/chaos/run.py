@@ -6,7 +6,7 @@
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
 Red is also a run in which a kind of fault was not injected, a refusal or a step of the ledger was never seen, or fewer
 runs ended than half of the calm rate: a test that never reached the dangerous state has failed. --write replaces the result
-in docs/TESTING.md. The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
+in docs/internals/testing.md. The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
 import collections
@@ -217,7 +217,7 @@ def write(answer, minutes):
     row = (f"| {answer['commit']} | {answer['seed']} | {minutes:g} | {answer['faults']} | "
            f"{answer['kinds']} | {answer['runs']} | {answer['operations']} | {answer['refused']} | {answer['violations']}"
            f"{' (inconclusive)' if answer['hollow'] else ''} |\n")
-    path = os.path.join(ROOT, "docs", "TESTING.md")
+    path = os.path.join(ROOT, "docs/internals/testing.md")
     with open(path, encoding="utf-8") as text:
         lines = text.readlines()
     lines[lines.index("<!-- chaos -->\n") + 3] = row
@@ -235,7 +235,7 @@ def main():
     parser.add_argument("--rate", type=float, help="submissions a second")
     parser.add_argument("--check", action="store_true", help="the volume of scripts/check --full, its seed taken from the commit")
     parser.add_argument("--mutant", help="without this guard of tests/mutants/mutants.py, which must be found")
-    parser.add_argument("--write", action="store_true", help="replace the result in docs/TESTING.md")
+    parser.add_argument("--write", action="store_true", help="replace the result in docs/internals/testing.md")
     parser.add_argument("--keep", action="store_true", help="leave the logs")
     options = parser.parse_args()
     options.commit = commit()

@@ -289,7 +289,7 @@ class Case:
         self.note(f"{pod.name} started")
 
     async def hand_back(self):
-        """SIGTERM to every pod; each must end by itself, in order and within what docs/OPERATIONS.md promises."""
+        """SIGTERM to every pod; each must end by itself, in order and within what docs/operations/deployment.md promises."""
         for pod in self.pods:
             pod.signal(signal.SIGTERM)
         for pod in self.pods:

@@ -271,8 +271,8 @@ def test_without_a_token_nobody_completes(house):
 
 
 def test_every_declared_option_is_stored_with_the_intent(house):
-    """Through the whole pod, of each option that docs/CONFIGURATION.md calls declared or kept by the database."""
-    with open(os.path.join(ROOT, "docs", "CONFIGURATION.md"), encoding="utf-8") as page:
+    """Through the whole pod, of each option that docs/reference/configuration.md calls declared or kept by the database."""
+    with open(os.path.join(ROOT, "docs/reference/configuration.md"), encoding="utf-8") as page:
         tool = page.read().split("## [tool.NAME]")[1].split("\n## ")[0]
     rows = [[part.strip().strip("`") for part in line.strip("|").split("|")] for line in tool.splitlines() if line.startswith("| `")]
     declared = {row[0] for row in rows if row[-1].endswith(("Declared: stored with each operation.", "Kept by the database."))}

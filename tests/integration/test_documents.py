@@ -1,4 +1,5 @@
 """What is printed from the code is what stands in docs/, and what the documents name is there."""
+import glob
 import os
 import re
 import shutil
@@ -8,7 +9,7 @@ import sys
 import pytest
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-PAGES = ["README.md"] + sorted(os.path.join("docs", f) for f in os.listdir(os.path.join(ROOT, "docs")) if f.endswith(".md"))
+PAGES = ["README.md"] + sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
 
 
 def test_state_diagrams_are_printed_from_the_rows():
@@ -20,8 +21,8 @@ def test_state_diagrams_are_printed_from_the_rows():
 def test_the_promised_effects_are_those_that_are_played():
     table = subprocess.run([sys.executable, os.path.join(ROOT, "tests", "effects", "matrix.py"), "--table"], capture_output=True,
                            text=True, timeout=60, check=True).stdout
-    with open(os.path.join(ROOT, "docs", "TOOLS.md"), encoding="utf-8") as page:
-        assert table in page.read(), "docs/TOOLS.md lacks what tests/effects/matrix.py --table prints"
+    with open(os.path.join(ROOT, "docs/guides/tools.md"), encoding="utf-8") as page:
+        assert table in page.read(), "docs/guides/tools.md lacks what tests/effects/matrix.py --table prints"
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -57,7 +58,7 @@ def test_configuration_that_is_shown_can_be_read(page, tmp_path):
 
 
 def test_every_scene_named_in_the_documents_exists():
-    with open(os.path.join(ROOT, "docs", "GUARANTEES.md"), encoding="utf-8") as file:
+    with open(os.path.join(ROOT, "docs/guides/concepts.md"), encoding="utf-8") as file:
         text = file.read()
     scenes = set()
     for group in re.findall(r"scenarios? ((?:`\w+`(?:, )?)+)", text):

@@ -52,10 +52,11 @@ def test_links_and_anchors_resolve():
 
 
 def test_pages_named_in_source_files_exist():
-    files = tracked("*.c", "*.h", "*.md", "*.yml", "scripts")
-    named = {name for path in files for name in re.findall(r"\bdocs/[A-Z-]+\.md", read(path))}
+    search = ["git", "grep", "-IoE", r"\b(docs|share/doc/holdfast)/[A-Za-z/-]+\.md"]
+    named = [line.split(":") for line in subprocess.check_output(search, cwd=ROOT, text=True).splitlines()]
     assert named
-    assert [name for name in named if not (ROOT / name).exists()] == []
+    missing = [(path, name) for path, name in named if not (ROOT / name.replace("share/doc/holdfast", "docs")).exists()]
+    assert missing == []
 
 
 def test_the_metrics_reference_is_current():
@@ -65,12 +66,12 @@ def test_the_metrics_reference_is_current():
 def test_troubleshooting_covers_every_alert():
     alerts = set(re.findall(r"- alert: (\w+)", read("docs/alerts.yml")))
     assert alerts
-    assert set(re.findall(r"`(Holdfast\w+)`", read("docs/TROUBLESHOOTING.md"))) == alerts
+    assert set(re.findall(r"`(Holdfast\w+)`", read("docs/operations/monitoring.md"))) == alerts
 
 
 def test_troubleshooting_lists_real_log_events_and_metrics():
     source = "".join(read(path) for path in tracked("*.c", "*.h", ":!tests", ":!drill"))
-    first_cells = " ".join(re.findall(r"^\| ([^|]+)", read("docs/TROUBLESHOOTING.md"), re.M))
+    first_cells = " ".join(re.findall(r"^\| ([^|]+)", read("docs/operations/monitoring.md"), re.M))
     names = re.findall(r"`([a-z_]+\.[a-z_]+|(?:holdfast|protected|workflow)_\w+)`", first_cells)
     assert names
     assert [name for name in names if f'"{name}"' not in source] == []

@@ -96,7 +96,7 @@ class Shop(FullPods):
     def start(self):
         script = Path(self.folder, "handler.py")
         script.write_text(HANDLER)
-        documented = re.search(r"```ini\n(.*?)```", Path(ROOT, "docs/SOURCES.md").read_text(), re.DOTALL)[1]
+        documented = re.search(r"```ini\n(\[source.orders][^`]*)", Path(ROOT, "docs/guides/events.md").read_text())[1]
         own = CONFIG.format(
             dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, handler=f"{sys.executable} {script}"
         )

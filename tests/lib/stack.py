@@ -31,7 +31,7 @@ import urllib.parse
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DEPS = os.environ.get("HOLDFAST_DEPS", os.path.join(ROOT, ".deps"))
-END_S = 20.0   # a pod ends within pool.grace_ms and this, whatever a connection does: docs/OPERATIONS.md
+END_S = 20.0   # a pod ends within pool.grace_ms and this, whatever a connection does: docs/operations/deployment.md
 HOST = "127.0.0.1"
 _libc = ctypes.CDLL(None, use_errno=True)
 PR_SET_PDEATHSIG = 1

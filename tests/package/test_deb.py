@@ -7,9 +7,15 @@ import signal
 
 import pytest
 
-from tests.package.installation import DEPLOY, PATIENCE, VERSION, await_ready, run, tool
+from tests.package.installation import DEPLOY, PATIENCE, ROOT, VERSION, await_ready, run, tool
 
 UNIT = "usr/lib/systemd/system/holdfast.service"
+
+
+def test_the_manual_is_installed(package):
+    pages = [path.relative_to(ROOT / "docs") for path in (ROOT / "docs").rglob("*") if path.is_file()]
+    assert pages
+    assert [page for page in pages if not (package / "usr/share/doc/holdfast" / page).is_file()] == []
 
 
 def test_contents(package):

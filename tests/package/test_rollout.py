@@ -1,4 +1,4 @@
-"""Rehearses docs/ROLLOUT.md by running its code blocks against an old worker, a pod and a payment service."""
+"""Rehearses docs/operations/upgrading.md by running its code blocks against an old worker, a pod and a service."""
 
 import contextlib
 import csv
@@ -27,7 +27,8 @@ GRANT UPDATE ON holdfast.agent_runs TO old_worker;
 class Runbook:
     def __init__(self, site):
         self.site = site
-        sections = re.split(r"^#+ ", (ROOT / "docs/ROLLOUT.md").read_text(), flags=re.M)
+        runbook = (ROOT / "docs/operations/upgrading.md").read_text().split("\n## Rollout")[1]
+        sections = re.split(r"^#+ ", runbook, flags=re.M)
         self.sections = [section for section in sections if "```" in section]
 
     def follow(self, title):

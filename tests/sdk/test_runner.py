@@ -164,7 +164,7 @@ def test_random_concurrent_programs_replay_identically(seed):
 
 def test_the_first_example_is_short_and_is_the_one_in_the_manual():
     path = ROOT / "examples/hello/app.py"
-    assert len(path.read_text().splitlines()) <= 15 and path.read_text() in (ROOT / "docs/SDK.md").read_text()
+    assert len(path.read_text().splitlines()) <= 15 and path.read_text() in (ROOT / "docs/guides/sdk.md").read_text()
     assert Runner(runpy.run_path(path)["app"]).start("greet", {"name": "Ada"}).result().startswith("Hello Ada")
 
 

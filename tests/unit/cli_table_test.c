@@ -1,4 +1,4 @@
-// The command table: what is printed from it is complete and equals docs/CLI.md.
+// The command table: what is printed from it is complete and equals docs/reference/cli.md.
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -26,14 +26,14 @@ static char *printed(void (*print)(FILE *))
 static void docs_equal_the_table(void **state)
 {
     (void)state;
-    FILE *in = fopen(SOURCE_DIR "/docs/CLI.md", "r");
+    FILE *in = fopen(SOURCE_DIR "/docs/reference/cli.md", "r");
     assert_non_null(in);
     static char file[1 << 17];
     size_t n = fread(file, 1, sizeof file - 1, in);
     fclose(in);
     file[n] = '\0';
     char *text = printed(help_markdown);
-    assert_string_equal(file, text); // else: holdfast docs > docs/CLI.md
+    assert_string_equal(file, text); // else: holdfast docs > docs/reference/cli.md
     free(text);
 }
 

@@ -431,13 +431,13 @@ static void too_many_labels(void **state)
     }
 }
 
-/* docs/MESSAGES.md names every reason in the words of the table, and the limits that the code has.
+/* docs/reference/messages.md names every reason in the words of the table, and the limits that the code has.
  */
 static void the_page_says_the_same(void **state)
 {
     (void)state;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    FILE *file = fopen(SOURCE_DIR "/docs/MESSAGES.md", "r");
+    FILE *file = fopen(SOURCE_DIR "/docs/reference/messages.md", "r");
     assert_non_null(file);
     char *page = arena_alloc(arena, 65536);
     assert_true(fread(page, 1, 65535, file) > 1000);
@@ -453,7 +453,7 @@ static void the_page_says_the_same(void **state)
         const char *row = arena_printf(arena, "| `%s` | %s | %s |\n", dead_reason_word(reason),
                                        dead_reason_topics(reason), dead_reason_meaning(reason));
         if (strstr(table, row) == NULL)
-            fail_msg("docs/MESSAGES.md lacks the line: %s", row);
+            fail_msg("docs/reference/messages.md lacks the line: %s", row);
     }
     for (int i = 0; i <= REJECT_TENANT; i++) {
         enum reject_reason reason = (enum reject_reason)i, back;
@@ -475,7 +475,7 @@ static void the_page_says_the_same(void **state)
     };
     for (size_t i = 0; i < COUNT_OF(limits); i++)
         if (strstr(page, limits[i]) == NULL)
-            fail_msg("docs/MESSAGES.md does not say: %s", limits[i]);
+            fail_msg("docs/reference/messages.md does not say: %s", limits[i]);
     enum reject_reason reason;
     assert_false(reject_from_word("nonsense", &reason));
 }

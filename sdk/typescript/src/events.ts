@@ -1,4 +1,4 @@
-// Events on the results topic. Field names are those of the record; see docs/MESSAGES.md.
+// Events on the results topic. Field names are those of the record; see docs/reference/messages.md.
 import { parse } from "./json.js";
 import { HoldfastError } from "./errors.js";
 import { library } from "./kafka/connection.js";

@@ -32,7 +32,7 @@ export type Receiving<In, Registered> = [Json<In & {}>] extends [In]
   ? Registered
   : { error: "the parameter's type is not what JSON delivers; use Json<T>, or convert it with the option input" };
 
-const ESCAPED = "\ufdd0"; // starts a string that the pod has escaped; see docs/WORKER-PROTOCOL.md
+const ESCAPED = "\ufdd0"; // starts a string that the pod has escaped; see docs/internals/worker-protocol.md
 const UNSTORABLE = /[\0\p{Surrogate}]|^\ufdd0/u;
 const UNSET = "$holdfast_unset"; // in the result of a Python tool
 const MARK = `number:${randomUUID()}:`;

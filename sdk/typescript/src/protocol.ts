@@ -1,4 +1,4 @@
-// Message bodies; see docs/WORKER-PROTOCOL.md.
+// Message bodies; see docs/internals/worker-protocol.md.
 import type { Publication } from "./publish.js";
 
 /** `value` and `error` are JSON text. */

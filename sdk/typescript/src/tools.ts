@@ -1,4 +1,4 @@
-// Execution of tool functions (docs/WORKER-PROTOCOL.md, "Tool calls").
+// Execution of tool functions (docs/internals/worker-protocol.md, "Tool calls").
 import type { Operation, Tool } from "./app.js";
 import { deferOnce, droppedField } from "./dropped.js";
 import { describe, HoldfastError, NotSent, Rejected } from "./errors.js";

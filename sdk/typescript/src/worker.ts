@@ -1,4 +1,4 @@
-// The worker's side of the protocol (docs/WORKER-PROTOCOL.md).
+// The worker's side of the protocol (docs/internals/worker-protocol.md).
 import { Socket } from "node:net";
 import type { App, Task, Tool } from "./app.js";
 import { buildId } from "./build.js";

@@ -7,7 +7,7 @@ from typing import Any
 MAX_PAYLOAD_BYTES = 800_000
 MAX_DEPTH = 60  # the pod accepts 64 levels, and its messages use some
 MAX_INTEGER = 10**400
-ESCAPED = "\ufdd0"  # starts a string that the pod has escaped; see "Tool calls" in docs/WORKER-PROTOCOL.md
+ESCAPED = "\ufdd0"  # starts a string that the pod has escaped; see "Tool calls" in docs/internals/worker-protocol.md
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _UNSTORABLE = re.compile(f"[\0\ud800-\udfff]|^{ESCAPED}")
 

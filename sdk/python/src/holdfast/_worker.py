@@ -1,4 +1,4 @@
-"""The worker's side of the protocol (docs/WORKER-PROTOCOL.md)."""
+"""The worker's side of the protocol (docs/internals/worker-protocol.md)."""
 
 import asyncio
 import functools

@@ -1,4 +1,4 @@
-"""Options of @app.task and @app.tool. docs/CONFIGURATION.md describes them under [handler.NAME] and [tool.NAME]."""
+"""Options of @app.task and @app.tool; see [handler.NAME] and [tool.NAME] in docs/reference/configuration.md."""
 
 from typing import Literal, TypedDict
 
