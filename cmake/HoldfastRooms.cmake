@@ -47,9 +47,9 @@ function(holdfast_unit_tests)
     endforeach()
 endfunction()
 
-# holdfast_integration_programs(): each tests/integration/ROOM_NOUN.c becomes a program that the tests beside it drive.
+# holdfast_integration_programs(): each tests/integration/probes/ROOM_NOUN.c becomes a program that tests drive.
 function(holdfast_integration_programs)
-    file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_SOURCE_DIR}/tests/integration/*.c")
+    file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_SOURCE_DIR}/tests/integration/probes/*.c")
     foreach(source IN LISTS sources)
         get_filename_component(name "${source}" NAME_WE)
         string(REGEX REPLACE "_.*" "" room "${name}")

@@ -1,6 +1,6 @@
 # Prometheus alert rules. Thresholds are starting points. docs/operations/monitoring.md explains each alert.
 # `X unless X offset 1h` covers a counter whose first sample is above zero, which increase() misses.
-# Each rule needs a case in tests/integration/alert_cases.yml.
+# Each rule needs a case in tests/integration/operations/alert_cases.yml.
 groups:
   - name: holdfast-effects
     rules:

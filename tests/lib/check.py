@@ -237,7 +237,7 @@ def stages(full):
     plain_python = {"PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
-    drill = "tests/integration/test_drill.py"
+    drill = "tests/integration/operations/test_drill.py"
     # Fewer cuts are required than requested, because some messages do not occur in every run.
     cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 36 --side-by-side 12 --seed 1', 24)
     return [

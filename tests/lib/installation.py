@@ -1,5 +1,5 @@
 """What the tests of dispatcher and relay share: an installation on a real PostgreSQL and Kafka, a remote with faults,
-and processes of tests/integration/outbox_probe.c."""
+and processes of tests/integration/probes/outbox_probe.c."""
 import hashlib
 import json
 import os

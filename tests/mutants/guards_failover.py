@@ -107,7 +107,7 @@ RELAY = (
            without("barrier", "    PERFORM pg_logical_emit_message(true, 'holdfast', 'barrier');\n"), ledger("events")),
     Mutant("barrier_called", "durability barrier", "what the standby has not got is published, and a promotion loses it",
            (("outbox/relay/relay_round.c", "        ledger_barrier(lane->lane, lane->arena) != OUTCOME_OK) {\n", "        n == 0) {\n"),),
-           integration("test_failover.py::test_nothing_is_published_that_the_standby_has_not_got")),
+           integration("failover/test_failover.py::test_nothing_is_published_that_the_standby_has_not_got")),
 )
 
 AUTO_OPEN = tuple(

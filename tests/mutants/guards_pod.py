@@ -1,8 +1,8 @@
 """Guards of the pod: what a worker, a dispatcher and a relay owe."""
 from mutant import Mutant, integration, unit
 
-DISPATCHER, RELAY = "test_dispatcher.py::test_", "test_relay.py::test_"
-ENDS = "test_relay_ends.py::test_events_that_are_"
+DISPATCHER, RELAY = "tools/test_dispatcher.py::test_", "relay/test_relay.py::test_"
+ENDS = "relay/test_relay_ends.py::test_events_that_are_"
 
 POD = (
     Mutant("claim_acknowledged", "claims of none under async", "a promotion forgets that an effect was sent of which nobody can be asked",

@@ -10,18 +10,10 @@ import pytest
 import yaml
 
 from tests.lib.stack import free_port, wait_until
-from tests.package.installation import DEPLOY, PATIENCE, ROOT, await_ready, get, run, tool
+from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN
+from tests.package.installation import PATIENCE, ROOT, await_ready, get, run, tool
 
-CHART = DEPLOY / "helm/holdfast"
-MINIMAL = {"image": {"repository": "shop"}, "bootstrapServers": "kafka:9092"}
-EVERYTHING = MINIMAL | {
-    "config": "[log]\nlevel = info\n",
-    "console": {"enabled": True},
-    "monitoring": {"enabled": True},
-    "keda": {"enabled": True, "prometheusAddress": "http://prometheus:9090", "lagPerPod": 2000000},
-}
 SERIES = 'namespace="prod",service="shop-holdfast"'
-TOKEN = "0123456789abcdef0123456789abcdef"
 
 
 def template(values, *flags, code=0):

@@ -10,8 +10,8 @@ import pytest
 
 from tests.lib.pod import Pod
 from tests.lib.stack import DEPS, free_port, wait_until
+from tests.package.chart import CHART, EVERYTHING, MINIMAL, TOKEN
 from tests.package.installation import PATIENCE, run, tool
-from tests.package.test_helm import CHART, EVERYTHING, MINIMAL, TOKEN
 
 pytestmark = pytest.mark.full
 CUSTOM = {

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import holdfast
-from tests.integration.outbox_stack import FullPods
+from tests.lib.installation import FullPods
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 
@@ -96,3 +96,7 @@ def node_tests(project, pattern, env=None, cwd=None, file="client.test.mjs"):
         "node", f"--test-name-pattern=^{pattern}", project / file, cwd=cwd or project, env=os.environ | (env or {})
     )
     assert "# pass 0" not in printed, printed
+
+
+NODE_MODULES = Path(os.environ.get("HOLDFAST_DEPS", ROOT / ".deps"), "typescript/node_modules").resolve()
+TEST_MODULES = NODE_MODULES.parents[1] / "sdk/node_modules"

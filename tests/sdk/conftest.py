@@ -1,17 +1,12 @@
 """Workers run from built packages that are installed outside the checkout."""
 
-import os
 import shutil
 import sys
-from pathlib import Path
 
 import pytest
 
-from tests.integration.conftest import build, kafka, postgres  # noqa: F401
-from tests.sdk.cluster import APPS, PIP_OFFLINE, ROOT, run
-
-NODE_MODULES = Path(os.environ.get("HOLDFAST_DEPS", ROOT / ".deps"), "typescript/node_modules").resolve()
-TEST_MODULES = NODE_MODULES.parents[1] / "sdk/node_modules"
+from tests.lib.fixtures import build, kafka, postgres  # noqa: F401
+from tests.sdk.cluster import APPS, NODE_MODULES, PIP_OFFLINE, ROOT, TEST_MODULES, run
 
 
 @pytest.fixture(scope="session")

@@ -15,8 +15,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 import holdfast
 from holdfast import _reader
 from tests.lib import stack
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, node_tests, python_worker, run
-from tests.sdk.conftest import NODE_MODULES, TEST_MODULES
+from tests.sdk.cluster import APPS, NODE_MODULES, PATIENCE, TEST_MODULES, Cluster, node_tests, python_worker, run
 
 pytestmark = pytest.mark.timeout(600)
 PROGRAM = """

@@ -11,7 +11,7 @@ import urllib.request
 
 import pytest
 
-from tests.integration.test_sealed import Sealed
+from tests.lib.sealed import Sealed
 from tests.lib.stack import free_port, wait_until
 from tests.lib.web_api import WebApi, reply
 from tests.sdk.cluster import APPS, PATIENCE, python_worker

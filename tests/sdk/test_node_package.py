@@ -8,8 +8,7 @@ import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
-from tests.sdk.cluster import PATIENCE, run
-from tests.sdk.conftest import NODE_MODULES
+from tests.sdk.cluster import NODE_MODULES, PATIENCE, run
 
 PROGRAM = """
 import { App } from "holdfast-sdk";

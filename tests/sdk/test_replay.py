@@ -7,20 +7,9 @@ import pydantic
 import pytest
 
 import holdfast
-from holdfast.testing import Diverged, Runner, each_crash, replay
+from holdfast.testing import Diverged, each_crash, replay
 from tests.sdk.cluster import run
-
-TOOLS = {"act": lambda op, **request: "ok"}
-
-
-def app_of(function):
-    app = holdfast.App()
-    app.task("task")(function)
-    return app
-
-
-def start(function, input=None):
-    return Runner(app_of(function), tools=TOOLS).start("task", input)
+from tests.sdk.single_task import TOOLS, app_of, start
 
 
 def test_a_loser_starts_nothing_however_it_is_composed():

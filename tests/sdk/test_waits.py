@@ -10,7 +10,7 @@ import holdfast
 from holdfast.testing import Blocked, Runner, each_crash, replay
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
-from tests.sdk.test_replay import TOOLS, app_of, start
+from tests.sdk.single_task import TOOLS, app_of, start
 
 
 @pytest.mark.parametrize("compose", [asyncio.create_task, asyncio.gather, lambda ship: asyncio.wait_for(ship, None)])

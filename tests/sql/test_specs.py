@@ -8,19 +8,9 @@ import subprocess
 
 import pytest
 
-from stack import Postgres
+from isolation_tester import isolationtester
 
 FOLDER = pathlib.Path(__file__).resolve().parent / "specs"
-
-
-def isolationtester():
-    bindir = pathlib.Path(Postgres.bindir())
-    for pkglibdir in (subprocess.run([bindir / "pg_config", "--pkglibdir"], capture_output=True, text=True, check=False).stdout.strip(),
-                      str(bindir.parent / "lib")):
-        path = pathlib.Path(pkglibdir) / "pgxs/src/test/isolation/isolationtester"
-        if path.exists():
-            return path
-    raise AssertionError("isolationtester is missing: it is in postgresql-client-15, under $(pg_config --pkglibdir)")
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in FOLDER.glob("*.spec")))

@@ -1,6 +1,8 @@
 """The calls that a pod without encryption makes for follow-ups."""
 
-from database import item
+from datetime import UTC, datetime
+
+from database import intent, item
 from psycopg.types.json import Jsonb
 
 
@@ -40,3 +42,27 @@ def commit(db, run, **fields):
     assert done.outcome == "ok", done
     run.revision = done.revision
     return done
+
+
+def spawn(db, run, *steps, **options):
+    intents = [intent(run, step, tool="holdfast.task", declaration={"handler": "plan"} | options) for step in steps]
+    ids = [one["operation_id"] for one in intents]
+    commit(db, run, intents=intents, waits=ids, wait_mode="all")
+    return ids
+
+
+def utc(text):
+    return datetime.fromisoformat(text).replace(tzinfo=UTC)
+
+
+def define(db, **options):
+    fields = {"tenant": "default", "name": "s", "cron": "@yearly", "handler": "plan"} | options
+    return db.call("schedule_set", **{f"p_{name}": (value, "text") for name, value in fields.items()})[0]
+
+
+def miss_three(db, **options):
+    """Returns the three years whose firing is overdue."""
+    declare(db)
+    year = int(define(db, **options).schedule["next_at"][:4])
+    db.sql("UPDATE @schema@.schedules SET next_at = %s", utc(f"{year - 3}-01-01"))
+    return list(range(year - 3, year))

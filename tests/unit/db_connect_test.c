@@ -1,6 +1,6 @@
 /* Connecting to a real PostgreSQL (HOLDFAST_TEST_DSN): what each way of not getting in is called,
  * and how a lane comes back. Standbys and promotions are in
- * tests/integration/test_database_server.py. */
+ * tests/integration/failover/test_database_server.py. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

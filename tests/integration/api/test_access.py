@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.integration.api_stack import OPERATIONS, OPERATOR, SPEC, send
+from tests.lib.api_stack import OPERATIONS, OPERATOR, SPEC, send
 from tests.lib.stack import wait_until
 
 ACME, BOTH, READER, SECRET = (f"{name}-0123456789abcdef" for name in ("acme", "both", "reader", "secret"))

@@ -3,7 +3,6 @@
 import json
 import subprocess
 import sys
-import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -11,21 +10,13 @@ import psycopg
 import pytest
 from confluent_kafka import Producer
 
-from tests.integration.api_stack import OPERATIONS, OPERATOR, VIEWER, running_stack, send
+from tests.lib.api_stack import OPERATIONS, OPERATOR, VIEWER, send
 from tests.lib.stack import wait_until
 
 FAIL = {"decide": {"decision": "fail", "failure": {"reason": "out_of_stock"}}}
 WAIT = {"decide": {"decision": "wait_signal", "name": "approved"}}
 PAY = {"steps": [{"id": "pay", "tool": "pay", "request": {"amount": 12}}]}
 NO_TOKENS = ("api.operator_tokens=", "api.viewer_tokens=", "api.hosts=")
-
-
-@pytest.fixture(scope="module")
-def stack(build, kafka):
-    with tempfile.TemporaryDirectory(prefix="holdfast-api-") as folder:
-        Path(folder).chmod(0o755)  # under root, PostgreSQL runs as another user
-        with running_stack(build, kafka, Path(folder)) as running:
-            yield running
 
 
 def submit_and_wait(stack, task, value, *more, code=0, handler="job"):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.api_stack import VIEWER, running_stack
+from tests.lib.api_stack import VIEWER, running_stack
 from tests.lib.stack import ROOT, wait_until
 
 APP = """\

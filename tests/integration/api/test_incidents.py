@@ -5,7 +5,7 @@ import re
 
 import psycopg
 
-from tests.integration.api_stack import VIEWER
+from tests.lib.api_stack import VIEWER
 from tests.lib.stack import wait_until
 
 SETTINGS = ["tool.lost.kind=exec", "tool.lost.command=exit 1", "privacy.mask=/card,/message"]

@@ -17,7 +17,7 @@ import pytest
 import requests
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from tests.integration.api_stack import OPERATOR
+from tests.lib.api_stack import OPERATOR
 from tests.lib.stack import ROOT, wait_until
 
 SECRET = "proxy-secret-0123456789"

@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from tests.integration.api_stack import VIEWER
+from tests.lib.api_stack import VIEWER
 from tests.lib.stack import wait_until
 
 SETTINGS = ["tool.lost.kind=exec", "tool.lost.command=exit 1"]

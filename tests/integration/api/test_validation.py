@@ -8,7 +8,6 @@ import pytest
 from confluent_kafka import Producer
 from psycopg.types.json import Jsonb
 
-from tests.integration.test_api import stack as stack
 from tests.lib.stack import wait_until
 
 pytestmark = pytest.mark.full

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.outbox_stack import CONFIG, FullPods
+from tests.lib.installation import CONFIG, FullPods
 from tests.lib.stack import DEPS, wait_until
 
 

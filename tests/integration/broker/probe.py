@@ -1,4 +1,4 @@
-"""A process of tests/integration/broker_probe.c, driven verb by verb."""
+"""A process of tests/integration/probes/broker_probe.c, driven verb by verb."""
 import json
 import os
 import select

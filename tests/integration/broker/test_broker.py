@@ -7,7 +7,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import (AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic,
                                    ResourceType)
 
-from tests.integration.probe import Probe
+from tests.integration.broker.probe import Probe
 from tests.lib.stack import wait_until
 
 QUICK = ("consumer.session.timeout.ms=3000", "consumer.heartbeat.interval.ms=500")

@@ -12,7 +12,7 @@ import pytest
 from confluent_kafka import admin
 from redis import Redis
 
-from tests.integration.kafka_pods import KafkaPods, current_librdkafka
+from tests.integration.broker.kafka_pods import KafkaPods, current_librdkafka
 from tests.lib import stack
 
 

@@ -10,8 +10,8 @@ import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.kafka_pods import KafkaPods, current_librdkafka
-from tests.integration.outbox_stack import Installation
+from tests.integration.broker.kafka_pods import KafkaPods, current_librdkafka
+from tests.lib.installation import Installation
 from tests.lib.stack import HOST, Kafka, wait_until
 
 pytestmark = pytest.mark.full

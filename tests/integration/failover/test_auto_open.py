@@ -5,7 +5,7 @@ import urllib.request
 
 import pytest
 
-from tests.integration.unattended import Unattended
+from tests.integration.failover.unattended import Unattended
 from tests.lib.replica import Pair
 from tests.lib.stack import Postgres, wait_until
 

@@ -2,82 +2,14 @@
 
 Real servers: a primary, a streaming standby, and a third one that has nothing to do with them.
 """
-import json
-import os
-import queue
 import re
-import socket
-import subprocess
-import threading
 
 import pytest
 
 from tests.lib import stack
 from tests.lib.replica import Standby
-
-NOTE = ("create schema probe; create table probe.notes(n bigint generated always as identity, x int);"
-        "create function probe.note() returns table(n bigint) language sql as"
-        " $$ insert into probe.notes(x) values (1) returning n $$;")
-
-
-class Pooler(stack.Server):
-    """PgBouncer in transaction mode with one server connection, so that its clients share it for certain."""
-
-    name = "pgbouncer"
-
-    def __init__(self, primary):
-        super().__init__()
-        self.primary = primary
-        self.port = stack.free_port()
-
-    def prepare(self):
-        self.file = os.path.join("/tmp", f"holdfast-pgbouncer-{self.port}.ini")
-        with open(self.file, "w", encoding="utf-8") as ini:
-            ini.write(f"[databases]\n{self.primary.database} = host={stack.HOST} port={self.primary.port}"
-                      f" dbname={self.primary.database} user=postgres\n[pgbouncer]\nlisten_addr = {stack.HOST}\n"
-                      f"listen_port = {self.port}\nauth_type = any\npool_mode = transaction\ndefault_pool_size = 1\n"
-                      "unix_socket_dir =\n")
-
-    def command(self):
-        drop = ["-u", "postgres"] if os.geteuid() == 0 else []
-        return ["pgbouncer", *drop, self.file]
-
-    def ready(self):
-        with socket.socket() as s:
-            return s.connect_ex((stack.HOST, self.port)) == 0
-
-    def close(self):
-        super().close()
-        os.unlink(self.file)
-
-
-class Probe:
-    """A process of db_probe.c."""
-
-    def __init__(self, build, dsn, timeout_ms=30000, wait_for_standby=False, pooler=False):
-        options = "w" * wait_for_standby + "p" * pooler + "-"
-        self.process = subprocess.Popen(
-            [os.path.join(build, "tests", "db_probe"), dsn, "probe", str(timeout_ms), options], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
-        self.heard = queue.Queue()
-        threading.Thread(target=self._listen, daemon=True).start()
-
-    def _listen(self):
-        for line in self.process.stdout:
-            self.heard.put(json.loads(line))
-
-    def say(self, verb):
-        self.process.stdin.write(verb + "\n")
-
-    def hear(self, timeout=60):
-        return self.heard.get(timeout=timeout)
-
-    def ask(self, verb):
-        self.say(verb)
-        return self.hear()
-
-    def close(self):
-        self.process.stdin.close()
-        assert self.process.wait(60) == 0
+from tests.lib.pooler import Pooler
+from tests.integration.failover.db_probe import NOTE, Probe
 
 
 @pytest.fixture(scope="module")

@@ -1,177 +1,19 @@
 """Promotion, restore and the old primary, on real servers: a primary, a standby, a wire between them that can be cut, the
 outbox of a pod that knows both servers, Kafka, and a remote whose ledger is the judge (experiment H)."""
-import contextlib
 import json
-import os
-import subprocess
-import threading
-import uuid
 
 import psycopg
 import pytest
 
-from tests.integration.outbox_stack import CONFIG, Installation
-from tests.lib.proxy import Wire
-from tests.lib.replica import Copy, Standby, dump
+from tests.lib.replica import Copy, dump
 from tests.lib.stack import HOST, Postgres, wait_until
 
-from database import Database, intent, item  # noqa: E402  (outbox_stack has put tests/sql on the path)
+from tests.sql.database import Database, intent, item
+from tests.integration.failover.standby_pair import DISPATCH, RELAY, gated
 
 pytestmark = pytest.mark.timeout(300)
-DISPATCH = "[relay]\nenabled = false\n[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200\n"
-RELAY = "[dispatch]\nenabled = false\n[relay]\nlanes = 1\n"
 KEY = {"capability": "idempotency_key", "declaration": {"capability": "idempotency_key", "retention_ms": 3600000}}
 JUMP = 1_000_000
-
-
-class Pair(Installation):
-    """An installation on a primary and a standby; pods know both and go to the one that is writable."""
-
-    def __init__(self, build, kafka, folder):
-        self.primary = Postgres(settings={"log_connections": "on"})
-        self.primary.start()
-        self.link = Wire(self.primary.port)
-        super().__init__(build, self.primary, kafka, folder)
-        self.database = self.db.connection.info.dbname
-        self.servers, self.looked_at = [self.primary], 0
-        self.primary.psql("CREATE ROLE op LOGIN IN ROLE holdfast_operator", self.database)
-        self.standby = self.started(Standby(self.primary, self.link.port))
-        self.pod_dsn = self.dsn_of(self.primary, self.standby)
-
-    def started(self, server):
-        self.servers.append(server)
-        server.start()
-        return server
-
-    def dsn_of(self, *servers):
-        hosts = ",".join(f"{HOST}:{server.port}" for server in servers)
-        return f"postgresql://pod@{hosts}/{self.database}?target_session_attrs=read-write&connect_timeout=2"
-
-    def at(self, server):
-        """From here on the test looks at this server."""
-        self.db.close()
-        self.db = Database(server.url(self.database))
-        self.looked_at = self.servers.index(server)
-        return self.db
-
-    def be_strict(self):
-        self.db.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")
-        self.db.sql("SELECT pg_reload_conf()")
-        self.db.sql("UPDATE holdfast.control SET failover_mode = 'strict'")
-        wait_until(lambda: self.gate() == "open", 60, "strict, with a synchronous standby")
-        self.primary.psql("CHECKPOINT")  # commits wait only once the checkpointer has read the setting
-
-    def waiting_for_standby(self, what=""):
-        """How many commits do, of queries that say this."""
-        return int(self.primary.psql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' "
-                                     f"AND query ILIKE '%{what}%'"))
-
-    @contextlib.contextmanager
-    def unacknowledged(self, write):
-        """In the block this commit waits for the standby. At its end the primary dies, and who asked for it knows nothing."""
-        answers = []
-
-        def commit():
-            try:
-                answers.extend(Database(self.primary.url(self.database)).commit(write))
-            except psycopg.Error as error:
-                answers.append(error)
-        waits = threading.Thread(target=commit)
-        waits.start()
-        wait_until(lambda: self.waiting_for_standby("commit"), 60, "the commit waits for the standby")
-        yield
-        assert answers == [], "not acknowledged"
-        self.primary.kill()
-        waits.join(60)
-        assert isinstance(answers[0], psycopg.Error), "the connection broke: it may have happened"
-
-    @staticmethod
-    def visits(server):
-        """How often pods have connected to it."""
-        with open(server.log, encoding="utf-8", errors="replace") as log:
-            return log.read().count("connection authorized: user=pod")
-
-    def unpublished(self):
-        return {str(row.event_id) for row in self.db.sql("SELECT event_id FROM holdfast.outbox_events")}
-
-    def published(self, least):
-        """The ids in the result topic, once the relay has nothing left."""
-        wait_until(lambda: not self.unpublished(), 60, "all events are published")
-        return [json.loads(record.value())["event_id"] for record in self.read("results", least, settle=True)]
-
-    def lose(self):
-        """From here on whatever the primary acknowledges is lost."""
-        self.standby.caught_up()
-        self.link.cut()
-
-    def fail_over(self):
-        self.primary.kill()
-        self.standby.promote()
-        return self.at(self.standby)
-
-    def gate(self):
-        row = self.db.one("SELECT open, reason FROM holdfast_v1.gate_status()")
-        return "open" if row.open else row.reason
-
-    def open_gate(self, **how):
-        """Where claims that were lost may still send it is refused at first; then their time is over."""
-        flags = "".join(f", p_{name} => true" for name in how)
-        ask = f"SELECT * FROM holdfast_v1.gate_open('test', 'looked at it'{flags})"
-        answer = self.db.one(ask)
-        if answer.reason and answer.reason.startswith("claims that were lost"):
-            assert answer.outcome == "not_allowed" and self.gate() != "open"
-            self.db.sql("UPDATE holdfast.control SET lost_claims_until = clock_timestamp()")
-            answer = self.db.one(ask)
-        return answer
-
-    def tool(self, remote, path="/pay"):
-        return (f"[tool.pay]\nkind = http\nurl = {remote.url}{path}\nallow_private = true\ntimeout_ms = 20000\n"
-                "[tool.idem]\nkind = http\nallow_private = true\ntimeout_ms = 20000\n"
-                f"url = {remote.url}/idem\ncapability = idempotency_key\nretention_ms = 3600000\n")
-
-    def command(self, *words):
-        """holdfast …, by an operator of the server that the test looks at: (exit code, lines of JSON)."""
-        conf = os.path.join(self.folder, "operator.conf")
-        dsn = self.servers[self.looked_at].url(self.database, "op")
-        with open(conf, "w", encoding="utf-8") as out:
-            out.write(CONFIG.format(dsn=dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="operator"))
-        done = subprocess.run([os.path.join(self.build, "cli", "holdfast"), *words, "-c", conf, "--json"], capture_output=True,
-                              text=True, timeout=120, check=False)
-        assert done.returncode in (0, 1), done.stdout + done.stderr
-        return done.returncode, [json.loads(line) for line in done.stdout.splitlines()]
-
-    def counts(self, operation_id):
-        row = self.db.operation(operation_id)
-        return row.status, row.attempts, row.attempts_not_sent
-
-    def kinds(self, operation_id):
-        return [e.kind for e in self.evidence(operation_id)]
-
-    def strands(self):
-        return self.db.sql("SELECT * FROM holdfast.stranded") + self.db.sql("SELECT * FROM holdfast.orphans")
-
-    def close(self):
-        super().close()
-        self.link.close()
-        for server in reversed(self.servers):
-            server.close()
-
-
-@pytest.fixture
-def pair(build, kafka, tmp_path):
-    made = Pair(build, kafka, tmp_path)
-    yield made
-    made.close()
-
-
-def gated(db, run_id, owner="other/1"):
-    """What every gated function answers."""
-    none = (None, "text[]")
-    claim = {"p_owner": (owner, "text"), "p_limit": (1, "integer"), "p_ttl_ms": (1000, "bigint"), "p_tools": none,
-             "p_operation_ids": none}
-    answers = [db.acquire(owner, run_id), db.claim(owner)]
-    answers += [db.call(verb, p_token=(uuid.uuid4(), "uuid"), **claim) for verb in ("claim_operations", "claim_unknown")]
-    return {row.outcome for rows in answers for row in rows}
 
 
 def test_an_acknowledged_commit_is_lost_and_what_it_did_is_not_forgotten(pair):

@@ -5,11 +5,11 @@ import uuid
 
 import pytest
 
-from tests.integration.test_failover import DISPATCH, RELAY, gated, pair  # noqa: F401
+from tests.integration.failover.standby_pair import DISPATCH, RELAY, gated
 from tests.lib.replica import Standby
 from tests.lib.stack import wait_until
 
-from database import item  # noqa: E402  (outbox_stack has put tests/sql on the path)
+from tests.sql.database import item
 
 pytestmark = pytest.mark.timeout(300)
 

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from tests.integration.api_stack import OPERATOR, VIEWER, send
-from tests.integration.test_database_server import NOTE, Probe
+from tests.integration.failover.db_probe import NOTE, Probe
+from tests.lib.api_stack import OPERATOR, VIEWER, send
 from tests.lib.proxy import Wire
 from tests.lib.replica import Standby
 from tests.lib.stack import HOST, Postgres, wait_until

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from tests.integration.unattended import Unattended
+from tests.integration.failover.unattended import Unattended
 from tests.lib.patroni import Cluster
 
 pytestmark = pytest.mark.timeout(600)

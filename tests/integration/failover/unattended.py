@@ -8,7 +8,7 @@ import uuid
 import psycopg
 from confluent_kafka import Producer
 
-from tests.integration.outbox_stack import CONFIG
+from tests.lib.installation import CONFIG
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
 from tests.lib.stack import wait_until

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.test_capacity import Cluster
+from tests.integration.handlers.capacity_pods import Cluster
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from examples.http_handler.service import is_authentic
-from tests.integration.test_sealed import Sealed
+from tests.lib.sealed import Sealed
 from tests.lib.stack import ROOT, wait_until
 
 HERE = Path(__file__).parent

@@ -12,10 +12,10 @@ import urllib.request
 
 import pytest
 
-from tests.integration.outbox_stack import CONFIG, FullPods
-from tests.integration.test_database_server import Pooler
-from tests.integration.test_together import section
+from tests.lib.installation import CONFIG, FullPods
+from tests.lib.pooler import Pooler
 from tests.lib.stack import HOST, Postgres, free_port, freeze, wait_until
+from tests.lib.tool_config import section
 
 # Appends its epoch to input.log, then waits until the file input.until exists.
 HANDLER = """\

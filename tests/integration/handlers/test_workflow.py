@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.integration.outbox_stack import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT, FullPods
 from tests.lib.stack import wait_until
 
 HANDLER = f"command = exec {sys.executable} -S {pathlib.Path(__file__).with_name('workflow_handler.py')}"

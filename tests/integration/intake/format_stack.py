@@ -11,7 +11,7 @@ from pathlib import Path
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.outbox_stack import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT, FullPods
 from tests.lib.stack import free_port, wait_until
 
 HANDLER = """

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.outbox_stack import CONFIG, STALL_TOLERANT, FullPods
+from tests.lib.installation import CONFIG, STALL_TOLERANT, FullPods
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 

@@ -13,7 +13,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.integration.format_stack import FormatPods
+from tests.integration.intake.format_stack import FormatPods
 from tests.lib.stack import DEPS, HOST, Kafka, Postgres, Server, free_port, wait_until
 
 LIBS = Path(DEPS, "debezium/libs").resolve()

@@ -22,7 +22,7 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.integration.format_stack import FormatPods
+from tests.integration.intake.format_stack import FormatPods
 from tests.lib.schema_registry import Registry
 from tests.lib.stack import ROOT, free_port, wait_until
 

@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.outbox_stack import CONFIG, FullPods
+from tests.lib.installation import CONFIG, FullPods
 from tests.lib.stack import free_port, freeze, wait_until
 
 

@@ -7,7 +7,7 @@ import urllib.request
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
-from tests.integration.outbox_stack import FullPods
+from tests.lib.installation import FullPods
 from tests.lib.stack import free_port, wait_until
 
 CONFIG = """\

@@ -24,7 +24,7 @@ from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
-from tests.integration.outbox_stack import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT, FullPods
 from tests.lib.stack import ROOT, wait_until
 from tests.lib.topics import read_all
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.test_sealed import Sealed
+from tests.lib.sealed import Sealed
 from tests.lib.stack import wait_until
 
 HANDLER = """

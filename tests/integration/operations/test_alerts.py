@@ -29,7 +29,7 @@ def promtool_test(alert, case):
 
 
 def test_every_alert_has_a_case():
-    assert set(RULES) == set(CASES), "add the alert to tests/integration/alert_cases.yml"
+    assert set(RULES) == set(CASES), "add the alert to tests/integration/operations/alert_cases.yml"
 
 
 def test_alerts_fire_on_the_fault_and_not_otherwise(tmp_path):

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka import admin
 
-from tests.integration.outbox_stack import CONFIG, FullPods
-from tests.integration.test_database_server import Pooler
+from tests.lib.installation import CONFIG, FullPods
+from tests.lib.pooler import Pooler
 from tests.lib.stack import HOST, ROOT, Kafka, free_port, wait_until
 from tests.sdk.cluster import python_worker
 

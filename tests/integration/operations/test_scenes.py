@@ -3,7 +3,7 @@ import os
 import subprocess
 import sys
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from tests.lib.stack import ROOT
 
 
 def test_a_scene_ends_at_its_limit_and_shows_what_all_said_by_time(build, tmp_path):

@@ -21,9 +21,9 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceResponse,
 )
 
-from tests.integration.outbox_stack import CONFIG, STALL_TOLERANT, FullPods
-from tests.integration.test_together import section
+from tests.lib.installation import CONFIG, STALL_TOLERANT, FullPods
 from tests.lib.stack import DEPS, HOST, ROOT, free_port, wait_until
+from tests.lib.tool_config import section
 from tests.lib.web_api import WebApi, reply
 
 TRACE, PARENT = "1234567890abcdef" * 2, "fedcba0987654321"

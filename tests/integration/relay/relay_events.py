@@ -4,7 +4,7 @@ import itertools
 import json
 import uuid
 
-from tests.integration.outbox_stack import SHARDS, item
+from tests.lib.installation import SHARDS, item
 from tests.lib.stack import wait_until
 
 ONLY_RELAY = "[dispatch]\nenabled = false"
@@ -66,3 +66,28 @@ def published(house, expected, more=False):
         ends = [e for e in events if e["type"] == "run.succeeded"]
         assert ends in ([], [events[-1]]), events
     return records
+
+
+def publish_all(house, settings=QUICK, **environment):
+    runs(house, 6)
+    expected = outbox(house)
+    house.db.sql("CREATE TABLE kept AS SELECT * FROM @schema@.outbox_events")
+    pod = house.pod(ONLY_RELAY, settings, **environment)
+    drained(house)
+    pod.stop()
+    return expected
+
+
+def bring_back(house):
+    """The deletes of the last batches are lost, as after an asynchronous promotion."""
+    house.db.sql("INSERT INTO @schema@.outbox_events SELECT * FROM kept")
+
+
+def identity(house, shard, **members):
+    [facts] = house.db.call("relay_position", p_shard=(shard, "integer"))
+    value = {"shard": shard, "batch": facts.last_batch, "system_identifier": facts.system_identifier,
+             "timeline": facts.timeline, "lsn": facts.lsn, "events": []} | members
+    sample = json.loads(house.read("relay", 1)[0].value())
+    assert set(sample) == set(value), (sorted(sample), sorted(value))
+    house.produce("relay", str(shard), value, partition=shard)
+SHORT = QUICK + "\ntransaction_timeout_ms = 4000"

@@ -7,17 +7,10 @@ import subprocess
 
 import pytest
 
-from tests.integration.outbox_stack import SHARDS, Installation, item
-from tests.integration.relay_events import ONLY_RELAY, QUICK, drained, outbox, published, relays_all_shards, runs
+from tests.lib.installation import SHARDS, item
+from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, SHORT, bring_back, drained, identity, outbox, publish_all, published, relays_all_shards, runs
 from tests.lib.raw_kafka import HangingTransaction, identity_of
 from tests.lib.stack import ROOT, wait_until
-
-
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
 
 
 def test_events_are_published_once_in_order_and_deleted(house):
@@ -155,21 +148,6 @@ def slow_clock(tmp_path):
     return {"LD_PRELOAD": library, "CLOCK_SHIFT_S": "-3600", "ASAN_OPTIONS": sanitizer}
 
 
-def publish_all(house, settings=QUICK, **environment):
-    runs(house, 6)
-    expected = outbox(house)
-    house.db.sql("CREATE TABLE kept AS SELECT * FROM @schema@.outbox_events")
-    pod = house.pod(ONLY_RELAY, settings, **environment)
-    drained(house)
-    pod.stop()
-    return expected
-
-
-def bring_back(house):
-    """The deletes of the last batches are lost, as after an asynchronous promotion."""
-    house.db.sql("INSERT INTO @schema@.outbox_events SELECT * FROM kept")
-
-
 def test_recovery_when_the_identity_is_older_than_the_last_delete(house):
     expected = publish_all(house)
     bring_back(house)
@@ -224,15 +202,6 @@ def test_recovery_when_the_identity_is_missing(house):
     pod.stop()
 
 
-def identity(house, shard, **members):
-    [facts] = house.db.call("relay_position", p_shard=(shard, "integer"))
-    value = {"shard": shard, "batch": facts.last_batch, "system_identifier": facts.system_identifier,
-             "timeline": facts.timeline, "lsn": facts.lsn, "events": []} | members
-    sample = json.loads(house.read("relay", 1)[0].value())
-    assert set(sample) == set(value), (sorted(sample), sorted(value))
-    house.produce("relay", str(shard), value, partition=shard)
-
-
 def test_a_position_ahead_of_the_database_closes_the_gate(house):
     """The database was set back to a snapshot: the WAL position that Kafka remembers lies in its future."""
     expected = publish_all(house)
@@ -277,9 +246,6 @@ def test_a_later_timeline_in_kafka_publishes_nothing(house):
 
 
 # ---- a transaction that its coordinator does not know ----
-
-SHORT = QUICK + "\ntransaction_timeout_ms = 4000"
-
 
 @pytest.fixture
 def careless(house):

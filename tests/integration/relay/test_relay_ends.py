@@ -3,8 +3,8 @@ result topic, whose only replica is on a second broker; all the rest is on the f
 import pytest
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.outbox_stack import SHARDS
-from tests.integration.test_relay import ONLY_RELAY, drained, house, outbox, published, runs  # noqa: F401
+from tests.lib.installation import SHARDS
+from tests.integration.relay.relay_events import ONLY_RELAY, drained, outbox, published, runs
 from tests.lib import stack
 from tests.lib.raw_kafka import identity_of
 from tests.lib.stack import wait_until

@@ -7,8 +7,8 @@ import pytest
 from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, ResourcePatternType,
                                    ResourceType)
 
-from tests.integration.outbox_stack import SHARDS, Installation, item
-from tests.integration.relay_events import ONLY_RELAY, QUICK, drained, outbox, published, runs
+from tests.lib.installation import SHARDS, Installation, item
+from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, drained, outbox, published, runs
 from tests.lib.stack import ROOT, Kafka, wait_until
 
 

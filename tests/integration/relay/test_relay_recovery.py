@@ -2,9 +2,8 @@
 import pytest
 from confluent_kafka import Producer
 
-from tests.integration.outbox_stack import SHARDS
-from tests.integration.relay_events import ONLY_RELAY, QUICK, drained, outbox, published
-from tests.integration.test_relay import bring_back, house, identity, publish_all  # noqa: F401
+from tests.lib.installation import SHARDS
+from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, bring_back, drained, identity, outbox, publish_all, published
 from tests.lib.stack import wait_until
 
 

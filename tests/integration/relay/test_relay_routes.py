@@ -16,8 +16,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from tests.integration.outbox_stack import Installation, item
-from tests.integration.relay_events import ONLY_RELAY, QUICK, drained, runs
+from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, drained, runs
+from tests.lib.installation import Installation, item
 from tests.lib.stack import Kafka, wait_until
 
 

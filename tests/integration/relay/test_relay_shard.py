@@ -1,9 +1,8 @@
 """A shard of the relay: who holds it, and the identity by which its next holder knows what was published."""
 from confluent_kafka import Producer
 
-from tests.integration.outbox_stack import SHARDS
-from tests.integration.relay_events import relays_all_shards
-from tests.integration.test_relay import ONLY_RELAY, QUICK, SHORT, drained, house, runs  # noqa: F401
+from tests.lib.installation import SHARDS
+from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, SHORT, drained, relays_all_shards, runs
 from tests.lib.stack import wait_until
 
 

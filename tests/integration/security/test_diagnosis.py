@@ -4,8 +4,8 @@ import contextlib
 import json
 
 import pytest
-from test_sealed import Sealed
 
+from tests.lib.sealed import Sealed
 from tests.lib.stack import wait_until
 
 OPTIONS = """

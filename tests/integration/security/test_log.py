@@ -6,7 +6,7 @@ import sys
 import pytest
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.test_sealed import Sealed
+from tests.lib.sealed import Sealed
 from tests.lib.stack import wait_until
 
 TOOL = r"""

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from tests.integration.outbox_stack import STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT, FullPods
 from tests.lib.stack import wait_until
 
 KEYS = {"KEY1": "11" * 32}

@@ -6,16 +6,13 @@ import sys
 
 import pytest
 
-from tests.integration.outbox_stack import Installation
+from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
+from tests.lib.tool_config import http, tool
 
 ONLY_DISPATCH = "[relay]\nenabled = false"
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
 RETENTION = {"capability": "idempotency_key", "retention_ms": 3600000}
-
-
-def tool(**members):
-    return "[tool.pay]\n" + "\n".join(f"{name} = {value}" for name, value in members.items())
 
 
 @pytest.fixture
@@ -30,10 +27,6 @@ def keyed(**more):
 
 
 # ---- http: what a remote says about a key ----
-
-def http(remote, path, **members):
-    return tool(**({"kind": "http", "url": remote.url + path, "allow_private": "true", "timeout_ms": 20000} | members))
-
 
 def test_the_key_goes_into_the_body_where_declared(house):
     remote = house.remote()

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.integration.outbox_stack import Installation, digest_of
+from tests.lib.installation import Installation, digest_of
 from tests.lib.stack import ROOT, wait_until
 from tests.sql.effects.verbs import close_undo, converge
 

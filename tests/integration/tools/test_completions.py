@@ -9,7 +9,7 @@ import uuid
 import pytest
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.outbox_stack import CONFIG, Installation
+from tests.lib.installation import CONFIG, Installation
 from tests.lib.pod import Pod
 from tests.lib.stack import ROOT, wait_until
 

@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from tests.integration.outbox_stack import Installation
+from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
 
 ONLY_DISPATCH = "[relay]\nenabled = false"

@@ -5,8 +5,8 @@ import uuid
 import pytest
 from confluent_kafka.admin import NewTopic
 
-from tests.integration.outbox_stack import Installation
-from tests.integration.test_adapters import http
+from tests.lib.installation import Installation
+from tests.lib.tool_config import http
 from tests.lib.stack import wait_until
 
 INBOUND = "[relay]\nenabled = false\n[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200\ncompletions = true"

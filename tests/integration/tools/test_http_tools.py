@@ -17,9 +17,8 @@ import uuid
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 import pytest
-from outbox_stack import CONFIG, FullPods
-from test_tls import certificates  # noqa: F401
 
+from tests.lib.installation import CONFIG, FullPods
 from tests.lib.stack import ROOT, die_with_parent, free_port, wait_until
 from tests.lib.web_api import WebApi, reply
 

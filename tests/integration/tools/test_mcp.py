@@ -12,7 +12,7 @@ import threading
 
 import pytest
 
-from tests.integration.outbox_stack import Installation
+from tests.lib.installation import Installation
 from tests.lib.proxy import Front
 from tests.lib.stack import DEPS, ROOT, die_with_parent, wait_until
 

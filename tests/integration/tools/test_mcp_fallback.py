@@ -3,7 +3,8 @@
 import sys
 
 import pytest
-from test_tls import ended, start
+
+from tests.lib.command import ended, start
 
 SERVER = """
 import json, sys

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
-from tests.integration.outbox_stack import CONFIG, Installation
+from tests.lib.installation import CONFIG, Installation
 from tests.lib.stack import wait_until
 from tests.sql.effects.verbs import answered, claim, sent
 

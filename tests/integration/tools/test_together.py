@@ -4,17 +4,12 @@ from collections import Counter
 
 import pytest
 
-from tests.integration.outbox_stack import Installation
+from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
+from tests.lib.tool_config import ONLY_DISPATCH, section
 
-ONLY_DISPATCH = "[relay]\nenabled = false"
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
 QUERY = {"capability": "query", "absent_is_final_after_ms": 300}
-
-
-def section(name, url, **members):
-    members = {"kind": "http", "url": url, "allow_private": "true", "timeout_ms": 20000} | members
-    return f"[tool.{name}]\n" + "\n".join(f"{key} = {value}" for key, value in members.items()) + "\n"
 
 
 @pytest.fixture

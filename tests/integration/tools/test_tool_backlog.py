@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.integration.outbox_stack import Installation
-from tests.integration.test_together import ONLY_DISPATCH, section
+from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
+from tests.lib.tool_config import ONLY_DISPATCH, section
 
 
 @pytest.fixture

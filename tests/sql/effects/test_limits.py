@@ -4,14 +4,7 @@ from collections import Counter
 import psycopg
 import pytest
 
-from psycopg.types.json import Jsonb
-from verbs import answered, claim, claim_queries, due, planned, said, sent
-
-
-def register(db, tool, **declaration):
-    [row] = db.call("register", p_kind=(["tool"], "text[]"), p_names=([tool], "text[]"), p_digests=([str(declaration)], "text[]"),
-                    p_declarations=([Jsonb(declaration)], "jsonb[]"), p_pod=("pod", "text"))
-    return row.outcome
+from verbs import answered, claim, claim_queries, due, planned, register, sent
 
 
 def test_in_flight_over_all_pods(db):

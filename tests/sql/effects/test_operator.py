@@ -2,8 +2,9 @@
 import psycopg
 import pytest
 
-from verbs import (answered, cancel_operation, claim, claim_queries, converge, due, evidence, planned, raise_capability,
+from verbs import (cancel_operation, claim, claim_queries, converge, due, evidence, planned, raise_capability,
                    record_query, resolve, said, sent, state, told)
+from operation_states import STATES, in_state
 
 
 def revision(db, one):
@@ -14,26 +15,6 @@ def doubt(db, step="s", **members):
     got, [one] = planned(db, step, **members)
     sent(db, one)
     return got, one
-
-
-def in_state(db, status, **members):
-    """(got, operation) in that status; unsent is one, too."""
-    got, [one] = planned(db, "s", **members)
-    if status == "prepared":
-        return got, one
-    [claimed] = claim(db, one)
-    if status in ("succeeded", "failed_final"):
-        answered(db, claimed, status)
-    elif status in ("unsent", "cancelled"):
-        said(db, "record_not_sent", claimed)
-        if status == "cancelled":
-            db.cancel(run_id=got.run_id)
-    elif status == "unknown":
-        said(db, "record_unknown", claimed)
-    return got, one
-
-
-STATES = ("prepared", "dispatching", "unknown", "unsent", "succeeded", "failed_final", "cancelled")
 
 
 @pytest.mark.parametrize("verdict", ["succeeded", "failed_final"])

@@ -2,8 +2,7 @@
 
 import psycopg
 import pytest
-from test_limits import register
-from verbs import answered, claim, claim_queries, converge, due, planned, raise_capability, sent, state, told
+from verbs import answered, claim, claim_queries, converge, due, planned, raise_capability, register, sent, state, told
 
 
 def pause(db, tool, paused):

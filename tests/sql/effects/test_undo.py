@@ -6,35 +6,12 @@ import psycopg
 import pytest
 
 from database import intent, item
-from test_operator import STATES, in_state
+from operation_states import STATES, in_state
 from verbs import (answered, claim, claim_queries, close_undo, compensate, converge, due, evidence, planned, record_query, said,
                    sent, state, told, undo_due, undo_refused)
+from operation_states import POLICIES, adopted, claimed, failed_undos, send_time_over, undo
 
-POLICIES = {
-    "finish": {"on_cancel": "finish"}, "undeclared": {},
-    "remote_cancel": {"on_cancel": "remote_cancel", "remote_cancel_tool": "stop"},
-    "compensate": {"on_cancel": "compensate", "compensate_tool": "refund"},
-    "nothing": {"on_cancel": "compensate"}, # a policy without the tool that carries it out
-}
 IN_FLIGHT = ("dispatching", "unknown")
-
-
-def claimed(db, declaration, **more):
-    """A run cancelled while its operation was in flight."""
-    got, [one] = planned(db, "s", declaration=declaration, **more)
-    [c] = claim(db, one)
-    db.cancel(run_id=got.run_id)
-    return got, one, c
-
-
-def send_time_over(db):
-    """As if their claims were made an hour ago: they go on, and nothing of them can be sent any more."""
-    db.sql("UPDATE @schema@.operation_evidence SET at = at - interval '1 hour' WHERE kind = 'claimed'")
-    db.sql("UPDATE @schema@.tool_operations SET dispatch_until = clock_timestamp() - interval '1 minute' WHERE status = 'dispatching'")
-
-
-def undo(one, kind="compensate", tool="refund", **more):
-    return {"operation_id": one, "kind": kind, "tool": tool} | more
 
 
 @pytest.mark.parametrize("policy", POLICIES)
@@ -273,19 +250,6 @@ def test_a_new_run_waits_for_a_person_where_the_undoing_could_not_be_made(db):
     assert db.retry(run_id=got.run_id)[0].outcome == "created"
 
 
-def adopted(db):
-    """An effect of a cancelled run that a later run of the submission has adopted: (effect, the later run)."""
-    got, [one] = planned(db, "s", declaration=POLICIES["compensate"])
-    answered(db, claim(db, one)[0])
-    db.cancel(run_id=got.run_id)
-    [made] = db.retry(run_id=got.run_id)
-    [new] = db.acquire("pod", made.run_id)
-    mine = intent(new, "s", declaration=POLICIES["compensate"])
-    [done] = db.commit(item(new, "pod", intents=[mine]))
-    assert done.outcome == "ok" and db.operation(mine["operation_id"]).adopted_from == one
-    return one, new
-
-
 def test_what_a_later_run_counts_on_is_not_undone(db):
     one, new = adopted(db)
     [no] = compensate(db, undo(one))
@@ -366,11 +330,6 @@ def test_no_run_joins_the_submission_while_one_is_undone(db):
     holds.end()
     call.join(20)
     assert [a.outcome for a in answers] == ["registered"]
-
-
-def failed_undos(db):
-    return [(r.operation_id, r.undo, r.state, r.undone_by) for r in
-            db.sql("SELECT * FROM @schema@.failed_undos ORDER BY operation_id")]
 
 
 def test_what_cannot_be_registered_is_told_once_and_closed_by_a_person(db):

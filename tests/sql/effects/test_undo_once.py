@@ -2,7 +2,7 @@
 import pytest
 
 from database import intent, item
-from test_undo import POLICIES, adopted, failed_undos, send_time_over, undo
+from operation_states import POLICIES, adopted, failed_undos, send_time_over, undo
 from verbs import answered, claim, compensate, converge, planned, sent, undo_due, undo_refused
 
 KEYED = {"capability": "idempotency_key",

@@ -3,7 +3,7 @@ import psycopg
 import pytest
 
 from database import intent, item
-from test_undo import POLICIES, adopted, claimed, failed_undos, send_time_over, undo
+from operation_states import POLICIES, adopted, claimed, failed_undos, send_time_over, undo
 from verbs import answered, cancel_operation, claim, close_undo, compensate, converge, planned, said, undo_refused
 
 

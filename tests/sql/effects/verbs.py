@@ -154,3 +154,9 @@ def told(db, operation_id):
 def state(db, operation_id):
     o = db.operation(operation_id)
     return o.status, o.attempts, o.attempts_not_sent
+
+
+def register(db, tool, **declaration):
+    [row] = db.call("register", p_kind=(["tool"], "text[]"), p_names=([tool], "text[]"), p_digests=([str(declaration)], "text[]"),
+                    p_declarations=([Jsonb(declaration)], "jsonb[]"), p_pod=("pod", "text"))
+    return row.outcome

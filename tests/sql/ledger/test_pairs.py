@@ -15,7 +15,7 @@ from psycopg.types.json import Jsonb
 
 import verbs
 from database import arrays, intent, item
-from test_races import claim, recorded, result
+from ledger_calls import claim, recorded, result
 
 SECONDS = 0.2
 RUNS = 16

@@ -9,7 +9,7 @@ import pytest
 
 from database import Database
 from stack import Postgres
-from test_races import claim, planned, result
+from ledger_calls import claim, planned, result
 from tests.lib.replica import Standby
 
 INSTALL = pathlib.Path(__file__).resolve().parents[3] / "tests" / "lib" / "install.py"

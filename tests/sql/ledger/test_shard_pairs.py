@@ -4,7 +4,7 @@ The first one's transaction is open when the second one comes, which waits for i
 """
 import pytest
 
-from test_races import Call, until
+from ledger_calls import Call, until
 
 ACTS = {
     "acquire by another": "SELECT outcome, epoch FROM holdfast_v1.service_acquire('shard:0', 'b', 60000)",

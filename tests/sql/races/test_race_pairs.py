@@ -12,7 +12,7 @@ sys.path[:0] = [str(HERE)]
 
 import specs  # noqa: E402
 from table import ELSEWHERE, IS, PASSES, VERBS, WORLDS  # noqa: E402
-from test_specs import isolationtester  # noqa: E402
+from isolation_tester import isolationtester  # noqa: E402
 from triples import maker  # noqa: E402
 
 STEP_SECONDS, SPEC_SECONDS = 10, 240  # of one step; of all permutations of one verb, on a machine that does much else

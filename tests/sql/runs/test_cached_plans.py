@@ -5,8 +5,8 @@ import json
 import re
 
 import pytest
+from contention import VERBS, Side, World
 from database import Database
-from test_deadlocks import VERBS, Side, World
 
 GROWING = {
     "agent_tasks",

@@ -5,8 +5,7 @@ import psycopg
 import pytest
 
 from database import intent, item, lease
-from test_commit import settle
-from test_life import commit, held, later
+from run_calls import commit, held, settle
 from workflow_calls import declare, drain
 
 RUN_STATUSES = ("pending", "running", "succeeded", "failed", "cancelled")

@@ -3,19 +3,8 @@ import uuid
 
 import pytest
 
-from database import intent, item, lease
-from test_life import commit, held, later
-
-
-def settle(db, operation_id, status, sent=True):
-    """As a dispatch would leave it."""
-    db.sql("UPDATE @schema@.tool_operations SET status = 'dispatching', attempts = attempts + 1 WHERE operation_id = %s", operation_id)
-    if status == "unsent":
-        db.sql("UPDATE @schema@.tool_operations SET status = 'unknown', attempts_not_sent = attempts WHERE operation_id = %s",
-               operation_id)
-    elif status != "dispatching":
-        db.sql("UPDATE @schema@.tool_operations SET status = %s, remote_id = 'r1', result = '{\"ok\": true}' WHERE operation_id = %s",
-               status, operation_id)
+from database import intent, item
+from run_calls import commit, held, retried, settle
 
 
 def test_two_writes_in_sequence(db):
@@ -297,20 +286,6 @@ def test_failure_cancels_what_was_not_sent_and_leaves_the_rest(db):
 
 
 # --- retried runs
-
-def retried(db, **request):
-    """A run whose step `pay` succeeded, which then failed, and its retry in the hands of b."""
-    got = held(db)
-    op = intent(got, "pay")
-    commit(db, got, intents=[op])
-    settle(db, op["operation_id"], "succeeded")
-    commit(db, got, finish="failed", output={})
-    [made] = db.retry(task="t1", **request)
-    assert made.outcome == "created", made
-    [new] = db.claim("b")
-    assert new.run_id == made.run_id
-    return got, op, new
-
 
 def test_a_retry_adopts_what_succeeded(db):
     old, op, new = retried(db)

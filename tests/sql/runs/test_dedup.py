@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from test_life import commit, held
+from run_calls import commit, held
 
 
 @pytest.mark.parametrize("finish", [None, "succeeded", "failed"])

@@ -5,7 +5,7 @@ import uuid
 
 import psycopg
 import pytest
-from test_life import later
+from run_calls import later
 
 
 def write(run_id, **fields):

@@ -5,28 +5,8 @@ import uuid
 import psycopg
 import pytest
 
-from database import intent, item, lease
-
-UTC = datetime.timezone.utc
-
-
-def later(seconds):
-    return datetime.datetime.now(UTC) + datetime.timedelta(seconds=seconds)
-
-
-def held(db, task="t1", owner="a", **submission):
-    [made] = db.submit(task=task, **submission)
-    assert made.outcome == "created", made
-    [got] = db.acquire(owner, made.run_id)
-    assert got.outcome == "acquired", got
-    return got
-
-
-def commit(db, got, owner="a", **members):
-    [done] = db.commit(item(got, owner, **members))
-    if done.outcome == "ok":
-        got.revision = done.revision
-    return done
+from database import intent, lease
+from run_calls import UTC, commit, held, later
 
 
 def test_whole_way(db):

@@ -4,7 +4,7 @@ import uuid
 
 import pytest
 import verbs
-from test_life import later
+from run_calls import later
 
 BIG = 4000
 TABLES = ("agent_tasks", "agent_runs", "run_data", "worker_leases", "tool_operations", "requests", "ready", "timers", "signals",

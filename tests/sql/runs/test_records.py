@@ -5,8 +5,7 @@ import psycopg
 import pytest
 
 from database import intent, item, lease
-from test_commit import settle
-from test_life import commit, held, later
+from run_calls import commit, held, later, settle
 
 
 def test_a_pod_of_before_submits_without_a_reason(db):

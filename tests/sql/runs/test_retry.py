@@ -2,8 +2,7 @@
 
 import pytest
 from database import intent
-from test_commit import retried, settle
-from test_life import commit, held
+from run_calls import commit, held, retried, settle
 
 
 def perform(db, run, step, status="succeeded", **fields):

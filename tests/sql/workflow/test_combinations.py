@@ -5,9 +5,8 @@ import datetime
 import pytest
 from database import intent
 from retention_calls import call, finish, publish, spawn, start
-from test_followups import spawn as fan_out
-from test_schedules import define, miss_three
-from workflow_calls import apply, claim, commit, declare, drain, due
+from workflow_calls import apply, claim, commit, declare, define, drain, due, miss_three
+from workflow_calls import spawn as fan_out
 
 
 @pytest.mark.parametrize("state", ["no pod", "paused", "at its limit"])

@@ -3,8 +3,7 @@
 import contextlib
 
 from database import Database
-from test_followups import spawn
-from workflow_calls import claim, declare, due
+from workflow_calls import claim, declare, due, spawn
 
 
 def buffers(db, query, *parameters):

@@ -6,14 +6,7 @@ import random
 
 import pytest
 from database import intent, of_claim
-from workflow_calls import apply, claim, commit, declare, drain, due
-
-
-def spawn(db, run, *steps, **options):
-    intents = [intent(run, step, tool="holdfast.task", declaration={"handler": "plan"} | options) for step in steps]
-    ids = [one["operation_id"] for one in intents]
-    commit(db, run, intents=intents, waits=ids, wait_mode="all")
-    return ids
+from workflow_calls import apply, claim, commit, declare, drain, due, spawn
 
 
 def statuses(db):

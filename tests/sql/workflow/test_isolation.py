@@ -6,9 +6,7 @@ import psycopg
 import pytest
 from database import SUBMIT_ITEM, arrays
 from retention_calls import start, transaction
-from test_followups import spawn
-from test_schedules import define, miss_three
-from workflow_calls import claim, commit, declare
+from workflow_calls import claim, commit, declare, define, miss_three, spawn
 
 
 @contextlib.contextmanager

@@ -5,8 +5,7 @@ import uuid
 import pytest
 from database import intent
 from retention_calls import call
-from test_schedules import miss_three
-from workflow_calls import claim, commit, declare, drain
+from workflow_calls import claim, commit, declare, drain, miss_three
 
 LABEL = {"label": ["batch=1"]}
 

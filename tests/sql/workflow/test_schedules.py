@@ -1,32 +1,15 @@
 """Cron expressions and the firing of schedules."""
 
 import random
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
-from workflow_calls import apply, claim, declare, drain, due
-
-
-def utc(text):
-    return datetime.fromisoformat(text).replace(tzinfo=UTC)
+from workflow_calls import apply, claim, declare, define, drain, due, miss_three, utc
 
 
 def following(db, cron, zone, after):
     return db.one("SELECT @schema@.cron_next(%s, %s, %s)", cron, zone, after).astimezone(UTC)
-
-
-def define(db, **options):
-    fields = {"tenant": "default", "name": "s", "cron": "@yearly", "handler": "plan"} | options
-    return db.call("schedule_set", **{f"p_{name}": (value, "text") for name, value in fields.items()})[0]
-
-
-def miss_three(db, **options):
-    """Returns the three years whose firing is overdue."""
-    declare(db)
-    year = int(define(db, **options).schedule["next_at"][:4])
-    db.sql("UPDATE @schema@.schedules SET next_at = %s", utc(f"{year - 3}-01-01"))
-    return list(range(year - 3, year))
 
 
 @pytest.mark.parametrize(

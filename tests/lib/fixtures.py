@@ -1,0 +1,62 @@
+"""The pytest fixtures that the suites share. HOLDFAST_BUILD selects the programs under test (default build/debug)."""
+
+import os
+import tempfile
+import uuid
+from pathlib import Path
+
+import pytest
+
+from tests.lib import stack
+from tests.lib.api_stack import running_stack
+from tests.lib.installation import Installation
+from tests.lib.stack import ROOT
+
+
+@pytest.fixture(scope="session")
+def build():
+    folder = os.environ.get("HOLDFAST_BUILD", os.path.join(ROOT, "build", "debug"))
+    if not os.path.isdir(folder):
+        pytest.fail(f"{folder} is not there: build first, or set HOLDFAST_BUILD")
+    return folder
+
+
+@pytest.fixture(scope="session")
+def kafka():
+    with stack.Kafka() as server:
+        yield server
+
+
+@pytest.fixture(scope="session")
+def postgres():
+    # Autovacuum would visit the database of every finished test once a minute.
+    with stack.Postgres(settings={"autovacuum_naptime": "1d"}) as server:
+        yield server
+
+
+@pytest.fixture(scope="session")
+def redis():
+    with stack.Redis() as server:
+        yield server
+
+
+@pytest.fixture
+def prefix():
+    """Topic names of one test."""
+    return f"t{uuid.uuid4().hex[:12]}."
+
+
+@pytest.fixture(scope="module")
+def console(build, request):
+    """An ApiStack on the embedded broker, with the module's SETTINGS."""
+    with tempfile.TemporaryDirectory(prefix="holdfast-api-") as folder:
+        os.chmod(folder, 0o755)  # under root, PostgreSQL runs as another user
+        with running_stack(build, None, Path(folder), *getattr(request.module, "SETTINGS", ())) as running:
+            yield running
+
+
+@pytest.fixture
+def house(build, postgres, kafka, tmp_path):
+    made = Installation(build, postgres, kafka, tmp_path)
+    yield made
+    made.close()
