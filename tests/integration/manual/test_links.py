@@ -63,6 +63,21 @@ def test_the_metrics_reference_is_current():
     subprocess.run([ROOT / "scripts/metrics", "--check"], check=True)
 
 
+def test_the_sdk_reference_is_current():
+    done = subprocess.run([ROOT / "scripts/sdk-api", "--check"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, f"run scripts/sdk-api and commit docs/reference/sdk-api.md\n{done.stderr}"
+
+
+def test_the_sdk_reference_names_every_export():
+    python, typescript = read("docs/reference/sdk-api.md").split("## TypeScript", 1)
+    exported = re.findall(r'"([A-Za-z]\w+)"', read("sdk/python/src/holdfast/__init__.py"))
+    assert "Context" in exported
+    assert [name for name in exported if not re.search(rf"(`|class |holdfast\.){name}\b", python)] == []
+    exported = re.findall(r"(\w+)(?=,| })", read("sdk/typescript/src/index.ts"))
+    assert "Context" in exported
+    assert [name for name in exported if not re.search(rf"(class|interface|type|function\*?|const) {name}\b", typescript)] == []
+
+
 def test_troubleshooting_covers_every_alert():
     alerts = set(re.findall(r"- alert: (\w+)", read("docs/alerts.yml")))
     assert alerts
