@@ -99,7 +99,8 @@ static const char kafka_section[] =
     "holdfast adds the property `address.map`, for brokers behind a tunnel or forwarded port:\n"
     "`kafka-1:9092=127.0.0.1:19092, kafka-2:9092=127.0.0.1:19093`. It changes only how these\n"
     "advertised names are resolved; TLS still verifies the advertised name.\n"
-    "The `oauth.*` properties supply [OAUTHBEARER tokens](limits.md#kafka-authentication).\n";
+    "The `oauth.*` properties supply\n"
+    "[OAUTHBEARER tokens](../operations/deployment.md#kafka-authentication).\n";
 
 static const char tool_section[] =
     "\n"
