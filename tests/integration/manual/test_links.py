@@ -75,7 +75,9 @@ def test_the_sdk_reference_names_every_export():
     assert [name for name in exported if not re.search(rf"(`|class |holdfast\.){name}\b", python)] == []
     exported = re.findall(r"(\w+)(?=,| })", read("sdk/typescript/src/index.ts"))
     assert "Context" in exported
-    assert [name for name in exported if not re.search(rf"(class|interface|type|function\*?|const) {name}\b", typescript)] == []
+    assert [
+        name for name in exported if not re.search(rf"(class|interface|type|function\*?|const) {name}\b", typescript)
+    ] == []
 
 
 def test_troubleshooting_covers_every_alert():
