@@ -61,6 +61,8 @@ const struct command command_table[] = {
           "start three pods with three-second leases"},
          {"holdfast up app.py",
           "run an SDK application, reload it on edits, and keep data in .holdfast"},
+         {"holdfast up ./cmd/worker", "the same for a Go package, which it builds"},
+         {"holdfast up app.jar", "the same for a jar, with java -jar"},
          {"holdfast up --broker localhost:9092", "use a real Kafka"}),
      .section = "Run holdfast"},
     {"run", "", 0, 0, command_run, "run a pod in the foreground",

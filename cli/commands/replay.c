@@ -168,15 +168,15 @@ static void print_text(const struct replay *r)
 // With APP, the worker's command and environment are those that `holdfast up` would use.
 static struct config *load_config(const struct invocation *inv, struct arena *arena)
 {
-    const char *app = invocation_argument(inv, 0);
+    const char *path = invocation_argument(inv, 0);
     const char *worker = invocation_value(inv, "worker");
-    if (app == NULL)
+    if (path == NULL)
         return session_config(inv, CONFIG_NEEDS_POSTGRES);
-    const char *command = app_command(app, arena);
-    if (command == NULL)
+    const struct app *app = app_open(path, arena);
+    if (app == NULL || !app_build(app))
         return NULL;
     worker = worker != NULL ? worker : "app";
-    const char *sets[2] = {arena_printf(arena, "worker.%s.command=%s", worker, command)};
+    const char *sets[2] = {arena_printf(arena, "worker.%s.command=%s", worker, app->command)};
     struct config *cfg = session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 1);
     if (cfg == NULL)
         return NULL;

@@ -1,12 +1,15 @@
 #include "cli/dev/app.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
 #include <ftw.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/process.h"
 #include "base/shell.h"
 #include "cli/command.h"
 #include "schemas/codec/json.h"
@@ -18,25 +21,135 @@ static bool matches(const char *pattern, const char *name)
     return fnmatch(pattern, name, FNM_EXTMATCH) == 0;
 }
 
-const char *app_command(const char *file, struct arena *arena)
+static bool is_folder(const char *path)
 {
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISDIR(status.st_mode);
+}
+
+static const char *folder_of(const char *file, struct arena *arena)
+{
+    const char *slash = strrchr(file, '/');
+    return arena_printf(arena, "%.*s.", slash != NULL ? (int)(slash + 1 - file) : 0, file);
+}
+
+static bool has_go_files(const char *path)
+{
+    DIR *folder = opendir(path);
+    bool found = false;
+    for (struct dirent *entry; folder != NULL && !found && (entry = readdir(folder)) != NULL;)
+        found = matches("*.go", entry->d_name);
+    if (folder != NULL)
+        closedir(folder);
+    return found;
+}
+
+// The nearest folder with a go.mod, because a package imports others from anywhere in its module.
+static const char *module_of(const char *package, struct arena *arena)
+{
+    char path[PATH_MAX];
+    if (realpath(package, path) == NULL)
+        return package;
+    for (char *end = path + strlen(path); end != NULL && end > path; end = strrchr(path, '/')) {
+        *end = '\0';
+        if (access(arena_printf(arena, "%s/go.mod", path), F_OK) == 0)
+            return arena_dup_text(arena, span_of(path));
+    }
+    return package;
+}
+
+static void remove_build(void *opaque)
+{
+    const struct app *app = opaque;
+    (void)unlink(app->binary);
+    (void)unlink(app->build_log);
+    (void)rmdir(app->build_folder);
+}
+
+// The worker is the built program itself: `go run` would compile within the pod's start timeout.
+static struct app *open_go(struct app *app, struct arena *arena)
+{
+    const char *temporary = getenv("TMPDIR");
+    char *folder = arena_printf(arena, "%s/holdfast-app-XXXXXX",
+                                temporary != NULL && temporary[0] == '/' ? temporary : "/tmp");
+    if (mkdtemp(folder) == NULL) {
+        say_error("check TMPDIR", "%s: %s", folder, strerror(errno));
+        return NULL;
+    }
+    app->build_folder = folder;
+    app->binary = arena_printf(arena, "%s/app", folder);
+    app->build_log = arena_printf(arena, "%s/build.log", folder);
+    arena_defer(arena, remove_build, app);
+    app->command = arena_printf(arena, "exec %s", shell_word(span_of(app->binary), arena));
+    app->watched = module_of(is_folder(app->path) ? app->path : app->watched, arena);
+    app->sources = "@(!([._]*|*_test).go|go.mod|go.sum)";
+    return app;
+}
+
+struct app *app_open(const char *path, struct arena *arena)
+{
+    struct app *app = arena_array(arena, 1, sizeof *app);
+    *app = (struct app){
+        .path = path, .watched = folder_of(path, arena), .sources = "[!.]*.@(py|?(m|c)[jt]s)"};
     const char *program = NULL;
-    if (access(file, R_OK) != 0)
-        say_error("name the application's source file", "%s: %s", file, strerror(errno));
-    else if (matches("*.py", file))
+    if (access(path, R_OK) != 0) {
+        say_error("name the application's source file, Go package or jar", "%s: %s", path,
+                  strerror(errno));
+    } else if (matches("*.go", path) || has_go_files(path)) {
+        return open_go(app, arena);
+    } else if (matches("*.py", path)) {
         program = getenv("VIRTUAL_ENV") == NULL && access(".venv/bin/python", X_OK) == 0
                       ? ".venv/bin/python -m holdfast"
                       : "python3 -m holdfast";
-    else if (matches("*.?(m|c)js", file))
+    } else if (matches("*.?(m|c)js", path)) {
         program = "node";
-    else if (matches("*.?(m)ts", file))
+    } else if (matches("*.?(m)ts", path)) {
         program = "node --import tsx";
-    else
+    } else if (matches("*.jar", path)) {
+        program = "java -jar";
+        app->watched = path;
+        app->sources = "*";
+    } else {
         say_error("for other programs, use --set worker.app.command=COMMAND",
-                  "%s is not a Python, JavaScript or TypeScript file", file);
+                  "%s is not a Python, JavaScript or TypeScript file, a Go package or a jar", path);
+    }
     if (program == NULL)
         return NULL;
-    return arena_printf(arena, "exec %s %s", program, shell_word(span_of(file), arena));
+    app->command = arena_printf(arena, "exec %s %s", program, shell_word(span_of(path), arena));
+    return app;
+}
+
+static void copy_to_stderr(const char *path)
+{
+    FILE *in = fopen(path, "re");
+    if (in == NULL)
+        return;
+    for (int c; (c = getc(in)) != EOF;)
+        (void)putc(c, stderr);
+    (void)fclose(in);
+}
+
+bool app_build(const struct app *app)
+{
+    if (app->binary == NULL)
+        return true;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const char *folder = app->path, *target = ".";
+    if (!is_folder(app->path)) {
+        const char *slash = strrchr(app->path, '/');
+        folder = folder_of(app->path, arena);
+        target = arena_printf(arena, "./%s", slash != NULL ? slash + 1 : app->path);
+    }
+    // -buildmode=exe refuses a package other than main.
+    const char *const argv[] = {"go",      "build", "-C", folder, "-buildmode=exe",
+                                "-o",  app->binary, target,  NULL};
+    (void)fprintf(stderr, "building %s\n", app->path);
+    (void)unlink(app->build_log);
+    if (process_run(argv, NULL, app->build_log))
+        return true;
+    copy_to_stderr(app->build_log);
+    say_error("correct the errors above", "go build failed for %s", app->path);
+    return false;
 }
 
 const char *app_environment(const struct config *cfg, struct arena *arena)
@@ -53,7 +166,9 @@ const char *app_environment(const struct config *cfg, struct arena *arena)
     return arena_dup_text(arena, text_span(&names));
 }
 
-static uint64_t fingerprint; /* nftw() passes no argument to its callback */
+/* nftw() passes no argument to its callback. */
+static uint64_t fingerprint;
+static const char *sources;
 
 static int add_file(const char *path, const struct stat *status, int type, struct FTW *place)
 {
@@ -61,19 +176,19 @@ static int add_file(const char *path, const struct stat *status, int type, struc
     if (type == FTW_D && place->level > 0 &&
         matches("@(.*|node_modules|__pycache__|site-packages)", name))
         return FTW_SKIP_SUBTREE;
-    if (type == FTW_F && matches("[!.]*.@(py|?(m|c)[jt]s)", name))
+    if (type == FTW_F && matches(sources, name))
         fingerprint +=
             (uint64_t)status->st_ctim.tv_sec * 1000000000U + (uint64_t)status->st_ctim.tv_nsec;
     return FTW_CONTINUE;
 }
 
-uint64_t app_fingerprint(const char *file)
+uint64_t app_fingerprint(const struct app *app)
 {
-    const char *slash = strrchr(file, '/');
-    struct text folder CLEANUP(text_free) = TEXT_EMPTY;
-    text_addf(&folder, "%.*s.", slash != NULL ? (int)(slash + 1 - file) : 0, file);
     fingerprint = 0;
-    (void)nftw(folder.p, add_file, OPEN_FOLDERS, FTW_PHYS | FTW_ACTIONRETVAL);
+    sources = app->sources;
+    // A jar may be a symbolic link, but links in a folder are not followed.
+    (void)nftw(app->watched, add_file, OPEN_FOLDERS,
+               (is_folder(app->watched) ? FTW_PHYS : 0) | FTW_ACTIONRETVAL);
     return fingerprint;
 }
 

@@ -2,14 +2,25 @@
 #ifndef HOLDFAST_CLI_DEV_APP_H
 #define HOLDFAST_CLI_DEV_APP_H
 
+#include "base/check.h"
 #include "config/config.h"
 
-/* The worker command for a source file, or NULL. Both results live in the arena. */
-const char *app_command(const char *file, struct arena *arena);
+struct app {
+    const char *path;    /* as the user named it */
+    const char *command; /* of its worker */
+    const char *watched; /* a folder, or the jar */
+    const char *sources; /* the pattern of the file names that are watched */
+    const char *build_folder, *build_log, *binary; /* NULL unless it is a Go program */
+};
+
+/* A source file, Go package or jar, or NULL. The arena owns it and removes what was built. */
+struct app *app_open(const char *path, struct arena *arena);
+/* Compiles a Go program. Other applications need no build. */
+MUST_CHECK bool app_build(const struct app *app);
 /* The names of our environment variables, except holdfast's own and those that hold keys. */
 const char *app_environment(const struct config *cfg, struct arena *arena);
-/* Changes when a source file in or below the folder of `file` is edited, added or removed. */
-uint64_t app_fingerprint(const char *file);
+/* Changes when a watched file is edited, added or removed. */
+uint64_t app_fingerprint(const struct app *app);
 /* Prints the application's output and errors from a pod's log, and advances the byte offset. */
 void app_print_log(const char *log, long *offset);
 

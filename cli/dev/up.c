@@ -51,7 +51,7 @@ struct up {
     struct api *api;
     struct broker_mock *mock; // NULL: a Kafka was given
     struct kafka_proxy *proxy;
-    const char *app; // its source file; NULL: none
+    const struct app *app; // NULL: none
     uint64_t app_fingerprint;
     const char *bootstrap;
     struct pod_process pods[MAX_PODS];
@@ -345,8 +345,6 @@ static void print_welcome(const struct up *up, const char *conf)
            up->mock != NULL
                ? ", embedded mock broker (development only: at least once, not persistent)"
                : "");
-    if (up->mock != NULL)
-        printf("  Kafka clients   must be based on librdkafka; for others, use --broker HOST:PORT\n");
     printf("  console and API %s\n", api_url(up->api));
     printf("  logs and data   %s%s\n", up->stack.dir,
            up->stack.temporary ? " (removed at the end)" : "");
@@ -358,7 +356,7 @@ static void print_welcome(const struct up *up, const char *conf)
                "  export HOLDFAST_CONFIG=%s\n"
                "  holdfast submit --task t1 --dedup task_id --handler TASK_NAME --input '{}' --wait\n"
                "  holdfast show t1\n\nCtrl-C stops everything.\n",
-               up->app, up->bootstrap, conf);
+               up->app->path, up->bootstrap, conf);
         fflush(stdout);
         return;
     }
@@ -413,15 +411,16 @@ static bool reload_if_edited(struct up *up, const sigset_t *signals, const char 
 {
     if (up->app == NULL || app_fingerprint(up->app) == up->app_fingerprint)
         return true;
-    printf("reloading %s\n", up->app);
+    printf("reloading %s\n", up->app->path);
     fflush(stdout);
     stop_pods(up);
     for (long i = 0; i < up->pod_n; i++)
         app_print_log(up->pods[i].log, &up->pods[i].log_offset);
     up->app_fingerprint = app_fingerprint(up->app);
     bool asked = false;
-    if (start_pods(up) && wait_ready(up, signals, &asked) && write_facts(up, conf))
-        printf("reloaded %s\n", up->app);
+    if (app_build(up->app) && start_pods(up) && wait_ready(up, signals, &asked) &&
+        write_facts(up, conf))
+        printf("reloaded %s\n", up->app->path);
     else if (!asked)
         printf("waiting for the next edit\n");
     fflush(stdout);
@@ -430,13 +429,15 @@ static bool reload_if_edited(struct up *up, const sigset_t *signals, const char 
 
 static bool add_app(struct up *up)
 {
-    up->app = invocation_argument(up->inv, 0);
-    if (up->app == NULL)
+    const char *path = invocation_argument(up->inv, 0);
+    if (path == NULL)
         return true;
-    const char *command = app_command(up->app, up->arena);
-    if (command != NULL)
-        keep_set(arena_printf(up->arena, "worker.app.command=%s", command), up);
-    return command != NULL;
+    up->app = app_open(path, up->arena);
+    if (up->app == NULL)
+        return false;
+    keep_set(arena_printf(up->arena, "worker.app.command=%s", up->app->command), up);
+    up->app_fingerprint = app_fingerprint(up->app);
+    return app_build(up->app);
 }
 
 static bool start_stack(struct up *up)
@@ -462,11 +463,9 @@ static bool start_all(struct up *up, char *conf, size_t size)
         return false;
     if (!open_broker(up) || !write_config(up, conf, size) || !migrate(up) || !make_topics(up))
         return false;
-    if (up->app != NULL) {
+    if (up->app != NULL)
         keep_set(arena_printf(up->arena, "worker.app.env=%s", app_environment(up->cfg, up->arena)),
                  up);
-        up->app_fingerprint = app_fingerprint(up->app);
-    }
     invocation_each(up->inv, "set", keep_set, up);
     stack_sets(up, "holdfast_pod");
     printf("starting %ld pod%s\n", up->pod_n, up->pod_n == 1 ? "" : "s");
