@@ -240,6 +240,12 @@ def stages(full):
     drill = "tests/integration/operations/test_drill.py"
     # Fewer cuts are required than requested, because some messages do not occur in every run.
     cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 36 --side-by-side 12 --seed 1', 24)
+
+    def sdk_stage(name, markers):
+        """The last -m counts."""
+        return Stage(name, f"{pytest} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 3000,
+                     environment=asan)
+
     return [
         # What takes longest begins first.
         Stage("build asan", build("asan"), limit=900),
@@ -250,7 +256,7 @@ def stages(full):
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan | plain_python, slots=2),
-        Stage("sdk", f"{pytest} tests/sdk", ["build asan"], count_summary, 3000, environment=asan),
+        sdk_stage("sdk", "not go and not java"),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("browser", "node --test --test-concurrency=1 --test-reporter=tap tests/browser/*.test.mjs", ["build asan"], count_tap, 900,

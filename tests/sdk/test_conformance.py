@@ -13,7 +13,8 @@ import pytest
 
 import holdfast
 from tests.lib.stack import freeze, wait_until
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, replace_worker, run, worker_pid
+from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run, worker_pid
+from tests.sdk.languages import LANGUAGES, worker
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -55,12 +56,9 @@ class Case:
         return raised.value.failure
 
 
-@pytest.fixture(scope="module", params=["python", "typescript"])
+@pytest.fixture(scope="module", params=LANGUAGES)
 def cluster(request, build, postgres, kafka, tmp_path_factory):
-    if request.param == "python":
-        command = python_worker(request.getfixturevalue("python_site"), APPS / "conformance.py")
-    else:
-        command = f"exec node {request.getfixturevalue('node_project')}/conformance.mjs"
+    command = worker(request, request.param, "conformance")
     made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("cluster"), command)
     made.settings |= {"handler.flaky.kind": "worker", "handler.flaky.mask": "/secret", "pool.grace_ms": 60000}
     made.start().await_events("pod.running", PATIENCE)

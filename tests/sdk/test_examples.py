@@ -15,6 +15,7 @@ import pytest
 
 from tests.lib.pod import Pod
 from tests.lib.stack import free_port, wait_until
+from tests.sdk import languages
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run, worker_pid
 
 pytestmark = pytest.mark.timeout(900)
@@ -34,7 +35,8 @@ DEFAULT = {
     ("orders", "remote", "SIGKILL"),
     ("orders", "worker", "SIGSTOP"),
 }
-CASES = [(example, point, how) for example in ("agent", "orders") for point in POINTS for how in ("SIGKILL", "SIGSTOP")]
+ORDERS = ("orders",)  # "orders-LANGUAGE" is the application "orders" of that language
+CASES = [(example, point, how) for example in ("agent", *ORDERS) for point in POINTS for how in ("SIGKILL", "SIGSTOP")]
 SHORT_TIMES = {"lease.ttl_ms": 3100, "lease.heartbeat_timeout_ms": 1000, "dispatch.claim_ttl_ms": 3000}
 
 
@@ -133,23 +135,25 @@ def tickets(tmp_path_factory):
 
 
 @pytest.fixture
-def world(example, point, how, build, postgres, kafka, python_site, tickets, tmp_path):
+def world(request, example, point, how, build, postgres, kafka, tmp_path):
     with ThreadingHTTPServer(("127.0.0.1", 0), Services) as server:
         url = f"http://127.0.0.1:{server.server_port}"
-        worker = f"SHOP_URL={url} OPENAI_BASE_URL={url} OPENAI_MODEL=test " + python_worker(
-            python_site, EXAMPLES / example / "app.py"
-        )
+        if language := example.partition("-")[2]:
+            worker = languages.worker(request, language, "orders")
+        else:
+            worker = python_worker(request.getfixturevalue("python_site"), EXAMPLES / example / "app.py")
+        worker = f"SHOP_URL={url} OPENAI_BASE_URL={url} OPENAI_MODEL=test {worker}"
         cluster = Cluster(build, postgres, kafka, tmp_path, worker)
         cluster.settings |= SHORT_TIMES | {"ingest.enabled": "false", "relay.enabled": "false", "sweep.ttl_ms": 1000}
         if point == "worker" and how == "SIGSTOP":
             cluster.settings["worker.app.heartbeat_timeout_ms"] = 1500
         if example == "agent":
             cluster.settings |= {
-                "tool.create_ticket.url": tickets[0],
+                "tool.create_ticket.url": request.getfixturevalue("tickets")[0],
                 "tool.create_ticket.timeout_ms": 2000,
                 "tool.create_ticket.connect_timeout_ms": 2000,
             }
-        for tool in ("charge", "ship", "refund") if example == "orders" else ():
+        for tool in ("charge", "ship", "refund") if example in ORDERS else ():
             cluster.settings |= {f"tool.{tool}.kind": "worker", f"tool.{tool}.timeout_ms": 2000}
         server.world = World(
             cluster, point, how, ["--config", EXAMPLES / "agent/holdfast.conf"] if example == "agent" else []
@@ -161,12 +165,16 @@ def world(example, point, how, build, postgres, kafka, python_site, tickets, tmp
         cluster.close()
 
 
-@pytest.mark.parametrize(
-    ("example", "point", "how"), [c if c in DEFAULT else pytest.param(*c, marks=pytest.mark.full) for c in CASES]
-)
-def test_each_effect_happens_once(world, example, point, tickets):
+def marked(case):
+    names = [case[0].partition("-")[2], None if case in DEFAULT else "full"]
+    return pytest.param(*case, marks=[getattr(pytest.mark, name) for name in names if name])
+
+
+@pytest.mark.parametrize(("example", "point", "how"), [marked(case) for case in CASES])
+def test_each_effect_happens_once(request, world, example, point):
     db = world.cluster.db
     if example == "agent":
+        tickets = request.getfixturevalue("tickets")
         tickets[1].unlink(missing_ok=True)
         db.submit({"task": "t", "handler": "support", "input": {"text": "help"}, "max_attempts": 100})
         asked = "SELECT count(*) FROM @schema@.outbox_events WHERE type = 'approval.requested'"

@@ -1,6 +1,6 @@
 """Generated programs must behave as the model says, in each SDK's test runner and against real pods.
 
-A new SDK adds its interpreter to `interpreter()`. PROGRAM_SEEDS=FIRST:LAST replaces the seeds of every test.
+A new SDK adds itself to languages.py. PROGRAM_SEEDS=FIRST:LAST replaces the seeds of every test.
 """
 
 import collections
@@ -21,7 +21,8 @@ import pytest
 from referencing import Registry, Resource
 
 from tests.lib.stack import wait_until
-from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, replace_worker, run
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
+from tests.sdk.languages import LANGUAGES, command
 from tests.sdk.programs import generate, model
 
 pytestmark = pytest.mark.timeout(1800)
@@ -32,13 +33,12 @@ REGISTRY = Registry().with_resources(
 Interpreter = collections.namedtuple("Interpreter", "worker runner")
 
 
-@pytest.fixture(params=["python", "typescript"])
+@pytest.fixture(params=LANGUAGES)
 def interpreter(request):
+    worker = command(request, request.param, "interpreter")
     if request.param == "python":
-        python = ["env", f"PYTHONPATH={request.getfixturevalue('python_site')}", sys.executable]
-        return Interpreter([*python, "-m", "holdfast", APPS / "interpreter.py"], [*python, APPS / "interpreter.py"])
-    node = ["node", request.getfixturevalue("node_project") / "interpreter.mjs"]
-    return Interpreter(node, [*node, "runner"])
+        return Interpreter(worker, [word for word in worker if word not in ("-m", "holdfast")])
+    return Interpreter(worker, [*worker, "runner"])
 
 
 def cases(seeds):
@@ -59,9 +59,9 @@ def check(folder, case, outcome, events, **options):
         raise AssertionError(f"{case['id']} ended with {outcome}: {error}\n{json.dumps(case)}") from error
 
 
-def in_runner(command, folder, batch):
+def in_runner(runner, folder, batch):
     lines = "".join(json.dumps(case) + "\n" for case in batch)
-    return map(json.loads, run(*command, input=lines, env=os.environ | {"D": str(folder)}).splitlines())
+    return map(json.loads, run(*runner, input=lines, env=os.environ | {"D": str(folder)}).splitlines())
 
 
 @pytest.mark.parametrize(
