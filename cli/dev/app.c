@@ -141,8 +141,8 @@ bool app_build(const struct app *app)
         target = arena_printf(arena, "./%s", slash != NULL ? slash + 1 : app->path);
     }
     // -buildmode=exe refuses a package other than main.
-    const char *const argv[] = {"go",      "build", "-C", folder, "-buildmode=exe",
-                                "-o",  app->binary, target,  NULL};
+    const char *const argv[] = {"go", "build",     "-C",   folder, "-buildmode=exe",
+                                "-o", app->binary, target, NULL};
     (void)fprintf(stderr, "building %s\n", app->path);
     (void)unlink(app->build_log);
     if (process_run(argv, NULL, app->build_log))
