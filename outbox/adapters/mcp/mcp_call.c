@@ -46,7 +46,7 @@ static void on_called(struct mcp_exchange *x, const struct mcp_reply *reply)
     }
     if (x->server->stdio.child.pid > 0) { // the one that was asked
         if (d->verdict == VERDICT_UNKNOWN && !span_is_null(d->remote_id)) {
-            mcp_task_made(&x->server->stdio, d->remote_id);
+            mcp_task_made(&x->server->stdio, d->claim.operation_id, d->remote_id);
         } else if (reply->may_have_been_sent && !reply->whole) {
             mcp_late_keep(x, d);
         }
@@ -253,7 +253,8 @@ static void on_question_refused(struct mcp_job *job, const char *fault, const ch
 static void on_question_ready(struct mcp_job *job, struct mcp_server *server)
 {
     struct question *q = job->opaque;
-    if (mcp_is_http(server) || mcp_task_is_ours(&server->stdio, q->row.remote_id)) {
+    if (mcp_is_http(server) ||
+        mcp_task_is_ours(&server->stdio, q->row.operation_id, q->row.remote_id)) {
         ask_for(q, server, "tasks/get", on_task);
     } else {
         on_question_refused(job, "no_session",

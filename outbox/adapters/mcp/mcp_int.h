@@ -99,8 +99,9 @@ void mcp_late_keep(struct mcp_exchange *x, const struct dispatch *d);
 // False: no such call.
 bool mcp_late_hear(struct mcp_stdio *s, int64_t id, struct span line);
 // A child counts its tasks as it likes, so one is known to the child that made it only.
-void mcp_task_made(struct mcp_stdio *s, struct span id);
-bool mcp_task_is_ours(const struct mcp_stdio *s, struct span id);
+// A restarted child may reuse a task ID for another operation, so the operation must match too.
+void mcp_task_made(struct mcp_stdio *s, struct span operation_id, struct span id);
+bool mcp_task_is_ours(const struct mcp_stdio *s, struct span operation_id, struct span id);
 void mcp_late_free(struct mcp_stdio *s);
 
 // ---- servers ----

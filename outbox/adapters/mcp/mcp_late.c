@@ -93,27 +93,30 @@ bool mcp_late_hear(struct mcp_stdio *s, int64_t id, struct span line)
 
 // ---- tasks ----
 
-static uint64_t hash_of(struct span id)
+static uint64_t hash_of(struct span operation_id, struct span id)
 {
+    const struct span parts[] = {operation_id, id};
     uint64_t hash = 0xcbf29ce484222325U; // FNV-1a
-    for (size_t i = 0; i < id.n; i++) {
-        hash = (hash ^ (unsigned char)id.p[i]) * 0x100000001b3U;
+    for (size_t part = 0; part < COUNT_OF(parts); part++) {
+        for (size_t i = 0; i < parts[part].n; i++) {
+            hash = (hash ^ (unsigned char)parts[part].p[i]) * 0x100000001b3U;
+        }
     }
     return hash;
 }
 
-void mcp_task_made(struct mcp_stdio *s, struct span id)
+void mcp_task_made(struct mcp_stdio *s, struct span operation_id, struct span id)
 {
     if (s->tasks_n == s->tasks_room) {
         s->tasks_room = s->tasks_room == 0 ? 16 : 2 * s->tasks_room;
         s->tasks = memory_resize(s->tasks, s->tasks_room, sizeof *s->tasks);
     }
-    s->tasks[s->tasks_n++] = hash_of(id);
+    s->tasks[s->tasks_n++] = hash_of(operation_id, id);
 }
 
-bool mcp_task_is_ours(const struct mcp_stdio *s, struct span id)
+bool mcp_task_is_ours(const struct mcp_stdio *s, struct span operation_id, struct span id)
 {
-    uint64_t wanted = hash_of(id);
+    uint64_t wanted = hash_of(operation_id, id);
     for (size_t i = 0; i < s->tasks_n; i++) {
         if (s->tasks[i] == wanted) {
             return true;

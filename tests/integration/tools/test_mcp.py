@@ -429,8 +429,16 @@ def test_a_task_of_another_child_settles_nothing(house):
     server.release()
     assert house.await_status(other, "succeeded").result["step"] == "task-other"
     assert house.db.operation(lost).remote_id == house.db.operation(other).remote_id
-    wait_until(lambda: "created the task" in last(house, lost).get("detail", ""), PATIENCE, "it is not asked about")
+    # Two more queries, so that one certainly starts after the new child has reused the name.
+    enough = len(house.evidence(lost)) + 2
+
+    def asked_again():
+        house.db.sql("UPDATE @schema@.tool_operations SET not_before = now() WHERE operation_id = %s AND query_owner IS NULL "
+                     "AND status = 'unknown' RETURNING 1", lost)
+        return len(house.evidence(lost)) >= enough or house.db.operation(lost).status != "unknown"
+    wait_until(asked_again, PATIENCE, "it is asked about again")
     assert house.db.operation(lost).status == "unknown"
+    assert "created the task" in last(house, lost)["detail"]
     pod.stop()
 
 
