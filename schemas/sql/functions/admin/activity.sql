@@ -61,7 +61,7 @@ BEGIN
     UPDATE @schema@.pod_reports p SET config = p_query -> 'config', worker_errors = p_query -> 'worker_errors'
      WHERE p.pod = p_query ->> 'pod' AND (p.config, p.worker_errors) IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors');
     PERFORM @schema@.sample_activity(t);
-    RETURN QUERY SELECT jsonb_build_object('others', @schema@.other_sources(p_query -> 'config'));
+    RETURN QUERY SELECT jsonb_build_object('others', @schema@.other_sources(p_query ->> 'pod'));
 END $$;
 
 -- admin_activity(p_query) → document                                    interface; worker, operator, viewer

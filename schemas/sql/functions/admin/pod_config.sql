@@ -1,13 +1,18 @@
--- other_sources(p_config) → [{digest, sources, applies}]
+-- other_sources(p_pod) → [{digest, sources, applies}]
 --
--- The sources of the live pods in p_config's consumer group that differ from p_config's. "applies" lists the digests of
--- further sources that such a pod applies. Locks: none.
-CREATE OR REPLACE FUNCTION @schema@.other_sources(p_config jsonb) RETURNS jsonb
+-- The sources of the live pods in p_pod's consumer group that differ from its own. "applies" lists the digests of further
+-- sources that such a pod applies. A pod that started after p_pod still counts for five minutes after it stops, so that
+-- restarting the only pod with a new source loses no event; nobody waits for it to apply anything. Locks: none.
+CREATE OR REPLACE FUNCTION @schema@.other_sources(p_pod text) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN to_jsonb(ARRAY(
-        SELECT DISTINCT p.config - 'settings' - 'group' FROM @schema@.pod_reports p
-         WHERE p.expires_at > now() AND p.config -> 'group' = p_config -> 'group' AND p.config -> 'digest' <> p_config -> 'digest'
+        SELECT DISTINCT p.config - 'settings' - 'group'
+               || CASE WHEN p.expires_at > now() THEN '{}' ELSE jsonb_build_object('applies', ARRAY[me.config -> 'digest']) END
+          FROM @schema@.pod_reports me
+          JOIN @schema@.pod_reports p ON p.config -> 'group' = me.config -> 'group' AND p.config -> 'digest' <> me.config -> 'digest'
+         WHERE me.pod = p_pod
+           AND (p.expires_at > now() OR p.started_at > me.started_at AND p.expires_at > now() - interval '5 min')
          ORDER BY 1));
 END $$;
 
