@@ -264,7 +264,16 @@ class Effects:
         return effects.measure(options)
 
 
-BENCHES = {"protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
+class Cost:
+    """CPU per run at ordinary load against release 0.2.0, no-op runs against graphile-worker, and 12 pods with and without Redis."""
+
+    @staticmethod
+    def measure_with(options):
+        import cost
+        return cost.measure(options)
+
+
+BENCHES = {"cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
            "scale": Scale, "capacity": Capacity, "effects": Effects}
 
@@ -320,12 +329,12 @@ def main():
     parser.add_argument("--list", action="store_true", help="the names, a line each")
     parser.add_argument("--repetitions", type=int, default=3, help="pairs of product and other (default 3)")
     parser.add_argument("--seconds", type=int, help="length of a timed side (default 10) or of the soak (default 1200)")
-    group = parser.add_argument_group("peers, scale, capacity and effects")
+    group = parser.add_argument_group("peers, scale, capacity, effects and cost")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
-                       "scale: leases, redis, history; effects: sequence, latency, throughput (default: all)")
+                       "scale: leases, redis, history; effects: sequence, latency, throughput; cost: load, noop, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
-                       "effects: holdfast, restate (default: all)")
-    group.add_argument("--binary", metavar="PATH", help="effects: the holdfast program (default: that of the bench build)")
+                       "effects: holdfast, restate; cost: holdfast, 0.2.0, graphile (default: all)")
+    group.add_argument("--binary", metavar="PATH", help="effects, cost: the holdfast program (default: that of the bench build)")
     group.add_argument("--size", type=float, default=1.0, help="factor for the number of runs (default 1)")
     group.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="an option of the pods")
     group.add_argument("--write", action="store_true", help="put the results into the docs")

@@ -119,7 +119,7 @@ def process(*command: str | Path, cwd: Path | None = None) -> Iterator["subproce
 
 
 def start_servers() -> Any:
-    return servers.Stack(pg={"durable": True, "settings": harness.PG_SETTINGS})
+    return servers.Stack(pg={"durable": True, "settings": harness.PG_SETTINGS}, kafka={"optimize": True})
 
 
 @contextlib.contextmanager

@@ -399,8 +399,10 @@ class Kafka(Server):
     class_archive = f"-XX:SharedArchiveFile={home}/classes.jsa"   # Java ignores a missing or outdated archive
     cluster = "aG9sZGZhc3QtdGVzdHMwMQ"
 
-    def __init__(self, folder=None, settings=None, heap="512m"):
+    def __init__(self, folder=None, settings=None, heap="512m", optimize=False):
+        """Without `optimize`, Java's optimizing compiler is off: in a short test it costs more than it saves."""
         super().__init__(folder)
+        self.optimize = optimize
         self.port = free_port()
         self.controller = free_port()
         self.heap = heap
@@ -432,7 +434,7 @@ class Kafka(Server):
         java = shutil.which("java")
         if not java:
             raise StackError("java is missing: run scripts/deps --tests")
-        return [java, "-Xms64m", f"-Xmx{heap}", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", self.class_archive,
+        return [java, "-Xms64m", f"-Xmx{heap}", "-XX:+UseSerialGC", f"-XX:TieredStopAtLevel={4 if self.optimize else 1}", self.class_archive,
                 "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dorg.slf4j.simpleLogger.showDateTime=true",
                 "-Dorg.slf4j.simpleLogger.dateTimeFormat=yyyy-MM-dd HH:mm:ss.SSS",
                 "-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info",

@@ -1,6 +1,7 @@
 """Builds released versions of holdfast from git history and caches them under .deps/releases."""
 
 import fcntl
+import functools
 import os
 import shutil
 import subprocess
@@ -26,17 +27,17 @@ def extract(version: str, folder, *paths: str) -> None:
     subprocess.run(["tar", "-xm"], input=archive.stdout, cwd=folder, check=True)
 
 
-def build_binary(version: str, target: Path) -> None:
+def build_binary(version: str, target: Path, preset: str) -> None:
     with tempfile.TemporaryDirectory(prefix="holdfast-release-") as source:
         extract(version, source)
         Path(source, ".deps").symlink_to(Path(DEPS).resolve())
-        subprocess.run(["cmake", "--preset", "debug", "-DHOLDFAST_TESTS=OFF"], cwd=source, check=True)
+        subprocess.run(["cmake", "--preset", preset, "-DHOLDFAST_TESTS=OFF"], cwd=source, check=True)
         subprocess.run(
-            ["cmake", "--build", "--preset", "debug", "--target", "holdfast", "-j", str(os.cpu_count() or 2)],
+            ["cmake", "--build", "--preset", preset, "--target", "holdfast", "-j", str(os.cpu_count() or 2)],
             cwd=source,
             check=True,
         )
-        shutil.copy(Path(source, "build/debug/cli/holdfast"), target)
+        shutil.copy(Path(source, f"build/{preset}/cli/holdfast"), target)
 
 
 def compile_typescript(package: Path) -> None:
@@ -66,8 +67,9 @@ def cached(version: str, name: str, build) -> Path:
     return path
 
 
-def released_binary(version: str) -> str:
-    return str(cached(version, "holdfast", build_binary))
+def released_binary(version: str, preset: str = "debug") -> str:
+    name = "holdfast" if preset == "debug" else f"holdfast-{preset}"
+    return str(cached(version, name, functools.partial(build_binary, preset=preset)))
 
 
 def released_clients(version: str) -> Path:
