@@ -71,6 +71,7 @@ METRIC(GAUGE, GATE_OPEN, "holdfast_gate_open", "", "1 while the failover gate is
 
 /* Pre-filter */
 METRIC(COUNTER, PREFILTER, "holdfast_prefilter_total", "outcome", "Results of the Redis pre-filter: won, lost, bypassed, held.")
+METRIC(COUNTER, POLLS_SKIPPED, "holdfast_polls_skipped_total", "", "Polls of PostgreSQL that the Redis pre-filter left to another pod.")
 METRIC(GAUGE, PREFILTER_OPEN, "holdfast_prefilter_breaker_open", "", "1 while the Redis circuit breaker is open.")
 METRIC(HISTOGRAM, PREFILTER_SECONDS, "holdfast_prefilter_seconds", "", "Round trip to Redis.")
 

@@ -25,6 +25,7 @@
 #include "fence/calls/ledger.h"
 #include "fence/calls/presence.h"
 #include "fence/fence.h"
+#include "fence/poll_filter.h"
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
 #include "pool/pool.h"
@@ -415,6 +416,7 @@ static int start(struct pod *pod, const sigset_t *signals)
         return pod->asked_to_end ? EXIT_HOLDS : EXIT_CANNOT_RUN;
     if (pod->cfg->pool.enabled)
         startup_hold(STARTUP_HOLD_US);
+    poll_filter_start(pod->cfg);
     if (!start_rooms(pod))
         return EXIT_CANNOT_RUN;
     // This only logs, so the first step need not wait for Kafka to describe the topics.
@@ -462,6 +464,7 @@ int pod_run(const struct config *cfg)
         stop_rooms(&pod);
         auto_open_stop(auto_open);
     }
+    poll_filter_stop();
     console_stop(pod.console);
     trace_stop();
     broker_close(pod.broker);

@@ -378,6 +378,38 @@ void prefilter_take(struct prefilter *p, const struct prefilter_key *keys, size_
                    (double)(clock_mono_us() - start_us) / (double)CLOCK_SECOND);
 }
 
+bool prefilter_connect(struct prefilter *p)
+{
+    return connected(p);
+}
+
+/* Reads one reply. A failure leaves *ret_not_nil alone. */
+static bool exchange(struct prefilter *p, bool *ret_not_nil)
+{
+    redisReply *reply = next_reply(p);
+    bool not_nil = reply != NULL && reply->type != REDIS_REPLY_NIL;
+    if (!reply_ok(p, reply)) {
+        trip(p);
+        return false;
+    }
+    heal(p);
+    *ret_not_nil = not_nil;
+    return true;
+}
+
+bool prefilter_set(struct prefilter *p, const char *name, int64_t ttl_ms, bool *ret_won)
+{
+    append(p, "SET %s%s 1 NX PX %lld", p->prefix, name, (long long)(ttl_ms > 0 ? ttl_ms : 1));
+    return exchange(p, ret_won);
+}
+
+bool prefilter_delete(struct prefilter *p, const char *name)
+{
+    bool answered;
+    append(p, "DEL %s%s", p->prefix, name);
+    return exchange(p, &answered);
+}
+
 /* ---- compare and delete, compare and extend ---- */
 
 static bool load(struct prefilter *p, struct script *script)

@@ -48,6 +48,12 @@ void prefilter_drop(struct prefilter *p, const struct prefilter_key *keys, size_
  * the renewal, and only where keys live as long as leases. */
 void prefilter_extend(struct prefilter *p, const struct prefilter_key *keys, size_t n);
 
+/* For poll_filter.h. Only prefilter_connect() connects, and the others need it to have succeeded.
+ * False: Redis failed, and there is no connection. `name` follows redis.prefix in the key. */
+MUST_CHECK bool prefilter_connect(struct prefilter *p);
+MUST_CHECK bool prefilter_set(struct prefilter *p, const char *name, int64_t ttl_ms, bool *ret_won);
+MUST_CHECK bool prefilter_delete(struct prefilter *p, const char *name);
+
 /* For the drill: sends one command (a NULL-terminated argv) on a new connection, with a 2 s
  * timeout. ret gets ":N" for an integer, "-TEXT" for an error, else the first line that is not a
  * heading. False: no reply. */

@@ -4,6 +4,7 @@
 #include "base/metric.h"
 #include "fence/calls/builds.h"
 #include "fence/calls/presence.h"
+#include "fence/poll_filter.h"
 #include "worker/worker.h"
 
 enum { LIVE_MS = 12000, MISSED_SWEEPS = 3 };
@@ -48,6 +49,7 @@ void builds_announce(struct pool *p, struct fence *f)
     for (size_t i = 0; i < p->cfg->n_workers; i++)
         json_push(b, workers, describe(p, p->cfg->workers[i].name, b));
     json_put_node(b, report, "workers", workers);
+    poll_filter_set_builds(json_build(b, report));
     json_put_text(b, report, "pod", span_of(p->cfg->pod.name));
     json_put_text(b, report, "token", span_of(uuid_format(presence_token(), token)));
     json_put_integer(

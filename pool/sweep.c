@@ -7,6 +7,7 @@
 #include "base/startup.h"
 #include "base/stop_point.h"
 #include "fence/calls/presence.h"
+#include "fence/poll_filter.h"
 #include "pool/event_expiry_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
@@ -32,6 +33,8 @@ struct sweep {
     struct retention_pass retention;
     uint64_t generation; /* of the connection that expire_dead_pods() last used */
     int64_t hold_off_us; /* no pod is declared dead before this time */
+    bool rechecks;       /* a missing pod is in its grace period */
+    struct poll poll;
 };
 
 static const struct span service = {"sweep", 5};
@@ -213,8 +216,10 @@ static int64_t expire_dead_pods(struct sweep *s)
     if (s->generation != 0 && s->generation != fence_generation(s->fence))
         s->hold_off_us = clock_deadline_us(OUTAGE_HOLD_OFF_US);
     s->generation = fence_generation(s->fence);
-    if (clock_mono_us() < s->hold_off_us)
+    if (clock_mono_us() < s->hold_off_us) {
+        poll_release(&s->poll);
         return CLOCK_FOREVER;
+    }
     struct presence_report report;
     enum outcome o = presence_check(s->fence, s->arena, &report);
     if (o != OUTCOME_OK) {
@@ -231,6 +236,15 @@ static int64_t expire_dead_pods(struct sweep *s)
         return CLOCK_FOREVER;
     int64_t wait_us = report.wait_ms.v * CLOCK_MS;
     return clock_deadline_us(wait_us > RECHECK_MIN_US ? wait_us : RECHECK_MIN_US);
+}
+
+/* Of the pods that do not sweep, one at a time watches the pod that does. */
+static bool takes_part(struct sweep *s)
+{
+    const struct config_sweep *config = &s->pool->cfg->sweep;
+    return config->enabled &&
+           (s->epoch != 0 || s->rechecks || s->generation != fence_generation(s->fence) ||
+            poll_admit(&s->poll, "sweep", config->interval_ms * CLOCK_MS));
 }
 
 void *sweep_run(void *pool)
@@ -253,9 +267,11 @@ void *sweep_run(void *pool)
             report_pod(p, &s.report, s.arena);
             look(&s);
             acknowledge(&s);
-            if (p->cfg->sweep.enabled)
+            if (takes_part(&s)) {
                 recheck_us = expire_dead_pods(&s);
-            more = p->cfg->sweep.enabled && holds(&s) && sweep_once(&s);
+                s.rechecks = recheck_us != CLOCK_FOREVER;
+                more = holds(&s) && sweep_once(&s);
+            }
             if (s.epoch != 0) {
                 more |= event_expiry_step(s.fence, (int32_t)p->cfg->sweep.batch, s.arena);
                 int64_t purge_us = retention_step(&s.retention, s.fence, s.arena);

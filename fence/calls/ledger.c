@@ -352,18 +352,17 @@ struct relay_share_in {
     struct span owner;
     struct db_int ttl_ms, out_ms;
 };
-struct relay_share_out {
-    int32_t share;
-};
 static const struct db_param relay_share_params[] = {DB_SCALAR(struct relay_share_in, owner),
                                                      DB_SCALAR(struct relay_share_in, ttl_ms),
                                                      DB_SCALAR(struct relay_share_in, out_ms)};
-static const struct db_column relay_share_columns[] = {DB_COLUMN(struct relay_share_out, share)};
+static const struct db_column relay_share_columns[] = {DB_COLUMN(struct ledger_share, pods),
+                                                       DB_COLUMN(struct ledger_share, share)};
 static const struct db_call relay_share =
     DB_CALL("relay_share", relay_share_params, relay_share_columns, 0);
 
 enum outcome ledger_relay_share(struct fence *lane, struct span owner, struct db_int ttl_ms,
-                                struct db_int out_ms, struct arena *arena, int32_t *ret_share)
+                                struct db_int out_ms, struct arena *arena,
+                                struct ledger_share *ret_share)
 {
     const struct relay_share_in in = {.owner = owner, .ttl_ms = ttl_ms, .out_ms = out_ms};
     return single_row(lane, &relay_share, &in, arena, ret_share, sizeof *ret_share);

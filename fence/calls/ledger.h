@@ -315,11 +315,15 @@ MUST_CHECK enum outcome ledger_relay_doubt(struct fence *lane, const struct ledg
                                            bool doubted, struct arena *arena,
                                            enum outcome *ret_outcome);
 
+struct ledger_share {
+    int32_t pods, share;
+};
+
 // This pod relays for the next ttl_ms (NULL: no more); how many shards are its share. out_ms: it
 // could not publish, and should not count for so long (NULL: it could).
 MUST_CHECK enum outcome ledger_relay_share(struct fence *lane, struct span owner,
                                            struct db_int ttl_ms, struct db_int out_ms,
-                                           struct arena *arena, int32_t *ret_share);
+                                           struct arena *arena, struct ledger_share *ret_share);
 
 // One small write that is waited for: what was read before it is replicated once it has answered.
 MUST_CHECK enum outcome ledger_barrier(struct fence *lane, struct arena *arena);

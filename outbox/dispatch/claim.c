@@ -160,6 +160,7 @@ static bool look(struct claimer *c, enum ledger_kind kind, struct tool *const *t
             claimed += rows[i].outcome == OUTCOME_CLAIMED ? 1 : 0;
         }
     }
+    c->missed |= claimed >= limit || c->told != OUTCOME_OK;
     claim_unreserve(c->outbox, tools, n, limit);
     return claimed >= limit;
 }
@@ -223,13 +224,18 @@ static void look_if_due(struct claimer *c)
     }
     bool routine = !told && !c->outbox->backlog && !c->full && atomic_load(&outbox->ledger_connected) &&
                    !atomic_load(&outbox->gate_closed);
-    if (routine && fence_operations_idle(c->lane, c->arena)) {
+    if (routine && (!poll_admit(&c->poll, "operations", config->interval_ms * CLOCK_MS) ||
+                    fence_operations_idle(c->lane, c->arena))) {
         c->sweep_us = now + config->interval_ms * CLOCK_MS;
         return;
     }
     // First what is to be sent again: new ones, however many, do not put it off.
+    c->missed = false;
     bool more = look_for(c, LEDGER_AGAIN, swept);
     more = look_for(c, LEDGER_FIRST, all) || more;
+    if (c->missed) {
+        poll_release(&c->poll);
+    }
     c->outbox->backlog = more || (!all && c->outbox->backlog);
     if (!swept) {
         return;

@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_OUTBOX_DISPATCH_CLAIM_INT_H
 #define HOLDFAST_OUTBOX_DISPATCH_CLAIM_INT_H
 
+#include "fence/poll_filter.h"
 #include "outbox/dispatch/dispatch_int.h"
 
 // Sends the claim to the intents topic; the operation goes to dispatch when Kafka has it, to settle
@@ -20,6 +21,8 @@ struct claimer {
     int64_t sweep_us;          // next look without a hint
     bool full;                 // a look was cut off by the room of some tool
     enum outcome told;         // why claims fail, as last logged; OK: they do not
+    bool missed;               // in this look: a claim ran out of room or failed
+    struct poll poll;
 };
 
 // claim_hint.c: intents from Kafka. Reads them, claims what they name, dead-letters what names

@@ -14,6 +14,7 @@
 #include "base/metric.h"
 #include "base/stop_point.h"
 #include "fence/calls/idle.h"
+#include "fence/poll_filter.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_int.h"
 #include "outbox/reconcile/undo_int.h"
@@ -36,6 +37,7 @@ struct reconciler {
     struct question *answered;
     size_t answered_n;
     int64_t look_us;
+    struct poll poll;
 };
 
 static bool is_stopping(const struct reconciler *r)
@@ -184,6 +186,9 @@ static void claim(struct reconciler *r, const struct span *tools, size_t n, int3
     enum outcome outcome = ledger_questions(
         r->lane, r->outbox->session, uuid_v4(), limit, r->outbox->config->dispatch.claim_ttl_ms,
         (struct db_texts){.v = tools, .n = n}, r->arena, &rows, &rows_n);
+    if (outcome != OUTCOME_OK || rows_n > 0) {
+        poll_release(&r->poll);
+    }
     if (outcome != OUTCOME_OK) { // what it may have claimed is due again when its time is over
         log_event(LOG_WARN, "reconcile.claim_failed", LOG_OUTCOME(outcome),
                   LOG_TEXT("detail", fence_error(r->lane)));
@@ -214,6 +219,8 @@ static void look(struct reconciler *r)
             wide[wide_n++] = name;
         } else if (tool->questions < QUESTIONS_PER_TOOL) {
             claim(r, &name, 1, (int32_t)(QUESTIONS_PER_TOOL - tool->questions));
+        } else {
+            poll_release(&r->poll);
         }
     }
     if (wide_n > 0) {
@@ -387,10 +394,12 @@ static void round_of(struct reconciler *r, struct undoing *undoing)
     undo_look(undoing, r->arena);
     int64_t now = clock_mono_us();
     if (now >= r->look_us) {
-        if (!fence_operations_idle(r->lane, r->arena)) {
+        int64_t interval_us = r->outbox->config->dispatch.interval_ms * CLOCK_MS;
+        if (poll_admit(&r->poll, "queries", interval_us) &&
+            !fence_operations_idle(r->lane, r->arena)) {
             look(r);
         }
-        r->look_us = now + r->outbox->config->dispatch.interval_ms * CLOCK_MS;
+        r->look_us = now + interval_us;
     }
     record_answered(r); // what could not be asked at all
     int64_t wait_us = r->look_us - clock_mono_us();

@@ -182,6 +182,7 @@ static size_t list(struct undoing *u, struct arena *arena, struct ledger_undo **
         .after_operation = goes_on ? text_span(&u->after_operation) : SPAN_NULL,
     };
     if (ledger_undo_due(u->lane, &which, arena, ret_rows, &n) != OUTCOME_OK) {
+        poll_release(&u->poll);
         return 0;
     }
     text_reset(&u->after_tool);
@@ -201,11 +202,15 @@ void undo_look(struct undoing *u, struct arena *arena)
         return;
     }
     u->look_us = now + (now < u->eager_until_us ? EAGER_LOOK_MS : LOOK_MS) * CLOCK_MS;
+    if (now >= u->eager_until_us && !poll_admit(&u->poll, "undo", LOOK_MS * CLOCK_MS)) {
+        return;
+    }
     u->told = false;
     size_t n = list(u, arena, &due);
     if (n == 0) {
         return;
     }
+    poll_release(&u->poll);
     struct ledger_undo_act *acts = arena_array(arena, n, sizeof *acts);
     struct ledger_undo_act *refused = arena_array(arena, 2 * n, sizeof *refused);
     size_t acts_n = 0, refused_n = 0;

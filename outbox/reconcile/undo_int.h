@@ -3,6 +3,7 @@
 #define HOLDFAST_OUTBOX_RECONCILE_UNDO_INT_H
 
 #include "base/text.h"
+#include "fence/poll_filter.h"
 #include "outbox/dispatch/dispatch_int.h"
 
 struct undoing {
@@ -13,6 +14,7 @@ struct undoing {
     bool told;       // in this look: why something could not be registered
     // Where the last look stopped, because there was more. Empty: the next one begins anew.
     struct text after_tool, after_operation;
+    struct poll poll;
 };
 
 // Registers what is due, once a second, and more often after it found something.

@@ -134,14 +134,15 @@ static void acquire(struct relay_lane *lane, struct shard *s)
         return;
     }
     const struct config_relay *config = &lane->relay->outbox->config->relay;
+    int64_t interval_ms = config->shard_ttl_ms / (lane->routes ? 1 : 4);
     struct fence_service answer;
-    enum outcome outcome =
+    if (!poll_admit(&s->poll, s->name, interval_ms * CLOCK_MS) ||
         fence_service_acquire(lane->lane, span_of(s->name), lane->relay->outbox->session,
-                              config->shard_ttl_ms, lane->arena, &answer);
-    if (outcome != OUTCOME_OK || answer.outcome != OUTCOME_ACQUIRED) {
+                              config->shard_ttl_ms, lane->arena, &answer) != OUTCOME_OK ||
+        answer.outcome != OUTCOME_ACQUIRED) {
         uint32_t random = 0; // pods that wait for the same shard should not ask in step
         uuid_random_bytes(&random, sizeof random);
-        shard_later(s, config->shard_ttl_ms / (lane->routes ? 1 : 4) + (int64_t)(random % 256));
+        shard_later(s, interval_ms + (int64_t)(random % 256));
         return;
     }
     set_epoch(lane, s, answer.epoch);
@@ -267,6 +268,13 @@ static void linger(struct relay_lane *lane)
     }
 }
 
+// A pod announces its own events, so frequent polls pay only if somebody else writes some.
+static bool expects_others(const struct relay_lane *lane)
+{
+    int64_t last_us = atomic_load(&lane->relay->pods) > 1 ? lane->worked_us : lane->unannounced_us;
+    return clock_mono_us() - last_us <= SILENCE_US;
+}
+
 static bool publish_together(struct relay_lane *lane, struct relay_batch *batches, size_t n)
 {
     bool worked = false;
@@ -276,28 +284,39 @@ static bool publish_together(struct relay_lane *lane, struct relay_batch *batche
     lane_publish(lane, batches, n);
     for (size_t i = 0; i < n; i++) {
         struct relay_batch *b = &batches[i];
-        worked = after_turn(lane, b->shard, SHARD_RUNNING, b->turn) || worked;
+        bool drained = b->turn == TURN_WORKED && b->drained;
+        if (drained) {
+            lane->worked_us = clock_mono_us();
+        }
+        bool again = after_turn(lane, b->shard, SHARD_RUNNING, b->turn);
+        worked = worked || (again && (!drained || expects_others(lane)));
     }
     return worked;
 }
 
-// While there is work now and then a shard is looked at every relay.interval_ms; in a long silence
-// more and more rarely (an idle pod costs next to nothing), and at once when this process committed
-// something.
+// While others write events, a shard is looked at every relay.interval_ms; otherwise more rarely
+// (an idle pod costs next to nothing), and at once when this process committed something.
 static int64_t wait_us(struct relay_lane *lane)
 {
     int64_t longest = lane->relay->outbox->config->relay.interval_ms * CLOCK_MS;
-    if (clock_mono_us() - lane->worked_us > SILENCE_US) {
-        longest *= SILENT_FACTOR;
+    if (!expects_others(lane)) {
+        return longest * SILENT_FACTOR;
     }
     int64_t wait = lane->idle_us < longest ? lane->idle_us : longest;
     lane->idle_us = lane->idle_us < longest ? lane->idle_us * 2 : longest;
     return wait;
 }
 
-static void wait_for_work(struct relay_lane *lane)
+// Also ends when a shard's time comes that had not come at the start of the round, round_us.
+static void wait_for_work(struct relay_lane *lane, int64_t round_us)
 {
     int64_t deadline = clock_deadline_us(wait_us(lane));
+    for (size_t i = 0; i < lane->shards_n; i++) {
+        const int64_t due[] = {lane->shards[i].deferred_until_us, lane->shards[i].again_us};
+        for (size_t k = 0; k < COUNT_OF(due); k++) {
+            deadline = due[k] > round_us && due[k] < deadline ? due[k] : deadline;
+        }
+    }
     lane_rests(lane, deadline);
     LOCK_SCOPE(&lane->lock);
     while (!atomic_load(&lane->look) && condition_wait_until(&lane->told, &lane->lock, deadline)) {
@@ -333,6 +352,7 @@ static void round_of(struct relay_lane *lane)
 {
     bool worked = false;
     size_t n = 0;
+    int64_t round_us = clock_mono_us();
     for (size_t i = 0; i < lane->shards_n && !atomic_load(&lane->relay->stop); i++) {
         if (publishes_now(lane, &lane->shards[i])) {
             lane->batches[n++] = (struct relay_batch){.shard = &lane->shards[i]};
@@ -351,7 +371,7 @@ static void round_of(struct relay_lane *lane)
         lane->idle_us = IDLE_FIRST_US;
         lane->worked_us = clock_mono_us();
     } else {
-        wait_for_work(lane);
+        wait_for_work(lane, round_us);
     }
 }
 

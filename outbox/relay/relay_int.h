@@ -9,6 +9,7 @@
 #include "base/arena.h"
 #include "base/lock.h"
 #include "fence/calls/ledger.h"
+#include "fence/poll_filter.h"
 #include "outbox/outbox_int.h"
 #include "outbox/relay/relay_mark_int.h"
 #include "schemas/messages/intent.h"
@@ -71,6 +72,7 @@ struct shard {
     enum shard_state state; // written under the lane's lock: the keeper reads it
     int64_t epoch;          // of the lease; the same
     int64_t again_us;       // no turn before (back-off)
+    struct poll poll;       // for its lease, while another pod holds that
     struct broker_txn *txn;
 
     int64_t batch; // number of the last batch published
@@ -119,6 +121,7 @@ struct relay_lane {
     struct condition told; // notify or stop
     atomic_bool look;      // set under the lock
     int64_t worked_us;     // when something was published last
+    int64_t unannounced_us; // when a poll last found events that this pod had not announced
     size_t read_n;         // rows of the last read
     bool notified;         // this pod has written events since the last round
     bool behind;           // the last read did not get all that waits
@@ -148,6 +151,7 @@ struct relay {
     atomic_bool topic_checked;
     atomic_bool facts_known; // `strict` has its value
     atomic_int shards;          // of the installation
+    atomic_int pods;            // that relay, as last heard
     atomic_int share;           // shards that this pod should hold at most
     atomic_bool failing;        // a shard could not be published for long, as the keeper is to say
     atomic_bool strict; // by the configuration or the installation: a barrier before each batch
@@ -168,6 +172,7 @@ struct relay_batch {
     const struct ledger_event *rows;
     size_t n;
     enum turn turn;
+    bool drained; // these are all the rows that the shard had
 };
 
 bool relay_exactly_once(const struct relay *relay);

@@ -69,7 +69,7 @@ static void renew_all(struct relay *relay, struct fence *lane, struct arena *are
 // A pod whose lanes have not come up takes nothing: it does not count.
 static void learn_share(struct relay *relay, struct fence *lane, struct arena *arena)
 {
-    int32_t share;
+    struct ledger_share share;
     int64_t ttl_ms = relay->outbox->config->relay.shard_ttl_ms;
     if (atomic_load(&relay->lanes_connected) == 0) {
         return;
@@ -77,13 +77,14 @@ static void learn_share(struct relay *relay, struct fence *lane, struct arena *a
     struct db_int out_ms = atomic_exchange(&relay->failing, false) ? DB_INT(OUT_MS) : DB_INT_NULL;
     if (ledger_relay_share(lane, relay->outbox->session, DB_INT(ttl_ms), out_ms, arena, &share) ==
         OUTCOME_OK) {
-        atomic_store(&relay->share, share);
+        atomic_store(&relay->share, share.share);
+        atomic_store(&relay->pods, share.pods);
     }
 }
 
 static void leave(struct relay *relay, struct fence *lane, struct arena *arena)
 {
-    int32_t share;
+    struct ledger_share share;
     if (fence_is_connected(lane) && ledger_relay_share(lane, relay->outbox->session, DB_INT_NULL,
                                                        DB_INT_NULL, arena, &share) != OUTCOME_OK) {
         log_event(LOG_INFO, "relay.not_left", LOG_TEXT("detail", fence_error(lane)));

@@ -141,8 +141,13 @@ static bool still_idle(struct relay_lane *lane, const struct relay_batch *batche
            generation == fence_generation(lane->lane);
 }
 
-// A Kafka transaction for each successful call would cost more than the call. Those events wait a
-// moment for another event of their shard, usually the run's result.
+static bool is_routine(struct span type)
+{
+    return span_eq_text(type, "operation.succeeded") || span_eq_text(type, "run.started");
+}
+
+// A Kafka transaction for each start and each successful call would cost more than the work itself.
+// Those events wait a moment for another event of their shard, usually the run's result.
 static bool defer(const struct relay_lane *lane, const struct relay_batch *b, size_t limit)
 {
     struct shard *s = b->shard;
@@ -150,7 +155,7 @@ static bool defer(const struct relay_lane *lane, const struct relay_batch *b, si
     bool routine = b->n < limit && !atomic_load(&lane->relay->stop);
     for (size_t i = 0; i < b->n && routine; i++) {
         bytes += b->rows[i].body.text.n;
-        routine = bytes <= DEFER_BYTES && span_eq_text(b->rows[i].type, "operation.succeeded");
+        routine = bytes <= DEFER_BYTES && is_routine(b->rows[i].type);
     }
     if (routine && s->deferred_until_us == 0) {
         s->deferred_until_us = clock_deadline_us(DEFER_MS * CLOCK_MS);
@@ -196,7 +201,12 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
     lane->behind = false;
     for (size_t i = 0; i < n; i++) {
         batches[i].shard->probe_until_us = 0;
-        lane->behind |= batches[i].n == (size_t)reads[i].limit;
+        batches[i].drained = batches[i].n < (size_t)reads[i].limit;
+        lane->behind |= !batches[i].drained;
+        if (batches[i].n > 0 && !lane->notified && !atomic_load(&lane->look) &&
+            batches[i].shard->deferred_until_us == 0) {
+            lane->unannounced_us = now;
+        }
         if (outcome == OUTCOME_OK) {
             batches[i].turn = judge_rows(lane, &batches[i]);
             if (batches[i].turn == TURN_WORKED && defer(lane, &batches[i], (size_t)reads[i].limit)) {

@@ -1,4 +1,5 @@
 /* acquire: takes leases: of runs that somebody named, and of what is ready while there is room. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 #include "base/stop_point.h"
 #include "fence/calls/idle.h"
 #include "fence/calls/presence.h"
+#include "fence/poll_filter.h"
 #include "fence/prefilter.h"
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
@@ -36,6 +38,8 @@ struct acquire {
     size_t batch;
     int64_t claim_us; /* when to look at what is ready */
     bool found_none;  /* at the last look */
+    int64_t poll_us;  /* the pause after it, if only a timer ends that; else 0 */
+    struct poll poll;
     struct followups followups;
     struct notices notices;
     int64_t forward_until_us;
@@ -300,6 +304,28 @@ static bool fell_short(const struct fence_acquired *rows, size_t n)
     return false;
 }
 
+/* False: a pod that has free slots for the same handlers has just claimed. */
+static bool admit(struct acquire *a, const struct fence_session *offer)
+{
+    if (a->claim_us == 0 || a->poll_us == 0 || offer->except_n > 0 || offer->suspects == 0)
+        return true;
+    uint64_t free_handlers = 0;
+    for (size_t i = 0; i < offer->handler_n; i++)
+        free_handlers = free_handlers * 31 + (offer->slots[i] > 0);
+    char name[32];
+    (void)snprintf(name, sizeof name, "runs:%llx", (unsigned long long)free_handlers);
+    return poll_admit(&a->poll, name, a->poll_us);
+}
+
+/* Whether n runs may have used up the slots of a handler. */
+static bool may_fill(const struct fence_session *offer, size_t n)
+{
+    for (size_t i = 0; i < offer->handler_n; i++)
+        if (offer->slots[i] > 0 && (int64_t)n >= offer->slots[i])
+            return true;
+    return false;
+}
+
 static void claim(struct acquire *a, size_t room)
 {
     size_t limit = room < a->batch ? room : a->batch;
@@ -307,6 +333,10 @@ static void claim(struct acquire *a, size_t room)
     struct uuid *left = arena_array(a->arena, LEFT_MAX, sizeof(*left));
     term.session.except = left;
     term.session.except_n = left_list(a->pool->left, left);
+    if (!admit(a, &term.session)) {
+        a->claim_us = clock_deadline_us(a->poll_us);
+        return;
+    }
     struct fence_acquired *rows = NULL;
     size_t n = 0;
     enum outcome o;
@@ -341,6 +371,9 @@ static void claim(struct acquire *a, size_t room)
     idle_us = capacity_poll_us(a->pool->capacity, idle_us);
     int64_t pause_us = a->gate_closed ? CLAIM_REFUSED_US : more ? 0 : idle_us;
     a->claim_us = clock_deadline_us(pause_us);
+    a->poll_us = o == OUTCOME_OK && !a->gate_closed ? pause_us : 0;
+    if (a->poll_us == 0 || may_fill(&term.session, n))
+        poll_release(&a->poll);
 }
 
 /* ---- the thread ---- */

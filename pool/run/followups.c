@@ -38,12 +38,19 @@ bool followups_poll(struct followups *state, struct pool *p, struct arena *arena
         state->pause_us = 0;
     else if (clock_mono_us() < state->next_us)
         return false;
+    else if (state->idle && !poll_admit(&state->poll, "followups", IDLE_US)) {
+        state->next_us = clock_deadline_us(IDLE_US);
+        return false;
+    }
     struct fence_followups batch;
     enum outcome o = fence_followups(p->acquire_fence, (int32_t)p->cfg->pool.batch, arena, &batch);
     if (o != OUTCOME_OK && fence_is_connected(p->acquire_fence))
         warn(state, span_of(fence_error(p->acquire_fence)));
     if (!span_is_null(batch.unreadable))
         warn(state, batch.unreadable);
+    state->idle = o == OUTCOME_OK && batch.found == 0 && batch.applied == 0;
+    if (!state->idle)
+        poll_release(&state->poll);
     state->pause_us = next_pause_us(state->pause_us, &batch);
     state->next_us = clock_deadline_us(state->pause_us);
     if (batch.applied > 0) {

@@ -4,6 +4,7 @@
 #ifndef HOLDFAST_POOL_RUN_FOLLOWUPS_INT_H
 #define HOLDFAST_POOL_RUN_FOLLOWUPS_INT_H
 
+#include "fence/poll_filter.h"
 #include "pool/pool_int.h"
 
 /* Starts zeroed. Times are monotonic. */
@@ -11,6 +12,8 @@ struct followups {
     int64_t next_us; /* the next poll */
     int64_t pause_us;
     int64_t quiet_until_us; /* no warning is logged before this */
+    bool idle;              /* the last poll found nothing */
+    struct poll poll;
 };
 
 /* Applies one batch if a poll is due. True if runs may have become ready. Thread: acquire. */

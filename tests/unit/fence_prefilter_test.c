@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "fence/poll_filter.h"
 #include "fence/prefilter.h"
 #include "tests/lib/shell.h"
 
@@ -244,6 +245,66 @@ static void an_address_that_is_none_is_refused(void **state)
     config_free(cfg);
 }
 
+/* Returns once the filter has connected, with the key of `name` held by *holder. */
+static void hold_poll(struct poll *holder, const char *name)
+{
+    int64_t deadline_us = clock_deadline_us(LIMIT_US);
+    do {
+        assert_true(clock_mono_us() < deadline_us);
+        assert_true(poll_admit(holder, name, 10 * LIMIT_US));
+    } while (holder->key[0] == '\0');
+}
+
+static void a_poll_is_left_to_the_pod_that_has_just_made_it(void **state)
+{
+    (void)state;
+    struct config *cfg = load(url, "hold");
+    struct poll first = {0}, second = {0}, other = {0};
+    poll_filter_start(cfg);
+    hold_poll(&first, "runs");
+    assert_false(poll_admit(&second, "runs", CLOCK_SECOND));
+    poll_release(&second); /* it was not admitted, so it has no key */
+    assert_false(poll_admit(&second, "runs", CLOCK_SECOND));
+    assert_true(poll_admit(&other, "operations", CLOCK_SECOND));
+    poll_release(&first);
+    assert_true(poll_admit(&second, "runs", CLOCK_SECOND));
+
+    hold_poll(&first, "builds");
+    poll_filter_set_builds(SPAN_LIT("new"));
+    assert_true(poll_admit(&second, "builds", CLOCK_SECOND));
+    poll_filter_stop();
+    config_free(cfg);
+}
+
+static void a_key_that_stays_cannot_stop_a_poll(void **state)
+{
+    (void)state;
+    struct config *cfg = load(url, "hold");
+    struct poll first = {0}, second = {0};
+    poll_filter_start(cfg);
+    hold_poll(&first, "stuck");
+    assert_false(poll_admit(&second, "stuck", CLOCK_SECOND));
+    second.skipped_since_us -= POLL_SKIP_MAX_US;
+    assert_true(poll_admit(&second, "stuck", CLOCK_SECOND));
+    poll_filter_stop();
+    config_free(cfg);
+}
+
+static void without_redis_every_poll_is_made(void **state)
+{
+    (void)state;
+    const char *const addresses[] = {"", "unix:///nonexistent/redis.sock"};
+    for (size_t i = 0; i < COUNT_OF(addresses); i++) {
+        struct config *cfg = load(addresses[i], "hold");
+        struct poll first = {0}, second = {0};
+        poll_filter_start(cfg);
+        assert_true(poll_admit(&first, "runs", CLOCK_SECOND));
+        assert_true(poll_admit(&second, "runs", CLOCK_SECOND));
+        poll_filter_stop();
+        config_free(cfg);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -253,6 +314,9 @@ int main(void)
         cmocka_unit_test(a_flushed_script_cache_is_no_failure),
         cmocka_unit_test(more_keys_than_a_pipeline),
         cmocka_unit_test(without_redis_the_configured_answer_stands),
+        cmocka_unit_test(a_poll_is_left_to_the_pod_that_has_just_made_it),
+        cmocka_unit_test(a_key_that_stays_cannot_stop_a_poll),
+        cmocka_unit_test(without_redis_every_poll_is_made),
         cmocka_unit_test(an_address_that_is_none_is_refused),
     };
     return cmocka_run_group_tests(tests, start_server, stop_server);
