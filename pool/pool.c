@@ -59,7 +59,8 @@ void pool_run_updated(struct pool *p, const struct fence_update *update)
 
 int64_t pool_database_now_us(const struct pool *p)
 {
-    return clock_wall_us() + atomic_load(&p->clock_offset_us);
+    int64_t base_us = atomic_load(&p->clock_base_us);
+    return base_us != 0 ? base_us + clock_mono_us() : clock_wall_us();
 }
 
 void pool_tell_events(const struct pool *p)

@@ -63,6 +63,7 @@ struct pool {
     atomic_bool notices_expected, notices_announced;
     atomic_bool heart_soon; /* somebody noticed that a lease has run out by the local clock */
     _Atomic int64_t clock_offset_us; /* the database's clock minus ours, as last looked at */
+    _Atomic int64_t clock_base_us;   /* the same for the monotonic clock, which never jumps; or 0 */
 
     /* The end, in this order. */
     atomic_bool stopping; /* take nothing new */
@@ -102,7 +103,7 @@ static inline bool pool_can_record(const struct pool *p)
            commit_connected(p->commits[1]);
 }
 
-/* Updates clock_offset_us, or keeps it if the query fails. Thread: the one that uses `fence`. */
+/* Updates the clock offsets, or keeps them if the query fails. Thread: the one that uses `fence`. */
 void pool_read_clock(struct pool *p, struct fence *fence, struct arena *arena);
 
 /* The number of further runs that the pod may lease. Thread: any. */

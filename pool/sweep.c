@@ -179,6 +179,7 @@ void pool_read_clock(struct pool *p, struct fence *fence, struct arena *arena)
 {
     int64_t offset_us;
     if (fence_clock_offset(fence, arena, &offset_us) == OUTCOME_OK) {
+        atomic_store(&p->clock_base_us, clock_wall_us() + offset_us - clock_mono_us());
         int64_t moved_us = offset_us - atomic_exchange(&p->clock_offset_us, offset_us);
         metric_set(METRIC_DB_CLOCK_OFFSET, NO_LABELS, (double)offset_us / (double)CLOCK_SECOND);
         if (moved_us > CLOCK_SECOND || moved_us < -CLOCK_SECOND)

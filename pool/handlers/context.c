@@ -21,7 +21,7 @@ static void put_times(struct json_builder *b, struct json_node *o, const struct 
     const struct pool *p = s->pool;
     char text[RFC3339_SIZE];
     /* by the database's clock, as last seen */
-    int64_t now_us = clock_wall_us() + (p != NULL ? atomic_load(&p->clock_offset_us) : 0);
+    int64_t now_us = p != NULL ? pool_database_now_us(p) : clock_wall_us();
     now_us = now_us < s->as_of_us ? s->as_of_us : now_us;
     rfc3339_format(s->as_of_us, text);
     json_put_text(b, o, "as_of", span_of(text));

@@ -59,7 +59,7 @@ SHOWN = (
        without("record_lock", "    PERFORM FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) ORDER BY r.run_id FOR NO KEY UPDATE;\n")),
     of("M_database_clock", "owner and epoch", "a term that a jump of the clock has ended goes on writing", FENCE),
     of("M_pod_clock", "the database's clock", "a handler on a machine whose clock is wrong is told that its time is over",
-       (("pool/handlers/context.c", "clock_wall_us() + (p != NULL ? atomic_load(&p->clock_offset_us) : 0);", "clock_wall_us() + (p != NULL ? 0 : 1);"),)),
+       (("pool/handlers/context.c", "p != NULL ? pool_database_now_us(p) : clock_wall_us();", "clock_wall_us() + (p != NULL ? 0 : 1);"),)),
     of("stale_worker_pack", "owner and epoch", "who was taken over completes, fails and saves", FENCE),
     of("strict_is_kept", "strict mode", "a pod that is told strict works where less is kept",
        (("cli/pod.c", "cfg->failover.mode != FAILOVER_STRICT", "cfg->failover.mode <= FAILOVER_STRICT"),)),

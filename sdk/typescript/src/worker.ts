@@ -54,7 +54,8 @@ class Worker {
     const [id = "", verb = ""] = line.split(" ", 2);
     const body = parse(line.slice(id.length + verb.length + 2));
     if (verb === "start") {
-      this.start(id, body.context, Math.max(0, Date.now() - (body.sent_ms ?? Infinity)), body.timeout_ms);
+      const ageMs = Date.now() - (body.sent_ms ?? Infinity); // outside these bounds, the host's clock has jumped
+      this.start(id, body.context, ageMs >= 0 && ageMs <= body.timeout_ms ? ageMs : 0, body.timeout_ms);
     } else if (verb === "saved") {
       this.active.get(id)?.saved(body.drain === true);
     } else if (verb === "deliver") {

@@ -92,7 +92,8 @@ class Worker:
         task = self._app.tasks[context["handler"]]
         run = self._active[call_id] = run or Run(context, functools.partial(run_task, task))
         run.timeout_ms = timeout_ms
-        run.resume(context, functools.partial(self._reply, call_id), max(0, time.time() * 1000 - sent_ms))
+        age_ms = time.time() * 1000 - sent_ms  # outside these bounds, the host's clock has jumped
+        run.resume(context, functools.partial(self._reply, call_id), age_ms if 0 <= age_ms <= timeout_ms else 0)
 
     def _reply(self, call_id: int, verb: str, body: Object) -> None:
         if body.get("decision") == "fail" and self._active[call_id].input_rejected:
