@@ -229,8 +229,8 @@ class Load:
     def abandon(self, _):
         """Is cancelled while its children wait for ever: with unsent calls, or for a concurrency key."""
         task = f"abandon-{self.sent}"
-        self.steps(task, {"children": [{"input": {"drop": tool, "listen": True}, "concurrency_key": task + tool}
-                                       for tool in ("closed", "paused", "paused")]})
+        self.steps(task, {"children": [{"input": {"drop": tool, "listen": True}, "concurrency_key": task + tool,
+                                        "handler": "brief"} for tool in ("closed", "paused", "paused")]}, handler="brief")
         self.at(self.rng.uniform(0.1, 4), self.control, "cancel", f"c-{self.sent}", task)
 
     def batch(self, _):
@@ -247,7 +247,7 @@ class Load:
         n = self.sent
         child = {"input": {"saves": 2, "work_ms": 400}, "concurrency_key": f"batch-family{n}"}
         self.steps(f"batch-family-{n}", {"children": [child] * 3, "fail_first": self.rng.random() < 0.5},
-                   labels={"batch": str(n % BATCHES)})
+                   labels={"batch": str(n % BATCHES)}, handler="brief")
 
     # ---- calls that do not come to their end ----
 
