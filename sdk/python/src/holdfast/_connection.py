@@ -17,6 +17,7 @@ from ._values import Object
 
 _REQUEST_SECONDS = 30
 _QUIET_SECONDS = 60
+_ELECTION = (KafkaError.NOT_LEADER_FOR_PARTITION, KafkaError.LEADER_NOT_AVAILABLE, KafkaError.OFFSET_NOT_AVAILABLE)
 _reported: dict[int, float] = {}
 _connections: weakref.WeakSet["Connection"] = weakref.WeakSet()
 
@@ -46,6 +47,18 @@ def _consumer(kafka: Object, properties: Object) -> Consumer:
         "max.poll.interval.ms": 86_400_000,  # the caller of events() works between polls
     }
     return Consumer(defaults | kafka | {"enable.auto.commit": False, "isolation.level": "read_committed"} | properties)
+
+
+def end_offset(consumer: Consumer, partition: Partition, deadline: float) -> int:
+    """Wait out a leader election, which librdkafka does not do for this request."""
+    while True:
+        try:
+            left = max(0.001, deadline - time.monotonic())
+            return int(consumer.get_watermark_offsets(TopicPartition(*partition), left)[1])
+        except KafkaException as error:
+            if error.args[0].code() not in _ELECTION or time.monotonic() >= deadline:
+                raise
+        time.sleep(0.05)
 
 
 class Connection:
@@ -105,11 +118,7 @@ class Connection:
                 if self._lookup is None:
                     self._lookup = self.consumer({})
                 # One request each: the embedded broker garbles an answer about several partitions.
-                ends = {}
-                for p in partitions:
-                    left = max(0.001, began + _REQUEST_SECONDS - time.monotonic())
-                    ends[p] = self._lookup.get_watermark_offsets(TopicPartition(*p), left)[1]
-                self._offsets = began, ends
+                self._offsets = began, {p: end_offset(self._lookup, p, began + _REQUEST_SECONDS) for p in partitions}
             return self._offsets[1]
         finally:
             self._offsets_lock.release()
