@@ -163,7 +163,9 @@ def measure(options: argparse.Namespace) -> int:
         for key, title in ROWS.items()
         if any(key in side for side in medians.values())
     ]
-    table = report.table(["Measurement", *(name.replace("graphile", "graphile-worker") for name in rounds), "Target"], rows)
+    table = report.table(
+        ["Measurement", *(name.replace("graphile", "graphile-worker") for name in rounds), "Target"], rows
+    )
     print(table)
     if options.write:
         report.write("cost", table)
