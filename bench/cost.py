@@ -5,6 +5,7 @@ Each round starts one system afresh and stops it before the next starts. The ord
 
 import argparse
 import contextlib
+import importlib
 import statistics
 import sys
 import time
@@ -18,7 +19,7 @@ import systems
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.append(str(ROOT))
-from tests.upgrade import release  # noqa: E402
+release = importlib.import_module("tests.upgrade.release")  # mypy would see tests/lib under two names
 
 RELEASE = "0.2.0"
 PODS = 12
