@@ -1,0 +1,221 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+// App holds the tasks and tools that one worker serves. Register everything before [App.Serve], from one goroutine.
+type App struct {
+	tasks      map[string]*taskHandler
+	tools      map[string]*toolHandler
+	onStart    []func(context.Context) error
+	onStop     []func(context.Context) error
+	middleware []Middleware
+	deferred   deferredCalls
+}
+
+// NewApp returns an App without tasks or tools.
+func NewApp() *App {
+	return &App{tasks: map[string]*taskHandler{}, tools: map[string]*toolHandler{}}
+}
+
+// OnStart adds a hook that runs in each worker process before it accepts work. An error ends the process.
+func (a *App) OnStart(hook func(context.Context) error) { a.onStart = append(a.onStart, hook) }
+
+// OnStop adds a hook that runs when the pod stops the process. Hooks run in reverse order and share one second.
+func (a *App) OnStop(hook func(context.Context) error) { a.onStop = append(a.onStop, hook) }
+
+// Use adds middleware. The first is the outermost.
+func (a *App) Use(middleware ...Middleware) { a.middleware = append(a.middleware, middleware...) }
+
+// Middleware wraps every task, step, tool and lookup. It calls next at most once, on its own goroutine. It may
+// replace an error but cannot remove one. Values that it adds to a task's context reach the task's steps.
+//
+// Around a task it runs on every replay. Around a step it runs for each attempt, and not on replay.
+type Middleware func(ctx context.Context, invocation *Invocation, next func(context.Context) error) error
+
+// Invocation describes a function that is executing. Do not modify it.
+type Invocation struct {
+	Kind        string // "task", "step", "tool" or "lookup"
+	Name        string
+	TenantID    string
+	TaskID      string
+	RunID       string
+	Traceparent string
+	Operation   *Operation // of a tool or lookup
+}
+
+// around calls fn through the middleware. It returns nil only if fn did.
+func (a *App) around(ctx context.Context, invocation *Invocation, fn func(context.Context) error) error {
+	if len(a.middleware) == 0 {
+		return fn(ctx)
+	}
+	var called, succeeded atomic.Bool
+	var failed atomic.Pointer[error]
+	next := func(ctx context.Context) error {
+		if called.Swap(true) {
+			return errors.New("a middleware called next twice")
+		}
+		err := fn(ctx)
+		failed.Store(&err)
+		succeeded.Store(err == nil)
+		return err
+	}
+	for _, middleware := range slices.Backward(a.middleware) {
+		inner := next
+		next = func(ctx context.Context) error { return middleware(ctx, invocation, inner) }
+	}
+	if err := next(ctx); err != nil || succeeded.Load() {
+		return err
+	}
+	if err := failed.Load(); err != nil {
+		return *err
+	}
+	return errors.New("a middleware returned nil before next had returned")
+}
+
+// Task refers to a task with its input and output types. Pass it to [Child], or to a client or test runner.
+type Task[In, Out any] struct{ name string }
+
+// Name returns the task's handler name.
+func (t *Task[In, Out]) Name() string { return t.name }
+
+// TaskNamed refers to a task that is registered elsewhere, in any language.
+func TaskNamed[In, Out any](name string) *Task[In, Out] { return &Task[In, Out]{name} }
+
+// Values of [TaskOpts.RollbackOn].
+const (
+	OnCancel          = "cancel"
+	OnFailure         = "failure"
+	OnCancelOrFailure = "cancel_or_failure"
+)
+
+// TaskOpts are options of the section [handler.NAME]. A zero field has the pod's default.
+type TaskOpts struct {
+	// Timeout limits how long the task may execute without recording anything. Default: 5 minutes.
+	Timeout time.Duration `option:"timeout_ms"`
+	// RetryDelay is the back-off after the first failed attempt. It doubles up to RetryMaxDelay.
+	RetryDelay    time.Duration `option:"retry_ms"`
+	RetryMaxDelay time.Duration `option:"retry_max_ms"`
+	// MaxInFlight limits the executing runs of one pod, and MaxConcurrency those of all pods.
+	MaxInFlight    int `option:"max_in_flight"`
+	MaxConcurrency int `option:"max_concurrency"`
+	// RateLimit is the number of executions that may start per RatePeriod, in all pods.
+	RateLimit  int           `option:"rate_limit"`
+	RatePeriod time.Duration `option:"rate_period_ms"`
+	RateBurst  int           `option:"rate_burst"`
+	// RollbackOn says when the run's calls are compensated: [OnCancel], [OnFailure] or [OnCancelOrFailure].
+	RollbackOn string `option:"rollback_on"`
+	// OnDiverged is "fail" or "wait": what a run does when no live build can replay it.
+	OnDiverged string `option:"on_diverged"`
+	// Options holds any others, by their names in the configuration.
+	Options map[string]any
+}
+
+type taskHandler struct {
+	options wire.Options
+	source  any // the user's function, for tracebacks
+	execute func(ctx context.Context, r *run, input json.RawMessage) (json.RawMessage, error)
+}
+
+// NewTask registers fn as the handler name. In is a struct or map; use struct{} for no input.
+// It panics if the name is invalid or taken.
+//
+// The run fails if fn returns a [FailError] or an [ActionError]. After any other error or a panic it is replayed with
+// back-off, until it has used the attempts that it was submitted with.
+func NewTask[In, Out any](app *App, name string, fn func(*Context, In) (Out, error), opts ...TaskOpts) *Task[In, Out] {
+	chosen := only(opts)
+	if t := reflect.TypeFor[In](); !canBeObject(t) {
+		panic(fmt.Sprintf("holdfast: the input of task %s must be a struct or map, not %s", name, t))
+	}
+	execute := func(ctx context.Context, r *run, text json.RawMessage) (json.RawMessage, error) {
+		input, err := jsonvalue.Accept[In](text)
+		if err != nil {
+			return nil, &FailError{Reason: reasonInvalidInput, Err: err, incompatible: true}
+		}
+		var output Out
+		err = app.around(ctx, &r.invocation, func(ctx context.Context) (err error) {
+			output, err = fn(&Context{ctx, r}, input)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		if text, err = jsonvalue.Encode("the task's output", output); err != nil {
+			return nil, &FailError{Reason: reasonInvalidResult, Err: err}
+		}
+		return text, nil
+	}
+	register(app.tasks, name, &taskHandler{declare(chosen, chosen.Options), fn, execute})
+	return &Task[In, Out]{name}
+}
+
+func canBeObject(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t.Kind() == reflect.Struct || t.Kind() == reflect.Map || t.Kind() == reflect.Interface ||
+		reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
+}
+
+var handlerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,40}$`)
+
+func register[T any](registry map[string]*T, name string, handler *T) {
+	if !handlerName.MatchString(name) {
+		panic(fmt.Sprintf("holdfast: the name %q must be 1 to 40 letters, digits, - and _", name))
+	}
+	if registry[name] != nil {
+		panic(fmt.Sprintf("holdfast: %q is registered twice", name))
+	}
+	registry[name] = handler
+}
+
+// declare returns the tagged fields of opts that are set, together with more.
+func declare(opts any, more map[string]any) wire.Options {
+	options, value := wire.Options{}, reflect.ValueOf(opts)
+	maps.Copy(options, more)
+	for i := range value.NumField() {
+		if name := value.Type().Field(i).Tag.Get("option"); name != "" && !value.Field(i).IsZero() {
+			options[name] = value.Field(i).Interface()
+		}
+	}
+	for name, option := range options {
+		if duration, ok := option.(time.Duration); ok {
+			options[name] = milliseconds(duration)
+			if duration < 0 {
+				options[name] = duration.Milliseconds() // the pod refuses it
+			}
+		}
+	}
+	return options
+}
+
+func only[T any](opts []T) (chosen T) {
+	if len(opts) > 1 {
+		panic(fmt.Sprintf("holdfast: pass at most one %T", chosen))
+	}
+	if len(opts) == 1 {
+		chosen = opts[0]
+	}
+	return chosen
+}
+
+// milliseconds rounds up, so that nothing ends early.
+func milliseconds(d time.Duration) int64 {
+	if d <= 0 {
+		return 0
+	}
+	return (d - 1).Milliseconds() + 1
+}

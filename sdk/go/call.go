@@ -1,0 +1,95 @@
+package holdfast
+
+import (
+	"cmp"
+	"fmt"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+// CallOpts are the options of a call.
+type CallOpts struct {
+	// EffectVersion is 1 by default. A higher one lets a retried task send a changed request under the same name.
+	EffectVersion int
+}
+
+// Call causes a side effect through the ledger. It waits while the outcome is unknown, because a fallback could pay
+// twice; [ErrCallFailed] means that there was no effect.
+//
+// The name identifies the effect and must be unique in the run, so add a key in loops: "mail:" + user.ID.
+func Call[Req, Res any](ctx *Context, name string, tool *Tool[Req, Res], request Req, opts ...CallOpts) (Res, error) {
+	return StartCall(ctx, name, tool, request, opts...).Wait()
+}
+
+// StartCall is [Call] without waiting. The run succeeds only once the call has settled, unless it is detached.
+func StartCall[Req, Res any](ctx *Context, name string, tool *Tool[Req, Res], request Req, opts ...CallOpts) *Future[Res] {
+	text, err := jsonvalue.Encode(fmt.Sprintf("the request of %.80q", name), request)
+	intent := &wire.Intent{Tool: tool.name, Request: text, EffectVersion: only(opts).EffectVersion}
+	return startEffect[Res](ctx, "call", name, intent, cmp.Or(err, names.Identifier("tool", tool.name)))
+}
+
+// ChildOpts are the options of a child task. A zero field has the default of a submission.
+type ChildOpts struct {
+	Priority    int // -1000 to 1000, higher first
+	MaxAttempts int
+	// ConcurrencyKey lets at most ConcurrencyLimit tasks with this key, by default one, be active at a time.
+	ConcurrencyKey   string
+	ConcurrencyLimit int
+	// EffectVersion is as in [CallOpts].
+	EffectVersion int
+}
+
+// Child runs another task exactly once and returns its output, or [ErrChildFailed].
+// The child is cancelled if this run fails or is cancelled. The name must be unique in the run.
+func Child[In, Out any](ctx *Context, name string, task *Task[In, Out], input In, opts ...ChildOpts) (Out, error) {
+	return StartChild(ctx, name, task, input, opts...).Wait()
+}
+
+// StartChild is [Child] without waiting.
+func StartChild[In, Out any](ctx *Context, name string, task *Task[In, Out], input In, opts ...ChildOpts) *Future[Out] {
+	intent, err := childIntent(name, task.name, input, only(opts))
+	return startEffect[Out](ctx, "child", name, intent, err)
+}
+
+// Spawn starts a task that outlives this run. It returns once the task exists.
+func Spawn[In, Out any](ctx *Context, name string, task *Task[In, Out], input In, opts ...ChildOpts) error {
+	intent, err := childIntent(name, task.name, input, only(opts))
+	intent.Detached = true
+	_, err = startEffect[any](ctx, "child", name, intent, err).Wait()
+	return err
+}
+
+func childIntent[In any](name, handler string, input In, opts ChildOpts) (*wire.Intent, error) {
+	text, err := jsonvalue.EncodeObject(fmt.Sprintf("the input of %.80q", name), input)
+	if opts.ConcurrencyKey != "" {
+		err = cmp.Or(err, names.ID("ConcurrencyKey", opts.ConcurrencyKey))
+	}
+	return &wire.Intent{
+			Handler: handler, Input: text, Priority: opts.Priority, MaxAttempts: opts.MaxAttempts,
+			ConcurrencyKey: opts.ConcurrencyKey, ConcurrencyLimit: opts.ConcurrencyLimit, EffectVersion: opts.EffectVersion,
+		}, cmp.Or(err, names.Identifier("task", handler), within("Priority", opts.Priority, -1000, 1000),
+			within("MaxAttempts", opts.MaxAttempts, 0, 1000), within("ConcurrencyLimit", opts.ConcurrencyLimit, 0, 1_000_000))
+}
+
+func within(option string, value, least, most int) error {
+	if value < least || value > most {
+		return fmt.Errorf("%s must be from %d to %d, not %d", option, least, most, value)
+	}
+	return nil
+}
+
+func startEffect[T any](ctx *Context, kind, name string, intent *wire.Intent, err error) *Future[T] {
+	err = cmp.Or(err, names.Action(name), within("EffectVersion", intent.EffectVersion, 0, 1_000_000))
+	intent.ID = names.Operation(name)
+	sent := requestOf(intent)
+	return begin[T](ctx, err, func(r *run, b *branch) (*node, error) {
+		if r.named[intent.ID] != nil { // numbering an effect would hide a repeated one
+			return nil, fmt.Errorf("the name %q is used twice; add a key, as in %q", name, name+":42")
+		}
+		action := r.create(b, kind, intent.ID)
+		r.addCall(action, intent, sent)
+		return action, nil
+	})
+}

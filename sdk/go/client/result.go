@@ -1,0 +1,134 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"holdfast.local/holdfast"
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
+)
+
+const (
+	notFoundTime = 5 * time.Second // another process may have submitted the task a moment ago
+	searchTime   = time.Minute
+	queuedTime   = 24 * time.Hour
+)
+
+// errJoined ends the wait for a request that turned out to repeat an earlier one.
+var errJoined = errors.New("the task existed already")
+
+// Submission is a task that Kafka has accepted.
+type Submission[Out any] struct {
+	TaskID string
+
+	client    *Client
+	start     offsets
+	requestID string
+	replaces  bool
+}
+
+// Result waits for the task's output until ctx ends, also through an outage of Kafka. It may be called again.
+// A task that failed, was cancelled or was rejected gives a [*holdfast.TaskError].
+func (s *Submission[Out]) Result(ctx context.Context) (Out, error) {
+	return result[Out](ctx, s.client, &wait{taskID: s.TaskID, requestID: s.requestID, replaces: s.replaces, next: maps.Clone(s.start)})
+}
+
+// Result is [Submission.Result] for a task that was submitted earlier.
+//
+// With the API, it returns [ErrTaskNotFound] if the task is not stored within five seconds. Without it, the results
+// topic is searched; if ctx has no deadline, the search gives up after a minute without an event of the task.
+func Result[Out any](ctx context.Context, c *Client, taskID string) (Out, error) {
+	if err := names.ID("task ID", taskID); err != nil {
+		return *new(Out), err
+	}
+	return result[Out](ctx, c, &wait{taskID: taskID})
+}
+
+func result[Out any](ctx context.Context, c *Client, w *wait) (output Out, err error) {
+	ctx, release := c.bound(ctx)
+	defer release()
+	event, err := c.ending(ctx, w)
+	if err != nil {
+		return output, fmt.Errorf("waiting for task %q: %w", w.taskID, err)
+	}
+	_, status, _ := strings.Cut(event.Type, ".")
+	if event.Omitted != nil && event.RunID != "" && c.api != nil {
+		if stored, _ := c.api.ending(ctx, w.taskID, event.RunID, status); stored != nil {
+			event = stored
+		}
+	}
+	switch {
+	case event.Type != RunSucceeded && event.Omitted != nil:
+		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: holdfast.Failure{Raw: event.Omitted}}
+	case event.Type != RunSucceeded:
+		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: event.Failure}
+	case event.Omitted != nil:
+		return output, fmt.Errorf("%w: the output of task %q was too large for Kafka; holdfast show has it", ErrResultGone, w.taskID)
+	}
+	if output, err = jsonvalue.Decode[Out](event.Output); err != nil {
+		return output, fmt.Errorf("task %q succeeded, but its output does not fit %T: %w", w.taskID, output, err)
+	}
+	return output, nil
+}
+
+// ending returns the event that ends the task's latest run, or that rejects the request.
+func (c *Client) ending(ctx context.Context, w *wait) (*Event, error) {
+	if w.requestID != "" { // until the request proves to be a duplicate, the database may show the state before it
+		if event, err := c.readers.follow(ctx, w); !errors.Is(err, errJoined) {
+			return event, err
+		}
+		w = &wait{taskID: w.taskID, runID: w.runID}
+	}
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
+		w.giveUp = fruitless(w.runID)
+	}
+	if c.api != nil {
+		event, err := c.poll(ctx, w.taskID)
+		switch {
+		case event != nil || ctx.Err() != nil || errors.Is(err, ErrTaskNotFound):
+			return event, err
+		case err != nil:
+			slog.WarnContext(ctx, "holdfast: reading the result from Kafka instead of the API", "task_id", w.taskID, "error", err)
+		default:
+			w.giveUp = fmt.Errorf("%w: the API withholds it (a mask or a viewer token), and Kafka no longer has it", ErrResultGone)
+		}
+	}
+	return c.readers.follow(ctx, w)
+}
+
+// fruitless returns the error for a search that finds nothing. Kafka alone cannot tell a queued task from an unknown one.
+func fruitless(runID string) error {
+	const advice = "give the context a deadline to wait longer, or give the client the HTTP API"
+	if runID == "" {
+		return fmt.Errorf("%w: it has had no event in Kafka for a minute, so it is unknown, expired or still queued; %s", ErrTaskNotFound, advice)
+	}
+	createdMS, err := strconv.ParseInt(fmt.Sprintf("%.12s", strings.ReplaceAll(runID, "-", "")), 16, 64) // UUIDv7
+	if err == nil && time.Since(time.UnixMilli(createdMS)) > queuedTime {
+		return fmt.Errorf("%w: the task is over a day old and has no event in Kafka; %s", ErrResultGone, advice)
+	}
+	return nil
+}
+
+// poll asks the API until the task has ended. It returns neither an event nor an error if the API withholds the result.
+func (c *Client) poll(ctx context.Context, taskID string) (*Event, error) {
+	for began := time.Now(); ; {
+		run, err := c.api.latest(ctx, taskID)
+		switch {
+		case errors.Is(err, ErrTaskNotFound) && time.Since(began) < notFoundTime:
+		case err != nil:
+			return nil, err
+		case run.Status != "pending" && run.Status != "running":
+			return c.api.ending(ctx, taskID, run.RunID, run.Status)
+		}
+		if err := sleep(ctx, min(max(100*time.Millisecond, time.Since(began)/4), 10*time.Second)); err != nil {
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+const checkTimeout = 30 * time.Second
+
+// check replays a history without executing a step or tool. It returns the divergence, or nil.
+func (a *App) check(history *wire.Context) json.RawMessage {
+	divergence := func(format string, args ...any) json.RawMessage {
+		return jsonvalue.Must(Failure{Reason: reasonDiverged, Detail: fmt.Sprintf(format, args...)})
+	}
+	task := a.tasks[history.Handler]
+	if task == nil {
+		return divergence("the application has no task %q", history.Handler)
+	}
+	if !slices.ContainsFunc(history.Journal, func(row wire.Row) bool { return len(row.Entries) > 0 }) {
+		return nil // nothing can diverge, and a plain job must not execute
+	}
+	r, verdict := newRun(a, task, history), make(chan json.RawMessage, 1)
+	defer r.Stop()
+	r.checking = history
+	r.open(history, checkTimeout, 0, func(string, any) { verdict <- r.divergence })
+	select {
+	case failure := <-verdict:
+		return failure
+	case <-time.After(checkTimeout):
+		return divergence("the replay did not finish within %v", checkTimeout)
+	}
+}
+
+// harness implements wire.Harness.
+type harness struct{ app *App }
+
+func init() { wire.Open = func(app any) wire.Harness { return harness{app.(*App)} } }
+
+func (h harness) Task(name string) (wire.Options, bool) {
+	if task := h.app.tasks[name]; task != nil {
+		return task.options, true
+	}
+	return nil, false
+}
+
+func (h harness) Tool(name string) (wire.Options, bool) {
+	if tool := h.app.tools[name]; tool != nil {
+		return tool.options, true
+	}
+	return nil, false
+}
+
+func (h harness) Start(start *wire.Context, timeoutMS int64, send wire.Send) wire.Execution {
+	r := newRun(h.app, h.app.tasks[start.Handler], start)
+	r.virtual = true
+	r.open(start, time.Duration(timeoutMS)*time.Millisecond, 0, send)
+	return r
+}
+
+func (h harness) Answer(verb string, call *wire.Call) (reply string, body json.RawMessage) {
+	done := make(chan struct{})
+	go h.app.answer(context.Background(), verb, call, func(verb string, value any) {
+		reply, body = verb, jsonvalue.Must(value)
+		close(done)
+	})
+	<-done
+	return reply, body
+}
+
+func (h harness) Check(history *wire.Context) json.RawMessage { return h.app.check(history) }
+
+func (h harness) Scratch() any {
+	app := NewApp()
+	app.middleware = h.app.middleware
+	return app
+}

@@ -1,0 +1,174 @@
+package holdfasttest
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+const (
+	maxSends   = 10
+	maxLookups = 100 // before a run counts as blocked
+)
+
+// Call is a tool call or child task in the simulated ledger. Do not modify it.
+type Call struct {
+	Name       string
+	Tool       string // "holdfast.task" for a child
+	Key        string
+	Request    json.RawMessage
+	Status     string // "prepared", "dispatching", "unknown", "succeeded", "failed_final" or "cancelled"
+	Result     json.RawMessage
+	Executions int // of the tool function
+	Lookups    int
+	RemoteID   string
+
+	child       *task
+	lookupMS    int64
+	lookupsLeft int
+	settledAt   time.Time
+	sequence    int
+}
+
+// Child returns the run of a child task, or nil for a tool call.
+func (c *Call) Child() *Run[json.RawMessage] {
+	if c.child == nil {
+		return nil
+	}
+	return &Run[json.RawMessage]{c.child}
+}
+
+func (c *Call) open() bool {
+	return c.Status == "prepared" || c.Status == "dispatching" || c.Status == "unknown"
+}
+
+func (t *task) register(intent *wire.Intent) {
+	call := &Call{
+		Name: intent.ID, Tool: intent.Tool, Request: jsonvalue.Ordered(intent.Request), Status: "prepared",
+		Key:      fmt.Sprintf("default/%s/%s/%d", t.runID, intent.ID, cmp.Or(intent.EffectVersion, 1)),
+		lookupMS: never, lookupsLeft: maxLookups,
+	}
+	if intent.Handler != "" {
+		call.Tool, call.Request = "holdfast.task", jsonvalue.Ordered(intent.Input)
+	}
+	if old := t.adoptable[call.Name]; old != nil && (intent.EffectVersion <= 1 || bytes.Equal(old.Request, call.Request)) {
+		call = old
+	} else if intent.Handler != "" {
+		call.child, call.Status = t.runner.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts), "dispatching"
+		if intent.Detached {
+			call.Status = "succeeded"
+		}
+	}
+	t.calls, t.named[call.Name] = append(t.calls, call), call
+}
+
+// compensate undoes a call that succeeded after its run was cancelled.
+func (t *task) compensate(call *Call) {
+	options, _ := t.runner.app.Tool(call.Tool)
+	name := call.Name + ".compensate"
+	if t.status == "cancelled" && call.Status == "succeeded" && options["on_cancel"] == "compensate" && t.named[name] == nil {
+		request := jsonvalue.Must(map[string]json.RawMessage{"request": call.Request, "result": call.Result})
+		t.register(&wire.Intent{ID: name, Tool: fmt.Sprint(options["compensate_tool"]), Request: request})
+	}
+}
+
+func (t *task) advance(call *Call) {
+	switch {
+	case call.Status == "prepared":
+		t.dispatch(call)
+	case call.Status == "unknown" && call.lookupMS <= t.runner.nowMS:
+		t.lookUp(call)
+		t.compensate(call)
+	case call.child != nil && call.open() && call.child.status == "succeeded":
+		call.Status, call.Result = "succeeded", call.child.outcome
+	case call.child != nil && call.open() && call.child.status != running:
+		call.Status, call.Result = "failed_final", call.child.outcome
+	}
+}
+
+func (t *task) invocation(call *Call, attempt int) *wire.Call {
+	return &wire.Call{
+		Tool: call.Tool, Request: call.Request, OperationID: call.Key, Key: call.Key, Attempt: attempt, TenantID: "default",
+		TaskID: t.id, RunID: t.runID, Epoch: 1, RemoteID: call.RemoteID, StartBeforeMS: never,
+	}
+}
+
+// lookupOf returns the app that has the tool's lookup function, or nil.
+func (r *Runner) lookupOf(tool string) wire.Harness {
+	if options, _ := r.app.Tool(tool); r.lookups[tool] == nil && r.tools[tool] == nil && options["lookup"] == true {
+		return r.app
+	}
+	return r.lookups[tool]
+}
+
+func (t *task) scheduleLookup(call *Call, accepted json.RawMessage) {
+	pending := must(jsonvalue.Decode[wire.Pending](accepted))
+	call.RemoteID = cmp.Or(pending.RemoteID, call.RemoteID)
+	if t.runner.lookupOf(call.Tool) != nil {
+		call.lookupMS = t.runner.nowMS + max(pending.RetryAfterMS, min(int64(1000)<<min(call.Lookups, 20), 3_600_000))
+		call.lookupsLeft--
+	}
+}
+
+func (t *task) lookUp(call *Call) {
+	call.Lookups++
+	switch reply, body := t.runner.lookupOf(call.Tool).Answer("lookup", t.invocation(call, call.Executions)); reply {
+	case "found":
+		call.Status, call.Result = "succeeded", body
+	case "rejected":
+		call.Status, call.Result = "failed_final", body
+	default:
+		t.scheduleLookup(call, body)
+	}
+}
+
+func (t *task) dispatch(call *Call) {
+	r := t.runner
+	options, registered := r.app.Tool(call.Tool)
+	if !registered && r.tools[call.Tool] == nil {
+		panic(fmt.Sprintf("holdfasttest: the app has no tool %q; supply it with holdfasttest.Replace", call.Tool))
+	}
+	safe := fmt.Sprint(options["capability"]) == "safe_to_repeat"
+	repeatable := safe || fmt.Sprint(options["capability"]) == "idempotency_key"
+	inDoubt := false
+	call.Status = "unknown"
+sending:
+	for attempt := 1; attempt <= max(maxSends, int(number(options, "max_attempts", 0))) && call.Status == "unknown"; attempt++ {
+		executed, lost := r.lose[call.Name]
+		delete(r.lose, call.Name)
+		reply, body := "unknown", json.RawMessage(nil)
+		if executed || !lost {
+			call.Executions++
+			reply, body = cmp.Or(r.tools[call.Tool], r.app).Answer("invoke", t.invocation(call, attempt))
+		}
+		switch {
+		case reply == "accepted" && !lost:
+			t.scheduleLookup(call, body)
+			return
+		case lost || reply == "unknown" || repeatable && r.crashes():
+			inDoubt = !safe
+			if !repeatable {
+				break sending
+			} else if safe && int64(attempt) >= number(options, "max_attempts", 5) {
+				call.Status, call.Result = "failed_final", fmt.Appendf(nil, `{"error":"attempts_exhausted","attempts":%d}`, attempt)
+			} else if r.lookupOf(call.Tool) != nil { // a lookup precedes each repeat
+				t.lookUp(call)
+			}
+		case reply == "not_sent":
+		case reply == "succeeded":
+			call.Status, call.Result = "succeeded", body
+		case !inDoubt || reply == "rejected_again" && options["replays_errors"] == true:
+			call.Status, call.Result = "failed_final", body
+		default:
+			break sending
+		}
+	}
+	if call.Status == "unknown" {
+		t.scheduleLookup(call, nil)
+	}
+}

@@ -1,0 +1,265 @@
+package holdfasttest
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+const (
+	running      = "running"
+	maxIdleWakes = 100             // a run that polls a detached call must still count as blocked
+	grace        = 5 * time.Second // so that a busy machine does not fail a test
+)
+
+var cancelled = json.RawMessage(`{"reason":"cancelled"}`)
+
+// task models what the database and a pod do for one task.
+type task struct {
+	runner      *Runner
+	id, handler string
+	options     wire.Options
+	input       json.RawMessage
+	maxAttempts int
+
+	journal   []wire.Row
+	signals   []wire.Signal
+	consumed  map[string]bool
+	adoptable map[string]*Call
+	events    []Event
+	published []Message
+	executing bool
+
+	// The latest run.
+	runID, status                        string
+	outcome                              json.RawMessage
+	calls                                []*Call
+	named                                map[string]*Call
+	revision                             int64
+	failures, idleWakes                  int
+	wakeMS                               int64
+	awaitedCalls, awaitedSignals, listen []string
+}
+
+func (t *task) begin() {
+	t.runID, t.status, t.outcome = names.UUID(), running, nil
+	t.calls, t.named = nil, map[string]*Call{}
+	t.revision, t.failures, t.idleWakes, t.wakeMS = 0, 0, 0, 0
+	t.awaitedCalls, t.awaitedSignals, t.listen = nil, nil, nil
+}
+
+func (t *task) end(status string, outcome json.RawMessage) {
+	if t.status != running {
+		return
+	}
+	t.status, t.outcome, t.signals = status, jsonvalue.Ordered(outcome), nil
+	for _, call := range t.calls {
+		if call.Status == "prepared" {
+			call.Status = "cancelled"
+		} else if call.child != nil && call.open() && status != "succeeded" {
+			call.child.end("cancelled", cancelled)
+		}
+	}
+}
+
+func (t *task) apply(d *wire.Decision) {
+	t.revision++
+	t.journal = append(t.journal, wire.Row{RunID: t.runID, Revision: t.revision, Entries: d.Journal})
+	for _, event := range d.Events {
+		t.events = append(t.events, Event{event.Type, event.Body})
+	}
+	for _, message := range d.Publish {
+		t.published = append(t.published, Message(message))
+	}
+	for _, id := range d.Consume {
+		t.consumed[id] = true
+	}
+	t.signals = slices.DeleteFunc(t.signals, func(s wire.Signal) bool { return t.consumed[s.ID] })
+	t.listen = d.Listen
+	t.matchEvents()
+	for _, intent := range d.Intents {
+		t.register(intent)
+	}
+	t.wakeMS, t.awaitedCalls, t.awaitedSignals = 0, nil, d.Signals
+	switch {
+	case d.Decision == "succeed":
+		t.end("succeeded", d.Output)
+	case d.Decision == "fail":
+		t.failures++
+		delay := min(number(t.options, "retry_ms", 1000)<<min(t.failures-1, 30), number(t.options, "retry_max_ms", 60_000))
+		t.wakeMS = t.runner.nowMS + *cmp.Or(d.RetryAfterMS, &delay)
+		if !d.Retry && d.RetryAfterMS == nil || t.failures >= t.maxAttempts {
+			t.end("failed", d.Failure)
+		}
+	case d.Wait == "any":
+		t.failures, t.wakeMS = 0, never
+		if t.idleWakes++; len(d.Journal) > 0 {
+			t.idleWakes = 0
+		}
+		if d.MS != nil && t.idleWakes < maxIdleWakes {
+			t.wakeMS = t.runner.nowMS + *d.MS
+		}
+		for _, id := range d.Operations {
+			t.awaitedCalls = append(t.awaitedCalls, strings.Split(id, "/")[2])
+		}
+		for _, intent := range d.Intents {
+			t.awaitedCalls = append(t.awaitedCalls, intent.ID)
+		}
+	}
+}
+
+func (t *task) hasSignal(among ...string) bool {
+	return slices.ContainsFunc(t.signals, func(s wire.Signal) bool { return slices.Contains(among, s.Name) })
+}
+
+func (t *task) matchEvents() {
+	for _, event := range t.runner.events {
+		wanted := slices.Contains(t.listen, event.signal.Name) && !t.hasSignal(event.signal.Name)
+		if wanted && t.runner.nowMS <= event.expiresMS && !t.consumed[event.signal.ID] {
+			t.signals = append(t.signals, event.signal)
+		}
+	}
+}
+
+func (t *task) due() bool {
+	return t.status == running && (t.wakeMS <= t.runner.nowMS || t.hasSignal(t.awaitedSignals...) ||
+		slices.ContainsFunc(t.awaitedCalls, func(name string) bool { return !t.named[name].open() }))
+}
+
+func (t *task) context() *wire.Context {
+	return &wire.Context{
+		TenantID: "default", TaskID: t.id, RunID: t.runID, Handler: t.handler, Epoch: 1, Revision: t.revision,
+		Failures: t.failures, Now: t.runner.Now(), Input: t.input, Journal: t.journal, News: *t.news(),
+	}
+}
+
+func (t *task) news() *wire.News {
+	t.stamp()
+	news := &wire.News{Signals: append([]wire.Signal{}, t.signals...), AsOf: t.runner.Now()}
+	for _, call := range slices.SortedStableFunc(slices.Values(t.calls), func(a, b *Call) int { return a.sequence - b.sequence }) {
+		news.Operations = append(news.Operations,
+			wire.Operation{StepID: call.Name, Status: call.Status, Result: call.Result, SettledAt: call.settledAt})
+	}
+	return news
+}
+
+func (t *task) stamp() {
+	for _, call := range t.calls {
+		if !call.open() && call.sequence == 0 {
+			t.runner.sequence++
+			call.settledAt, call.sequence = t.runner.Now(), t.runner.sequence
+		}
+	}
+}
+
+// progress does what is possible without time passing, and returns whether there was anything.
+func (t *task) progress() (changed bool) {
+	for i := 0; i < len(t.calls); i++ { // compensations are added meanwhile
+		call := t.calls[i]
+		before := call.Status
+		t.advance(call)
+		changed = changed || call.Status != before
+	}
+	t.stamp()
+	if !t.executing && t.due() {
+		t.execute()
+		return true
+	}
+	return changed
+}
+
+// inbox receives the worker's messages without ever blocking it.
+type inbox struct {
+	mu       sync.Mutex
+	messages []message
+	filled   chan struct{}
+}
+
+type message struct {
+	verb string
+	body json.RawMessage
+}
+
+func (in *inbox) send(verb string, body any) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.messages = append(in.messages, message{verb, jsonvalue.Must(body)})
+	select {
+	case in.filled <- struct{}{}:
+	default:
+	}
+}
+
+// receive fails the attempt, as a pod would, if nothing arrives in time.
+func (in *inbox) receive(timeout time.Duration) message {
+	for expired := time.After(timeout); ; {
+		in.mu.Lock()
+		if len(in.messages) > 0 {
+			defer in.mu.Unlock()
+			first := in.messages[0]
+			in.messages = in.messages[1:]
+			return first
+		}
+		in.mu.Unlock()
+		select {
+		case <-in.filled:
+		case <-expired:
+			const failure = `{"reason":"timeout","detail":"the task recorded nothing within its timeout"}`
+			return message{"decide", jsonvalue.Must(wire.Decision{Decision: "fail", Retry: true, Failure: []byte(failure)})}
+		}
+	}
+}
+
+// execute plays the pod's part of one invocation.
+func (t *task) execute() {
+	r, in := t.runner, &inbox{filled: make(chan struct{}, 1)}
+	timeoutMS := number(t.options, "timeout_ms", 300_000)
+	execution := r.app.Start(t.context(), timeoutMS, in.send)
+	timer := time.NewTimer(never)
+	t.executing = true
+	defer func() {
+		t.executing = false
+		timer.Stop()
+		select {
+		case <-execution.Stop(): // the function's deferred calls must not race with the test
+		case <-time.After(grace):
+		}
+	}()
+	for t.status == running {
+		switch m := in.receive(time.Duration(timeoutMS)*time.Millisecond + grace); m.verb {
+		case "timer": // time passes at its real speed while a step executes
+			at := must(jsonvalue.Decode[wire.Timer](m.body))
+			timer.Stop()
+			timer = time.AfterFunc(time.UnixMilli(at.At).Sub(r.Now()), func() { in.send("expired", at) })
+		case "expired":
+			r.nowMS = max(r.nowMS, must(jsonvalue.Decode[wire.Timer](m.body)).At)
+			r.settle()
+			execution.Deliver(t.news())
+		case "save", "decide":
+			decision := new(wire.Decision)
+			must(decision, json.Unmarshal(m.body, decision))
+			if r.crashes() {
+				return
+			}
+			t.apply(decision)
+			if m.verb == "decide" || r.crashes() {
+				return
+			}
+			if len(decision.Listen) > 0 {
+				execution.Deliver(t.news())
+			}
+			execution.Saved(false)
+			if len(decision.Intents) > 0 {
+				r.settle()
+				execution.Deliver(t.news())
+			}
+		}
+	}
+}

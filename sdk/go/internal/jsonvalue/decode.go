@@ -1,0 +1,171 @@
+package jsonvalue
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/big"
+	"reflect"
+	"strings"
+	"sync"
+)
+
+func unmarshal(text []byte, into any) error {
+	if len(text) == 0 {
+		return nil
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	err := decoder.Decode(into)
+	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
+		kind, _, _ := strings.Cut(mismatch.Value, " ") // the rest is the value, which may be private
+		return fmt.Errorf("%s: the JSON %s does not fit %s", cmp.Or(mismatch.Field, "value"), kind, mismatch.Type)
+	}
+	return err
+}
+
+// Decode converts JSON to a T. A number in an interface is a json.Number. It refuses to round an integer,
+// to shorten an array or to replace half a surrogate pair.
+func Decode[T any](text json.RawMessage) (T, error) {
+	var value, zero T
+	if raw, ok := any(&value).(*json.RawMessage); ok {
+		*raw = bytes.Clone(text)
+		return value, nil
+	}
+	if err := unmarshal(text, &value); err != nil {
+		return zero, err
+	}
+	found := scan(text)
+	if found.loneSurrogate && reflect.TypeFor[T]().Size() > 0 {
+		return zero, errors.New("a string contains half a surrogate pair; decode it as json.RawMessage")
+	}
+	if found.longInteger || hasArray(reflect.TypeFor[T]()) {
+		if again, err := Marshal(&value); err == nil {
+			if p := lost(Parse(text), Parse(again)); p != nil {
+				return zero, p
+			}
+		}
+	}
+	return value, nil
+}
+
+// Accept is Decode for a value from outside: an input, signal payload or tool request.
+// It also refuses null for a type that cannot hold it, and calls the value's Validate method.
+func Accept[T any](text json.RawMessage) (T, error) {
+	var zero T
+	value, err := Decode[T](text)
+	if err != nil {
+		return zero, err
+	}
+	if t := reflect.TypeFor[T](); string(text) == "null" {
+		if _, custom := any(&value).(json.Unmarshaler); !custom && !nullable(t) && t.Size() > 0 {
+			return zero, fmt.Errorf("value: the JSON null does not fit %s", t)
+		}
+		return value, nil
+	}
+	for _, candidate := range []any{&value, value} {
+		if checked, ok := candidate.(interface{ Validate() error }); ok {
+			if err := checked.Validate(); err != nil {
+				return zero, err
+			}
+			break
+		}
+	}
+	return value, nil
+}
+
+// UnknownField returns the quoted name of a field of text that T would ignore, or "".
+func UnknownField[T any](text json.RawMessage) string {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(new(T)); err != nil {
+		if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
+			return name
+		}
+	}
+	return ""
+}
+
+func nullable(t reflect.Type) bool {
+	kind := t.Kind()
+	return kind == reflect.Pointer || kind == reflect.Interface || kind == reflect.Map || kind == reflect.Slice
+}
+
+// lost compares what was sent with what the decoded value holds.
+func lost(sent, kept any) *problem {
+	switch sent := sent.(type) {
+	case json.Number:
+		if kept, ok := kept.(json.Number); ok && kept != sent && !strings.ContainsAny(string(sent), ".eE") {
+			a, _ := new(big.Rat).SetString(string(sent))
+			if b, ok := new(big.Rat).SetString(string(kept)); ok && a != nil && a.Cmp(b) != 0 {
+				return &problem{text: "would be rounded; use an integer type or json.Number"}
+			}
+		}
+	case []any:
+		if kept, ok := kept.([]any); ok {
+			if len(kept) != len(sent) {
+				return &problem{text: fmt.Sprintf("has %d items instead of %d", len(sent), len(kept))}
+			}
+			for i := range sent {
+				if p := lost(sent[i], kept[i]); p != nil {
+					return p.under("[%d]", i)
+				}
+			}
+		}
+	case map[string]any:
+		if kept, ok := kept.(map[string]any); ok {
+			for _, key := range sortedKeys(kept) {
+				if p := lost(member(sent, key), kept[key]); p != nil {
+					return p.under(".%s", key)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// member matches keys as encoding/json does: exactly, or else without regard to case.
+func member(object map[string]any, key string) any {
+	if value, ok := object[key]; ok {
+		return value
+	}
+	for other, value := range object {
+		if strings.EqualFold(other, key) {
+			return value
+		}
+	}
+	return nil
+}
+
+var arrayTypes sync.Map
+
+// hasArray reports whether t contains an array of fixed length.
+func hasArray(t reflect.Type) bool {
+	if known, ok := arrayTypes.Load(t); ok {
+		return known.(bool)
+	}
+	seen := map[reflect.Type]bool{}
+	var search func(reflect.Type) bool
+	search = func(t reflect.Type) bool {
+		if seen[t] || marshals(reflect.PointerTo(t)) {
+			return false
+		}
+		seen[t] = true
+		switch t.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Map:
+			return search(t.Elem())
+		case reflect.Struct:
+			for i := range t.NumField() {
+				if search(t.Field(i).Type) {
+					return true
+				}
+			}
+		}
+		return t.Kind() == reflect.Array
+	}
+	found := search(t)
+	arrayTypes.Store(t, found)
+	return found
+}

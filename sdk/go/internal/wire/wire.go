@@ -1,0 +1,175 @@
+// Package wire defines the messages of the worker protocol (docs/internals/worker-protocol.md).
+package wire
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// Context describes a run that the pod has leased.
+type Context struct {
+	TenantID    string          `json:"tenant_id"`
+	TaskID      string          `json:"task_id"`
+	RunID       string          `json:"run_id"`
+	Handler     string          `json:"handler"`
+	Epoch       int64           `json:"epoch"`
+	Revision    int64           `json:"revision"`
+	Failures    int             `json:"failures"`
+	Now         time.Time       `json:"now"`
+	SinceEpoch  *int64          `json:"since_epoch,omitempty"`
+	Input       json.RawMessage `json:"input"`
+	Journal     []Row           `json:"journal"`
+	Traceparent string          `json:"traceparent,omitempty"`
+	Masked      bool            `json:"masked,omitempty"`
+	Earlier     []News          `json:"earlier,omitempty"`
+	News
+}
+
+// Live reports whether the run has kept its lease since its last decision.
+func (c *Context) Live() bool { return c.SinceEpoch != nil && *c.SinceEpoch == c.Epoch }
+
+// News is the body of deliver. Signals is nil if the message does not list them.
+type News struct {
+	Operations []Operation `json:"operations"`
+	Signals    []Signal    `json:"signals"`
+	AsOf       time.Time   `json:"as_of,omitzero"`
+}
+
+// Operation is the ledger's record of a call or child.
+type Operation struct {
+	ID        string          `json:"operation_id"`
+	StepID    string          `json:"step_id"`
+	Status    string          `json:"status"`
+	Result    json.RawMessage `json:"result"`
+	SettledAt time.Time       `json:"settled_at,omitzero"`
+	Unsent    bool            `json:"unsent"`
+}
+
+// Settled reports whether the status is final.
+func (o Operation) Settled() bool {
+	return o.Status == "succeeded" || o.Status == "failed_final" || o.Status == "cancelled"
+}
+
+// Signal is an unconsumed signal or keyed event.
+type Signal struct {
+	ID      string          `json:"signal_id"`
+	Name    string          `json:"name"`
+	Payload json.RawMessage `json:"payload"`
+	At      time.Time       `json:"at"`
+}
+
+// Row holds the journal entries of one commit.
+type Row struct {
+	RunID    string   `json:"run_id"`
+	Revision int64    `json:"revision"`
+	Entries  []*Entry `json:"entries"`
+}
+
+// Entry is a journal entry.
+type Entry struct {
+	Type     string   `json:"type"`
+	Format   int      `json:"format,omitempty"`
+	Name     string   `json:"name,omitempty"`
+	Kind     string   `json:"kind,omitempty"`
+	Value    any      `json:"value,omitempty"` // Null, not nil, in a start entry without one
+	Digest   any      `json:"digest,omitempty"`
+	Fields   string   `json:"fields,omitempty"`
+	Defaults string   `json:"defaults,omitempty"`
+	Version  int      `json:"version,omitempty"`
+	Next     string   `json:"next,omitempty"`
+	At       int64    `json:"at,omitempty"`
+	Error    string   `json:"error,omitempty"`
+	MS       *int64   `json:"ms,omitempty"`
+	Failures int      `json:"failures,omitempty"`
+	Until    int64    `json:"until,omitempty"`
+	Names    []string `json:"names,omitzero"`
+}
+
+// Null is the JSON value null.
+var Null = json.RawMessage("null")
+
+// Intent asks the ledger for a call or a child.
+type Intent struct {
+	ID               string          `json:"id"`
+	Tool             string          `json:"tool,omitempty"`
+	Request          json.RawMessage `json:"request,omitempty"`
+	Handler          string          `json:"handler,omitempty"`
+	Input            json.RawMessage `json:"input,omitempty"`
+	EffectVersion    int             `json:"effect_version,omitempty"`
+	Priority         int             `json:"priority,omitempty"`
+	MaxAttempts      int             `json:"max_attempts,omitempty"`
+	ConcurrencyKey   string          `json:"concurrency_key,omitempty"`
+	ConcurrencyLimit int             `json:"concurrency_limit,omitempty"`
+	Detached         bool            `json:"detached,omitempty"`
+}
+
+// Event goes to the results topic.
+type Event struct {
+	Type string          `json:"type"`
+	Body json.RawMessage `json:"body"`
+}
+
+// Message goes to one of the application's topics.
+type Message struct {
+	Topic   string            `json:"topic"`
+	Key     []byte            `json:"key_base64"`
+	Value   []byte            `json:"value_base64"`
+	Headers map[string][]byte `json:"headers_base64"`
+}
+
+// Decision is the body of save and decide.
+type Decision struct {
+	Decision     string          `json:"decision"`
+	Wait         string          `json:"wait,omitempty"`
+	Keep         bool            `json:"keep,omitempty"`
+	Operations   []string        `json:"operations,omitzero"`
+	Signals      []string        `json:"signals,omitempty"`
+	MS           *int64          `json:"ms,omitempty"`
+	Output       json.RawMessage `json:"output,omitempty"`
+	Detach       []string        `json:"detach,omitempty"`
+	Failure      json.RawMessage `json:"failure,omitempty"`
+	Retry        bool            `json:"retry,omitempty"`
+	RetryAfterMS *int64          `json:"retry_after_ms,omitempty"`
+	Incompatible bool            `json:"incompatible,omitempty"`
+	Batch
+}
+
+// Batch is the work that a decision commits.
+type Batch struct {
+	Journal []*Entry  `json:"journal,omitempty"`
+	Intents []*Intent `json:"intents,omitempty"`
+	Events  []Event   `json:"events,omitempty"`
+	Publish []Message `json:"publish,omitempty"`
+	Consume []string  `json:"consume,omitzero"`
+	Listen  []string  `json:"listen,omitempty"`
+}
+
+// Timer is the body of timer.
+type Timer struct {
+	At int64 `json:"at"`
+}
+
+// Call is the body of invoke and lookup.
+type Call struct {
+	Tool          string          `json:"tool"`
+	Request       json.RawMessage `json:"request"`
+	OperationID   string          `json:"operation_id"`
+	Key           string          `json:"key"`
+	Attempt       int             `json:"attempt"`
+	TenantID      string          `json:"tenant_id"`
+	TaskID        string          `json:"task_id"`
+	RunID         string          `json:"run_id"`
+	Epoch         int64           `json:"epoch"`
+	RequestDigest string          `json:"request_digest"`
+	Traceparent   string          `json:"traceparent"`
+	RemoteID      string          `json:"remote_id"`
+	StartBeforeMS int64           `json:"start_before_ms"`
+	CanDefer      bool            `json:"can_defer"`
+}
+
+// Pending is the body of the replies that leave a call open: not_sent, accepted and unknown.
+type Pending struct {
+	Detail       string `json:"detail,omitempty"`
+	RemoteID     string `json:"remote_id,omitempty"`
+	RetryAfterMS int64  `json:"retry_after_ms,omitempty"`
+}

@@ -1,0 +1,203 @@
+package holdfast
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+const (
+	patchPrefix   = "$patch:"
+	publishPrefix = "$publish:"
+	journalFormat = 2
+	maxBatchBytes = 500_000 // leaves room for encryption under the default of max_body_bytes
+	maxEntries    = 2000
+	maxIntents    = 1000
+	maxEvents     = 100 // and as many messages
+)
+
+// record is a journal entry that was loaded.
+type record struct {
+	wire.Entry
+	index     int
+	inherited bool // from an earlier run of the task
+	finished  bool // that run has a result for it
+}
+
+// work is a part of a decision that is committed as a whole.
+type work struct {
+	entry   *wire.Entry
+	intent  *wire.Intent
+	event   *wire.Event
+	message *wire.Message
+	consume string
+	size    int
+}
+
+// journal holds what a run has recorded, and what it has yet to commit.
+type journal struct {
+	starts    map[string]*record // those that the function has not reached
+	patches   map[string]*record // the same for Patched, whose call may have been removed
+	results   []*record          // those that it has not been given
+	failed    map[string]bool
+	attempts  map[string]*wire.Entry
+	listening map[string]bool // event waits that the pod has been told about in this run
+	published map[any]int     // by earlier runs
+	unsaved   []work
+
+	loaded   int
+	begun    bool
+	revision int64
+	written  []*wire.Entry // since that revision
+}
+
+func loadJournal(context *wire.Context) *journal {
+	j := &journal{
+		starts: map[string]*record{}, patches: map[string]*record{}, failed: map[string]bool{},
+		attempts: map[string]*wire.Entry{}, listening: map[string]bool{}, published: map[any]int{},
+		revision: context.Revision,
+	}
+	var records []*record
+	for i, row := range context.Journal {
+		earlier := row.RunID != context.RunID
+		for _, entry := range row.Entries {
+			if entry == nil {
+				continue
+			}
+			j.begun = true
+			records = append(records, &record{Entry: *entry})
+			if digest, ok := entry.Value.(string); ok && earlier && strings.HasPrefix(entry.Name, publishPrefix) {
+				j.published[digest]++
+			}
+		}
+		if earlier && (i+1 == len(context.Journal) || context.Journal[i+1].RunID != row.RunID) {
+			records = inherit(records)
+		}
+	}
+	j.load(records)
+	return j
+}
+
+// inherit returns the records of an ended run that its retry keeps.
+func inherit(records []*record) []*record {
+	reset, done := map[string]bool{}, map[string]bool{}
+	if len(records) > 0 {
+		for _, name := range records[len(records)-1].Names {
+			reset[name] = true
+		}
+	}
+	records = slices.DeleteFunc(records, func(r *record) bool {
+		return r.Type != "start" && r.Type != "done" || reset[r.Name]
+	})
+	for _, r := range slices.Backward(records) {
+		done[r.Name] = done[r.Name] || r.Type == "done"
+		r.inherited, r.finished = true, done[r.Name]
+	}
+	return records
+}
+
+func (j *journal) load(records []*record) {
+	var unfollowed []*record
+	for _, r := range records {
+		j.loaded++
+		r.index = j.loaded
+		switch {
+		case r.Type == "start" && strings.HasPrefix(r.Name, patchPrefix):
+			j.patches[r.Name] = r
+			unfollowed = append(unfollowed, r)
+			continue
+		case r.Type == "start":
+			j.starts[r.Name] = r
+		case r.Type == "attempt":
+			j.attempts[r.Name] = &r.Entry
+		case r.Type == "done":
+			j.results = append(j.results, r)
+			j.failed[r.Name] = r.Error != ""
+		case r.Type == "listen":
+			j.listening[r.Name] = true
+			continue
+		default:
+			continue
+		}
+		for _, patch := range unfollowed {
+			if patch.Next == "" {
+				patch.Next = r.Name
+			}
+		}
+		unfollowed = nil
+	}
+}
+
+func (j *journal) replaying() bool { return len(j.results) > 0 || len(j.starts) > 0 }
+
+// catchUp loads what other processes have recorded. It returns false if our own entries were not committed.
+func (j *journal) catchUp(context *wire.Context) bool {
+	if !context.Live() {
+		var entries []*wire.Entry
+		for _, row := range context.Journal {
+			if row.RunID == context.RunID && row.Revision > j.revision {
+				entries = append(entries, row.Entries...)
+			}
+		}
+		ours := min(len(j.written), len(entries))
+		if context.Revision <= j.revision || !slices.EqualFunc(entries[:ours], j.written, sameEntry) ||
+			len(entries) > ours && len(j.unsaved) > 0 {
+			return false
+		}
+		var others []*record
+		for _, entry := range entries[ours:] {
+			others = append(others, &record{Entry: *entry})
+		}
+		j.load(others)
+	}
+	j.revision, j.written = context.Revision, nil
+	return true
+}
+
+func sameEntry(a, b *wire.Entry) bool {
+	text := func(e wire.Entry) []byte { // null is decoded as nil
+		value := []any{e.Value, e.Digest}
+		e.Value, e.Digest = value, nil
+		return jsonvalue.Must(e)
+	}
+	return bytes.Equal(text(*a), text(*b))
+}
+
+func (j *journal) add(w work) {
+	w.size = len(jsonvalue.Must([]any{w.entry, w.intent, w.event, w.message, w.consume}))
+	j.unsaved = append(j.unsaved, w)
+}
+
+// take removes as much unsaved work as one commit accepts.
+func (j *journal) take() wire.Batch {
+	batch, total := wire.Batch{Consume: []string{}}, 0
+	for len(j.unsaved) > 0 && (total == 0 || total+j.unsaved[0].size <= maxBatchBytes) &&
+		len(batch.Journal) < maxEntries && len(batch.Intents) < maxIntents &&
+		len(batch.Events) < maxEvents && len(batch.Publish) < maxEvents {
+		w := j.unsaved[0]
+		j.unsaved[0], j.unsaved, total = work{}, j.unsaved[1:], total+w.size
+		if w.entry != nil {
+			batch.Journal = append(batch.Journal, w.entry)
+		}
+		if w.intent != nil {
+			batch.Intents = append(batch.Intents, w.intent)
+		}
+		if w.event != nil {
+			batch.Events = append(batch.Events, *w.event)
+		}
+		if w.message != nil {
+			batch.Publish = append(batch.Publish, *w.message)
+		}
+		if w.consume != "" {
+			batch.Consume = append(batch.Consume, w.consume)
+		}
+	}
+	if len(batch.Journal) > 0 && !j.begun {
+		j.begun, batch.Journal[0].Format = true, journalFormat
+	}
+	j.written = append(j.written, batch.Journal...)
+	return batch
+}
