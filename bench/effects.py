@@ -1,4 +1,4 @@
-"""The cost of a ledger call to a Python function tool that does nothing, beside Restate's ctx.run.
+"""The cost of a ledger call to a function tool that does nothing, in each SDK and beside Restate's ctx.run.
 
 Each round starts one system afresh and stops it before the other starts. The order alternates, and medians are reported.
 """
@@ -6,6 +6,7 @@ Each round starts one system afresh and stops it before the other starts. The or
 import argparse
 import contextlib
 import statistics
+import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -17,7 +18,6 @@ import restate
 import systems
 
 ROOT = Path(__file__).resolve().parents[1]
-WORKER = f"PYTHONPATH={ROOT}/sdk/python/src exec {sys.executable} -m holdfast {ROOT}/bench/sdk/effects_app.py"
 SEQUENCE = 51  # effects_app.py has tasks of this length
 ROWS = {
     "call_ms": "Each further call in a sequence, ms",
@@ -33,6 +33,21 @@ NOTE = (
     "side:\nits TypeScript service is invoked over HTTP, from 128 connections for the throughput figures."
 )
 Figures = dict[str, float]
+
+
+def python_worker() -> str:
+    return f"PYTHONPATH={ROOT}/sdk/python/src exec {sys.executable} -m holdfast {ROOT}/bench/sdk/effects_app.py"
+
+
+def go_worker() -> str:
+    binary = ROOT / "build/effects_go"
+    subprocess.run(["go", "build", "-buildvcs=false", "-o", binary], cwd=ROOT / "bench/sdk/effects_go", check=True)
+    return f"exec {binary}"
+
+
+# Each builds its application and returns the worker's command. The system "holdfast" is the Python SDK.
+WORKERS = {"holdfast": python_worker, "go": go_worker}
+TITLES = {"holdfast": "holdfast, Python", "go": "holdfast, Go", "restate": f"Restate {restate.VERSION}"}
 
 
 class Side:
@@ -69,8 +84,8 @@ WORKLOADS = {"sequence": Side.sequence, "latency": Side.latency, "throughput": S
 
 @contextlib.contextmanager
 def started(name: str, stack: Any, options: argparse.Namespace) -> Iterator[Side]:
-    if name == "holdfast":
-        with systems.holdfast(stack, {"worker.app.command": WORKER} | dict(options.set)) as system:
+    if name in WORKERS:
+        with systems.holdfast(stack, {"worker.app.command": WORKERS[name]()} | dict(options.set)) as system:
             yield Side(system.run, options.size, ledger=True)
         return
     with restate.start() as driver:
@@ -95,11 +110,18 @@ def targets(ours: Figures, theirs: Figures) -> dict[str, tuple[str, float]]:
     return found
 
 
+def against_python(medians: dict[str, Figures]) -> dict[str, float]:
+    """For each other SDK, its runs of three calls per second as a multiple of Python's."""
+    python = medians.get("holdfast", {}).get("calls_per_s")
+    others = [name for name in medians if name in WORKERS and name != "holdfast"]
+    return {name: medians[name]["calls_per_s"] / python for name in others} if python else {}
+
+
 def measure(options: argparse.Namespace) -> int:
     if options.write:
         raise ValueError("effects does not support --write")
     workloads = report.selected(options.workloads, WORKLOADS)
-    names = report.selected(options.systems, ("holdfast", "restate"))
+    names = report.selected(options.systems, (*WORKERS, "restate"))
     if options.binary:
         harness.HOLDFAST = str(Path(options.binary).resolve(strict=True))
     rounds: dict[str, list[Figures]] = {name: [] for name in names}
@@ -123,8 +145,10 @@ def measure(options: argparse.Namespace) -> int:
         for key, title in ROWS.items()
         if any(key in side for side in medians.values())
     ]
-    titles = [f"Restate {restate.VERSION}" if name == "restate" else name for name in names]
-    print(report.table(["", *titles, "Required"], rows))
+    print(report.table(["", *(TITLES[name] for name in names), "Required"], rows))
+    ratios = against_python(medians)
+    for name, ratio in ratios.items():
+        print(f"\n{TITLES[name]}, runs of three calls: {report.verdict('at least as fast as Python', ratio)}")
     if "restate" in names:
         print(f"\n{NOTE}")
-    return report.finish("effects", [margin for _, margin in judged.values()], medians)
+    return report.finish("effects", [*(margin for _, margin in judged.values()), *ratios.values()], medians)

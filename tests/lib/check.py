@@ -257,6 +257,7 @@ def stages(full):
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan | plain_python, slots=2),
         sdk_stage("sdk", "not go and not java"),
+        sdk_stage("sdk go", "go"),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("browser", "node --test --test-concurrency=1 --test-reporter=tap tests/browser/*.test.mjs", ["build asan"], count_tap, 900,

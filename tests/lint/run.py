@@ -16,7 +16,7 @@ from tests.lint.exempt import exempt_files, git, project_files, untracked
 NODE_MODULES = Path(DEPS, "lint/node_modules")
 BUILD = "build/lint"
 RUFF = (sys.executable, "-m", "ruff")
-LANGUAGES = {".c": "c", ".h": "c", ".py": "python", ".pyi": "python", ".sh": "shell", ".bash": "shell"}
+LANGUAGES = {".c": "c", ".h": "c", ".py": "python", ".pyi": "python", ".sh": "shell", ".bash": "shell", ".go": "go"}
 LANGUAGES |= dict.fromkeys((".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx"), "js")
 
 
@@ -76,9 +76,20 @@ def js_commands(files):
         yield tsc + (["--project", folder] if folder else standalone)
 
 
+def go_commands(files):
+    def module(path):
+        return next(folder for folder in Path(path).parents if (folder / "go.mod").exists())
+
+    yield ["sh", "-c", 'gofmt -d "$@" 2>&1 | { ! grep ^; }', "gofmt", *files]  # any output is a finding
+    for folder in grouped(files, module):
+        yield ["go", "vet", "-C", folder, "./..."]
+        yield ["env", "-C", folder, Path(DEPS, "staticcheck/staticcheck").resolve(), "./..."]
+
+
 def fix(files):
     for kind, command in (
         ("c", ["clang-format", "-i"]),
+        ("go", ["gofmt", "-w"]),
         ("python", [*RUFF, "check", "--fix-only"]),
         ("python", [*RUFF, "format"]),
         ("js", [NODE_MODULES / ".bin/eslint", "--fix"]),
@@ -114,6 +125,8 @@ def lint(options):
         commands += python_commands(files["python"], exempt)
     if files["js"]:
         commands += js_commands(files["js"])
+    if files["go"]:
+        commands += go_commands(files["go"])
     if files["c"]:
         commands += c_commands(files["c"], everything)
     with ThreadPoolExecutor(os.cpu_count()) as pool:

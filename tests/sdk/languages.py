@@ -14,6 +14,7 @@ from tests.sdk.cluster import APPS
 LANGUAGES = [
     "python",
     "typescript",
+    pytest.param("go", marks=pytest.mark.go),
 ]
 
 

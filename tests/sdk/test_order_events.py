@@ -16,6 +16,7 @@ from confluent_kafka.admin import OffsetSpec
 
 from tests.lib.stack import wait_until
 from tests.lib.topics import read_all
+from tests.sdk import languages
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run
 
 pytestmark = pytest.mark.timeout(1200)
@@ -100,13 +101,17 @@ class Orders:
 
 
 @pytest.mark.full
-def test_one_shipped_event_for_each_order(build, postgres, kafka, python_site, tmp_path):
+@pytest.mark.parametrize("language", ["python", pytest.param("go", marks=pytest.mark.go)])
+def test_one_shipped_event_for_each_order(request, language, build, postgres, kafka, tmp_path):
     random.seed(27)
     shop = runpy.run_path(EXAMPLE / "shop.py")["Handler"]
     registry = runpy.run_path(EXAMPLE / "registry.py")["Handler"]
     with serving(HTTPServer, shop) as shop_url, serving(ThreadingHTTPServer, registry) as registry_url:
-        worker = f"SHOP_URL={shop_url} " + python_worker(python_site, EXAMPLE / "app.py")
-        cluster = Cluster(build, postgres, kafka, tmp_path, worker)
+        if language == "python":
+            worker = python_worker(request.getfixturevalue("python_site"), EXAMPLE / "app.py")
+        else:
+            worker = languages.worker(request, language, "orders")
+        cluster = Cluster(build, postgres, kafka, tmp_path, f"SHOP_URL={shop_url} {worker}")
         cluster.settings |= SETTINGS | {"schema_registry.url": registry_url}
         try:
             orders = Orders(cluster, registry_url)

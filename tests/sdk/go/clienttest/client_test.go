@@ -1,0 +1,179 @@
+// Tests of package client against the pods of ../shop that test_go_sdk.py starts.
+// The environment, or the stack in the current folder, says where they are.
+package clienttest
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"os"
+	"reflect"
+	"sync"
+	"testing"
+	"time"
+
+	hf "holdfast.local/holdfast"
+	"holdfast.local/holdfast/client"
+)
+
+type (
+	none  = struct{}
+	value struct {
+		N     int64
+		Ratio float64
+		Bytes []byte
+		At    time.Time
+	}
+)
+
+var (
+	echo       = hf.TaskNamed[value, value]("echo")
+	await      = hf.TaskNamed[none, string]("await")
+	secondTime = hf.TaskNamed[none, string]("second_time")
+)
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func connect(t *testing.T, config client.Config) (context.Context, *client.Client) {
+	t.Parallel()
+	if os.Getenv("SHOP_IS_RUNNING") == "" {
+		t.Skip("test_go_sdk.py runs these tests")
+	}
+	c := must(client.New(config))
+	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
+	t.Cleanup(c.Close)
+	t.Cleanup(cancel)
+	return ctx, c
+}
+
+func equal(t *testing.T, got, want any) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func failure[T any](_ T, err error) (failed *hf.TaskError) {
+	if !errors.As(err, &failed) {
+		panic(fmt.Sprint("not a TaskError: ", err))
+	}
+	return failed
+}
+
+func TestConcurrentWaitsGetExactValues(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	var group sync.WaitGroup
+	for n := range int64(30) {
+		group.Go(func() {
+			sent := value{math.MaxInt64 - n, 0.1, []byte{0, 255}, time.Unix(n, 1).UTC()}
+			equal(t, must(must(client.Submit(ctx, c, echo, sent)).Result(ctx)), sent)
+		})
+	}
+	group.Wait()
+}
+
+func TestASecondSubmissionJoinsTheFirst(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	opts := client.SubmitOpts{TaskID: "é/ +?" + rand.Text()}
+	first := must(client.Submit(ctx, c, echo, value{N: 1}, opts))
+	equal(t, must(first.Result(ctx)).N, int64(1))
+	other := must(client.New(client.Config{}))
+	defer other.Close()
+	equal(t, must(must(client.Submit(ctx, other, echo, value{N: 2}, opts)).Result(ctx)).N, int64(1))
+	equal(t, must(client.Result[value](ctx, other, opts.TaskID)).N, int64(1))
+	opts.OnActive = "reject"
+	equal(t, must(must(client.Submit(ctx, c, echo, value{N: 3}, opts)).Result(ctx)).N, int64(3))
+}
+
+func TestSignalsAndCancellation(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	signalled, cancelled := must(client.Submit(ctx, c, await, none{})), must(client.Submit(ctx, c, await, none{}))
+	impatient, cancel := context.WithTimeout(ctx, time.Millisecond)
+	defer cancel()
+	_, err := signalled.Result(impatient)
+	equal(t, errors.Is(err, context.DeadlineExceeded), true)
+	refused := must(client.Submit(ctx, c, await, none{}, client.SubmitOpts{TaskID: signalled.TaskID, Priority: 5000}))
+	equal(t, failure(refused.Result(ctx)).Status, "rejected")
+
+	must(0, c.Signal(ctx, signalled.TaskID, "go", "yes"))
+	equal(t, must(signalled.Result(ctx)), "yes")
+	must(0, c.Cancel(ctx, cancelled.TaskID, "not needed"))
+	equal(t, failure(cancelled.Result(ctx)).Status, "cancelled")
+
+	id := rand.Text()
+	must(0, client.SignalOrStart(ctx, c, client.StartSignal{TaskID: id, Name: "go", Payload: "started"}, await, none{}))
+	for event, err := range c.Events(ctx, client.EventsOpts{TaskID: id}) {
+		if must(event, err).Type == client.RunSucceeded {
+			equal(t, string(event.Output), `"started"`)
+			break
+		}
+	}
+}
+
+func TestRetry(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	first := must(client.Submit(ctx, c, secondTime, none{}))
+	equal(t, failure(first.Result(ctx)).Failure.Reason, "early")
+	equal(t, must(must(client.Retry[string](ctx, c, first.TaskID)).Result(ctx)), "done")
+	equal(t, failure(must(client.Retry[string](ctx, c, first.TaskID, client.RetryOpts{Fresh: true})).Result(ctx)).Status, "failed")
+}
+
+func TestCloseEndsWaits(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	waiting := must(client.Submit(ctx, c, await, none{}))
+	time.AfterFunc(100*time.Millisecond, c.Close)
+	_, err := waiting.Result(ctx)
+	equal(t, errors.Is(err, client.ErrClosed), true)
+	equal(t, errors.Is(c.Cancel(ctx, "t", ""), client.ErrClosed), true)
+}
+
+func TestKafkaGroupContinuesAfterTheLastHandledEvent(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	task := must(client.Submit(ctx, c, echo, value{}))
+	must(task.Result(ctx))
+	var seen []string
+	opts := client.EventsOpts{TaskID: task.TaskID, Group: rand.Text()}
+	for range 2 {
+		for event, err := range c.Events(ctx, opts) {
+			if seen = append(seen, must(event, err).Type); event.Type == client.RunSucceeded {
+				break
+			}
+		}
+	}
+	equal(t, seen, []string{client.RunStarted, client.RunSucceeded, client.RunSucceeded})
+	_, err := c.List(ctx)
+	equal(t, err, client.ErrNoAPI)
+}
+
+func TestKafkaReportsAWrongPrefix(t *testing.T) {
+	ctx, c := connect(t, client.Config{TopicPrefix: "wrong."})
+	_, err := client.Submit(ctx, c, echo, value{})
+	equal(t, fmt.Sprint(err), "topic wrong.results does not exist or may not be read; check TopicPrefix and the ACLs")
+}
+
+func TestAPIRunsAndSchedules(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	label := rand.Text()
+	task := must(client.Submit(ctx, c, echo, value{}, client.SubmitOpts{Labels: map[string]string{"k": label}}))
+	must(task.Result(ctx))
+	status := must(c.Status(ctx, task.TaskID))
+	equal(t, status.Status, "succeeded")
+	equal(t, must(c.List(ctx, client.ListOpts{Labels: []string{"k=" + label}, Since: status.CreatedAt.Add(-time.Hour)})), []client.RunInfo{*status})
+	_, err := client.Result[any](ctx, c, "never submitted")
+	equal(t, errors.Is(err, client.ErrTaskNotFound), true)
+
+	must(0, client.SetSchedule(ctx, c, "yearly", "0 0 1 1 *", echo, value{}, client.ScheduleOpts{TimeZone: "Europe/Paris"}))
+	must(0, errors.Join(c.PauseSchedule(ctx, "yearly"), c.ResumeSchedule(ctx, "yearly")))
+	equal(t, len(must(c.Schedules(ctx))), 1)
+	must(0, c.DeleteSchedule(ctx, "yearly"))
+	var refusal *client.APIError
+	equal(t, errors.As(c.PauseSchedule(ctx, "yearly"), &refusal) && refusal.Status == http.StatusNotFound, true)
+}
