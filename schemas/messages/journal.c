@@ -49,11 +49,15 @@ static struct names names_of(const struct json_value *array, struct arena *arena
     return names;
 }
 
-static void apply_reset(struct walk *w)
+static void forget(struct walk *w, struct names names)
 {
-    struct names names = names_of(w->reset, w->arena);
     for (size_t i = 0; names.n > 0 && i < w->n; i++)
         w->entries[i].kept &= !has(names, w->entries[i].name);
+}
+
+static void apply_reset(struct walk *w)
+{
+    forget(w, names_of(w->reset, w->arena));
     w->reset = NULL;
 }
 
@@ -72,6 +76,26 @@ static void rewind_to(struct walk *w, struct names steps)
     qsort(before.v, before.n, sizeof(*before.v), compare);
     for (; i < w->n; i++)
         w->entries[i].kept &= has(before, w->entries[i].name);
+}
+
+/* Forgets the failures after which the function began nothing. An earlier failure stands, because
+ * later actions may be the response to it. A step has no start, so its result counts as one. */
+static void forget_last_failures(struct walk *w)
+{
+    struct names failed = {arena_array(w->arena, w->n + 1, sizeof(*failed.v)), 0};
+    for (size_t i = w->n; i-- > 0;) {
+        const struct json_value *entry = w->entries[i].value;
+        if (!is_inheritable(entry))
+            continue;
+        if (!is_type(entry, "done"))
+            break;
+        if (json_get(entry, "error") != NULL)
+            failed.v[failed.n++] = w->entries[i].name;
+        else if (span_eq_text(json_text(json_get(entry, "kind")), "step"))
+            break;
+    }
+    qsort(failed.v, failed.n, sizeof(*failed.v), compare);
+    forget(w, failed);
 }
 
 static void next_run(struct walk *w, struct span run)
@@ -98,6 +122,8 @@ static bool read_row(struct walk *w, const struct json_value *row)
         if (rewound) {
             apply_reset(w);
             rewind_to(w, names_of(json_get(it.value, "steps"), w->arena));
+            if (json_bool(json_get(it.value, "interrupted")))
+                forget_last_failures(w);
         } else if (!span_is_null(name)) {
             w->entries[w->n++] = (struct journal_entry){it.value, name, is_inheritable(it.value)};
         }

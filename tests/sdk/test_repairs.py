@@ -122,6 +122,33 @@ def test_a_rollback_after_a_failure_survives_a_crash(site, kafka):
     assert (ending.rollback["undone"], ending.rollback["kept"]) == (3, 0)
 
 
+@pytest.mark.parametrize(("task", "handler"), [("stopped", "middle"), ("expired", "middle"), ("nested", "top")])
+def test_one_retry_of_an_interrupted_parent_retries_its_failed_child(site, task, handler):
+    def latest(handler, condition):
+        query = (
+            "SELECT r.* FROM @schema@.agent_tasks k JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id "
+            f"WHERE k.tenant_id = %s AND r.handler = %s AND ({condition})"
+        )
+        return wait_until(lambda: site.db.sql(query, task, handler), PATIENCE, f"{handler}: {condition}")[0]
+
+    site.begin(task, handler)
+    latest("fragile", "r.status = 'failed'")
+    parent = latest("middle", "r.wait_signal = 'go' AND coalesce(cardinality(r.wait_operations), 0) = 0")
+    if task == "expired":
+        site.db.sql("UPDATE @schema@.agent_runs SET deadline = now() WHERE run_id = %s", parent.run_id)
+        site.db.sql("INSERT INTO @schema@.deadlines (run_id, at) VALUES (%s, now())", parent.run_id)
+    else:
+        site.on("cancel", task)
+    latest("middle", "r.status IN ('cancelled', 'failed')")
+    site.file(f"{task}.fixed").touch()
+    assert "fragile" not in str(json.loads(site.on("retry", task, "--dry-run", "--json"))["reused"])
+    site.on("retry", task)
+    latest("fragile", "r.status = 'succeeded'")
+    site.cli("signal", parent.task_id, "go", "--tenant", task)
+    site.until(task, "r.status = 'succeeded'")
+    assert handler != "top" or site.effects(task) == ["do pay"]
+
+
 def test_a_retry_from_a_step_executes_it_again_and_pays_once(site):
     site.file("address").write_text("wrong")
     site.begin("street", "address")

@@ -82,11 +82,33 @@ static void a_rewind_forgets_the_step_and_what_began_later(void **state)
         "[\"b\",\"d\",\"c\"]");
 }
 
+#define CHILD(name) "{'type':'done','kind':'child','name':'" name "'},"
+#define STEP(name) "{'type':'done','kind':'step','name':'" name "'},"
+#define FAILED(name) "{'type':'done','name':'" name "','error':'{}'},"
+#define INTERRUPTED(entries)                                                                       \
+    "[" ROW("1", entries "{}") "," ROW("1", "{'type':'rewind','interrupted':true}") "]"
+
+static void an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {INTERRUPTED(START("a") START("b") FAILED("a") CHILD("b")), "[\"a\",\"a\"]"},
+        {INTERRUPTED(FAILED("a") FAILED("b") "{'type':'attempt','name':'c'},"), "[\"a\",\"b\"]"},
+        {INTERRUPTED(FAILED("pay") START("refund") CHILD("refund")), "[]"},
+        {INTERRUPTED(FAILED("a") STEP("next") FAILED("b")), "[\"b\"]"},
+        {INTERRUPTED(FAILED("a") "{'type':'lost','name':'$race:1'},"), "[]"},
+    };
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; i < COUNT_OF(cases); i++)
+        assert_string_equal(forgotten(cases[i][0], arena), cases[i][1]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_keyword_accepts_and_refuses),
         cmocka_unit_test(a_rewind_forgets_the_step_and_what_began_later),
+        cmocka_unit_test(an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -46,6 +46,17 @@ app.task("doubt", async (ctx) => {
   return receipt;
 });
 
+const fragile = app.task("fragile", async (ctx) => {
+  if (!existsSync(file(`${ctx.tenantId}.fixed`))) throw new Fail("broken");
+});
+const middle = app.task("middle", async (ctx) => {
+  await ctx.all([ctx.child("fragile", fragile, {}), ctx.signal("go", { timeout: Infinity })]);
+});
+app.task("top", async (ctx) => {
+  await ctx.call("pay", act, { what: "pay" });
+  await ctx.child("middle", middle, {});
+});
+
 app.task("talk", async (ctx) => {
   async function flaky() {
     console.log("in the step");

@@ -76,6 +76,23 @@ async def doubt(ctx):
 
 
 @app.task
+async def fragile(ctx):
+    if not (FOLDER / f"{ctx.tenant_id}.fixed").exists():
+        raise holdfast.Fail("broken")
+
+
+@app.task
+async def middle(ctx):
+    await ctx.all(ctx.child("fragile", fragile), ctx.signal("go", timeout=float("inf")))
+
+
+@app.task
+async def top(ctx):
+    await ctx.call("pay", do, "pay")
+    await ctx.child("middle", middle)
+
+
+@app.task
 async def talk(ctx):
     async def flaky():
         print("in the step")

@@ -320,6 +320,25 @@ def test_it_keeps_its_run_from_a_purge_and_an_erasure(db, run):
     assert rollback(db)["outcome"] == "missing"
 
 
+@pytest.mark.parametrize("ending", ["failed", "cancelled"])
+def test_only_an_interrupted_run_leaves_its_failures_to_the_pod(db, ending):
+    declare(db, kind="worker")
+    run = start(db)
+    commit(db, run, journal=[{"type": "start", "name": "pay"}])
+    if ending == "failed":
+        commit(db, run, finish="failed")
+    else:
+        db.cancel(task="t")
+    expected = [] if ending == "failed" else [[{"type": "rewind", "interrupted": True}]]
+
+    def appended(**query):
+        return [row["entries"] for row in call(db, "admin_journal", run=str(run.run_id), **query)["rows"][1:]]
+
+    assert (appended(), appended(inherited=True)) == ([], expected)
+    db.retry(task="t")
+    assert appended() == expected
+
+
 @pytest.mark.parametrize(("kind", "rewinds"), [("worker", [["pay"], ["address"]]), ("exec", [])], ids=["sdk", "exec"])
 def test_the_journal_of_an_sdk_task_is_rewound(db, kind, rewinds):
     declare(db, kind=kind)

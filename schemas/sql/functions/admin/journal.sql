@@ -23,8 +23,8 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('admin_journal');
     IF p_query @> '{"inherited": true}' THEN
-        v_rows := ARRAY(SELECT jsonb_build_object('run_id', v_run, 'entries', jsonb_build_array(jsonb_build_object('type', 'rewind', 'steps', s.steps)))
-                        FROM @schema@.stale_children(v_run) AS s(steps) WHERE s.steps IS NOT NULL);
+        v_rows := ARRAY(SELECT jsonb_build_object('run_id', v_run, 'entries', jsonb_build_array(e.entry))
+                        FROM @schema@.retry_rewind(v_run) AS e(entry) WHERE e.entry IS NOT NULL);
     END IF;
     FOR j IN SELECT x.* FROM @schema@.journal_of(v_run, CASE WHEN NOT p_query @> '{"inherited": true}' THEN 0 END, 9223372036854775807) x
              WHERE @schema@.sees_values() ORDER BY x.depth, x.revision DESC

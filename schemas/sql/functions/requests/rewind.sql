@@ -6,16 +6,23 @@ BEGIN
             EXCEPT SELECT r.prev_run_id FROM @schema@.runs_of_chains(ARRAY[p_chain]) r);
 END $$;
 
--- rewind_journal: makes a retry of this ended SDK run forget the earliest of p_steps and every later action. Internal.
--- The journal may be encrypted, so only the names are stored; the pod works out the rest (schemas/messages/journal.h).
+-- append_rewind: adds a rewind entry to the journal of this ended run, if it is an SDK run. Internal.
+-- The journal may be encrypted, so the pod works out which actions are meant (schemas/messages/journal.h).
 -- The caller holds the task's lock.
-CREATE OR REPLACE FUNCTION @schema@.rewind_journal(p_run_id uuid, p_steps text[]) RETURNS void
+CREATE OR REPLACE FUNCTION @schema@.append_rewind(p_run_id uuid, p_entry jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     INSERT INTO @schema@.run_journal (run_id, revision, entries)
     SELECT r.run_id, greatest(r.revision, (SELECT max(j.revision) FROM @schema@.run_journal j WHERE j.run_id = r.run_id)) + 1,
-           jsonb_build_array(jsonb_build_object('type', 'rewind', 'steps', p_steps))
+           jsonb_build_array(p_entry)
     FROM @schema@.agent_runs r
     WHERE r.run_id = p_run_id AND @schema@.has_journal(r.first_run_id)
       AND (SELECT g.declaration ->> 'kind' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) = 'worker';
+END $$;
+
+-- rewind_journal: makes a retry of this ended run forget the earliest of p_steps and every later action. Internal.
+CREATE OR REPLACE FUNCTION @schema@.rewind_journal(p_run_id uuid, p_steps text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    PERFORM @schema@.append_rewind(p_run_id, jsonb_build_object('type', 'rewind', 'steps', p_steps));
 END $$;

@@ -130,7 +130,7 @@ BEGIN
     WHERE u.prev IS NULL ORDER BY 1, 2;
     PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, n.firsts,
                                  n.prevs, n.fresh, n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
-    PERFORM @schema@.rewind_stale_children(n.prevs) WHERE v_actions && '{retry,resume}';
+    PERFORM @schema@.rewind_for_retry(n.prevs) WHERE v_actions && '{retry,resume}';
     PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
     PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);

@@ -38,10 +38,23 @@ BEGIN
             WHERE s.stale);
 END $$;
 
--- rewind_stale_children: makes the retries of these runs forget what they did with a stale result. The tasks are locked.
-CREATE OR REPLACE FUNCTION @schema@.rewind_stale_children(p_run_ids uuid[]) RETURNS void
+-- retry_rewind: the journal entry that a retry of this ended run needs, or NULL. The retry forgets what the run did with a stale
+-- result. If the database ended the run, its function could not name the failed actions to repeat, so the pod does.
+CREATE OR REPLACE FUNCTION @schema@.retry_rewind(p_run_id uuid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_steps       text[] := @schema@.stale_children(p_run_id);
+    v_interrupted boolean := (SELECT d.failure ->> 'reason' IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
+                              FROM @schema@.run_data d WHERE d.run_id = p_run_id);
+BEGIN
+    RETURN CASE WHEN v_steps IS NOT NULL OR v_interrupted THEN
+        jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'interrupted', nullif(v_interrupted, false))) END;
+END $$;
+
+-- rewind_for_retry: appends retry_rewind() to the journals of runs that are being retried. The tasks are locked.
+CREATE OR REPLACE FUNCTION @schema@.rewind_for_retry(p_run_ids uuid[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    PERFORM @schema@.rewind_journal(u.run_id, s.steps) FROM unnest(array_remove(p_run_ids, NULL)) AS u(run_id),
-            @schema@.stale_children(u.run_id) AS s(steps) WHERE s.steps IS NOT NULL;
+    PERFORM @schema@.append_rewind(u.run_id, e.entry) FROM unnest(array_remove(p_run_ids, NULL)) AS u(run_id),
+            @schema@.retry_rewind(u.run_id) AS e(entry) WHERE e.entry IS NOT NULL;
 END $$;
