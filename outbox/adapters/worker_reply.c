@@ -65,8 +65,8 @@ struct span worker_reply_storable(struct span json, struct arena *arena)
 
 int64_t worker_reply_delay_ms(const struct json_value *reply)
 {
-    int64_t ms = 0;
-    if (!json_integer(json_get(reply, "retry_after_ms"), &ms) || ms < 0)
-        return 0;
-    return ms < DELAY_MAX_MS ? ms : DELAY_MAX_MS;
+    double ms = json_number(json_get(reply, "retry_after_ms"));
+    if (ms >= DELAY_MAX_MS)
+        return DELAY_MAX_MS;
+    return ms > 0 ? (int64_t)ms : 0;
 }

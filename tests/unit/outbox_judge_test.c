@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "net/http_exchange_int.h"
+#include "outbox/adapters/worker_reply_int.h"
 #include "outbox/dispatch/dispatch_int.h"
 #include "schemas/codec/json.h"
 #include "schemas/protect/tool_key.h"
@@ -142,7 +143,31 @@ static void test_remote_id_and_retry_after(void **state)
     d = judge(arena,
               &(struct given){true, HTTP_FAULT_NONE, 429, "", "Retry-After: 99999999999", NULL});
     assert_true(d.retry_ms == INT64_C(86400000));
+    static const char *const unusable[] = {"Retry-After: -5", "Retry-After: NaN",
+                                           "Retry-After: 1e15"};
+    for (size_t i = 0; i < COUNT_OF(unusable); i++) {
+        d = judge(arena, &(struct given){true, HTTP_FAULT_NONE, 429, "", unusable[i], NULL});
+        assert_true(d.retry_ms >= 500 && d.retry_ms <= 1000);
+    }
     arena_free(arena);
+}
+
+static void test_a_workers_delay_is_between_zero_and_a_day(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *written;
+        int64_t ms;
+    } cases[] = {{"1500.5", 1500}, {"1000000000000000000", 86400000}, {"1e300", 86400000},
+                 {"-1e300", 0},    {"\"NaN\"", 0},                    {"null", 0}};
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        const char *text = arena_printf(arena, "{\"retry_after_ms\":%s}", cases[i].written);
+        const struct json_value *reply;
+        struct json_error error;
+        assert_true(json_parse(span_of(text), NULL, arena, &reply, &error));
+        assert_int_equal(worker_reply_delay_ms(reply), cases[i].ms);
+    }
 }
 
 // What a remote says about a key that an earlier run of the submission used, it says about that.
@@ -222,6 +247,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_verdicts),
         cmocka_unit_test(test_remote_id_and_retry_after),
+        cmocka_unit_test(test_a_workers_delay_is_between_zero_and_a_day),
         cmocka_unit_test(test_a_first_attempt_under_a_shared_key_is_none),
         cmocka_unit_test(test_a_name_that_is_too_long_is_none),
         cmocka_unit_test(test_back_off_doubles_within_bounds),

@@ -110,6 +110,10 @@ static void a_sleep_is_reckoned_by_the_database(void **state)
     refused("{\"decision\":\"sleep\"}", "needs \"ms\" or \"until\"");
     refused("{\"decision\":\"sleep\",\"ms\":1,\"until\":\"2025-12-01T12:00:00Z\"}", "not both");
     refused("{\"decision\":\"sleep\",\"ms\":-1}", "from 0");
+    refused("{\"decision\":\"sleep\",\"ms\":1e300}", "from 0");
+    refused("{\"decision\":\"fail\",\"retry_after_ms\":1e15}", "from 0");
+    refused("{\"decision\":\"fail\",\"retry_after_ms\":-1}", "from 0");
+    refused("{\"decision\":\"fail\",\"retry_after_ms\":\"NaN\"}", "from 0");
     refused("{\"decision\":\"sleep\",\"until\":\"tomorrow\"}", "a time like");
 }
 

@@ -65,12 +65,9 @@ static struct span failure(const char *name, const struct json_value *v, struct 
 
 static int64_t poll_ms(const struct json_value *task)
 {
-    int64_t ms = 0;
-    if (json_integer(json_get(task, "pollIntervalMs"), &ms) ||
-        json_integer(json_get(task, "pollInterval"), &ms)) {
-        return ms < 0 ? 0 : ms < 3600000 ? ms : 3600000;
-    }
-    return 0;
+    const struct json_value *given = json_get(task, "pollIntervalMs");
+    double ms = json_number(json_is(given, JSON_NUMBER) ? given : json_get(task, "pollInterval"));
+    return ms < 0 ? 0 : ms < 3600000 ? (int64_t)ms : 3600000;
 }
 
 // ---- of a call ----

@@ -76,6 +76,7 @@ export class Context {
     if (/[\0\p{Surrogate}]/u.test(name))
       throw new RangeError(`step name ${JSON.stringify(name)} contains a character that cannot be stored`);
     const { retry = {} } = options;
+    for (const delay of [retry.delay, retry.maxDelay]) optionalMs(delay ?? undefined); // throws here, not after a failure
     const ms = optionalMs(options.timeout);
     const wrapped = (signal: AbortSignal) =>
       around(stepMiddleware.get(this), { kind: "step", name }, this, () => execute(signal));

@@ -1,7 +1,7 @@
 // Errors that application code throws or catches.
 import { inspect, types } from "node:util";
 import { stringify } from "./json.js";
-import { type Duration, isObject, milliseconds, plain } from "./values.js";
+import { type Duration, isObject, plain, retryDelayMs, toolDelayMs } from "./values.js";
 
 export class HoldfastError extends Error {
   override name = this.constructor.name;
@@ -19,13 +19,13 @@ export class Fail extends HoldfastError {
   }
 }
 
-/** Throw in a task or step to use up one attempt and choose the delay before the next. */
+/** Throw in a task or step to use up one attempt and choose the delay before the next, of up to 366 days. */
 export class RetryAfter extends HoldfastError {
   readonly delayMs: number;
 
   constructor(delay: Duration, detail = "retry requested") {
     super(detail);
-    this.delayMs = milliseconds(delay);
+    this.delayMs = retryDelayMs(delay);
   }
 }
 
@@ -48,7 +48,7 @@ export class NotSent extends HoldfastError {
 
   constructor(detail = "not sent", options: { retryAfter?: Duration } = {}) {
     super(detail);
-    this.retryAfterMs = milliseconds(options.retryAfter ?? 0);
+    this.retryAfterMs = toolDelayMs(options.retryAfter ?? 0);
   }
 }
 

@@ -7,7 +7,7 @@ import { originOf } from "./logs.js";
 import type { AttemptEntry, Result } from "./protocol.js";
 import type { Run } from "./replay.js";
 import { scope } from "./scope.js";
-import { type Duration, encode, isObject, MAX_TIMER_MS, milliseconds } from "./values.js";
+import { type Duration, encode, isObject, MAX_RETRY_MS, MAX_TIMER_MS, milliseconds } from "./values.js";
 
 /** How often a step is attempted. The delay doubles after each failure, with jitter. */
 export interface Retry {
@@ -36,6 +36,7 @@ export function backoffMs(retry: Retry, failures: number, error?: unknown): numb
   const longest = Math.min(
     milliseconds(retry.delay ?? "1s") * 2 ** Math.min(failures, 30),
     milliseconds(retry.maxDelay ?? "1m"),
+    MAX_RETRY_MS,
   );
   return Math.round((longest * (1 + Math.random())) / 2);
 }

@@ -5,7 +5,7 @@ import { describe, HoldfastError, NotSent, Rejected } from "./errors.js";
 import { around } from "./hooks.js";
 import { unescape } from "./json.js";
 import type { Invocation } from "./protocol.js";
-import { type Duration, milliseconds, plain } from "./values.js";
+import { type Duration, plain, toolDelayMs } from "./values.js";
 
 export const TOOL_VERBS = ["invoke", "lookup"];
 
@@ -24,7 +24,7 @@ export class Accepted extends HoldfastError {
   constructor(remoteId?: string | number | bigint, options: { retryAfter?: Duration } = {}) {
     super("accepted");
     this.remoteId = remoteId?.toString();
-    this.retryAfterMs = milliseconds(options.retryAfter ?? 0);
+    this.retryAfterMs = toolDelayMs(options.retryAfter ?? 0);
   }
 }
 

@@ -7,17 +7,41 @@ export type Duration = string | number;
 export const MAX_PAYLOAD_BYTES = 800_000;
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+export const MAX_RETRY_MS = 366 * UNIT_MS.d;
+/** Added to the present, it is still exact in JSON, and fits 64 bits in microseconds. */
+const FOREVER_MS = 1e15;
 const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
 
-export function milliseconds(duration: Duration): number {
-  if (typeof duration === "number" && Number.isFinite(duration)) return Math.max(0, Math.round(duration));
+function exactMs(duration: Duration): number {
+  if (typeof duration === "number") return duration;
   if (typeof duration !== "string" || !duration || duration.replace(DURATION_PART, "")) {
     throw new RangeError(`invalid duration "${duration}"; use a form such as "250ms", "1h30m" or "14d"`);
   }
   let total = 0;
   for (const [, n, unit] of duration.matchAll(DURATION_PART))
     total += Number(n) * UNIT_MS[unit as keyof typeof UNIT_MS];
-  return Math.round(total);
+  return total;
+}
+
+/** A negative duration has already passed, and one beyond FOREVER_MS never will. Throws RangeError for NaN. */
+export function milliseconds(duration: Duration): number {
+  const ms = exactMs(duration);
+  if (Number.isNaN(ms)) throw new RangeError("invalid duration NaN; it must be a number of milliseconds");
+  return Math.round(Math.min(Math.max(ms, 0), FOREVER_MS));
+}
+
+/** Returns the delay before another attempt of a task or step. Throws RangeError. */
+export function retryDelayMs(delay: Duration): number {
+  const ms = milliseconds(delay);
+  if (ms > MAX_RETRY_MS)
+    throw new RangeError(`the retry delay ${delay} exceeds 366 days; a number is a count of milliseconds`);
+  return ms;
+}
+
+/** Returns the least wait that a tool asks for. No number throws, because that would make the outcome unknown. */
+export function toolDelayMs(delay: Duration): number {
+  const ms = exactMs(delay);
+  return ms > 0 ? Math.round(Math.min(ms, UNIT_MS.d)) : 0;
 }
 
 export function optionalMs(duration: Duration | undefined): number | undefined {

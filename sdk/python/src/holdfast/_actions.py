@@ -10,7 +10,7 @@ from typing import Any
 from . import errors
 from ._annotations import Declared
 from ._loop import Branch
-from ._values import Duration, Object, milliseconds
+from ._values import MAX_RETRY_MS, Duration, Object, milliseconds
 
 
 @dataclass(frozen=True)
@@ -31,7 +31,7 @@ class Retry:
 def backoff_ms(retry: Retry, failures: int, error: BaseException) -> int:
     if isinstance(error, errors.RetryAfter):
         return error.delay_ms
-    longest = min(milliseconds(retry.delay) << min(failures, 30), milliseconds(retry.max_delay))
+    longest = min(milliseconds(retry.delay) << min(failures, 30), milliseconds(retry.max_delay), MAX_RETRY_MS)
     return random.randint(longest // 2, longest)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
 from . import _annotations, _dropped, _forms, _loop, errors
-from ._values import Duration, Object, decode, milliseconds, plain_reply, problems
+from ._values import Duration, Object, decode, plain_reply, problems, tool_delay_ms
 from .app import Operation, Tool
 from .hooks import Invocation
 
@@ -28,7 +28,7 @@ class Accepted(errors.HoldfastError):
         if self.remote_id is not None and len(self.remote_id) > _MAX_REMOTE_ID:
             raise ValueError(f"remote_id exceeds {_MAX_REMOTE_ID} characters")
         super().__init__("accepted")
-        self.retry_after_ms = milliseconds(retry_after)
+        self.retry_after_ms = tool_delay_ms(retry_after)
 
 
 class _InvalidArguments(Exception):

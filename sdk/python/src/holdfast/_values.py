@@ -23,17 +23,40 @@ Object: TypeAlias = dict[str, Any]
 
 log = logging.getLogger("holdfast")
 _UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+MAX_RETRY_MS = 366 * _UNIT_MS["d"]
+_FOREVER_MS = 10**15  # added to the present, it is still exact in JSON, and fits 64 bits in microseconds
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h|d)")
 _IDENTIFIER = re.compile(r"[A-Za-z0-9_.:-]{1,64}")
 
 
-def milliseconds(duration: Duration) -> int:
+def _exact_ms(duration: Duration) -> float:
     if isinstance(duration, str):
         if not duration or _DURATION_PART.sub("", duration):
             raise ValueError(f'invalid duration {duration!r}; use a form such as "250ms", "1h30m" or "14d"')
-        return round(sum(float(n) * _UNIT_MS[unit] for n, unit in _DURATION_PART.findall(duration)))
-    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
-    return max(0, round(seconds * 1000))
+        return sum(float(n) * _UNIT_MS[unit] for n, unit in _DURATION_PART.findall(duration))
+    return 1000 * (duration.total_seconds() if isinstance(duration, timedelta) else duration)
+
+
+def milliseconds(duration: Duration) -> int:
+    """A negative duration has already passed, and one beyond `_FOREVER_MS` never will. Raises ValueError for NaN."""
+    ms = _exact_ms(duration)
+    if ms != ms:  # noqa: PLR0124 - math.isnan() overflows on a large int
+        raise ValueError(f"invalid duration {duration!r}; it must be a number of seconds")
+    return round(min(max(ms, 0), _FOREVER_MS))
+
+
+def retry_delay_ms(delay: Duration) -> int:
+    """Return the delay before another attempt of a task or step. Raises ValueError."""
+    ms = milliseconds(delay)
+    if ms > MAX_RETRY_MS:
+        raise ValueError(f"the retry delay {delay!r} exceeds 366 days; a number is a count of seconds")
+    return ms
+
+
+def tool_delay_ms(delay: Duration) -> int:
+    """Return the least wait that a tool asks for. No number raises, because that would make the outcome unknown."""
+    ms = _exact_ms(delay)
+    return round(min(ms, _UNIT_MS["d"])) if ms > 0 else 0
 
 
 def epoch_ms(time: str | datetime) -> int:

@@ -5,7 +5,7 @@ import traceback
 from pathlib import Path
 from typing import Any
 
-from ._values import Duration, Object, milliseconds, plain, without_none
+from ._values import Duration, Object, plain, retry_delay_ms, tool_delay_ms, without_none
 
 _PACKAGE = str(Path(__file__).parent)
 
@@ -24,11 +24,11 @@ class Fail(HoldfastError):
 
 
 class RetryAfter(HoldfastError):
-    """Raise in a task or step to use up one attempt and choose the delay before the next."""
+    """Raise in a task or step to use up one attempt and choose the delay before the next, of up to 366 days."""
 
     def __init__(self, delay: Duration, detail: str = "retry requested") -> None:
         super().__init__(detail)
-        self.delay_ms = milliseconds(delay)
+        self.delay_ms = retry_delay_ms(delay)
 
 
 class Rejected(HoldfastError):
@@ -48,7 +48,7 @@ class NotSent(HoldfastError):
 
     def __init__(self, detail: str = "not sent", *, retry_after: Duration = 0) -> None:
         super().__init__(detail)
-        self.retry_after_ms = milliseconds(retry_after)
+        self.retry_after_ms = tool_delay_ms(retry_after)
 
 
 def _summary(failure: Any) -> object:
