@@ -69,7 +69,9 @@ static void print_list(const struct admin_reply *r)
             printf("  firings missed and dropped: %lld\n",
                    (long long)field_integer(it.value, "missed_firings"));
         if (*field_text(it.value, "error") != '\0')
-            printf("  paused by an error: %s\n", field_text(it.value, "error"));
+            printf("  %s: %s\n",
+                   json_bool(json_get(it.value, "paused")) ? "paused by an error" : "cannot fire",
+                   field_text(it.value, "error"));
     }
 }
 

@@ -184,6 +184,7 @@ type Schedule = {
   handler: string;
   input: unknown;
   paused: boolean;
+  error: string | null;
   next_at: string | null;
 };
 type Action = {

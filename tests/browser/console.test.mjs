@@ -230,8 +230,15 @@ describe("web console", () => {
 
   it("pauses and deletes a schedule", async () => {
     stack.command(["schedule", "set", "year-end", "--cron", "0 3 1 1 *", "--handler", "orders", "--tenant", "shop"]);
+    await page.route("**/api/v1/schedules*", async (route) => {
+      const { items } = await stack.api("/schedules");
+      await route.fulfill({ json: { items: items.map((item) => ({ ...item, error: MARKUP })) } });
+    });
     await open("/schedules", "Schedules");
+    await see("Failing", "tbody");
+    await see(MARKUP, "tbody");
     await inspect(page, "schedules");
+    await page.unrouteAll({ behavior: "wait" });
     await press("Pause schedule year-end");
     await confirm();
     await see("Paused", "tbody");

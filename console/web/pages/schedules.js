@@ -32,7 +32,10 @@ export async function schedulesPage(route) {
   const { items } = await getExact("/schedules", filterOf(route.query));
   const rows = table(items, {
     Schedule: ({ name, tenant_id }) => [name, tenant_id !== "default" && small(tenant_id)],
-    State: ({ paused }) => (paused ? badge("paused", "warn") : badge("active", "good")),
+    State: ({ paused, error }) => [
+      paused ? badge("paused", "warn") : error ? badge("failing", "bad") : badge("active", "good"),
+      error !== null && small(error),
+    ],
     When: ({ cron, time_zone }) => [code(cron), small(time_zone)],
     Handler: ({ handler, input }) => [handler, input !== null && h("details", {}, h("summary", {}, "Input"), json(input))],
     "Last run": ({ last_run_id, last_status, tenant_id }) =>

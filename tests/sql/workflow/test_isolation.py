@@ -5,8 +5,11 @@ import contextlib
 import psycopg
 import pytest
 from database import SUBMIT_ITEM, arrays
+from psycopg.types.json import Jsonb
 from retention_calls import start, transaction
 from workflow_calls import claim, commit, declare, define, miss_three, spawn
+
+SEALED = {"$sealed": "v1.k9.MARK.DATA", "place": "any"}
 
 
 @contextlib.contextmanager
@@ -84,6 +87,39 @@ def test_a_schedule_that_cannot_fire(db):
     assert (kind, name) == ("schedule", "bad") and "injected" in error
     define(db, name="bad")
     assert problems(db) == []
+
+
+def apply_without_key(db, limit):
+    rows = db.sql("SELECT * FROM @iface@.followups_due(%s)", limit)
+    columns = [[getattr(row, column) for row in rows] for column in ("id", "run_id", "to_place")]
+    values = [None if "$sealed" in (row.value or {}) else Jsonb(row.value) for row in rows]
+    db.sql("SELECT @iface@.followups_apply(%s, %s, %s, %s::jsonb[])", *columns, values)
+
+
+def test_schedules_whose_key_is_missing_wait_for_it(db):
+    for name in "abcd":
+        miss_three(db, name=name)
+    db.sql("UPDATE @schema@.schedules SET input = %s, next_at = next_at - interval '1 year'", Jsonb(SEALED))
+    miss_three(db, name="plain")
+    for _ in range(5):
+        apply_without_key(db, 4)  # takes one schedule at a time
+    assert names(db.sql("SELECT task_id FROM @schema@.agent_runs")) == ["plain"]
+    error = 'a pod cannot decrypt the input, which needs the key "k9"'
+    assert sorted((name, text) for _, name, _, text in problems(db)) == [(name, error) for name in "abcd"]
+    assert not any(row.schedule["paused"] for row in db.call("schedule_list"))
+    define(db, name="a")
+    assert (names(claim(db)), problems(db)) == (["a", "b", "c", "d", "plain"], [])
+
+
+def test_a_child_whose_key_is_missing_waits_for_it(db):
+    declare(db)
+    spawn(db, start(db), "a", "bad")
+    db.sql("UPDATE @schema@.tool_operations SET request_body = %s WHERE step_id = 'bad'", Jsonb(SEALED))
+    apply_without_key(db, 256)
+    [(kind, name, _, error)] = problems(db)
+    assert kind == "start_child" and "/bad/" in name and "cannot decrypt" in error
+    assert db.one("SELECT due_at < clock_timestamp() FROM @schema@.followups"), "another pod may have the key"
+    assert (names(claim(db)), problems(db)) == (["a", "bad"], [])
 
 
 def test_a_removed_time_zone_is_reported_before_the_next_firing(db):

@@ -76,8 +76,12 @@ DECLARE
     t       timestamptz := clock_timestamp();
     f       record;
 BEGIN
+    -- Schedules that a pod could not decrypt stay due. They take turns in a share of their own, so that they delay no others.
     FOR f IN (SELECT s.firing_id AS id, 'schedule' AS kind, s.tenant_id || '/' || s.name AS subject, s.input
-              FROM @schema@.schedules s WHERE s.next_at <= t ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
+              FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NULL ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
+             UNION ALL
+             (SELECT s.firing_id, 'schedule', s.tenant_id || '/' || s.name, s.input
+              FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NOT NULL ORDER BY random() LIMIT v_limit / 8 + 1)
              UNION ALL
              (SELECT x.id, x.kind, x.subject, NULL FROM unnest(@schema@.next_followups(t, v_limit)) WITH ORDINALITY AS u(id, n)
               CROSS JOIN LATERAL (SELECT * FROM @schema@.followups y WHERE y.id = u.id OFFSET 0) x ORDER BY u.n)
@@ -158,6 +162,19 @@ EXCEPTION WHEN data_exception OR integrity_constraint_violation OR cardinality_v
     END IF;
 END $$;
 
+-- note_unreadable: stores an error with the follow-ups and schedules that a pod could not decrypt. They stay due, because
+-- another pod may have the key. p_locked: the follow-ups that the caller has locked. Internal.
+CREATE OR REPLACE FUNCTION @schema@.note_unreadable(p_ids bigint[], p_locked bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    UPDATE @schema@.followups f SET error = 'a pod cannot decrypt the payload; followups.failed in its log names the key'
+    WHERE f.id = ANY (p_ids) AND f.id = ANY (p_locked) AND f.error IS NULL;
+    UPDATE @schema@.schedules s
+    SET error = format('a pod cannot decrypt the input, which needs the key "%s"', split_part(s.input ->> '$sealed', '.', 2))
+    WHERE s.firing_id = ANY (ARRAY(SELECT x.firing_id FROM @schema@.schedules x
+                                   WHERE x.firing_id = ANY (p_ids) AND x.error IS NULL FOR UPDATE SKIP LOCKED));
+END $$;
+
 -- followups_apply: applies rows of followups_due(), each at most once however many pods pass it.      interface; worker
 --   p_places, p_values  to_place and the value encrypted for it. A NULL value: this pod could not decrypt it.
 -- A follow-up that cannot be applied now moves to the back of the queue; one that fails is tried every 5 s, and a schedule that
@@ -181,6 +198,7 @@ DECLARE
     v_open   boolean;
     v_locked bigint[];
     v_done   bigint[] := '{}';
+    v_unread bigint[] := ARRAY(SELECT u.id FROM unnest(p_ids, p_values) AS u(id, value) WHERE u.value IS NULL);
     g        record;
     r        record;
 BEGIN
@@ -206,9 +224,10 @@ BEGIN
         due := due || r.o_runs;
     END IF;
     DELETE FROM @schema@.followups f WHERE f.id = ANY (v_done);
+    PERFORM @schema@.note_unreadable(v_unread, v_locked) WHERE v_unread <> '{}';
     -- A first miss is usually a short lock conflict.
     UPDATE @schema@.followups f
-    SET due_at = CASE WHEN f.error IS NOT NULL THEN clock_timestamp() + interval '5 seconds'
+    SET due_at = CASE WHEN f.error IS NOT NULL AND f.id <> ALL (v_unread) THEN clock_timestamp() + interval '5 seconds'
                       WHEN f.due_at = '-infinity' THEN 'epoch'
                       ELSE greatest(f.due_at, clock_timestamp() + interval '250 milliseconds') END
     WHERE f.id = ANY (v_locked);

@@ -9,7 +9,7 @@ EXCEPTION WHEN invalid_parameter_value THEN
 END $$;
 
 -- workflow_problems: failing follow-ups, and schedules that fail or have dropped firings.             interface; worker, operator, viewer
---   kind 'schedule'   at most 100, those with an error first. error: why it was paused, or will be at its next firing.
+--   kind 'schedule'   at most 100, those with an error first. error: why it was paused, or cannot fire.
 --                     count: firings skipped for overlap. missed: firings dropped by the missed policy.
 --   any other kind    count: the failing follow-ups of that kind. name (an operation ID or concurrency key) and error are one's.
 -- Errors: 25001. Locks: none.
@@ -31,7 +31,7 @@ BEGIN
         SELECT d.time_zone, @schema@.time_zone_error(d.time_zone) AS error FROM (SELECT DISTINCT x.time_zone FROM @schema@.schedules x) d)
     SELECT 'schedule', s.tenant_id, s.name, e.error, s.skipped, s.missed_firings
     FROM @schema@.schedules s JOIN zones z ON z.time_zone = s.time_zone
-    CROSS JOIN LATERAL (SELECT CASE WHEN s.next_at IS NULL THEN s.error ELSE z.error END) AS e(error)
+    CROSS JOIN LATERAL (SELECT CASE WHEN s.next_at IS NULL THEN s.error ELSE coalesce(z.error, s.error) END) AS e(error)
     WHERE e.error IS NOT NULL OR s.skipped + s.missed_firings > 0
     ORDER BY e.error IS NULL, s.skipped + s.missed_firings DESC, s.tenant_id, s.name LIMIT 100;
 END $$;

@@ -41,7 +41,7 @@ BEGIN
             o_runs := o_runs || p_run_ids[n];
         END IF;
         UPDATE @schema@.schedules x
-        SET next_at = v_next, firing_id = DEFAULT, last_at = s.last_at,
+        SET next_at = v_next, firing_id = DEFAULT, error = NULL, last_at = s.last_at,
             last_run_id = s.last_run_id, skipped = s.skipped + v_overlaps::integer,
             missed_firings = s.missed_firings + v_late::integer
         WHERE x.firing_id = s.firing_id;
@@ -103,7 +103,7 @@ BEGIN
         max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = excluded.overlap, changed_by = p_by,
         firing_id = excluded.firing_id,
         error = NULL,
-        next_at = CASE WHEN s.error IS NOT NULL THEN v_next
+        next_at = CASE WHEN s.error IS NOT NULL AND s.next_at IS NULL THEN v_next
                        WHEN s.next_at IS NULL OR (s.cron, s.time_zone) = (p_cron, v_zone) THEN s.next_at ELSE v_next END
     RETURNING CASE WHEN s.xmax = 0 THEN 'created' ELSE 'replaced' END, @schema@.schedule_json(s) INTO outcome, schedule;
     RETURN NEXT;
