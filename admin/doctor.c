@@ -9,6 +9,7 @@
 #include "admin/programs.h"
 #include "admin/query_int.h"
 #include "admin/retention.h"
+#include "base/shell.h"
 #include "fence/calls/admin.h"
 #include "fence/calls/failover.h"
 #include "fence/calls/rekey.h"
@@ -343,15 +344,15 @@ static void check_workflows(struct doctor *d, struct db *db)
             found(d, VERDICT_FAIL,
                   arena_printf(d->arena, "schedule %.*s/%.*s", SPAN_ARG(row->tenant_id),
                                SPAN_ARG(row->name)),
-                  "correct it with holdfast schedule set", "cannot fire: %.*s",
-                  SPAN_ARG(row->error));
+                  "correct it with holdfast schedule set, or give the pods a missing key",
+                  "cannot fire: %.*s", SPAN_ARG(row->error));
     }
 }
 
 static void check_program(struct doctor *d, const char *section, const char *name,
                           const char *command)
 {
-    const char *missing = program_missing(command, d->arena);
+    const char *missing = program_missing(shell_command(command, d->arena), d->arena);
     if (missing != NULL)
         found(d, VERDICT_FAIL, arena_printf(d->arena, "%s.%s.command", section, name),
               "install the program or correct the command; run doctor where the pods run",

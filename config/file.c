@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "config/config_int.h"
 
@@ -94,11 +93,10 @@ bool config_keeps_quotes(const char *name)
            strcmp(name, "token") == 0 || strcmp(name, "group") == 0;
 }
 
-// The shell needs the quotes around the path of a program.
-static bool is_one_program(const char *command)
+// The shell needs the quotes around "$HOME/my app". shell_command() restores those of other paths.
+static bool is_path_from_variable(const char *command)
 {
-    bool from_variable = command[0] == '$' && command[strcspn(command, "/ ")] != ' ';
-    return from_variable || access(command, X_OK) == 0;
+    return command[0] == '$' && command[strcspn(command, "/ ")] != ' ';
 }
 
 // Whether " #" cannot be part of the value.
@@ -114,7 +112,7 @@ static const char *final_value(struct reader *r)
 {
     if (r->unquoted != NULL && config_keeps_quotes(r->name))
         warn(r, r->origin, "the quotes are part of this value; remove them if it has none");
-    else if (r->unquoted != NULL && !(is_command(r) && is_one_program(r->unquoted)))
+    else if (r->unquoted != NULL && !(is_command(r) && is_path_from_variable(r->unquoted)))
         return r->unquoted;
 
     char *value = arena_dup_text(r->l->arena, text_span(&r->value));

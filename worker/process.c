@@ -9,6 +9,7 @@
 #include "base/environment.h"
 #include "base/log.h"
 #include "base/process.h"
+#include "base/shell.h"
 #include "worker/worker_int.h"
 
 #define RESTART_US CLOCK_SECOND
@@ -134,9 +135,9 @@ static void spawn(struct worker_process *p, int64_t now_us)
     environment[n + 1] =
         arena_printf(arena, "HOLDFAST_WORKER_PROTOCOL_MAX=%d", WORKER_PROTOCOL_MAX);
     /* The protocol moves to descriptors 3 and 4, which leaves standard output to the user. */
-    const char *const argv[] = {
-        "/bin/sh", "-c", arena_printf(arena, "exec 3<&0 4>&1 </dev/null >&2\n%s", config->command),
-        NULL};
+    const char *line = arena_printf(arena, "exec 3<&0 4>&1 </dev/null >&2\n%s",
+                                    shell_command(config->command, arena));
+    const char *const argv[] = {"/bin/sh", "-c", line, NULL};
     int output[2] = {-1, -1};
     bool started = pipe2(output, O_CLOEXEC) == 0 && fcntl(output[0], F_SETFL, O_NONBLOCK) == 0 &&
                    child_spawn_with(argv, environment, output[1], &p->child);

@@ -1,5 +1,6 @@
 // holdfast tool check: what a tool's declaration lets the product promise, and whether it can be
 // reached the way the product will reach it. Dry: nothing that is asked could have an effect.
+#include "base/shell.h"
 #include "cli/commands.h"
 #include "cli/session.h"
 
@@ -113,7 +114,8 @@ static void probe_reach(const struct config_tool *tool, struct arena *arena, str
     p->what = "its program";
     struct child child = CHILD_NONE;
     int status = -1;
-    size_t n = strcspn(tool->command, " ");
+    bool is_path = shell_command(tool->command, arena) != tool->command;
+    size_t n = strcspn(tool->command, is_path ? "" : " ");
     const char *line = arena_printf(arena, "command -v -- \"$1\"");
     const char *const argv[] = {
         "/bin/sh", "-c", line, "check", arena_dup_text(arena, (struct span){tool->command, n}),

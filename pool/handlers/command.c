@@ -11,6 +11,7 @@
 #include "base/child.h"
 #include "base/environment.h"
 #include "base/memory.h"
+#include "base/shell.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/runner_int.h"
@@ -171,7 +172,7 @@ static void run_command(UNUSED void *opaque, struct session *s)
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct command c = {.session = s, .arena = arena, .err = STDERR_PIPE_NONE};
     c.input = span_of(s->input.n > 0 ? arena_printf(arena, "%.*s\n", SPAN_ARG(s->input)) : "{}\n");
-    const char *const argv[] = {"/bin/sh", "-c", s->config->command, NULL};
+    const char *const argv[] = {"/bin/sh", "-c", shell_command(s->config->command, arena), NULL};
     if (stderr_pipe_open(&c.err) &&
         child_spawn_with(argv, environment_of(s, arena), c.err.child_fd, &c.child)) {
         c.exit_fd = child_open_end(&c.child);

@@ -10,6 +10,7 @@
 #include "base/environment.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/shell.h"
 #include "pool/handlers/runner_int.h"
 
 #define LINE_MAX_BYTES ((size_t)2 << 20)
@@ -91,7 +92,7 @@ static void read_err(struct exec_child *c, bool flush)
 
 static bool spawn(struct exec_child *c)
 {
-    const char *const argv[] = {"/bin/sh", "-c", c->handler->command, NULL};
+    const char *const argv[] = {"/bin/sh", "-c", shell_command(c->handler->command, c->line), NULL};
     return stderr_pipe_open(&c->err) &&
            child_spawn_with(argv, environment_inherited(c->handler->env, 0, c->line, NULL),
                             c->err.child_fd, &c->child);

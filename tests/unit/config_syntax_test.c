@@ -54,7 +54,8 @@ static void values_and_warnings(void **state)
         {"handler.h", "command", "\"a b\" \"${C}\"", "\"a b\" \"${C}\"", NULL},
         {"handler.h", "command", "\"a b\"\n  -c", "\"a b\" -c", NULL},
         {"handler.h", "command", "\"$HOME/a b\"", "\"$HOME/a b\"", NULL},
-        {"handler.h", "command", "\"/bin/sh\"", "\"/bin/sh\"", NULL},
+        {"handler.h", "command", "\"/bin/sh\"", "/bin/sh", NULL},
+        {"handler.h", "command", "\"/no such/sh\"", "/no such/sh", NULL},
         {"handler.h", "command", "a\n  processes = 2", "a processes = 2", "indentation"},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
