@@ -3,6 +3,7 @@
 
 #include "base/clock.h"
 #include "pool/ingest/ingest.h"
+#include "schemas/protect/seal_text.h"
 
 enum { LAG_TIMEOUT_MS = 2000, LAG_CACHE_MS = 5000 };
 
@@ -49,7 +50,8 @@ void admin_report_failed_start(struct admin *a, struct span worker_errors)
     json_put_node(b, report, "slots", json_new_object(b));
     json_put_integer(b, report, "uptime_ms", 0);
     json_put_integer(b, report, "ttl_ms", 0);
-    json_put_raw(b, report, "worker_errors", worker_errors);
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    json_put_raw(b, report, "worker_errors", seal_texts_in(seal, worker_errors, a->arena));
     const struct document_in in = {{json_build(b, report)}};
     struct document_row *row;
     bool stored = admin_call(a, &record_pod, &in, NULL, a->arena, (void *)&row, NULL);

@@ -7,6 +7,7 @@
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
+#include "schemas/protect/seal_text.h"
 #include "worker/worker.h"
 
 enum { REPORT_MS = 4000, MISSED_REPORTS = 3 };
@@ -41,7 +42,8 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     if (p->sdk_workers != NULL && !stopping)
         workers_errors(p->sdk_workers, &errors);
     if (errors.n > 0)
-        json_put_raw(b, report, "worker_errors", text_span(&errors));
+        json_put_raw(b, report, "worker_errors",
+                     seal_texts_in(fence_seal(p->sweep_fence), text_span(&errors), arena));
     const struct document_in in = {{json_build(b, report)}};
     struct document_row *rows;
     size_t n;

@@ -6,7 +6,7 @@ enum { OUTPUT_BYTES = 4000 };
 
 void health_note_output(struct worker_process *p, struct span line)
 {
-    /* Later output may quote payloads, which must not be stored unencrypted. */
+    /* Later output may quote payloads, which erasure and masks would not reach here. */
     if (p->greeted)
         return;
     struct text *t = &p->start_output;

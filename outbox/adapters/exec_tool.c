@@ -18,7 +18,9 @@
 #include "base/line_stream.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/shell.h"
 #include "outbox/adapters/adapter.h"
+#include "outbox/adapters/tool_stderr_int.h"
 
 enum {
     LOOK_MS = 50, // a program that ended while something of its own still holds its output
@@ -65,11 +67,12 @@ static void finish(struct program *p, const struct program_end *end)
 static bool spawn(struct program *p)
 {
     struct dispatch *d = p->d;
-    const char *line = arena_printf(d->arena, "%s \"$@\"", p->tool->command);
+    const char *line =
+        arena_printf(d->arena, "%s \"$@\"", shell_command(p->tool->command, d->arena));
     const char *const argv[] = {
         "/bin/sh", "-c", line, p->tool->name, arena_dup_text(d->arena, d->claim.external_key),
         NULL};
-    return child_spawn_with(argv, exec_environment(d), STDERR_FILENO, &p->child);
+    return tool_spawn(argv, exec_environment(d), &p->child);
 }
 
 static void start(struct programs *all, struct dispatch *d)

@@ -10,6 +10,11 @@ void seal_log_start(const struct config *cfg)
         seal = seal_new(cfg);
 }
 
+bool seal_log_is_on(void)
+{
+    return seal != NULL;
+}
+
 struct span seal_log_line(struct span line, struct text *buffer)
 {
     if (seal == NULL)

@@ -37,6 +37,31 @@ struct span seal_reason(const struct seal *seal, struct span reason, struct aren
     return blank || characters > REASON_CHARACTERS ? reason : seal_text(seal, reason, arena);
 }
 
+static struct json_node *with_sealed_texts(const struct seal *seal, const struct json_value *value,
+                                           struct json_builder *b, struct arena *arena)
+{
+    if (json_is(value, JSON_STRING))
+        return json_new_text(b, seal_text(seal, json_text(value), arena));
+    if (!json_is(value, JSON_OBJECT))
+        return json_new_copy(b, value);
+    struct json_node *object = json_new_object(b);
+    for (struct json_iter it = json_iter(value); json_next(&it);)
+        json_set(b, object, it.key, with_sealed_texts(seal, it.value, b, arena));
+    return object;
+}
+
+struct span seal_texts_in(const struct seal *seal, struct span json, struct arena *arena)
+{
+    const struct json_value *value = NULL;
+    struct json_error error;
+    if (!seal_is_on(seal))
+        return json;
+    if (!json_parse(json, NULL, arena, &value, &error))
+        return SPAN_LIT("null");
+    struct json_builder *b = json_builder_new(arena);
+    return json_build(b, with_sealed_texts(seal, value, b, arena));
+}
+
 /* The "v1.KEY.MARK.DATA" at `from`, or null if that is not followed by the closing mark. */
 static struct span form_at(const char *from, const char *end)
 {

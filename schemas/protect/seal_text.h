@@ -15,6 +15,9 @@ MUST_CHECK struct span seal_text(const struct seal *seal, struct span text, stru
 /* As seal_text(), but returns a blank or overlong reason as it is, so that SQL refuses it. */
 MUST_CHECK struct span seal_reason(const struct seal *seal, struct span reason,
                                    struct arena *arena);
+/* Encrypts each string of a JSON object, also in nested objects. Invalid JSON becomes null. */
+MUST_CHECK struct span seal_texts_in(const struct seal *seal, struct span json,
+                                     struct arena *arena);
 
 enum seal_text_mode {
     SEAL_TEXT_PLAIN, /* inside plain text */

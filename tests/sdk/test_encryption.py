@@ -3,13 +3,18 @@
 test_sealed.py covers checkpoints, status queries and the storage format.
 """
 
+import base64
 import contextlib
 import json
+import os
 import re
+import signal
 import subprocess
 import urllib.request
+from pathlib import Path
 
 import pytest
+from confluent_kafka.admin import NewTopic
 
 from tests.lib.sealed import Sealed
 from tests.lib.stack import free_port, wait_until
@@ -23,7 +28,14 @@ token = a-token-for-the-tests
 [relay]
 enabled = false
 [worker.app]
-command = {worker}
+command = if [ -e {folder}/broken ]; then echo START-output; exit 1; fi; {worker}
+[publish]
+topics = markers
+[source.paid]
+topic = {events}
+action = event
+event = paid
+event_key = /key
 [handler.crashes]
 kind = command
 command = echo MARK-stdout; echo MARK-stderr >&2; exit 1
@@ -37,20 +49,33 @@ timeout_ms = 25s
 url = {api}/refuses
 allow_private = true
 timeout_ms = 25s
+[tool.without_id]
+url = {api}/private
+allow_private = true
+timeout_ms = 25s
+remote_id = /none
+[tool.prints]
+kind = exec
+command = printf MARK-tool-stderr >&2; echo {{}}; true
+timeout_ms = 25s
 """
+TOOLS = "accepts", "refuses", "without_id", "prints"
 APP = APPS / "markers.py"
 PROGRAM_OUTPUT = {"worker.output", "handler.stderr", "handler.stdout"}
 REASONS = {"MARK-cancel-reason", "MARK-operator-reason", "MARK-retry-reason", "MARK-pause-reason", "MARK-gate-reason"}
 LONGEST_REASON = 'MARK-cancel-reason "\\'.ljust(998, ".") + "é"
-DOCUMENTED_PLAINTEXT = {"PLAIN-label", "PLAIN-remote-id"}
+DOCUMENTED_PLAINTEXT = {"PLAIN-label", "PLAIN-remote-id", "PLAIN-concurrency-key", "PLAIN-event-key", "PLAIN-filter"}
 
 
 def markers(text, kind="MARK"):
+    """Also finds markers in base64, the form of published messages."""
+    for encoded in re.findall(r'"(TUFSSy[\w+/]+=*)\\?"', text):
+        text += " " + base64.b64decode(encoded + "==").decode(errors="replace")
     return set(re.findall(kind + r"-[a-z-]*[a-z]", text))
 
 
 with open(__file__, encoding="utf-8") as source:
-    MARKERS = markers(source.read() + APP.read_text())
+    MARKERS = markers(source.read() + APP.read_text()) - {"MARK-tool-stderr"}  # that one is only logged
 
 
 class Site(Sealed):
@@ -67,19 +92,23 @@ class Site(Sealed):
     def store_markers(self, keys):
         self.full_pod(self.configure("pod", keys))
         operator = self.configure("operator", keys, self.boss_dsn)
-        steps = [{"id": tool, "tool": tool, "request": {"path": "MARK-url"}} for tool in ("accepts", "refuses")]
+        steps = [{"id": tool, "tool": tool, "request": {"path": "MARK-url"}} for tool in TOOLS]
         for task, record in {
             "finishes": {"input": {"text": "MARK-input"}, "labels": {"a": "PLAIN-label"}},
-            "stuck": {},
+            "stuck": {"concurrency_key": "PLAIN-concurrency-key"},
+            "repaired": {},
+            "typed": {"input": {"count": "MARK-invalid-input"}},
+            "without_id": {"handler": "plan", "input": {"steps": steps[2:]}},
             "crashes": {},
             "gives_up": {},
             "accepts": {"handler": "plan", "input": {"steps": steps[:1]}},
-            "refuses": {"handler": "plan", "input": {"steps": steps[1:]}},
+            "refuses": {"handler": "plan", "input": {"steps": steps[1:2]}},
             "rejected": {"handler": "plan", "input": {"MARK-rejected-key": "\0"}},
         }.items():
             self.produce("tasks", task, {"task_id": task, "handler": task, "max_attempts": 1} | record)
         self.tell("finishes", "MARK-signal")
         self.tell("absent", "MARK-early-signal")
+        self.produce("events", "k", {"key": "PLAIN-event-key", "text": "MARK-source-event"})
 
         accepted = self.operation("accepts")
         completion = {"operation_id": accepted.operation_id, "run_id": str(accepted.run_id), "verdict": "succeeded"}
@@ -97,7 +126,10 @@ class Site(Sealed):
         self.produce("tasks", "stuck", {"type": "cancel", "task_id": "stuck", "reason": LONGEST_REASON})
         schedule = ("--cron", "0 0 29 2 *", "--handler", "child", "--input", '{"text": "MARK-schedule"}')
         self.command(operator, "schedule", "set", "rare", *schedule)
-        for status, tasks in ("succeeded", "finishes accepts"), ("failed", "crashes gives_up refuses"):
+        self.command(operator, "schedule", "run", "rare")
+        wait_until(lambda: self.db.sql("SELECT 1 FROM @schema@.keyed_events"), PATIENCE, "the event is stored")
+        self.repair(operator)
+        for status, tasks in ("succeeded", "finishes accepts without_id"), ("failed", "crashes gives_up refuses typed"):
             for task in tasks.split():
                 self.await_run(task, status, PATIENCE)
         self.await_run("stuck", "cancelled", PATIENCE)
@@ -106,14 +138,28 @@ class Site(Sealed):
         self.await_run("enqueued", "succeeded", PATIENCE)
         idle = "SELECT NOT EXISTS (SELECT FROM @schema@.followups UNION SELECT FROM @schema@.agent_runs WHERE status IN ('pending', 'running'))"
         wait_until(lambda: self.db.one(idle), PATIENCE, "all work is done")
+        if keys:
+            wait_until(lambda: '"tool.stderr"' in self.logs(), PATIENCE, "the tool's unfinished line is logged")
         self.end_pods()
         self.command(operator, "tool", "pause", "accepts", "--reason", "MARK-pause-reason")
         self.command(operator, "handler", "pause", "child", "--reason", "MARK-pause-reason")
         self.command(operator, "gate", "close", "--reason", "MARK-gate-reason")
         self.raised, self.accepted = raised.operation_id, accepted.operation_id
 
+    def repair(self, operator):
+        lost = self.operation("lost").operation_id
+        for verb, result in ("resolve", "MARK-mistaken"), ("correct", "MARK-corrected"):
+            words = f"--revision {self.db.operation(lost).revision} --reason MARK-why --evidence MARK-statement"
+            self.command(operator, "op", verb, lost, "--succeeded", *words.split(), "--result", f'"{result}"')
+            if verb == "resolve":
+                self.command(operator, "signal", "repaired", "go", "--payload", '"MARK-operator-signal"')
+                self.await_run("repaired", "succeeded", PATIENCE)
+        self.command(operator, "rollback", "repaired", "--reason", "MARK-rollback-reason")
+        self.command(operator, "bulk", "cancel", "--label", "a=PLAIN-filter", "--reason", "MARK-bulk-reason")
+
     def own_log(self):
-        return "\n".join(x for x in self.logs().splitlines() if json.loads(x)["event"] not in PROGRAM_OUTPUT)
+        lines = self.logs().replace("MARK-tool-stderr", "").splitlines()  # without encryption, it passes through
+        return "\n".join(x for x in lines if json.loads(x)["event"] not in PROGRAM_OUTPUT)
 
     def reasons(self, config):
         commands = ("show", "stuck"), ("show", "gives_up"), ("op", "show", self.raised), ("status",)
@@ -128,8 +174,10 @@ def site(build, postgres, kafka, tmp_path, python_site):
     with WebApi() as api, contextlib.closing(Site(build, postgres, kafka, tmp_path)) as made:
         api.scripts["accepts"] = [reply({"id": "PLAIN-remote-id", "a": "MARK-body"}, 202, Location="/MARK-header")]
         api.scripts["refuses"] = [reply({"error": "MARK-refusal"}, 400)]
-        made.port = free_port()
-        made.options = OPTIONS.format(port=made.port, worker=python_worker(python_site, APP), api=api.url)
+        api.scripts["private"] = [reply({"id": "MARK-private-id"})]
+        made.port, events, worker = free_port(), made.topic("events"), python_worker(python_site, APP)
+        made.admin.create_topics([NewTopic(events, 1, 1)])[events].result(PATIENCE)
+        made.options = OPTIONS.format(port=made.port, worker=worker, api=api.url, folder=made.folder, events=events)
         made.key("k1")
         made.key("k2")
         yield made
@@ -143,7 +191,8 @@ def test_no_payload_is_stored_or_logged_in_plaintext(site):
 
     decrypt = [f"{site.build}/cli/holdfast", "decrypt", "-c", site.configure("old", ["k1"])]
     log = subprocess.run(decrypt, input=site.logs(), capture_output=True, text=True, check=True, timeout=60).stdout
-    assert markers(str([json.loads(line) for line in log.splitlines()])) >= {"MARK-stderr", "MARK-child-exception"}
+    printed = markers(str([json.loads(line) for line in log.splitlines()]))
+    assert printed >= {"MARK-stderr", "MARK-child-exception", "MARK-tool-stderr"}
 
     site.command(site.configure("both", ["k1", "k2"], site.boss_dsn), "rekey")
     assert {row.part for row in site.db.sql("SELECT * FROM @iface@.sealed_keys() WHERE key = 'k1'")} <= {"waiting"}
@@ -153,6 +202,27 @@ def test_no_payload_is_stored_or_logged_in_plaintext(site):
     assert site.reasons(operator) == REASONS
     masked = site.configure("masked", ["k2"], site.boss_dsn, "[privacy]\nmask = /card\n")
     assert "MARK-tool-exception" not in site.shown(masked)
+
+
+def test_the_output_of_an_application_that_cannot_start_is_encrypted(site):
+    """One pod loses its worker, and the other never gets one."""
+    config = site.configure("pod", ["k1"])
+    site.full_pod(config)
+
+    def started():
+        return [json.loads(line)["pid"] for line in site.logs().splitlines() if '"worker.started"' in line]
+
+    wait_until(lambda: '"pod.running"' in site.logs(), PATIENCE, "the pod runs")
+    Path(site.folder, "broken").touch()
+    os.kill(started()[0], signal.SIGKILL)
+    printed = site.command(config, "run", "--name", "second", "--set", "admin.listen=", code=2)
+    reports = "SELECT count(*) FROM @schema@.pod_reports WHERE worker_errors #>> '{app,detail}' ^@ '$sealed:'"
+    wait_until(lambda: site.db.one(reports) == 2, PATIENCE, "both pods have reported")
+    assert markers(site.dump() + site.logs(), "START") == set()
+    assert '"START-output' not in printed
+    shown = site.command(site.configure("operator", ["k1"], site.boss_dsn), "status", code=None)
+    assert "| START-output" in shown and "exit code 1" in shown
+    assert "$sealed:v1.k1." in site.command(site.configure("keyless", [], site.boss_dsn), "status", code=None)
 
 
 def test_events_carry_the_decrypted_reason(site):

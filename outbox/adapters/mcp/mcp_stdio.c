@@ -8,8 +8,10 @@
 #include <sys/wait.h>
 
 #include "base/clock.h"
+#include "base/shell.h"
 #include "outbox/adapters/exec_int.h"
 #include "outbox/adapters/mcp/mcp_int.h"
+#include "outbox/adapters/tool_stderr_int.h"
 
 enum {
     READ_BYTES = 65536,
@@ -22,9 +24,9 @@ bool mcp_stdio_start(struct mcp_server *server)
 {
     struct mcp_stdio *s = &server->stdio;
     *s = (struct mcp_stdio){.child = CHILD_NONE};
-    const char *const argv[] = {"/bin/sh", "-c", server->tool->command, NULL};
-    return child_spawn_with(argv, exec_server_environment(server->tool, server->arena),
-                            STDERR_FILENO, &s->child);
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const char *const argv[] = {"/bin/sh", "-c", shell_command(server->tool->command, arena), NULL};
+    return tool_spawn(argv, exec_server_environment(server->tool, server->arena), &s->child);
 }
 
 // ---- the end of an exchange ----

@@ -2,6 +2,8 @@
 
 import contextlib
 
+import pydantic
+
 import holdfast
 
 app = holdfast.App()
@@ -50,8 +52,24 @@ async def finishes(ctx, request: dict):
         await ctx.call("rejects", rejects)
     with contextlib.suppress(holdfast.ChildFailed):
         await ctx.child("bad", child, {"fail": True})
+    ctx.publish("markers", "MARK-message-key", b"MARK-message", {"h": "MARK-message-header"})
     await ctx.signal("go")
     return "MARK-output"
+
+
+@app.task
+async def repaired(ctx):
+    await ctx.call("lost", raises)
+    await ctx.signal("go")
+
+
+class Typed(pydantic.BaseModel):
+    count: int
+
+
+@app.task
+async def typed(ctx, request: Typed):
+    return request.count
 
 
 @app.task

@@ -5,7 +5,7 @@ LANGUAGE sql STABLE AS $$
     WITH failed AS (
         SELECT e.key AS name, array_agg(p.pod ORDER BY p.pod) AS pods, max(p.seen_at) AS at,
                (array_agg(e.value ORDER BY p.seen_at DESC))[1] AS error
-          FROM @schema@.pod_reports p, jsonb_each(p.worker_errors) e
+          FROM @schema@.pod_reports p, jsonb_each(nullif(p.worker_errors, 'null')) e
          WHERE p.expires_at > now() - interval '10 min' GROUP BY e.key)
     SELECT coalesce(jsonb_agg(jsonb_build_object(
                'name', f.name, 'pods', f.pods, 'at', f.at, 'handlers', coalesce(b.handlers, '{}'), 'tools', coalesce(b.tools, '{}'),
