@@ -1,4 +1,4 @@
-"""holdfast with many ended runs, many leases and many pods. docs/reference/benchmarks.md describes the method."""
+"""holdfast with many ended runs, sleeping runs, leases and pods. docs/reference/benchmarks.md describes the method."""
 
 import argparse
 import shlex
@@ -14,9 +14,12 @@ import stack as servers
 import systems
 import usage
 
-WORKLOADS = ("leases", "redis", "history")
+WORKLOADS = ("leases", "sleeping", "once", "redis", "history")
 WORKER = {"worker.app.command": "exec " + shlex.join([sys.executable, "-S", str(systems.DRIVERS / "lease_worker.py")])}
 HEARTBEAT_S = 5
+IDLE_S = 30
+SETTLE_S = 10
+SCRAPES = 5
 
 
 def hold(system: systems.System, count: int, heartbeats: int) -> systems.Round:
@@ -32,6 +35,24 @@ def hold(system: systems.System, count: int, heartbeats: int) -> systems.Round:
     if renewed != count:
         raise RuntimeError(f"only {renewed} of {count} leases were renewed on time")
     return used
+
+
+def doze(system: systems.System, count: int) -> dict[str, float]:
+    """Puts `count` runs to sleep. Returns the CPU milliseconds of an idle period, and of one scrape of /metrics."""
+    print("doze", count, 0, file=system.driver.stdin, flush=True)
+    asleep = "SELECT count(*) FROM holdfast.timers"
+    servers.wait_until(lambda: system.number(asleep) >= count, 600, f"{count} runs sleep", every=1)
+    servers.wait_until(lambda: not system.number("SELECT count(*) FROM holdfast.outbox_events"), 120, "all published")
+    for statement in "VACUUM ANALYZE", "CHECKPOINT":  # otherwise the measurement includes the load's aftermath
+        system.db.execute(statement)
+    time.sleep(SETTLE_S)
+    idle = system.observe(IDLE_S).cpu
+    with system.measured() as scraped:
+        for _ in range(SCRAPES):
+            system.metric("holdfast_pod_ready")
+            time.sleep(2)
+    scrape = (scraped.cpu["PostgreSQL"] - idle["PostgreSQL"] * scraped.seconds / IDLE_S) / SCRAPES
+    return {"pod_ms": 1000 * idle["worker"], "postgres_ms": 1000 * idle["PostgreSQL"], "scrape_ms": 1000 * scrape}
 
 
 def acquisitions(system: systems.System) -> tuple[float, float, float]:
@@ -72,6 +93,31 @@ class Workloads:
         result = f"{database + pod:.1f}% of a core (PostgreSQL {database:.1f}%, pod {pod:.1f}%)"
         self.add(f"Renewing {many:,} leases every {HEARTBEAT_S} s", result, "≤ 25%", 25 / (database + pod))
         return {"peak_mib": peak, "postgres_percent": database, "pod_percent": pod}
+
+    def sleeping(self) -> dict[str, float]:
+        used = {}
+        for count in self.scaled(10_000), self.scaled(100_000):
+            with systems.holdfast(self.stack, WORKER | dict(self.options.set)) as system:
+                used[count] = doze(system, count)
+        few, many = min(used), max(used)
+        for name, key in ("the pod", "pod_ms"), ("PostgreSQL", "postgres_ms"):
+            ratio = used[many][key] / used[few][key]
+            result = f"{used[many][key]:.0f} ms, {ratio:.2f} of that with {few:,} ({used[few][key]:.0f} ms)"
+            self.add(f"CPU time of {name} in {IDLE_S} s with {many:,} sleeping runs", result, "≤ 1.5", 1.5 / ratio)
+        return {f"{count}_{key}": value for count, figures in used.items() for key, value in figures.items()}
+
+    def once(self) -> dict[str, float]:
+        settings = systems.exec_handler("noop", 0) | systems.exec_handler("once", 0) | dict(self.options.set)
+        costs: dict[str, list[float]] = {"noop": [], "once": []}
+        with systems.holdfast(self.stack, settings) as system:
+            for _ in range(self.options.repetitions):
+                for kind, values in costs.items():
+                    used = system.run(kind, self.scaled(2000))
+                    values.append(1000 * used.cpu["PostgreSQL"] / used.count)
+        usual, once = (statistics.median(values) for values in costs.values())
+        result = f"{once:.2f} ms, {once / usual:.1f} times the default ({usual:.2f} ms)"
+        self.add("PostgreSQL CPU time of a no-op run with `max_attempts = 1`", result, "≤ 3", 3 * usual / once)
+        return {"default_ms": usual, "once_ms": once}
 
     def redis(self) -> dict[str, float]:
         figures: dict[str, float] = {}

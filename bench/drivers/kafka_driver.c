@@ -3,9 +3,9 @@
  *
  *   kafka_driver BOOTSTRAP TASK_TOPIC RESULT_TOPIC
  *
- * The kind of a request is a handler name. The kind "transaction" needs no pod: the driver writes
- * each result itself, in a Kafka transaction of its own. A failed run or a second result of a run
- * ends the program. */
+ * The kind of a request is a handler name. Tasks of the kind "once" have max_attempts = 1. The kind
+ * "transaction" needs no pod: the driver writes each result itself, in a Kafka transaction of its
+ * own. A failed run or a second result of a run ends the program. */
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <stdbool.h>
@@ -84,7 +84,8 @@ static void submit(const struct round *round, int number)
     char key[96], value[256];
     snprintf(key, sizeof key, "%s%d", round->prefix, number);
     snprintf(value, sizeof value,
-             "{\"task_id\":\"%s\",\"handler\":\"%s\",\"input\":{\"steps\":[]}}", key, round->kind);
+             "{\"task_id\":\"%s\",\"handler\":\"%s\",%s\"input\":{\"steps\":[]}}", key, round->kind,
+             strcmp(round->kind, "once") == 0 ? "\"max_attempts\":1," : "");
     if (round->transactional)
         check(rd_kafka_error_code(rd_kafka_begin_transaction(round->producer)));
     check(rd_kafka_producev(

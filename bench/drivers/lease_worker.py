@@ -1,6 +1,7 @@
 """A minimal worker (docs/internals/worker-protocol.md) for scale.py.
 
 `hold` records one step and then keeps its lease. `resume` needs three leases: it continues, sleeps and succeeds.
+`doze` records one step and sleeps for a day.
 """
 
 import json
@@ -13,11 +14,8 @@ DECISIONS: list[dict[str, object]] = [
 ]
 
 with open(3, encoding="utf-8") as requests, open(4, "w", encoding="utf-8", buffering=1) as replies:
-    print(
-        "0 hello",
-        json.dumps({"protocol": 1, "tasks": {"hold": {"max_in_flight": 100_000}, "resume": {}}, "tools": {}}),
-        file=replies,
-    )
+    tasks = {"hold": {"max_in_flight": 100_000}, "resume": {}, "doze": {}}
+    print("0 hello", json.dumps({"protocol": 1, "tasks": tasks, "tools": {}}), file=replies)
     for line in requests:
         call, verb, body = line.split(" ", 2)
         if verb == "ping":
@@ -26,5 +24,7 @@ with open(3, encoding="utf-8") as requests, open(4, "w", encoding="utf-8", buffe
             context = json.loads(body)["context"]
             if context["handler"] == "hold":
                 print(call, "save", json.dumps(SAVE), file=replies)
+            elif context["handler"] == "doze":
+                print(call, "decide", json.dumps(SAVE | {"decision": "sleep", "ms": 86_400_000}), file=replies)
             else:
                 print(call, "decide", json.dumps(DECISIONS[context["checkpoint"].get("next", 0)]), file=replies)
