@@ -156,6 +156,15 @@ def test_aborted_records_are_skipped(kafka, node_project):
         aborting.flush(PATIENCE)
         committing.commit_transaction(PATIENCE)
         aborting.abort_transaction(PATIENCE)
+    for producer in one, other:  # two aborted transactions that overlap
+        producer.begin_transaction()
+    for producer in one, other, one:
+        producer.produce(topic, **succeeded("t", "aborted"))
+        producer.flush(PATIENCE)
+    one.abort_transaction(PATIENCE)
+    other.produce(topic, **succeeded("t", "aborted"))
+    other.flush(PATIENCE)
+    other.abort_transaction(PATIENCE)
     one.begin_transaction()
     one.produce(topic, **succeeded("last", "end"))
     one.commit_transaction(PATIENCE)

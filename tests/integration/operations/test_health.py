@@ -26,6 +26,7 @@ app = holdfast.App()
 async def greet(ctx):
     return 1
 """
+SUCCEED = """while read -r line; do echo '{"decision": "succeed"}'; done\n"""
 
 
 class Site(FullPods):
@@ -112,7 +113,7 @@ def test_a_pod_whose_handler_cannot_start(site, tmp_path):
     site.submit("waits", "late")
     site.await_metric("holdfast_pod_ready 0")
     assert "handler late has no process" in site.get("/readyz?verbose")
-    program.write_text("""#!/bin/sh\nwhile read -r line; do echo '{"decision": "succeed"}'; done\n""")
+    program.write_text("#!/bin/sh\n" + SUCCEED)
     program.chmod(0o755)
     site.await_run("waits", "succeeded")
     site.await_metric("holdfast_pod_ready 1")
@@ -218,6 +219,96 @@ def test_schedules_and_followups_that_fail_are_named(site):
     assert "bad" in findings["follow-up admit_key"]["says"]
     site.db.sql("SELECT @iface@.schedule_set('default', 'gone', '@yearly', 'plan')")
     wait_until(lambda: "holdfast_schedule_failing{" not in site.get("/metrics"), 60, "the series is gone", every=0.2)
+
+
+def test_a_schedule_whose_key_is_missing_is_named(site, tmp_path):
+    (tmp_path / "key").write_text(os.urandom(32).hex())
+    with_key = f"[key.k9]\nfile = {tmp_path}/key\n[encryption]\nwrite_key = k9\n"
+
+    def schedule(options, *words):
+        command = [Path(site.build, "cli/holdfast"), "schedule", *words, "-c", site.config, *options]
+        command += ["--set", f"postgres.dsn={site.db.dsn}"]
+        return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
+
+    site.full_pod(site.configure())
+    site.await_metric("holdfast_pod_ready 1")
+    key = "--set", f"key.k9.file={tmp_path}/key", "--set", "encryption.write_key=k9"
+    schedule(key, "set", "s", "--cron", "@yearly", "--handler", "plan", "--input", '{"steps": []}')
+    site.db.sql("UPDATE @schema@.schedules SET next_at = now()")
+    site.await_metric('holdfast_schedule_failing{tenant="default",schedule="s"} 1')
+    assert '"k9"' in site.doctor()["schedule default/s"]["says"]
+    assert 'cannot fire: a pod cannot decrypt the input, which needs the key "k9"' in schedule((), "list")
+    site.full_pod(site.configure(with_key))
+    fired = "SELECT last_run_id IS NOT NULL AND error IS NULL FROM @schema@.schedules"
+    wait_until(lambda: site.db.one(fired), 60, "the pod with the key fires it")
+
+
+def test_stored_times_outside_the_calendar_stop_no_pod(site):
+    """Release 0.2.0 let enqueue() store them."""
+    times = "10000-01-01 04:59:59Z", "294276-12-31Z", "infinity", "0001-12-31Z BC", "-infinity"
+    for time in times:
+        [run] = site.db.submit(task=time, handler="job")
+        site.db.sql("UPDATE @schema@.agent_runs SET deadline = %s WHERE run_id = %s", time, run.run_id)
+    pod = site.full_pod(site.configure("[handler.job]\nkind = exec\ncommand = " + SUCCEED))
+    for time, status in zip(times, ["succeeded"] * 3 + ["failed"] * 2, strict=True):
+        site.await_run(time, status)
+    assert pod.poll() is None
+
+
+def test_a_quoted_path_is_read_alike_before_and_after_the_program_is_installed(site, tmp_path):
+    folder = tmp_path / "my app's (1)"
+    sections = "handler.script]\nkind = command", "handler.loop]\nkind = exec", "tool.t]\nkind = exec"
+    names = "script", "loop", "script"
+    config = site.configure("".join(f'[{s}\ncommand = "{folder}/{n}"\n' for s, n in zip(sections, names, strict=True)))
+
+    def cli(*words):
+        command = [Path(site.build, "cli/holdfast"), *words, "-c", config]
+        return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout
+
+    before = cli("config", "print")
+    folder.mkdir()
+    worker = python_worker(ROOT + "/sdk/python/src", tmp_path / "app.py")
+    (tmp_path / "app.py").write_text(APP)
+    for name, text in {"script": "echo {}", "loop": SUCCEED, "worker": worker}.items():
+        (folder / name).write_text(f"#!/bin/sh\n{text}\n")
+        (folder / name).chmod(0o755)
+    assert cli("config", "print") == before
+    assert f"{folder}/script found" in cli("tool", "check", "t")
+    config.write_text(config.read_text() + f'[worker.app]\ncommand = "{folder}/worker"\n')
+    assert not [name for name in site.doctor() if name.endswith(".command")]
+    site.full_pod(config)
+    for handler in "script", "loop", "greet", "plan":
+        site.submit(handler, handler, steps=[{"id": "a", "tool": "t", "request": {}}])
+        site.await_run(handler, "succeeded")
+
+
+@pytest.mark.full
+def test_tail_names_a_missing_acl(site):
+    command = [Path(site.build, "cli/holdfast"), "tail", "-c", site.configure(), "--timeout", "120"]
+    with (
+        denied(site, "topic", site.topic("results"), "read"),
+        subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tail,
+    ):
+        named = any("tail needs READ on the results topic" in line for line in tail.stderr)
+        tail.terminate()
+    assert named
+
+
+def test_the_packaged_logins_override_the_one_in_the_file(site, postgres):
+    for _ in range(2):
+        postgres.psql(Path(ROOT, "deploy/logins.sql").read_text())
+    config, database = site.configure(), site.db.one("SELECT current_database()")
+
+    def cli(login, *words):
+        environment = os.environ | {"HOLDFAST_POSTGRES_DSN": postgres.url(database, login)}
+        command = [Path(site.build, "cli/holdfast"), *words, "-c", config]
+        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
+
+    site.db.sql("SELECT @iface@.register('{handler}', '{plan}', '{digest}', ARRAY['{}'::jsonb], 'pod')")
+    for login, may_act in ("holdfast_api_viewer", False), ("holdfast_api", True), ("holdfast_oncall", True):
+        assert cli(login, "list").returncode == 0
+        done = cli(login, "schedule", "set", "s", "--cron", "@yearly", "--handler", "plan", "--input", '{"steps": []}')
+        assert (done.returncode == 0) == may_act, done
 
 
 def test_an_open_enqueue_defers_only_its_own_record(site):
