@@ -8,7 +8,6 @@ import json
 import os
 import pathlib
 import statistics
-import subprocess
 import sys
 import tempfile
 import threading
@@ -18,6 +17,7 @@ import uuid
 import psycopg
 import sdk_steps
 import stack as servers
+from deployment import Deployment
 from takeover import pod
 
 STEPS = 1000
@@ -45,22 +45,15 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
     name = f"long{uuid.uuid4().hex[:8]}"
     dsn = stack.pg.create_database(name)
     settings = {
-        "postgres.dsn": dsn,
-        "kafka.bootstrap.servers": stack.kafka.bootstrap,
-        "topics.prefix": f"{name}.",
-        "topics.replication_factor": "1",
-        "ingest.group": name,
-        "dispatch.group": f"{name}-dispatch",
         "tool.text.url": url,
         "tool.text.capability": "safe_to_repeat",
         "tool.text.allow_private": "true",
     }
     if handler != "plan":
         settings["worker.app.command"] = sdk_steps.WORKERS[handler]
-    flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
-    for command in (["migrate"], ["topics", "apply"]):
-        subprocess.run([holdfast, *command, *flags], check=True, timeout=LIMIT_S, stdout=subprocess.DEVNULL)
-    with psycopg.connect(dsn, autocommit=True) as db, pod(holdfast, flags, folder / "pod.log"):
+    site = Deployment(holdfast, dsn, stack.kafka.bootstrap, settings)
+    site.install()
+    with psycopg.connect(dsn, autocommit=True) as db, pod(site, folder / "pod.log"):
         for count in (WINDOW, STEPS):  # the first run warms up the pod
             calls.clear()
             steps = [{"id": f"s{n}", "tool": "text", "after": [f"s{n - 1}"] if n else []} for n in range(count)]

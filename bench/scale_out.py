@@ -4,7 +4,6 @@ import contextlib
 import json
 import pathlib
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
@@ -14,6 +13,7 @@ from dataclasses import dataclass
 import psycopg
 import stack as servers
 from confluent_kafka import Producer
+from deployment import Deployment
 from takeover import pod
 
 TARGET = 0.85
@@ -68,26 +68,20 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case)
     script = folder / "handler"
     script.write_text(SHELL_HANDLER if case.shell else HANDLER)
     settings = {
-        "postgres.dsn": dsn,
         "redis.url": stack.redis.url,
-        "kafka.bootstrap.servers": stack.kafka.bootstrap,
-        "topics.prefix": f"{name}.",
         "topics.partitions": str(case.partitions),
-        "topics.replication_factor": "1",
-        "ingest.group": name,
         # -S skips the test environment's site-packages, which the handler does not use.
         "handler.job.command": f"sh {script} {case.seconds}" if case.shell else f"{sys.executable} -S {script}",
     }
-    flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
-    for command in (["migrate"], ["topics", "apply"]):
-        subprocess.run([holdfast, *command, *flags], check=True, timeout=LIMIT_S, stdout=subprocess.DEVNULL)
+    site = Deployment(holdfast, dsn, stack.kafka.bootstrap, settings)
+    site.install()
     producer = Producer({"bootstrap.servers": stack.kafka.bootstrap})
 
     def produce(prefix: str, count: int) -> None:
         for n in range(count):
             task = {"task_id": f"{prefix}{n}", "handler": "job", "input": {"seconds": case.seconds}}
             producer.produce(
-                f"{name}.tasks", json.dumps(task), partition=0 if case.hot_partition else n % case.partitions
+                site.topic("tasks"), json.dumps(task), partition=0 if case.hot_partition else n % case.partitions
             )
         if producer.flush(LIMIT_S):
             raise RuntimeError("Kafka did not accept all tasks")
@@ -96,7 +90,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case)
         succeeded = "FROM holdfast.run_history WHERE kind = 'succeeded'"
 
         def launch(n: int) -> None:
-            pods.enter_context(pod(holdfast, [*flags, "--name", f"p{n}"], folder / f"p{n}.log"))
+            pods.enter_context(pod(site, folder / f"p{n}.log", "--name", f"p{n}"))
 
         def wait_for(count: int) -> None:
             query = f"SELECT count(*) {succeeded}"

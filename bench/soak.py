@@ -13,6 +13,7 @@ from typing import Any
 import psycopg
 import stack as servers
 from confluent_kafka import Consumer, KafkaException, Producer
+from deployment import Deployment, execute
 
 RATE = 100  # runs per second
 INTERVALS = 20
@@ -124,17 +125,17 @@ def measure(holdfast: str, seconds: int) -> int:
     postgres = {"durable": True, "settings": {"autovacuum": "on", "autovacuum_naptime": f"{naptime}s"}}
     with servers.Stack("pg", "kafka", pg=postgres) as stack:
         dsn = stack.pg.create_database("soak")
-        settings = [f"postgres.dsn={dsn}", f"kafka.bootstrap.servers={stack.kafka.bootstrap}"]
-        settings += ["topics.partitions=4", "topics.replication_factor=1", "pod.development=true", "log.level=warn"]
-        flags = [word for setting in settings for word in ("--set", setting)]
-        for command in (["migrate"], ["topics", "apply"], ["retention", "set", f"{interval}s"]):
-            subprocess.run([holdfast, *command, *flags], check=True, timeout=120, stdout=subprocess.DEVNULL)
+        site = Deployment(
+            holdfast, dsn, stack.kafka.bootstrap, {"topics.partitions": 4, "log.level": "warn"}, "holdfast."
+        )
+        site.install()
+        execute(site.argv("retention", "set", f"{interval}s"))
         with psycopg.connect(dsn, autocommit=True) as db:
             db.execute(
                 "UPDATE holdfast.control SET request_keep_ms = %s, request_skew_ms = %s, token_keep_ms = %s",
                 [interval * 1000] * 3,
             )
-            with running([holdfast, "run", *flags]) as pod, contextlib.closing(Load(stack.kafka.bootstrap)) as load:
+            with running(site.argv("run")) as pod, contextlib.closing(Load(stack.kafka.bootstrap)) as load:
                 verdict = judge(observe(db, pod, load, interval))
     print(json.dumps(verdict))
     return 0 if verdict["flat"] else 1

@@ -26,6 +26,7 @@ import harness
 import psycopg
 import stack as servers
 import usage
+from deployment import Deployment
 
 DRIVERS = Path(__file__).resolve().with_name("drivers")
 PROGRAMS = Path(harness.PROGRAMS, "bench").resolve()
@@ -140,24 +141,13 @@ def exec_handler(name: str, saves: int) -> dict[str, str]:
 def holdfast(stack: Any, options: dict[str, str], pods: int = 1) -> Iterator[System]:
     """An installation with default settings, apart from addresses, the log level and `options`."""
     with database(stack) as db, contextlib.ExitStack() as running:
-        prefix = db.info.dbname + "."
-        settings = {
-            "postgres.dsn": stack.pg.url(db.info.dbname),
-            "redis.url": stack.redis.url,
-            "kafka.bootstrap.servers": stack.kafka.bootstrap,
-            "topics.prefix": prefix,
-            "topics.replication_factor": "1",
-            "ingest.group": prefix + "pods",
-            "dispatch.group": prefix + "dispatchers",
-            "pod.development": "true",  # accepts a single broker
-            "log.level": "warn",
-        } | options
-        flags = [word for name, value in settings.items() for word in ("--set", f"{name}={value}")]
-        for command in (["migrate"], ["topics", "apply"]):
-            subprocess.run([harness.HOLDFAST, *command, *flags], check=True, timeout=120, stdout=subprocess.DEVNULL)
+        settings = {"redis.url": stack.redis.url, "log.level": "warn"} | options
+        site = Deployment(harness.HOLDFAST, stack.pg.url(db.info.dbname), stack.kafka.bootstrap, settings)
+        site.install()
+        prefix = site.prefix
         addresses = [f"{servers.HOST}:{servers.free_port()}" for _ in range(pods)]
         workers = [
-            running.enter_context(process(harness.HOLDFAST, "run", "--set", f"admin.listen={address}", *flags)).pid
+            running.enter_context(process(*site.argv("run", "--set", f"admin.listen={address}"))).pid
             for address in addresses
         ]
         with process(PROGRAMS / "kafka_driver", stack.kafka.bootstrap, prefix + "tasks", prefix + "results") as driver:

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 
 import psycopg
 import stack as servers
+from deployment import Deployment, execute
 
 TARGET_S = 2.0
 LIMIT_S = 120
@@ -31,8 +32,8 @@ for line in sys.stdin:
 
 
 @contextlib.contextmanager
-def pod(holdfast: str, flags: list[str], log: pathlib.Path) -> Iterator["subprocess.Popen[bytes]"]:
-    with log.open("wb") as out, subprocess.Popen([holdfast, "run", *flags], stdout=out, stderr=out) as process:
+def pod(site: Deployment, log: pathlib.Path, *flags: str) -> Iterator["subprocess.Popen[bytes]"]:
+    with log.open("wb") as out, subprocess.Popen(site.argv("run", *flags), stdout=out, stderr=out) as process:
         try:
             yield process
         finally:
@@ -48,27 +49,22 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, delay_s: fl
     dsn = stack.pg.create_database(name)
     (folder / "handler.py").write_text(HANDLER)
     settings = {
-        "postgres.dsn": dsn,
         "redis.url": stack.redis.url,
-        "kafka.bootstrap.servers": stack.kafka.bootstrap,
-        "topics.prefix": f"{name}.",
-        "topics.replication_factor": "1",
-        "ingest.group": name,
         "handler.job.kind": "exec",
         "handler.job.command": f"{sys.executable} {folder / 'handler.py'}",
     }
-    flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
-    for command in (["migrate"], ["topics", "apply"], ["submit", "--handler", "job", "--task", "t"]):
-        subprocess.run([holdfast, *command, *flags], check=True, timeout=LIMIT_S, stdout=subprocess.DEVNULL)
+    site = Deployment(holdfast, dsn, stack.kafka.bootstrap, settings)
+    site.install()
+    execute(site.argv("submit", "--handler", "job", "--task", "t"))
 
-    with psycopg.connect(dsn, autocommit=True) as db, pod(holdfast, flags, folder / "first.log") as first:
+    with psycopg.connect(dsn, autocommit=True) as db, pod(site, folder / "first.log") as first:
 
         def wait_for(condition: str) -> None:
             servers.wait_until(lambda: db.execute(f"SELECT {condition}").fetchone() == (True,), LIMIT_S, condition)
 
         shards = "(SELECT count(*) FROM holdfast.service_leases WHERE name ^@ 'shard:' AND owner ^@ 'second/')"
         servers.wait_until((folder / "started-1").exists, LIMIT_S, "the step starts")
-        with pod(holdfast, [*flags, "--name", "second"], folder / "second.log"):
+        with pod(site, folder / "second.log", "--name", "second"):
             wait_for("count(*) = 2 FROM holdfast.relay_pods")
             time.sleep(delay_s)
             killed = time.monotonic()

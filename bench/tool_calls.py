@@ -7,12 +7,12 @@ import subprocess
 import sys
 import tempfile
 import time
-import uuid
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests", "sql"))
 from process import cpu_of, peak_of  # noqa: E402
 from database import Database, intent, item  # noqa: E402
+from deployment import Deployment, execute  # noqa: E402
 
 PER_RUN = 200
 LIMIT_S = 120
@@ -55,18 +55,17 @@ def register(dsn, calls):
 
 def dispatch(holdfast, programs, stack, dsn, connection, calls, at_once, delay_ms, account):
     """One pod carries all of them; the rate is counted from its first claim to the last answer in the ledger."""
-    prefix = f"bench-{uuid.uuid4().hex[:8]}."
     server = Server(programs, delay_ms)
     settings = {
-        "postgres.dsn": dsn, "kafka.bootstrap.servers": stack.kafka.bootstrap, "topics.prefix": prefix, "topics.partitions": "2",
+        "topics.partitions": "2",
         "topics.replication_factor": "1", "log.level": "warn", "pool.enabled": "false", "ingest.enabled": "false",
         "relay.enabled": "false", "dispatch.max_in_flight": str(at_once), "dispatch.batch": "500", "admin.listen": "",
         "tool.pay.url": server.url, "tool.pay.allow_private": "true", "tool.pay.max_in_flight": str(at_once),
         "tool.pay.capability": "idempotency_key", "tool.pay.retention_ms": "3600000"}
-    flags = [word for name, value in settings.items() for word in ("--set", f"{name}={value}")]
-    subprocess.run([holdfast, "topics", "apply", *flags], check=True, timeout=60, stdout=subprocess.DEVNULL)
+    site = Deployment(holdfast, dsn, stack.kafka.bootstrap, settings)
+    execute(site.argv("topics", "apply"))
     with tempfile.TemporaryFile() as log:
-        pod = subprocess.Popen([holdfast, "run", *flags], stdout=log, stderr=log)
+        pod = subprocess.Popen(site.argv("run"), stdout=log, stderr=log)
         try:
             end = time.monotonic() + LIMIT_S
             # By the small indexes of what is open: counting what is done would be felt.

@@ -14,7 +14,6 @@ import json
 import os
 import shutil
 import socket
-import subprocess
 import sys
 import tempfile
 
@@ -24,6 +23,7 @@ import psycopg  # noqa: E402
 from confluent_kafka import Producer  # noqa: E402
 from psycopg.rows import namedtuple_row  # noqa: E402
 
+from tests.lib.deployment import Deployment  # noqa: E402
 from tests.lib.options import Options  # noqa: E402
 from tests.lib.pod import Pod  # noqa: E402
 from tests.lib.remote_client import Remote  # noqa: E402
@@ -136,31 +136,21 @@ def start_pod(house, name, text, stops=(), dispatches=True):
     pod = Pod(name, f"{path}.log", f"{path}.stops")
     for point in stops:
         pod.hold(point)
-    with open(f"{path}.conf", "w", encoding="utf-8") as out:
-        out.write(house.common.format(name=name, dispatches=str(dispatches).lower()) + text)
-    return pod.launch([house.binary, "run", "--config", f"{path}.conf"])
+    config = house.config_file(f"{path}.conf", text, {"pod.name": name, "dispatch.enabled": str(dispatches).lower()})
+    return pod.launch([house.binary, "run", "--config", config])
 
 
-class House:
+class House(Deployment):
     """Schema, topics, remotes and pods."""
 
     def __init__(self, binary, postgres, kafka, folder):
-        self.binary, self.folder = binary, folder
-        postgres.create_database("matrix")
-        self.common = "\n".join([
-            "[postgres]", f"dsn = {postgres.url('matrix', 'matrix_pod')}", "[kafka]",
-            f"bootstrap.servers = {kafka.bootstrap}", "[pod]", "name = {name}", "development = true",
-            "[topics]", "partitions = 4", "replication_factor = 1", "[admin]", "listen = ", "[dispatch]", "enabled = {dispatches}", f"claim_ttl_ms = {CLAIM_TTL_MS}", "interval_ms = 100", "retry_ms = 50",
-            "retry_max_ms = 300", "[sweep]", "interval_ms = 200", "[log]", "level = info", ""])
-        owner = os.path.join(folder, "owner.conf")
-        with open(owner, "w", encoding="utf-8") as out:
-            out.write(self.common.format(name="owner", dispatches="true").replace("matrix_pod", "postgres"))
-        dsn = postgres.url("matrix")
-        for command in (["migrate"], ["topics", "apply"]):
-            done = subprocess.run([binary, *command, "--config", owner, "--set", f"postgres.dsn={dsn}"], capture_output=True,
-                                  text=True, timeout=90)
-            if done.returncode != 0:
-                raise StackError(f"holdfast {' '.join(command)}: {done.stdout}{done.stderr}")
+        super().__init__(binary, postgres.url("matrix", "matrix_pod"), kafka.bootstrap, {
+            "topics.partitions": 4, "topics.replication_factor": 1, "admin.listen": "", "dispatch.claim_ttl_ms": CLAIM_TTL_MS,
+            "dispatch.interval_ms": 100, "dispatch.retry_ms": 50, "dispatch.retry_max_ms": 300, "sweep.interval_ms": 200},
+            "holdfast.")
+        self.folder = folder
+        dsn = postgres.create_database("matrix")
+        self.install({"postgres.dsn": dsn})
         postgres.psql("CREATE ROLE matrix_pod LOGIN IN ROLE holdfast_worker", "matrix")
         self.db = psycopg.connect(dsn, autocommit=True, row_factory=namedtuple_row)
         self.producer = Producer({"bootstrap.servers": kafka.bootstrap})

@@ -57,6 +57,5 @@ def console(build, request):
 
 @pytest.fixture
 def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
+    with Installation(build, postgres, kafka, tmp_path) as made:
+        yield made

@@ -1,5 +1,7 @@
-"""What the tests of dispatcher and relay share: an installation on a real PostgreSQL and Kafka, a remote with faults,
-and processes of tests/integration/probes/outbox_probe.c."""
+"""The installation of one test: a database and topics on shared servers, its configuration, commands and pods.
+
+The pods of Installation are processes of tests/integration/probes/outbox_probe.c; those of FullPods are `holdfast run`.
+"""
 import hashlib
 import json
 import os
@@ -8,38 +10,24 @@ import signal
 import subprocess
 import sys
 import time
+import urllib.error
+import urllib.request
 import uuid
+from functools import cached_property
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import (AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ConfigSource, NewTopic,
                                    ResourceType)
 
+from tests.lib.deployment import Deployment, execute
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
-from tests.lib.stack import ROOT, wait_until
+from tests.lib.stack import HOST, ROOT, free_port, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "tests", "sql"))
 from database import Database, intent, item  # noqa: E402
 
 SHARDS = 2
-# Private consumer groups: a killed pod of an earlier test would block a shared group until its session expired.
-CONFIG = """\
-[postgres]
-dsn = {dsn}
-[kafka]
-bootstrap.servers = {bootstrap}
-[topics]
-prefix = {prefix}
-[ingest]
-group = {prefix}pods
-[dispatch]
-group = {prefix}dispatch
-[pod]
-name = {name}
-development = true
-[log]
-level = debug
-"""
 # For tests that count steps or epochs: with the default timeouts, a stall of a few seconds repeats a step.
 STALL_TOLERANT = """\
 [postgres]
@@ -54,10 +42,7 @@ heartbeat_timeout_ms = 15000
 class OutboxProbe(Pod):
     """A process of the outbox. Its log is JSON lines on standard error, kept in a file."""
 
-    def __init__(self, build, folder, text, stops, name, environment):
-        path = os.path.join(folder, f"{name}.conf")
-        with open(path, "w", encoding="utf-8") as out:
-            out.write(text)
+    def __init__(self, build, folder, path, stops, name, environment):
         super().__init__(name, os.path.join(folder, f"{name}.log"), stops)
         self.launch([os.path.join(build, "tests", "outbox_probe"), path], environment,
                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
@@ -101,36 +86,71 @@ def template(postgres):
                                 capture_output=True, text=True, check=True, timeout=60).stdout
         postgres.create_database(name)
         postgres.psql(script, name, extra=("--single-transaction",))
-        postgres.psql("CREATE ROLE pod LOGIN IN ROLE holdfast_worker", name)
+        postgres.psql("CREATE ROLE pod LOGIN IN ROLE holdfast_worker; "
+                      "CREATE ROLE boss LOGIN IN ROLE holdfast_operator, holdfast_worker", name)
         postgres.has_template = True
     return name
 
 
-class Installation:
+class Installation(Deployment):
     """Schema, topics and pods of one test."""
+    program = "holdfast"  # holdfast-test has stop points
+    log_level = "debug"
+    environment = {}  # of commands and whole pods
+    topic_names = ("intents", "wakeups", "dead-letters")
 
     def __init__(self, build, postgres, kafka, folder):
-        self.build, self.kafka, self.folder = build, kafka, str(folder)
-        self.prefix = f"t{uuid.uuid4().hex[:12]}."
+        self.build, self.postgres, self.kafka, self.folder = build, postgres, kafka, str(folder)
         self.stops = os.path.join(self.folder, "stops")
         os.makedirs(self.stops)
         self.pods, self.remotes = [], []
-        name = f"d{uuid.uuid4().hex[:12]}"
-        postgres.psql(f'CREATE DATABASE "{name}" TEMPLATE {template(postgres)}')
-        self.pod_dsn = postgres.url(name, "pod")
-        self.db = Database(postgres.url(name))
+        self.database = f"d{uuid.uuid4().hex[:12]}"
+        postgres.psql(f'CREATE DATABASE "{self.database}" TEMPLATE {template(postgres)}')
+        super().__init__(os.path.join(build, "cli", self.program), postgres.url(self.database, "pod"), kafka.bootstrap)
+        self.boss_dsn = postgres.url(self.database, "boss")  # an operator who may also do what a pod does
+        self.db = Database(postgres.url(self.database))
         self.admin = AdminClient({"bootstrap.servers": kafka.bootstrap})
         self.make_topics()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
 
     def reconnect(self):
         self.db.close()
         self.db = self.db.another()
 
-    def topic(self, name):
-        return self.prefix + name
+    def write_config(self, text="", name="pod", dsn=None):
+        """Writes NAME.conf with this installation's settings and `text`, and returns its path."""
+        settings = {"postgres.dsn": dsn or self.pod_dsn, "pod.name": name, "log.level": self.log_level}
+        return self.config_file(os.path.join(self.folder, f"{name}.conf"), text, settings)
+
+    def holdfast(self, *words, config=None, dsn=None, code=0, stdin="", wrapper=()):
+        """Runs a command with `config`, by default self.config. Returns the CompletedProcess."""
+        login = ["--set", f"postgres.dsn={dsn}"] if dsn else []
+        command = [*wrapper, self.binary, *words, "-c", config or self.config, *login]
+        return execute(command, code, input=stdin, env=os.environ | self.environment)
+
+    def cli(self, *words, code=0, **options):
+        """Like holdfast(), but returns standard output, followed by standard error if the command must fail."""
+        done = self.holdfast(*words, code=code, **options)
+        return done.stdout + (done.stderr if code else "")
+
+    def doctor_checks(self, *words, **options):
+        report = self.cli("doctor", "--json", *words, code=None, **options).splitlines()[-1]
+        return json.loads(report)["checks"]
+
+    def until(self, query):
+        wait_until(lambda: self.db.one(f"SELECT {query}"), 120, query)
+
+    def create_topics(self, *names, partitions=2):
+        for made in self.admin.create_topics([NewTopic(self.topic(name), partitions, 1) for name in names]).values():
+            made.result(60)
 
     def make_topics(self):
-        topics = [NewTopic(self.topic(name), 2, 1) for name in ("intents", "wakeups", "dead-letters")]
+        topics = [NewTopic(self.topic(name), 2, 1) for name in self.topic_names]
         topics.append(NewTopic(self.topic("results"), 2, 1, config={"message.timestamp.type": "LogAppendTime"}))
         topics.append(NewTopic(self.topic("relay"), SHARDS, 1, config={"cleanup.policy": "compact"}))
         for made in self.admin.create_topics(topics).values():
@@ -160,8 +180,8 @@ class Installation:
     def pod(self, *sections, name=None, **environment):
         """Starts one; sections are texts like "[relay]\\nlanes = 1"."""
         name = name or f"pod-{len(self.pods) + 1}"
-        text = CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name=name)
-        pod = OutboxProbe(self.build, self.folder, text + "\n".join(sections) + "\n", self.stops, name, environment)
+        config = self.write_config("\n".join(sections), name)
+        pod = OutboxProbe(self.build, self.folder, config, self.stops, name, environment)
         self.pods.append(pod)
         return pod
 
@@ -283,19 +303,39 @@ class Installation:
 
 class FullPods(Installation):
     """An installation whose pods are whole ones: `holdfast run`."""
-    program = "holdfast"  # holdfast-test has stop points
+    topic_names = ("tasks", *Installation.topic_names)
 
     def __init__(self, build, postgres, kafka, folder):
         super().__init__(build, postgres, kafka, folder)
         self.processes = []
-        for done in self.admin.create_topics([NewTopic(self.topic("tasks"), 2, 1)]).values():
-            done.result(60)
+
+    @cached_property
+    def port(self):
+        return free_port()
+
+    def admin_section(self):
+        """Configures the listener that get() reads."""
+        return f"[admin]\nlisten = {HOST}:{self.port}\n"
+
+    def get(self, path):
+        """The body of the admin listener's response, whatever its status."""
+        try:
+            response = urllib.request.urlopen(f"http://{HOST}:{self.port}{path}", timeout=30)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.read().decode()
+
+    def start_pod(self, text="", **environment):
+        """Writes self.config and starts a pod with it."""
+        self.config = self.write_config(text)
+        return self.full_pod(self.config, **environment)
 
     def full_pod(self, config, **environment):
         name = f"p{len(self.processes) + 1}"
         log = os.path.join(self.folder, f"{name}.log")
-        command = [os.path.join(self.build, "cli", self.program), "run", "-c", config, "--name", name]
-        process = Pod(name, log).launch(command, environment).process
+        command = [self.binary, "run", "-c", config, "--name", name]
+        process = Pod(name, log).launch(command, self.environment | environment).process
         process.log = log
         self.processes.append(process)
         return process
@@ -305,6 +345,11 @@ class FullPods(Installation):
             if process.poll() is None:
                 process.send_signal(signal.SIGTERM)
                 process.wait(60)
+
+    def assert_clean_exit(self):
+        """Stops the pods. In a sanitizer build, status 0 also means that nothing leaked."""
+        self.end_pods()
+        assert {process.returncode for process in self.processes} == {0}, self.logs()[-4000:]
 
     def logs(self):
         return "".join(open(p.log, encoding="utf-8", errors="replace").read() for p in self.processes)

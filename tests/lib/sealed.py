@@ -12,28 +12,15 @@ from tests.lib.installation import FullPods
 from tests.lib.stack import wait_until
 
 CONFIG = """\
-[postgres]
-dsn = {dsn}
-[kafka]
-bootstrap.servers = {bootstrap}
-[topics]
-prefix = {prefix}
-[pod]
-development = true
 [lease]
 ttl_ms = 33000
 heartbeat_ms = 1000
 heartbeat_timeout_ms = 15000
-[ingest]
-group = {prefix}pods
 [dispatch]
-group = {prefix}dispatch
 interval_ms = 50
 retry_ms = 50
 [sweep]
 interval_ms = 50
-[log]
-level = debug
 [tool.pay]
 kind = exec
 command = {python} {folder}/tool.py pay
@@ -84,13 +71,7 @@ class Sealed(FullPods):
 
     def __init__(self, build, postgres, kafka, folder):
         super().__init__(build, postgres, kafka, folder)
-        self.postgres, self.keys = postgres, {}
-        postgres.psql(
-            "DO $$ BEGIN CREATE ROLE boss LOGIN IN ROLE holdfast_operator, holdfast_worker; "
-            "EXCEPTION WHEN duplicate_object THEN NULL; END $$"
-        )
-        self.name = self.pod_dsn.split("?")[0].rsplit("/", 1)[1]
-        self.boss_dsn = postgres.url(self.name, "boss")
+        self.keys, self.name = {}, self.database
         for file, text in (("tool.py", TOOL), ("agent.py", AGENT)):
             with open(os.path.join(self.folder, file), "w", encoding="utf-8") as out:
                 out.write(text)
@@ -103,31 +84,16 @@ class Sealed(FullPods):
         self.keys[name] = text
 
     def config(self, name, keys, write, dsn=None, more=""):
-        text = CONFIG.format(
-            dsn=dsn or self.pod_dsn,
-            bootstrap=self.kafka.bootstrap,
-            prefix=self.prefix,
-            python=sys.executable,
-            folder=self.folder,
-        )
+        text = CONFIG.format(python=sys.executable, folder=self.folder)
         text += "".join(f"[key.{key}]\nfile = {self.folder}/{key}\n" for key in keys)
         text += f"[encryption]\nwrite_key = {write}\n" if write else ""
-        path = os.path.join(self.folder, f"{name}.conf")
-        with open(path, "w", encoding="utf-8") as out:
-            out.write(text + more)
-        return path
+        return self.write_config(text + more, name, dsn)
 
     def await_published(self):
         wait_until(lambda: not self.db.sql("SELECT 1 FROM @schema@.outbox_events"), 60, "everything is published")
 
     def command(self, config, *arguments, code=0):
-        done = subprocess.run(
-            [os.path.join(self.build, "cli", "holdfast"), *arguments, "-c", config],
-            capture_output=True,
-            text=True,
-            timeout=60,
-        )
-        assert code is None or done.returncode == code, done.stdout + done.stderr
+        done = self.holdfast(*arguments, config=config, code=code)
         return done.stdout + (done.stderr if code != 0 else "")
 
     def dump(self):

@@ -6,6 +6,7 @@ import socket
 import stack
 from clock import Clock
 from language import SceneError
+from tests.lib.deployment import Deployment, execute
 from tests.lib.proxy import Wire
 from tests.lib.remote_client import Remote
 
@@ -26,7 +27,7 @@ class Services:
         self.binary = binary
         self.clock = Clock()
         self.stack = stack.Stack("pg", "kafka", folder=os.path.join(directory, "stack"), pg={"clock": self.clock})
-        self.redis_servers = {}
+        self.redis_servers, self.templates = {}, {}
         self.psql = os.path.join(stack.Postgres.bindir(), "psql")
 
     def __enter__(self):
@@ -36,38 +37,37 @@ class Services:
     def __exit__(self, *_):
         for server in self.redis_servers.values():
             server.close()
+        self.stack.kafka.discard()
         self.stack.close()
         self.clock.close()
+
+    def template(self, binary):
+        """A database that this binary has migrated. Copying it is cheaper than a migration for each scene."""
+        if binary not in self.templates:
+            name = f"template_{len(self.templates)}"
+            execute(Deployment(binary, self.stack.pg.create_database(name), self.stack.kafka.bootstrap).argv("migrate"))
+            with open(os.path.join(HERE, "acts.sql"), encoding="utf-8") as acts:
+                self.stack.pg.psql(LOGINS + acts.read(), database=name)
+            self.templates[binary] = name
+        return self.templates[binary]
 
     def give(self, world):
         name = re.sub(r"\W", "_", world.name.lower())
         world.database = f"scene_{name}"
         self.stack.pg.psql(f'drop database if exists "{world.database}" with (force)')
-        world.server, world.dsn = self.stack.pg, self.stack.pg.create_database(world.database)
+        self.stack.pg.psql(f'create database "{world.database}" template {self.template(world.binary)}')
+        world.server, world.dsn = self.stack.pg, self.stack.pg.url(world.database)
         world.schema, world.bootstrap, world.prefix = "holdfast", self.stack.kafka.bootstrap, f"{name}."
         redis = stack.Redis(os.path.join(world.dir, "redis"))
         redis.start()
         self.redis_servers[world] = redis
-        for section, rows in {
-                "postgres": {"dsn": world.dsn},
-                "redis": {"url": redis.url},
-                "kafka": {"bootstrap.servers": world.bootstrap},
-                "topics": {"prefix": world.prefix, "partitions": "4", "replication_factor": "1"},
-                "pod": {"development": "true"},
-                "lease": {"ttl_ms": "5000", "heartbeat_ms": "500", "heartbeat_timeout_ms": "1500"},
-                "sweep": {"interval_ms": "200", "ttl_ms": "1500"},
-                # Groups of their own: the killed pods of an earlier scene are still members of theirs.
-                "ingest": {"group": f"{name}-pods"},
-                "dispatch": {"claim_ttl_ms": "8000", "group": f"{name}-dispatchers"},
-                "admin": {"listen": "127.0.0.1:0"},
-                "log": {"level": "debug"}}.items():
-            for key, value in rows.items():
-                world.set(section, key, value)
+        world.sections = Deployment(world.binary, world.dsn, world.bootstrap, prefix=world.prefix).sections({
+            "redis.url": redis.url, "topics.partitions": "4", "topics.replication_factor": "1",
+            "lease.ttl_ms": "5000", "lease.heartbeat_ms": "500", "lease.heartbeat_timeout_ms": "1500",
+            "sweep.interval_ms": "200", "sweep.ttl_ms": "1500", "dispatch.claim_ttl_ms": "8000",
+            "admin.listen": "127.0.0.1:0", "log.level": "debug"})
         world.variables.update(HANDLERS=HANDLERS, SCHEMA=world.schema, PREFIX=world.prefix, DIR=world.dir)
-        world.run_command("migrate", within=60)
         world.run_command("topics", "apply", within=60)
-        with open(os.path.join(HERE, "acts.sql"), encoding="utf-8") as acts:
-            self.stack.pg.psql(LOGINS + acts.read(), database=world.database)
         world.set("postgres", "dsn", self.dsn_of(world, "pod"))
 
     def dsn_of(self, world, role):

@@ -2,11 +2,11 @@
 
 import os
 import signal
-import subprocess
 import sys
 from pathlib import Path
 
 import holdfast
+from tests.lib.deployment import execute
 from tests.lib.installation import FullPods
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
@@ -18,9 +18,7 @@ PATIENCE = 120
 
 
 def run(*command, **options):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False, **options)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    return execute(command, **options).stdout
 
 
 def python_worker(site, app):
@@ -28,16 +26,12 @@ def python_worker(site, app):
 
 
 class Cluster(FullPods):
+    program = "holdfast-test"
+
     def __init__(self, build, postgres, kafka, folder, command):
         super().__init__(build, postgres, kafka, folder)
         self.client = holdfast.Client(kafka.bootstrap, topic_prefix=self.prefix)
-        self.settings = {
-            "postgres.dsn": self.pod_dsn,
-            "kafka.bootstrap.servers": kafka.bootstrap,
-            "topics.prefix": self.prefix,
-            "ingest.group": self.prefix + "pods",
-            "dispatch.group": self.prefix + "dispatch",
-            "pod.development": "true",
+        self.settings = self.base_settings() | {
             "dispatch.retry_ms": 50,
             "dispatch.interval_ms": 100,
             "sweep.interval_ms": 100,
@@ -51,10 +45,7 @@ class Cluster(FullPods):
         }
 
     def command(self, *words, settings=None):
-        flags = [
-            word for name, value in (self.settings | (settings or {})).items() for word in ("--set", f"{name}={value}")
-        ]
-        return [f"{self.build}/cli/holdfast-test", *words, *flags]
+        return self.argv(*words, settings=self.settings | (settings or {}))
 
     def start(self, settings=None, flags=(), stop_at=None):
         name = f"p{len(self.pods) + 1}"

@@ -15,4 +15,3 @@ from services import Services  # noqa: E402
 def services(tmp_path_factory):
     with Services(str(tmp_path_factory.mktemp("services")), None) as started:
         yield started
-        started.stack.kafka.discard()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lib.installation import CONFIG, FullPods
+from tests.lib.installation import FullPods
 from tests.lib.stack import DEPS, wait_until
 
 
@@ -23,10 +23,8 @@ class KafkaPods(FullPods):
     program = "holdfast-test"
 
     def start(self, **environment):
-        config = Path(self.folder, "pod.conf")
-        text = CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="pod")
-        config.write_text(text + "[admin]\nlisten = 127.0.0.1:0\n[handler.noop]\nkind = command\ncommand = echo {}\n")
-        return self.full_pod(config, **{name: os.fspath(value) for name, value in environment.items()})
+        text = "[admin]\nlisten = 127.0.0.1:0\n[handler.noop]\nkind = command\ncommand = echo {}\n"
+        return self.start_pod(text, **{name: os.fspath(value) for name, value in environment.items()})
 
     def published(self, count):
         """The task IDs of all run.succeeded events, once there are `count` of them."""

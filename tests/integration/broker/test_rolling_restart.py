@@ -11,17 +11,12 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
 
 from tests.integration.broker.kafka_pods import KafkaPods, current_librdkafka
-from tests.lib.installation import Installation
 from tests.lib.stack import HOST, Kafka, wait_until
 
 pytestmark = pytest.mark.full
 
 
 class ReplicatedPods(KafkaPods):
-    def __init__(self, *arguments):
-        Installation.__init__(self, *arguments)  # FullPods would create an unreplicated tasks topic
-        self.processes = []
-
     def make_topics(self):
         topics = [
             NewTopic(self.topic(name), 3, 3) for name in ("tasks", "intents", "wakeups", "dead-letters", "results")

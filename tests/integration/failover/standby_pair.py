@@ -2,14 +2,12 @@
 
 import contextlib
 import json
-import os
-import subprocess
 import threading
 import uuid
 
 import psycopg
 
-from tests.lib.installation import CONFIG, Installation
+from tests.lib.installation import Installation
 from tests.lib.proxy import Wire
 from tests.lib.replica import Standby
 from tests.lib.stack import HOST, Postgres, wait_until
@@ -27,7 +25,6 @@ class Pair(Installation):
         self.primary.start()
         self.link = Wire(self.primary.port)
         super().__init__(build, self.primary, kafka, folder)
-        self.database = self.db.connection.info.dbname
         self.servers, self.looked_at = [self.primary], 0
         self.primary.psql("CREATE ROLE op LOGIN IN ROLE holdfast_operator", self.database)
         self.standby = self.started(Standby(self.primary, self.link.port))
@@ -131,18 +128,9 @@ class Pair(Installation):
         )
 
     def command(self, *words):
-        """holdfast …, by an operator of the server that the test looks at: (exit code, lines of JSON)."""
-        conf = os.path.join(self.folder, "operator.conf")
-        dsn = self.servers[self.looked_at].url(self.database, "op")
-        with open(conf, "w", encoding="utf-8") as out:
-            out.write(CONFIG.format(dsn=dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="operator"))
-        done = subprocess.run(
-            [os.path.join(self.build, "cli", "holdfast"), *words, "-c", conf, "--json"],
-            capture_output=True,
-            text=True,
-            timeout=120,
-            check=False,
-        )
+        """Runs a command as an operator of the current server. Returns the exit status and the lines of JSON."""
+        config = self.write_config(name="operator", dsn=self.servers[self.looked_at].url(self.database, "op"))
+        done = self.holdfast(*words, "--json", config=config, code=None)
         assert done.returncode in (0, 1), done.stdout + done.stderr
         return done.returncode, [json.loads(line) for line in done.stdout.splitlines()]
 

@@ -3,22 +3,16 @@
 import contextlib
 import json
 import subprocess
-import uuid
 
 import psycopg
 from confluent_kafka import Producer
 
-from tests.lib.installation import CONFIG
+from tests.lib.deployment import Deployment, execute
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
 from tests.lib.stack import wait_until
 
 SECTIONS = """
-[topics]
-replication_factor = 1
-[failover]
-mode = {mode}
-auto_open = true
 [tool.pay]
 kind = http
 url = {url}/pay
@@ -30,25 +24,20 @@ class Unattended(contextlib.ExitStack):
     def __init__(self, build, kafka, folder):
         super().__init__()
         self.program, self.kafka, self.folder = f"{build}/cli/holdfast-test", kafka, folder
-        self.prefix, self.config = f"t{uuid.uuid4().hex[:12]}.", folder / "holdfast.conf"
         self.remote = self.enter_context(contextlib.closing(Remote()))
         self.producer = Producer({"bootstrap.servers": kafka.bootstrap})
         self.submitted = 0
 
     def install(self, dsn, mode, more=""):
-        self.dsn = dsn
-        text = CONFIG.format(dsn=dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="operator")
-        self.config.write_text(
-            text.replace("= debug", "= info") + SECTIONS.format(mode=mode, url=self.remote.url) + more
-        )
-        self.command("migrate")
-        self.command("topics", "apply")
+        options = {"topics.replication_factor": 1, "failover.mode": mode, "failover.auto_open": "true"}
+        site = Deployment(self.program, dsn, self.kafka.bootstrap, options)
+        site.install()
+        self.dsn, self.prefix = dsn, site.prefix
+        self.config = site.config_file(self.folder / "holdfast.conf", SECTIONS.format(url=self.remote.url) + more)
         self.value("CREATE ROLE pod LOGIN IN ROLE holdfast_worker")
 
     def command(self, *words, code=0):
-        command = [self.program, *words, "-c", self.config, "--set", f"postgres.dsn={self.dsn}"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-        assert done.returncode == code, done.stdout + done.stderr
+        done = execute([self.program, *words, "-c", self.config, "--set", f"postgres.dsn={self.dsn}"], code)
         return done.stdout + done.stderr
 
     def value(self, sql, *parameters):

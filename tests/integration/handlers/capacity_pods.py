@@ -11,17 +11,15 @@ HANDLER = pathlib.Path(__file__).with_name("capacity_handler.py")
 
 class Cluster(FullPods):
     program = "holdfast-test"
+    log_level = "info"
 
     def start(self, options="", before="", argument=""):
         command = f"{before} exec {sys.executable} -S {HANDLER} $D {argument}"
-        path = pathlib.Path(self.folder, "pod.conf")
-        path.write_text(
-            f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
-            f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
+        return self.start_pod(
             "[lease]\nttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"
-            f"[handler.other]\nenv = D\ncommand = {command}\n[handler.work]\nenv = D\ncommand = {command}\n{options}\n"
+            f"[handler.other]\nenv = D\ncommand = {command}\n[handler.work]\nenv = D\ncommand = {command}\n{options}\n",
+            D=self.folder,
         )
-        return self.full_pod(str(path), D=self.folder)
 
     def enqueue(self, name, count, **fields):
         self.db.submit(*[{"task": f"{name}{n}", "handler": "work", "input": {}} | fields for n in range(count)])

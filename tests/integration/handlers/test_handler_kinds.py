@@ -66,9 +66,10 @@ class Service:
 
 
 class Site(Sealed):
-    def write_config(self, name, handlers):
-        text = f"[postgres]\ndsn = {self.boss_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
-        text += f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}{name}\n"
+    log_level = "info"
+
+    def configure(self, name, handlers):
+        text = f"[ingest]\ngroup = {self.prefix}{name}\n"
         text += (
             f"enabled = {str(name == 'pod').lower()}\n[key.k]\nfile = {self.folder}/k\n[encryption]\nwrite_key = k\n"
             "program_output = false\n"
@@ -77,8 +78,7 @@ class Site(Sealed):
         text += "ttl_ms = 2m\nheartbeat_timeout_ms = 30s\n"
         for handler, options in handlers.items():
             text += f"[handler.{handler}]\nretry_ms = 10\nmask = /card\n{options}\n"
-        self.file(f"{name}.conf").write_text(text)
-        return str(self.file(f"{name}.conf"))
+        return self.write_config(text, name, self.boss_dsn)
 
     def file(self, name):
         return Path(self.folder, name)
@@ -148,7 +148,7 @@ def site(build, postgres, kafka, tmp_path_factory):
             "silent": plugin + "silent",
             "spins": plugin + "spins\ntimeout_ms = 50",
         }
-        made.conf = made.write_config("pod", handlers)
+        made.conf = made.configure("pod", handlers)
         pod = made.full_pod(made.conf, PRIVATE="not inherited")
         yield made
         made.end_pods()
@@ -194,7 +194,7 @@ def test_cancelled_command_can_clean_up(site):
 
 
 def test_shutdown_kills_a_command_and_uses_no_attempt(site):
-    config = site.write_config("second", {"moved": site.shell})
+    config = site.configure("second", {"moved": site.shell})
     task = site.begin("moved", "trap '' TERM; mkdir began && sleep 600; echo again")
     pod = site.full_pod(config)
     wait_until(site.file("began").exists, 60, "the command starts")
@@ -307,7 +307,7 @@ def test_plugin_failures(site):
 @pytest.mark.parametrize(("library", "error"), [("missing.so", "missing.so"), ("faulty.so", "licence file not found")])
 def test_pod_does_not_start_with_a_broken_plugin(site, library, error):
     options = f"kind = plugin\nlibrary = {site.file(library)}\nargument = refuses"
-    assert site.full_pod(site.write_config("broken", {"broken": options})).wait(60) > 0
+    assert site.full_pod(site.configure("broken", {"broken": options})).wait(60) > 0
     assert error in site.logs()
 
 

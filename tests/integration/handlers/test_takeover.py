@@ -12,7 +12,7 @@ import urllib.request
 
 import pytest
 
-from tests.lib.installation import CONFIG, FullPods
+from tests.lib.installation import FullPods
 from tests.lib.pooler import Pooler
 from tests.lib.stack import HOST, Postgres, free_port, freeze, wait_until
 from tests.lib.tool_config import section
@@ -39,13 +39,14 @@ class Cluster(FullPods):
         return pathlib.Path(self.folder, name)
 
     def start(self, lease="heartbeat_timeout_ms = 30000", extra="", dsn=None):
-        port, config = free_port(), self.path(f"{len(self.processes)}.conf")
-        config.write_text(
-            CONFIG.format(dsn=dsn or self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
-            + f"[admin]\nlisten = {HOST}:{port}\n[ingest]\nenabled = false\n[lease]\nttl_ms = 600000\n{lease}\n"
-            + f"[handler.wait]\nkind = exec\ncommand = {sys.executable} {self.path('handler.py')}\n{extra}"
+        port = free_port()
+        config = self.write_config(
+            f"[admin]\nlisten = {HOST}:{port}\n[ingest]\nenabled = false\n[lease]\nttl_ms = 600000\n{lease}\n"
+            f"[handler.wait]\nkind = exec\ncommand = {sys.executable} {self.path('handler.py')}\n{extra}",
+            f"p{len(self.processes) + 1}",
+            dsn,
         )
-        pod = self.full_pod(str(config), HOLDFAST_STOP_DIR=self.stops)
+        pod = self.full_pod(config, HOLDFAST_STOP_DIR=self.stops)
         pod.port, pod.config = port, config
         wait_until(lambda: readiness(pod) == 200, 60, "the pod is ready")
         return pod

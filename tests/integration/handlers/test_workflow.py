@@ -1,9 +1,7 @@
 """Child tasks, long runs, limits and schedules on real pods, with encryption on."""
 
 import json
-import os
 import pathlib
-import subprocess
 import sys
 
 import pytest
@@ -17,13 +15,11 @@ KEYS = {"KEY1": "11" * 32, "KEY2": "22" * 32}
 
 class Cluster(FullPods):
     program = "holdfast-test"
+    log_level = "info"
+    environment = KEYS
 
     def start(self):
-        self.config = pathlib.Path(self.folder, "pod.conf")
         shared = (
-            f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
-            f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
-            f"[dispatch]\ngroup = {self.prefix}dispatch\n"
             "[pool]\nlive_ms = 60000\n"
             "[key.k1]\nenv = KEY1\n[key.k2]\nenv = KEY2\n[encryption]\nwrite_key = k1\n"
             f"[tool.pay]\nkind = http\ncapability = none\nurl = {self.remote().url}/pay\nallow_private = true\n"
@@ -32,31 +28,15 @@ class Cluster(FullPods):
             f"[handler.narrow]\n{HANDLER}\nprocesses = 2\nmax_concurrency = 2\n"
             f"[handler.slow]\n{HANDLER}\nprocesses = 1\nrate_limit = 5\nrate_burst = 1\n"
         )
-        self.config.write_text(shared)
+        self.config = self.write_config(shared)
         self.cli("config", "check")
-        first = self.config.with_name("first.conf")
-        first.write_text(f"{shared}[handler.single]\n{HANDLER}\nprocesses = 1\n")
+        first = self.write_config(f"{shared}[handler.single]\n{HANDLER}\nprocesses = 1\n", "first")
         for path in (first, self.config):
-            self.full_pod(str(path), **KEYS)
+            self.full_pod(path)
         self.until("count(*) = 1 FROM @schema@.registry WHERE name = 'single'")
 
-    def cli(self, *arguments, code=0, stdin=""):
-        command = [
-            f"{self.build}/cli/{self.program}",
-            *arguments,
-            "-c",
-            self.config,
-            "--set",
-            f"postgres.dsn={self.db.dsn}",
-        ]
-        done = subprocess.run(
-            command, input=stdin, capture_output=True, text=True, timeout=120, env=os.environ | KEYS, check=False
-        )
-        assert done.returncode == code, done.stderr
-        return done.stdout if code == 0 else done.stderr
-
-    def until(self, query):
-        wait_until(lambda: self.db.one(f"SELECT {query}"), 120, query)
+    def cli(self, *arguments, **options):
+        return super().cli(*arguments, dsn=self.db.dsn, **options)
 
     def enqueue(self, task, handler, **value):
         self.db.sql("SELECT @iface@.enqueue(%s, %s, %s)", handler, json.dumps(value), task)
@@ -68,15 +48,11 @@ class Cluster(FullPods):
 
 @pytest.fixture(scope="module")
 def cluster(build, postgres, kafka, tmp_path_factory):
-    made = Cluster(build, postgres, kafka, tmp_path_factory.mktemp("workflow"))
-    try:
+    with Cluster(build, postgres, kafka, tmp_path_factory.mktemp("workflow")) as made:
         made.start()
         yield made
-        made.end_pods()
-        assert [pod.returncode for pod in made.processes] == [0, 0], made.logs()[-4000:]
+        made.assert_clean_exit()
         assert made.db.sql("SELECT * FROM @schema@.stranded") == []
-    finally:
-        made.close()
 
 
 def test_a_journal_arrives_as_deltas_and_survives_a_reload(cluster):

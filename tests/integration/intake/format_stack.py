@@ -1,18 +1,15 @@
 """A pod with sources, whose handler `echo` succeeds at once."""
 
 import json
-import os
-import subprocess
 import sys
 import uuid
 from decimal import Decimal
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import NewTopic
 
 from tests.lib.installation import STALL_TOLERANT, FullPods
-from tests.lib.stack import free_port, wait_until
+from tests.lib.stack import wait_until
 
 HANDLER = """
 import json, sys
@@ -20,58 +17,27 @@ for line in sys.stdin:
     if "context" in json.loads(line):
         print('{"decision": "succeed"}', flush=True)
 """
-CONFIG = """
-[postgres]
-dsn = {dsn}
-[kafka]
-bootstrap.servers = {bootstrap}
-[topics]
-prefix = {prefix}
-[pod]
-development = true
-[admin]
-listen = {listen}
-[dispatch]
-group = {prefix}dispatch
-[ingest]
-group = {prefix}pods
-[handler.echo]
-command = {handler}
-processes = 1
-"""
 
 
 class FormatPods(FullPods):
     program = "holdfast-test"
+    log_level = "info"
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.environment = {}
-        self.listen = f"127.0.0.1:{free_port()}"
-        self.config = Path(self.folder, "holdfast.conf")
         self.producer = Producer({"bootstrap.servers": self.kafka.bootstrap, "log_level": 0, "linger.ms": 0})
         self.dead, self.reader = {}, None
 
     def start(self, sources, *topics):
         script = Path(self.folder, "handler.py")
         script.write_text(HANDLER)
-        own = CONFIG.format(
-            dsn=self.pod_dsn,
-            bootstrap=self.kafka.bootstrap,
-            prefix=self.prefix,
-            listen=self.listen,
-            handler=f"{sys.executable} {script}",
-        )
-        self.config.write_text(own + sources + STALL_TOLERANT)
-        for done in self.admin.create_topics([NewTopic(self.topic(name), 2, 1) for name in topics]).values():
-            done.result(60)
-        self.full_pod(str(self.config), **self.environment)
+        echo = f"[handler.echo]\ncommand = {sys.executable} {script}\nprocesses = 1\n"
+        self.create_topics(*topics)
+        self.config = self.write_config(self.admin_section() + echo + sources + STALL_TOLERANT, "holdfast")
+        self.full_pod(self.config)
 
     def cli(self, *arguments, ok=True):
-        command = [Path(self.build, "cli", self.program), *arguments, "-c", self.config]
-        done = subprocess.run(
-            command, env=os.environ | self.environment, capture_output=True, text=True, timeout=120, check=False
-        )
+        done = self.holdfast(*arguments, code=None)
         assert (done.returncode == 0) == ok, done.stdout + done.stderr
         return done.stdout + done.stderr
 

@@ -2,13 +2,11 @@
 
 import json
 import subprocess
-from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
-from confluent_kafka.admin import NewTopic
 
-from tests.lib.installation import CONFIG, STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT, FullPods
 from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 
@@ -28,24 +26,15 @@ filter_value = {0}
 
 @pytest.fixture
 def site(build, postgres, kafka, tmp_path):
-    made = FullPods(build, postgres, kafka, tmp_path)
-    yield made
-    made.end_pods()
-    made.close()
-
-
-def configure(site, name, text):
-    path = Path(site.folder, f"{name}.conf")
-    base = CONFIG.format(dsn=site.pod_dsn, bootstrap=site.kafka.bootstrap, prefix=site.prefix, name=name)
-    path.write_text(base + STALL_TOLERANT + text)
-    return str(path)
+    with FullPods(build, postgres, kafka, tmp_path) as made:
+        yield made
 
 
 def test_a_source_that_only_one_pod_has_loses_no_event(site):
     topic = site.topic("orders")
-    site.admin.create_topics([NewTopic(topic, 4, 1)])[topic].result(60)
+    site.create_topics("orders", partitions=4)
     created, paid = (SOURCE.format(kind, topic) for kind in ("created", "paid"))
-    old = site.full_pod(configure(site, "old", created))
+    old = site.full_pod(site.write_config(STALL_TOLERANT + created, "old"))
     producer = Producer({"bootstrap.servers": site.kafka.bootstrap})
 
     def send(kind, numbers):
@@ -58,7 +47,7 @@ def test_a_source_that_only_one_pod_has_loses_no_event(site):
 
     send("created", range(4))
     wait_until(lambda: stored("created") == 4, 60, "the old pod reads every partition")
-    config = configure(site, "new", created + paid + "[privacy]\nmask = /card\n")
+    config = site.write_config(STALL_TOLERANT + created + paid + "[privacy]\nmask = /card\n", "new")
     new = site.full_pod(config)
     wait_until(lambda: Pod("new", new.log).events("ingest.sources_agreed"), 60, "the old pod applies the new source")
     assert Pod("new", new.log).events("ingest.waits_for_pods")
@@ -68,10 +57,7 @@ def test_a_source_that_only_one_pod_has_loses_no_event(site):
     assert stored("ignored") == 0
 
     def verdict():
-        done = subprocess.run(
-            [f"{site.build}/cli/holdfast", "doctor", "--json", "-c", config], capture_output=True, check=False
-        )
-        [check] = [c for c in json.loads(done.stdout.splitlines()[-1])["checks"] if c["check"] == "pods.config"]
+        [check] = [c for c in site.doctor_checks(config=config) if c["check"] == "pods.config"]
         return check["result"], check["says"]
 
     assert verdict() == ("warn", "pods differ in privacy.mask: p1 against p2; sources: p1 against p2")

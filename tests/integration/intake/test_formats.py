@@ -9,7 +9,6 @@ import re
 import ssl
 import subprocess
 import sys
-import urllib.request
 import uuid
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -101,8 +100,7 @@ class Pods(FormatPods):
         return self.registry.add("s", record(f"R{uuid.uuid4().hex}", id="string"))
 
     def waiting(self):
-        with urllib.request.urlopen(f"http://{self.listen}/metrics", timeout=30) as response:
-            found = re.findall(r"^holdfast_schema_waiting_partitions\S* (\S+)", response.read().decode(), re.MULTILINE)
+        found = re.findall(r"^holdfast_schema_waiting_partitions\S* (\S+)", self.get("/metrics"), re.MULTILINE)
         return sum(map(float, found))
 
 
@@ -266,7 +264,7 @@ def test_waiting_events_survive_a_restart(pods):
         assert pods.processes[-1].returncode == 0
     finally:
         pods.registry.fault = None
-    pods.full_pod(str(pods.config), **pods.environment)
+    pods.full_pod(pods.config)
     assert pods.input("restart") == {"id": "restart"}
 
 

@@ -2,29 +2,20 @@
 
 import json
 import signal
-import subprocess
-import urllib.request
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import NewTopic
 
-from tests.lib.installation import CONFIG, FullPods
-from tests.lib.stack import free_port, freeze, wait_until
+from tests.lib.installation import FullPods
+from tests.lib.stack import freeze, wait_until
 
 
 class Intake(FullPods):
     program = "holdfast-test"
 
     def start(self, more=""):
-        self.port, self.config = free_port(), Path(self.folder, "pod.conf")
-        self.config.write_text(
-            CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="pod")
-            + f"[admin]\nlisten = 127.0.0.1:{self.port}\n{more}"
-        )
-        return self.full_pod(self.config)
+        return self.start_pod(self.admin_section() + more)
 
     def send(self, name, count, topic="tasks", producer=None):
         if producer is None:
@@ -48,7 +39,7 @@ class Intake(FullPods):
         return self.db.one("SELECT count(*) FROM @schema@.agent_runs")
 
     def create(self, topic="tasks", partitions=2):
-        self.admin.create_topics([NewTopic(self.topic(topic), partitions, 1)])[self.topic(topic)].result(60)
+        self.create_topics(topic, partitions=partitions)
 
     def delete(self, topic="tasks"):
         self.admin.delete_topics([self.topic(topic)])[self.topic(topic)].result(60)
@@ -60,32 +51,21 @@ class Intake(FullPods):
 
     def metric(self, name, **labels):
         [(label, value)] = (labels or {"topic": self.topic("tasks")}).items()
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/metrics", timeout=20) as response:
-            series = dict(line.rsplit(" ", 1) for line in response.read().decode().splitlines())
+        series = dict(line.rsplit(" ", 1) for line in self.get("/metrics").splitlines())
         return float(series[f'holdfast_{name}{{{label}="{value}"}}'])
 
     def events(self, name):
         return [json.loads(line) for line in self.logs().splitlines() if f'"{name}"' in line]
 
     def doctor(self, *arguments):
-        done = subprocess.run(
-            [Path(self.build, "cli", self.program), "doctor", "--json", "-c", self.config, *arguments],
-            capture_output=True,
-            timeout=120,
-            check=False,
-        )
-        return next(c for c in json.loads(done.stdout)["checks"] if c["check"] == f"offsets {self.topic('tasks')}")
+        return next(c for c in self.doctor_checks(*arguments) if c["check"] == f"offsets {self.topic('tasks')}")
 
 
 @pytest.fixture
 def intake(build, postgres, kafka, tmp_path):
-    made = Intake(build, postgres, kafka, tmp_path)
-    try:
+    with Intake(build, postgres, kafka, tmp_path) as made:
         yield made
-        made.end_pods()
-        assert {pod.returncode for pod in made.processes} == {0}, made.logs()[-4000:]
-    finally:
-        made.close()
+        made.assert_clean_exit()
 
 
 @pytest.mark.parametrize(

@@ -1,33 +1,17 @@
 """What a whole pod holds in memory, on real services: records on their way from Kafka to PostgreSQL, and dead letters."""
-import os
 import signal
-import urllib.error
-import urllib.request
 
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.lib.installation import FullPods
-from tests.lib.stack import free_port, wait_until
+from tests.lib.stack import wait_until
 
 CONFIG = """\
-[postgres]
-dsn = {dsn}
-[kafka]
-bootstrap.servers = {bootstrap}
-[topics]
-prefix = {prefix}
-[pod]
-development = true
 [pool]
 enabled = false
-[dispatch]
-group = {prefix}dispatch
 [ingest]
-group = {prefix}pods
 max_bytes = {max_bytes}
-[admin]
-listen = 127.0.0.1:{port}
 [handler.any]
 command = cat
 """
@@ -35,24 +19,13 @@ command = cat
 
 class House(FullPods):
     program = "holdfast-test"
+    log_level = "info"
 
     def pod(self, max_bytes):
-        self.port = free_port()
-        path = os.path.join(self.folder, "pod.conf")
-        with open(path, "w", encoding="utf-8") as out:
-            out.write(CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix,
-                                    max_bytes=max_bytes, port=self.port))
-        return self.full_pod(path, HOLDFAST_STOP_DIR=self.stops)
-
-    def ask(self, path):
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}{path}", timeout=20) as answer:
-                return answer.read().decode()
-        except urllib.error.HTTPError as answer:
-            return answer.read().decode()
+        return self.start_pod(self.admin_section() + CONFIG.format(max_bytes=max_bytes), HOLDFAST_STOP_DIR=self.stops)
 
     def metric(self, name):
-        lines = [line.rpartition(" ") for line in self.ask("/metrics").splitlines()]
+        lines = [line.rpartition(" ") for line in self.get("/metrics").splitlines()]
         return sum(float(value) for series, _, value in lines if series.split("{")[0] == name)
 
     def tasks(self):
@@ -106,14 +79,14 @@ def test_a_dead_letter_that_kafka_refuses_holds_its_partition(house):
         wait_until(lambda i=i: f"beside-{i}" in house.tasks(), 60, "the other partition goes on")
     assert "behind" not in house.tasks()
     assert house.committed(0) <= 1, "the offset stays before what nobody has kept"
-    wait_until(lambda: "Kafka rejects dead-letter records" in house.ask("/readyz?verbose"), 60, "readiness names the cause")
+    wait_until(lambda: "Kafka rejects dead-letter records" in house.get("/readyz?verbose"), 60, "readiness names the cause")
 
     house.set_topic("dead-letters", "max.message.bytes", "1000000")
     [letter] = house.read("dead-letters", 1)
     assert ("reason", b"not_json") in letter.headers()
     wait_until(lambda: "behind" in house.tasks(), 60, "the partition goes on")
     wait_until(lambda: house.committed(0) == 3, 60, "its offset passes")
-    wait_until(lambda: house.ask("/readyz") == "ready\n", 60, "the pod is ready")
+    wait_until(lambda: house.get("/readyz") == "ready\n", 60, "the pod is ready")
 
 
 def test_large_dead_letters_of_a_partition_leave_room_for_the_others(house):

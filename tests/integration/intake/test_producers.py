@@ -48,20 +48,8 @@ for line in sys.stdin:
         print(re.sub('"float:([^"]*)"', lambda m: m[1], json.dumps(decide(c))), flush=True)
 """
 CONFIG = """
-[postgres]
-dsn = {dsn}
-[kafka]
-bootstrap.servers = {bootstrap}
-[topics]
-prefix = {prefix}
-[pod]
-development = true
 [results]
 encoding = msgpack
-[dispatch]
-group = {prefix}dispatch
-[ingest]
-group = {prefix}pods
 [tool.cat]
 kind = exec
 command = sh -c cat
@@ -92,25 +80,19 @@ handler = echo
 
 class Shop(FullPods):
     program = "holdfast-test"
+    log_level = "info"
 
     def start(self):
         script = Path(self.folder, "handler.py")
         script.write_text(HANDLER)
         documented = re.search(r"```ini\n(\[source.orders][^`]*)", Path(ROOT, "docs/guides/events.md").read_text())[1]
-        own = CONFIG.format(
-            dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, handler=f"{sys.executable} {script}"
-        )
-        self.config = Path(self.folder, "holdfast.conf")
-        self.config.write_text((documented + own + STALL_TOLERANT).replace("shop.orders", self.topic("orders")))
-        for done in self.admin.create_topics(
-            [NewTopic(self.topic(name), 1, 1) for name in ("orders", "clicks")]
-        ).values():
-            done.result(60)
+        own = CONFIG.format(prefix=self.prefix, handler=f"{sys.executable} {script}")
+        self.create_topics("orders", "clicks", partitions=1)
         self.producer = Producer({"bootstrap.servers": self.kafka.bootstrap, "log_level": 0})
-        self.full_pod(str(self.config))
+        self.start_pod((documented + own + STALL_TOLERANT).replace("shop.orders", self.topic("orders")))
 
     def command(self, *arguments):
-        return [Path(self.build, "cli", self.program), *arguments, "-c", self.config]
+        return [self.binary, *arguments, "-c", self.config]
 
     def cli(self, *arguments, stdin=b"", code=0):
         done = subprocess.run(self.command(*arguments), input=stdin, capture_output=True, timeout=120, check=False)

@@ -5,16 +5,14 @@ import json
 import os
 import signal
 import subprocess
-import urllib.error
-import urllib.request
 from pathlib import Path
 
 import pytest
 from confluent_kafka import admin
 
-from tests.lib.installation import CONFIG, FullPods
+from tests.lib.installation import FullPods
 from tests.lib.pooler import Pooler
-from tests.lib.stack import HOST, ROOT, Kafka, free_port, wait_until
+from tests.lib.stack import HOST, ROOT, Kafka, wait_until
 from tests.sdk.cluster import python_worker
 
 APP = """
@@ -31,26 +29,14 @@ SUCCEED = """while read -r line; do echo '{"decision": "succeed"}'; done\n"""
 
 class Site(FullPods):
     def configure(self, options=""):
-        self.port, self.config = free_port(), Path(self.folder, "pod.conf")
-        text = CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
-        self.config.write_text(f"{text}[admin]\nlisten = {HOST}:{self.port}\n{options}")
+        self.config = self.write_config(self.admin_section() + options)
         return self.config
-
-    def get(self, path):
-        try:
-            response = urllib.request.urlopen(f"http://{HOST}:{self.port}{path}", timeout=30)
-        except urllib.error.HTTPError as error:
-            response = error
-        with response:
-            return response.read().decode()
 
     def await_metric(self, line):
         wait_until(lambda: line in self.get("/metrics").splitlines(), 60, line, every=0.2)
 
     def doctor(self, *options):
-        command = [Path(self.build, "cli/holdfast"), "doctor", "--json", "-c", self.config, *options]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120)
-        return {check["check"]: check for check in json.loads(done.stdout)["checks"] if check["result"] != "ok"}
+        return {check["check"]: check for check in self.doctor_checks(*options) if check["result"] != "ok"}
 
 
 @pytest.fixture

@@ -11,7 +11,6 @@ import socket
 import subprocess
 import sys
 import threading
-import urllib.request
 from pathlib import Path
 
 import pytest
@@ -21,7 +20,7 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceResponse,
 )
 
-from tests.lib.installation import CONFIG, STALL_TOLERANT, FullPods
+from tests.lib.installation import STALL_TOLERANT, FullPods
 from tests.lib.stack import DEPS, HOST, ROOT, free_port, wait_until
 from tests.lib.tool_config import section
 from tests.lib.web_api import WebApi, reply
@@ -79,15 +78,10 @@ class Cluster(FullPods):
 
     @contextlib.contextmanager
     def traced_pod(self, tools="", **settings):
-        self.port = free_port()
-        config, echo = Path(self.folder, "pod.conf"), Path(self.folder, "echo.py")
+        echo = Path(self.folder, "echo.py")
         echo.write_text(ECHO)
-        config.write_text(
-            CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
-            + STALL_TOLERANT
-            + f"[admin]\nlisten = {HOST}:{self.port}\n[handler.echo]\nkind = exec\ncommand = {sys.executable} {echo}\n{tools}"
-        )
-        pod = self.full_pod(str(config), **{f"OTEL_{name}": str(value) for name, value in settings.items()})
+        text = f"{self.admin_section()}{STALL_TOLERANT}[handler.echo]\nkind = exec\ncommand = {sys.executable} {echo}\n"
+        pod = self.start_pod(text + tools, **{f"OTEL_{name}": str(value) for name, value in settings.items()})
         try:
             yield
         finally:
@@ -104,10 +98,6 @@ class Cluster(FullPods):
     def context_seen_by(self, task):
         [row] = self.db.sql("SELECT output FROM @schema@.run_data WHERE run_id = %s", self.await_run(task, "succeeded"))
         return row.output["traceparent"]
-
-    def metrics(self):
-        with urllib.request.urlopen(f"http://{HOST}:{self.port}/metrics", timeout=30) as response:
-            return response.read().decode()
 
 
 @pytest.fixture(scope="module")
@@ -209,7 +199,7 @@ class TestWithCollector:
         for target in targets:
             [name] = re.findall(r"(\w+)\{", target["expr"])
             sample = wait_until(
-                lambda name=name: re.search(rf"^{name}\b.*", cluster.metrics(), re.M), 60, f"{name} is exported"
+                lambda name=name: re.search(rf"^{name}\b.*", cluster.get("/metrics"), re.M), 60, f"{name} is exported"
             )
             grouped = set(re.findall(r"\w+", " ".join(re.findall(r"by \((.*?)\)", target["expr"]))))
             assert grouped | set(re.findall(r"(\w+)=", target["expr"])) <= {
@@ -235,7 +225,7 @@ def test_runs_and_shutdown_do_not_wait_for_a_silent_collector(cluster):
             for n in range(5):
                 cluster.submit(f"silent-{n}", "echo")
                 cluster.await_run(f"silent-{n}", "succeeded")
-            assert re.search(r'holdfast_spans_total\{outcome="dropped"\} [1-9]', cluster.metrics())
+            assert re.search(r'holdfast_spans_total\{outcome="dropped"\} [1-9]', cluster.get("/metrics"))
 
 
 def test_batches_are_retried_and_unsampled_runs_are_left_out(cluster, sink):
@@ -257,7 +247,7 @@ def test_spans_rejected_by_a_partial_success_are_not_exported(cluster):
         cluster.submit("partial", "echo")
         counts = {("exported", "3"), ("rejected", "1")}
         pattern = r'holdfast_spans_total\{outcome="(\w+)"\} (\d+)'
-        wait_until(lambda: set(re.findall(pattern, cluster.metrics())) == counts, 60, "four spans are counted")
+        wait_until(lambda: set(re.findall(pattern, cluster.get("/metrics"))) == counts, 60, "four spans are counted")
 
 
 @pytest.mark.full

@@ -12,13 +12,6 @@ from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, drained, out
 from tests.lib.stack import ROOT, Kafka, wait_until
 
 
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
-
-
 def test_at_least_once_handles_an_event_that_the_broker_refuses_alone(house):
     """The broker refuses all that travels with it."""
     house.set_topic("results", "max.message.bytes", "3000")

@@ -21,13 +21,6 @@ from tests.lib.installation import Installation, item
 from tests.lib.stack import Kafka, wait_until
 
 
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
-
-
 def create(house, name, **config):
     topics = [
         NewTopic(house.topic(name), 2, 1, config=config),

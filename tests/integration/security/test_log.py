@@ -4,7 +4,6 @@ import os
 import sys
 
 import pytest
-from confluent_kafka.admin import NewTopic
 
 from tests.lib.sealed import Sealed
 from tests.lib.stack import wait_until
@@ -79,8 +78,7 @@ completions = true
 class House(Sealed):
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        for done in self.admin.create_topics([NewTopic(self.topic("completions"), 1, 1)]).values():
-            done.result(60)
+        self.create_topics("completions", partitions=1)
         for file, text in (("tool.py", TOOL), ("said.py", HANDLER)):
             with open(os.path.join(self.folder, file), "w", encoding="utf-8") as out:
                 out.write(text)

@@ -2,41 +2,28 @@
 
 import json
 import os
-import pathlib
-import subprocess
 
 import pytest
 
 from tests.lib.installation import STALL_TOLERANT, FullPods
-from tests.lib.stack import wait_until
 
 KEYS = {"KEY1": "11" * 32}
 
 
 class Site(FullPods):
     program = "holdfast-test"
+    environment = KEYS
 
     def start(self):
-        self.config = pathlib.Path(self.folder, "pod.conf")
-        self.config.write_text(
-            f"[postgres]\ndsn = {self.pod_dsn}\n[kafka]\nbootstrap.servers = {self.kafka.bootstrap}\n"
-            f"[topics]\nprefix = {self.prefix}\n[pod]\ndevelopment = true\n[ingest]\ngroup = {self.prefix}pods\n"
-            f"[dispatch]\ngroup = {self.prefix}dispatch\n[key.k1]\nenv = KEY1\n[encryption]\nwrite_key = k1\n"
+        self.start_pod(
+            "[key.k1]\nenv = KEY1\n[encryption]\nwrite_key = k1\n"
             f"[tool.pay]\nkind = http\ncapability = none\nurl = {self.remote().url}/pay\nallow_private = true\n"
             f"timeout_ms = 25000\n{STALL_TOLERANT}"
         )
-        self.full_pod(str(self.config), **KEYS)
         self.until("count(*) = 1 FROM @schema@.registry WHERE name = 'plan'")
 
-    def cli(self, *arguments, code=0, wrapper=()):
-        command = [*wrapper, f"{self.build}/cli/{self.program}", *arguments]
-        command += ["-c", self.config, "--set", f"postgres.dsn={self.db.dsn}"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=180, env=os.environ | KEYS, check=False)
-        assert code in (None, done.returncode), done.stdout + done.stderr
-        return done.stdout + done.stderr if code else done.stdout
-
-    def until(self, query):
-        wait_until(lambda: self.db.one(f"SELECT {query}"), 120, query)
+    def cli(self, *arguments, **options):
+        return super().cli(*arguments, dsn=self.db.dsn, **options)
 
     def pay(self, task, code=0):
         plan = json.dumps({"steps": [{"id": "pay", "tool": "pay", "request": {"amount": 12}}]})
@@ -50,14 +37,10 @@ class Site(FullPods):
 
 @pytest.fixture(scope="module")
 def site(build, postgres, kafka, tmp_path_factory):
-    made = Site(build, postgres, kafka, tmp_path_factory.mktemp("retention"))
-    try:
+    with Site(build, postgres, kafka, tmp_path_factory.mktemp("retention")) as made:
         made.start()
         yield made
-        made.end_pods()
-        assert [pod.returncode for pod in made.processes] == [0], made.logs()[-4000:]
-    finally:
-        made.close()
+        made.assert_clean_exit()
 
 
 def test_erase(site):

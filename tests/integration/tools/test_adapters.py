@@ -6,20 +6,12 @@ import sys
 
 import pytest
 
-from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
 from tests.lib.tool_config import http, tool
 
 ONLY_DISPATCH = "[relay]\nenabled = false"
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
 RETENTION = {"capability": "idempotency_key", "retention_ms": 3600000}
-
-
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
 
 
 def keyed(**more):

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from tests.lib.installation import Installation, digest_of
+from tests.lib.installation import digest_of
 from tests.lib.stack import ROOT, wait_until
 from tests.sql.effects.verbs import close_undo, converge
 
@@ -53,13 +53,6 @@ def table():
                 kind = {"asked to cancel": "remote_cancel", "compensated": "compensate", None: None}[kind]
                 cells[WORDS[parts[0]], policy] = (status, kind)
     return cells
-
-
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
 
 
 def section(name, url, **members):

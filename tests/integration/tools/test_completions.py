@@ -7,9 +7,7 @@ import urllib.request
 import uuid
 
 import pytest
-from confluent_kafka.admin import NewTopic
 
-from tests.lib.installation import CONFIG, Installation
 from tests.lib.pod import Pod
 from tests.lib.stack import ROOT, wait_until
 
@@ -32,15 +30,13 @@ class CallbackPod(Pod):
     """holdfast run."""
 
     def __init__(self, house, *sections, token="s3cret", interval_ms=50):
-        name = f"whole-{len(house.wholes) + 1}"
+        name = f"whole-{len(house.pods) + 1}"
         admin = "[admin]\nlisten = 127.0.0.1:0\n" + (f"token = {token}\n" if token else "")
-        path = os.path.join(house.folder, f"{name}.conf")
         super().__init__(name, os.path.join(house.folder, f"{name}.log"))
-        text = CONFIG.format(dsn=house.pod_dsn, bootstrap=house.kafka.bootstrap, prefix=house.prefix, name=name)
-        with open(path, "w", encoding="utf-8") as out:
-            out.write(text + SETTINGS.replace("interval_ms = 50", f"interval_ms = {interval_ms}") + admin + "\n".join(sections) + "\n")
+        text = SETTINGS.replace("interval_ms = 50", f"interval_ms = {interval_ms}") + admin + "\n".join(sections)
+        path = house.write_config(text, name)
         self.launch([os.path.join(house.build, "cli", "holdfast-test"), "run", "--config", path])
-        house.wholes.append(self)
+        house.pods.append(self)
         wait_until(self.is_up, 60, f"the pod runs: {self.tail()}")
         self.url = "http://" + wait_until(self.admin_address, 60, "the admin port is open")
 
@@ -80,15 +76,9 @@ class CallbackPod(Pod):
 
 
 @pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    made.wholes = []
-    for done in made.admin.create_topics([NewTopic(made.topic(name), 2, 1) for name in ("tasks", "completions")]).values():
-        done.result(30)
-    yield made
-    for pod in made.wholes:
-        pod.kill()
-    made.close()
+def house(house):
+    house.create_topics("tasks", "completions")
+    return house
 
 
 def section(name, url, **members):

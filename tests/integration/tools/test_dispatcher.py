@@ -4,7 +4,6 @@ import signal
 
 import pytest
 
-from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
 
 ONLY_DISPATCH = "[relay]\nenabled = false"
@@ -16,13 +15,6 @@ BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
 def tool(remote, path="/pay", **members):
     members = {"kind": "http", "url": remote.url + path, "allow_private": "true", "timeout_ms": 20000} | members
     return "[tool.pay]\n" + "\n".join(f"{name} = {value}" for name, value in members.items())
-
-
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
 
 
 @pytest.fixture

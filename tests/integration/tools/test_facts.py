@@ -5,7 +5,6 @@ import uuid
 import pytest
 from confluent_kafka.admin import NewTopic
 
-from tests.lib.installation import Installation
 from tests.lib.tool_config import http
 from tests.lib.stack import wait_until
 
@@ -13,12 +12,9 @@ INBOUND = "[relay]\nenabled = false\n[dispatch]\ninterval_ms = 50\nretry_ms = 50
 
 
 @pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    for done in made.admin.create_topics([NewTopic(made.topic("completions"), 1, 1)]).values():
-        done.result(30)
-    yield made
-    made.close()
+def house(house):
+    house.create_topics("completions", partitions=1)
+    return house
 
 
 def test_a_completion_settles_and_forged_ones_are_dead_lettered(house):

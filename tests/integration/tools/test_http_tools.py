@@ -4,7 +4,6 @@ import base64
 import contextlib
 import gzip
 import json
-import os
 import pathlib
 import random
 import re
@@ -18,7 +17,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 
 import pytest
 
-from tests.lib.installation import CONFIG, FullPods
+from tests.lib.installation import FullPods
 from tests.lib.stack import ROOT, die_with_parent, free_port, wait_until
 from tests.lib.web_api import WebApi, reply
 
@@ -56,16 +55,11 @@ def example(name, url):
 
 
 class Site(FullPods):
-    def start(self, tools):
-        self.config = pathlib.Path(self.folder, "holdfast.conf")
-        text = CONFIG.format(dsn=self.pod_dsn, bootstrap=self.kafka.bootstrap, prefix=self.prefix, name="p")
-        text += "[admin]\nlisten =\n[relay]\nenabled = off\n[sweep]\ninterval_ms = 100\n"
-        self.config.write_text(text + "[dispatch]\ninterval_ms = 50\nretry_ms = 20\nretry_max_ms = 200\n" + tools)
-        self.full_pod(self.config, **ENVIRONMENT)
+    environment = ENVIRONMENT
 
-    def cli(self, *arguments):
-        command = [os.path.join(self.build, "cli", self.program), *arguments, "-c", self.config]
-        return subprocess.run(command, env=os.environ | ENVIRONMENT, capture_output=True, text=True, timeout=60).stdout
+    def start(self, tools):
+        text = "[admin]\nlisten =\n[relay]\nenabled = off\n[sweep]\ninterval_ms = 100\n"
+        self.start_pod(text + "[dispatch]\ninterval_ms = 50\nretry_ms = 20\nretry_max_ms = 200\n" + tools)
 
     def begin(self, tool, /, **request):
         task = "t" + uuid.uuid4().hex
@@ -86,7 +80,7 @@ class Site(FullPods):
 
 
 @pytest.fixture(scope="module")
-def site(build, postgres, kafka, tmp_path_factory, certificates):  # noqa: F811
+def site(build, postgres, kafka, tmp_path_factory, certificates):
     folder = tmp_path_factory.mktemp("tools")
     (folder / "credential").write_text("old\n")
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=certificates / "ca.pem")
@@ -111,8 +105,7 @@ def site(build, postgres, kafka, tmp_path_factory, certificates):  # noqa: F811
         text = re.sub(r"@(\w+)", lambda m: str(places[m[1]]), text)
         made.start(text + "".join(example(name, api.url) for name in ("payments", "completion", "webhook")))
         yield made
-        made.end_pods()
-        assert made.processes[0].returncode == 0, made.logs()[-3000:]
+        made.assert_clean_exit()
         assert "s3cret" not in made.logs()
 
 
@@ -331,7 +324,7 @@ def test_oauth_tokens_are_cached_and_replaced_when_revoked(site):
     assert dict(parse_qsl(for_mcp.body.decode()))["resource"] == f"{site.api.url}/mcp"
     assert request.headers["Authorization"] == "Basic " + base64.b64encode(b"shop:s3cret%2B").decode()
     assert request.body == b"grant_type=client_credentials&scope=a%20b"
-    assert "status 200" in site.cli("tool", "check", "oauth")
+    assert "status 200" in site.cli("tool", "check", "oauth", code=None)
 
     def mcp(request):
         result = {"supportedVersions": ["2026-07-28"], "tools": [{"name": "mcp"}], "structuredContent": {"n": 1}}
@@ -342,7 +335,7 @@ def test_oauth_tokens_are_cached_and_replaced_when_revoked(site):
     site.api.scripts["mcp"] = [mcp]
     assert site.call("mcp").result == {"n": 1}
     site.api.scripts["token"] = [reply({"error": "invalid_client"}, 401)]
-    assert "invalid_client" in site.cli("tool", "check", "oauth")
+    assert "invalid_client" in site.cli("tool", "check", "oauth", code=None)
 
 
 def test_oauth_tokens_are_renewed_without_a_401(site):

@@ -1,12 +1,9 @@
 """What a person does about effects, by the commands alone: look, decide, take back, raise, undo; and ask a tool."""
 import json
-import os
-import subprocess
 
 import pytest
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType
 
-from tests.lib.installation import CONFIG, Installation
 from tests.lib.stack import wait_until
 from tests.sql.effects.verbs import answered, claim, sent
 
@@ -25,22 +22,10 @@ allow_private = true
 
 
 @pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    postgres.psql("DO $$ BEGIN CREATE ROLE boss LOGIN IN ROLE holdfast_operator, holdfast_worker; "
-                  "EXCEPTION WHEN duplicate_object THEN NULL; END $$")
-    path = os.path.join(made.folder, "boss.conf")
-    with open(path, "w", encoding="utf-8") as out:
-        dsn = postgres.url(made.pod_dsn.split("?")[0].rsplit("/", 1)[1], "boss")
-        out.write(CONFIG.format(dsn=dsn, bootstrap=kafka.bootstrap, prefix=made.prefix, name="boss") + TOOLS.format(url=made.remote().url))
-
-    def command(*arguments, code=0):
-        done = subprocess.run([os.path.join(build, "cli", "holdfast"), *arguments, "-c", path], capture_output=True, text=True, timeout=60)
-        assert done.returncode == code, done.stdout + done.stderr
-        return done.stdout + (done.stderr if code else "")
-    made.command = command
-    yield made
-    made.close()
+def house(house):
+    house.config = house.write_config(TOOLS.format(url=house.remote().url), "boss", house.boss_dsn)
+    house.command = house.cli
+    return house
 
 
 def shown(house, operation):

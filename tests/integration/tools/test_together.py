@@ -4,19 +4,11 @@ from collections import Counter
 
 import pytest
 
-from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
 from tests.lib.tool_config import ONLY_DISPATCH, section
 
 BY_SWEEP = "[dispatch]\ninterval_ms = 50\nretry_ms = 50\nretry_max_ms = 200"
 QUERY = {"capability": "query", "absent_is_final_after_ms": 300}
-
-
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
 
 
 @pytest.fixture

@@ -1,17 +1,7 @@
 """Calls that wait for a busy tool: their order, and pods that join later."""
 
-import pytest
-
-from tests.lib.installation import Installation
 from tests.lib.stack import wait_until
 from tests.lib.tool_config import ONLY_DISPATCH, section
-
-
-@pytest.fixture
-def house(build, postgres, kafka, tmp_path):
-    made = Installation(build, postgres, kafka, tmp_path)
-    yield made
-    made.close()
 
 
 def test_free_slots_go_to_the_highest_priority_and_new_pods_add_slots(house):
