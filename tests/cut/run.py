@@ -454,7 +454,7 @@ async def everything(options, world):
     async def calm_run(flow, n):
         async with gate:
             return await one(world, report, options.keep, f"calm_{flow}_{n}", flow)
-    recorded = await asyncio.gather(*(calm_run(flow, n) for flow in flows for n in range(CALM_RUNS)))
+    recorded = await asyncio.gather(*(calm_run(flow, n) for flow in flows for n in range(options.calm_runs)))
     for case, state, text in recorded:
         if state != "ok":
             return {"cases": 0, "wrong": 0, "not_reached": 0, "error": f"a calm run failed: {text}"}, 2
@@ -512,6 +512,7 @@ def main():
     parser.add_argument("--limit", type=int, help="play so many cases, spread over all")
     parser.add_argument("--seed", help="any text; selects the cases that --limit keeps")
     parser.add_argument("--side-by-side", type=int, default=16)
+    parser.add_argument("--calm-runs", type=int, default=CALM_RUNS, help="fault-free runs of each flow, to find the points")
     parser.add_argument("--only", help="cases whose name contains this text")
     parser.add_argument("--repeat", type=int, default=1, help="play each so often: for one that goes wrong now and then")
     parser.add_argument("--flow", choices=list(FLOWS))

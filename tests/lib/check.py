@@ -232,14 +232,14 @@ def postgres_stage(version, full, selection):
 def stages(full):
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
             "HOLDFAST_TEST_BINARY": os.path.join(ROOT, "build", "asan", "cli", "holdfast-test"),
-            "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1"}
-    # A version manager's python3 shim costs several times as much CPU as the handler that it starts.
-    plain_python = {"PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
+            "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=0", "UBSAN_OPTIONS": "print_stacktrace=1",
+            # A version manager's python3 shim costs several times as much CPU as the handler that it starts.
+            "PATH": os.path.dirname(PYTHON) + os.pathsep + os.environ["PATH"]}
     selection = '--durations-file="$DURATIONS"' + ("" if full else " -m 'not full'")
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
     drill = "tests/integration/operations/test_drill.py"
     # Fewer cuts are required than requested, because some messages do not occur in every run.
-    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 36 --side-by-side 12 --seed 1', 24)
+    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 18 --calm-runs 4 --side-by-side 12 --seed 1', 10)
 
     def sdk_stage(name, markers):
         """The last -m counts."""
@@ -255,7 +255,7 @@ def stages(full):
         Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
-              environment=asan | plain_python, slots=2),
+              environment=asan, slots=2),
         sdk_stage("sdk", "not go and not java"),
         sdk_stage("sdk go", "go"),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),

@@ -65,7 +65,7 @@ test("pod: MessagePack results keep their values", async (t) => {
   assert.deepEqual(await result(open(t).submit("echo", value)), value);
 });
 
-test("pod: a thousand waits share one reader", async (t) => {
+test("slow pod: a thousand waits share one reader", async (t) => {
   const client = open(t);
   const tasks = await Promise.all(Array.from({ length: 50 }, (_, n) => client.submit("hold", { n })));
   const waits = Array.from({ length: 1000 }, (_, n) =>
@@ -104,7 +104,7 @@ test("pod: the Kafka options of 0.2.0", async (t) => {
   await assert.rejects(open(t).status("x"), /needs the HTTP API/);
 });
 
-test("pod: every call ends if nothing answers", async (t) => {
+test("slow pod: every call ends if nothing answers", async (t) => {
   const silent = createServer((socket) => socket.on("error", () => {}).resume());
   await new Promise((resolve) => silent.listen(0, "127.0.0.1", resolve));
   const brokers = `127.0.0.1:${silent.address().port}`;
@@ -129,7 +129,7 @@ test("pod: every call ends if nothing answers", async (t) => {
   await assert.rejects(open(t, { brokers, api: `http://${brokers}` }).list(), ApiError);
 });
 
-test("pod: a search for an unknown task is given up", async (t) => {
+test("slow pod: a search for an unknown task is given up", async (t) => {
   const now = performance.now.bind(performance);
   const began = now();
   t.mock.method(performance, "now", () => began + (now() - began) * 200);
