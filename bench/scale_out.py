@@ -90,7 +90,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case)
         succeeded = "FROM holdfast.run_history WHERE kind = 'succeeded'"
 
         def launch(n: int) -> None:
-            pods.enter_context(pod(site, folder / f"p{n}.log", "--name", f"p{n}"))
+            pods.enter_context(pod(holdfast, site.as_flags({"pod.name": f"p{n}"}), folder / f"p{n}.log"))
 
         def wait_for(count: int) -> None:
             query = f"SELECT count(*) {succeeded}"

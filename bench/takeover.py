@@ -32,8 +32,8 @@ for line in sys.stdin:
 
 
 @contextlib.contextmanager
-def pod(site: Deployment, log: pathlib.Path, *flags: str) -> Iterator["subprocess.Popen[bytes]"]:
-    with log.open("wb") as out, subprocess.Popen(site.argv("run", *flags), stdout=out, stderr=out) as process:
+def pod(holdfast: str, flags: list[str], log: pathlib.Path) -> Iterator["subprocess.Popen[bytes]"]:
+    with log.open("wb") as out, subprocess.Popen([holdfast, "run", *flags], stdout=out, stderr=out) as process:
         try:
             yield process
         finally:
@@ -57,14 +57,14 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, delay_s: fl
     site.install()
     execute(site.argv("submit", "--handler", "job", "--task", "t"))
 
-    with psycopg.connect(dsn, autocommit=True) as db, pod(site, folder / "first.log") as first:
+    with psycopg.connect(dsn, autocommit=True) as db, pod(holdfast, site.as_flags(), folder / "first.log") as first:
 
         def wait_for(condition: str) -> None:
             servers.wait_until(lambda: db.execute(f"SELECT {condition}").fetchone() == (True,), LIMIT_S, condition)
 
         shards = "(SELECT count(*) FROM holdfast.service_leases WHERE name ^@ 'shard:' AND owner ^@ 'second/')"
         servers.wait_until((folder / "started-1").exists, LIMIT_S, "the step starts")
-        with pod(site, folder / "second.log", "--name", "second"):
+        with pod(holdfast, site.as_flags({"pod.name": "second"}), folder / "second.log"):
             wait_for("count(*) = 2 FROM holdfast.relay_pods")
             time.sleep(delay_s)
             killed = time.monotonic()

@@ -270,7 +270,7 @@ def stages(full):
         Stage("mutants", f"{PYTHON} tests/mutants/run.py --pick 2", ["sql"], count_mutants, 900, slots=2, full=True),
         Stage("build release", build("release") + " && DESTDIR=build/install cmake --install build/release",
               limit=2400, fills=True),
-        Stage("lint", "scripts/lint", limit=2400, fills=True),
+        Stage("lint", "scripts/lint" + ("" if full else " --no-analyzer"), limit=2400, fills=True),
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",

@@ -51,10 +51,13 @@ class Deployment:
             **self.overrides,
         }
 
+    def as_flags(self, settings: Settings | None = None) -> list[str]:
+        merged = {**self.base_settings(), **(settings or {})}
+        return [word for name, value in merged.items() for word in ("--set", f"{name}={value}")]
+
     def argv(self, *words: str, settings: Settings | None = None) -> list[str]:
         """The command line of `holdfast WORDS`, with all settings as flags."""
-        merged = {**self.base_settings(), **(settings or {})}
-        return [self.binary, *words, *(word for name in merged for word in ("--set", f"{name}={merged[name]}"))]
+        return [self.binary, *words, *self.as_flags(settings)]
 
     def sections(self, settings: Settings | None = None) -> dict[str, dict[str, object]]:
         """The settings by section of the configuration file. Named sections, such as tool.NAME, are not supported."""
@@ -65,7 +68,7 @@ class Deployment:
         return grouped
 
     def config_file(self, path: str | os.PathLike[str], text: str = "", settings: Settings | None = None) -> str:
-        """Writes the settings, followed by `text`, and returns the path."""
+        """Writes the settings, followed by `text`, which must not repeat one of them. Returns the path."""
         lines = []
         for section, rows in self.sections(settings).items():
             lines += [f"[{section}]", *(f"{key} = {value}" for key, value in rows.items())]

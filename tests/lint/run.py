@@ -40,16 +40,17 @@ def grouped(files, key):
     return groups
 
 
-def c_commands(files, everything):
+def c_commands(files, everything, analyzer):
     yield ["clang-format", "--dry-run", "--Werror", *files]
     subprocess.run(["cmake", "--preset", "lint"], capture_output=True, text=True, check=True)
     # A header is checked through a source file that includes it; the filter hides findings in exempt files.
     texts = {path: Path(path).read_text() for path in [*files, *sorted(everything)] if path.endswith(".c")}
     units = {next((unit for unit, text in texts.items() if f'#include "{path}"' in text), path) for path in files}
     only = json.dumps([{"name": f"/{path}"} for path in files])
+    checks = [] if analyzer else ["--checks=-clang-analyzer-*"]
     for unit in sorted(units):
         if not unit.endswith(".tbl.h"):
-            yield ["clang-tidy", "--quiet", "-p", BUILD, f"--line-filter={only}", unit]
+            yield ["clang-tidy", "--quiet", "-p", BUILD, f"--line-filter={only}", *checks, unit]
 
 
 def python_commands(files, exempt):
@@ -128,7 +129,7 @@ def lint(options):
     if files["go"]:
         commands += go_commands(files["go"])
     if files["c"]:
-        commands += c_commands(files["c"], everything)
+        commands += c_commands(files["c"], everything, not options.no_analyzer)
     with ThreadPoolExecutor(os.cpu_count()) as pool:
         results = list(pool.map(passes, commands))
     print(f"lint: {len(chosen)} files, {results.count(False)} of {len(results)} commands failed")
@@ -140,6 +141,7 @@ def main():
     parser.add_argument("paths", nargs="*", type=Path, help="files or folders, relative to the repository root")
     parser.add_argument("--since", metavar="BRANCH", help="only files changed since this branch forked from BRANCH")
     parser.add_argument("--fix", action="store_true", help="format and apply automatic fixes first")
+    parser.add_argument("--no-analyzer", action="store_true", help="skip the slow path analysis of clang-tidy")
     parser.add_argument("--list", action="store_true", help="print the files instead of checking them")
     try:
         return lint(parser.parse_args())

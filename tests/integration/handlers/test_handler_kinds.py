@@ -69,9 +69,8 @@ class Site(Sealed):
     log_level = "info"
 
     def configure(self, name, handlers):
-        text = f"[ingest]\ngroup = {self.prefix}{name}\n"
-        text += (
-            f"enabled = {str(name == 'pod').lower()}\n[key.k]\nfile = {self.folder}/k\n[encryption]\nwrite_key = k\n"
+        text = (
+            f"[ingest]\nenabled = {str(name == 'pod').lower()}\n[key.k]\nfile = {self.folder}/k\n[encryption]\nwrite_key = k\n"
             "program_output = false\n"
         )
         text += f"[pool]\nmax_running = {2 * CROWD}\ngrace_ms = 0\n[lease]\nheartbeat_ms = 500\n"

@@ -1,6 +1,7 @@
 """Pods whose sources and settings differ, as during a deploy."""
 
 import json
+import signal
 import subprocess
 
 import pytest
@@ -8,7 +9,7 @@ from confluent_kafka import Producer
 
 from tests.lib.installation import STALL_TOLERANT, FullPods
 from tests.lib.pod import Pod
-from tests.lib.stack import wait_until
+from tests.lib.stack import freeze, wait_until
 
 SOURCE = """
 [handler.{0}]
@@ -48,9 +49,12 @@ def test_a_source_that_only_one_pod_has_loses_no_event(site):
     send("created", range(4))
     wait_until(lambda: stored("created") == 4, 60, "the old pod reads every partition")
     config = site.write_config(STALL_TOLERANT + created + paid + "[privacy]\nmask = /card\n", "new")
-    new = site.full_pod(config)
-    wait_until(lambda: Pod("new", new.log).events("ingest.sources_agreed"), 60, "the old pod applies the new source")
-    assert Pod("new", new.log).events("ingest.waits_for_pods")
+    freeze(old.pid)  # otherwise it can apply the new source before the new pod has to wait
+    new = Pod("new", site.full_pod(config).log)
+    new.await_events("ingest.waits_for_pods")
+    assert not new.events("ingest.sources_agreed")
+    old.send_signal(signal.SIGCONT)
+    new.await_events("ingest.sources_agreed")
     send("paid", range(100))
     send("ignored", range(4))
     wait_until(lambda: stored("paid") == 100, 60, "every event of the new source is a task")
