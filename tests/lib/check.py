@@ -241,10 +241,11 @@ def stages(full):
     # Fewer cuts are required than requested, because some messages do not occur in every run.
     cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 18 --calm-runs 4 --side-by-side 12 --seed 1', 10)
 
-    def sdk_stage(name, markers):
+    def sdk_stage(name, markers, workers=1):
         """The last -m counts."""
-        return Stage(name, f"{pytest} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 3000,
-                     environment=asan)
+        parallel = f"-n {workers} --dist loadfile --max-worker-restart 0" if workers > 1 else ""
+        return Stage(name, f"{pytest} {parallel} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 3000,
+                     environment=asan, slots=workers)
 
     return [
         # What takes longest begins first.
@@ -254,9 +255,9 @@ def stages(full):
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
         Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
               "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
+        sdk_stage("sdk", "not go and not java", workers=2),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan, slots=2),
-        sdk_stage("sdk", "not go and not java"),
         sdk_stage("sdk go", "go"),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),

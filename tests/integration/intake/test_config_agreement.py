@@ -50,6 +50,7 @@ def test_a_source_that_only_one_pod_has_loses_no_event(site):
     wait_until(lambda: stored("created") == 4, 60, "the old pod reads every partition")
     config = site.write_config(STALL_TOLERANT + created + paid + "[privacy]\nmask = /card\n", "new")
     freeze(old.pid)  # otherwise it can apply the new source before the new pod has to wait
+    site.db.sql("UPDATE @schema@.pod_reports SET expires_at = now() + interval '1 hour' RETURNING pod")
     new = Pod("new", site.full_pod(config).log)
     new.await_events("ingest.waits_for_pods")
     assert not new.events("ingest.sources_agreed")

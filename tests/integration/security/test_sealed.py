@@ -26,13 +26,17 @@ PLAN = {"steps": [{"id": "a", "tool": "pay", "request": {"secret": "CANARY-REQUE
 DOUBT = {"steps": [{"id": "a", "tool": "doubt", "request": {"secret": "CANARY-REQUEST"}}]}
 
 
+def secrets_in(text):
+    return [s for s in SECRETS if s in text]
+
+
 def play(house, config, boss):
     """Runs of every kind: a plan with a reference, a takeover from a checkpoint, signals, a doubt that a person ends."""
     first = house.full_pod(config)
     hung = os.path.join(house.folder, "hung")
     house.tell("agent", {"secret": "CANARY-EARLY"})  # before its task is there
     wait_until(lambda: house.db.sql("SELECT 1 FROM @schema@.requests WHERE outcome = 'waiting'"), 60, "the signal waits")
-    leak = [s for s in SECRETS if s in house.dump()]
+    leak = secrets_in(house.dump())
     house.submit("agent", "agent", secret="CANARY-INPUT", hang=hung)
     wait_until(lambda: os.path.exists(hung), 60, "the agent has saved and hangs")
     first.kill()
@@ -75,7 +79,7 @@ def test_nothing_plain_is_stored_and_everything_goes_on(house):
     dump = house.dump()
     assert leak == [] and [s for s in SECRETS if s in dump] == [], "something is plain in a table"
     assert dump.count("$sealed") > 10
-    assert [s for s in SECRETS if s in house.logs()] == [], "something is plain in a log"
+    assert secrets_in(house.logs()) == [], "something is plain in a log"
     for text in house.keys.values():
         assert text not in dump and text not in house.logs()
 
@@ -113,7 +117,7 @@ def test_nothing_plain_is_stored_and_everything_goes_on(house):
     wait_until(lambda: house.waits_again("agent"), 60, "the retried run read its input, saved and waits")
     only = house.config("only", ["k2"], "k2", house.boss_dsn)
     assert "CANARY-BODY" in house.command(only, "op", "show", operation)
-    assert [s for s in SECRETS if s in house.dump()] == []
+    assert secrets_in(house.dump()) == []
 
 
 def test_nothing_plain_beside_the_tables_with_a_key_of_the_environment(house):
@@ -160,7 +164,7 @@ def test_rekey_seals_what_was_stored_before(house):
     house.command(sealing, "rekey")
     assert house.keys_in_use() == set(), "without --plain only what is sealed is sealed anew"
     house.command(sealing, "rekey", "--plain")
-    assert [s for s in SECRETS if s in house.dump()] == []
+    assert secrets_in(house.dump()) == []
     assert "CANARY-BODY" in house.command(sealing, "op", "show", operation)
     before = house.dump().splitlines()
     house.command(sealing, "rekey", "--plain")
@@ -261,5 +265,5 @@ spec = /spec
     kinds = [row.kind for row in house.evidence(operation)]
     assert kinds == ["claimed", "unknown", "converged"], kinds
     house.await_published()
-    assert [s for s in SECRETS if s in house.dump()] == [] and [s for s in SECRETS if s in house.logs()] == []
+    assert secrets_in(house.dump()) == [] and secrets_in(house.logs()) == []
     assert house.events_of(run)["operation.succeeded"]["operation"]["result"]["spec"]["secret"] == "CANARY-REQUEST"
