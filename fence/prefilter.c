@@ -1,19 +1,15 @@
-/* prefilter: the only file that speaks to Redis. */
+/* prefilter: keys in Redis that spare redundant lease requests. */
 #include "fence/prefilter.h"
 
-#include <ctype.h>
-#include <hiredis/hiredis.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/text.h"
-#include "config/secret.h"
-#include "fence/redis_tls_int.h"
+#include "fence/redis_link_int.h"
 
 /* After a failure Redis is left alone for this long, doubled at every further one. */
 #define BREAKER_FIRST_US (INT64_C(500) * CLOCK_MS)
@@ -35,113 +31,26 @@ struct script {
 
 struct prefilter {
     bool off; /* no Redis configured */
-    char *host, *password, *prefix;
-    char *user; /* "" : none */
-    char *url_file; /* NULL: the login never changes */
-    int64_t log_after_us;
-    bool unix_socket;
-    int port, database;
-    int64_t timeout_us, ttl_ms;
+    struct redis_link link;
+    char *prefix;
+    int64_t ttl_ms;
     enum config_on_failure on_failure;
-    redisContext *redis;
-    struct redis_tls *tls; /* NULL: not encrypted */
-    struct text unsent;    /* commands waiting for tls */
     int64_t closed_until_us; /* breaker: no try before */
     int64_t breaker_us;      /* its next length */
     struct script drop, extend;
 };
 
-/* ---- where Redis is: redis://[user:password@]host[:port][/database], unix:///path ---- */
-
-static bool parse_number(const char *text, int max, int *ret)
-{
-    char *end;
-    long v = strtol(text, &end, 10);
-    if (end == text || *end != '\0' || v < 0 || v > max)
-        return false;
-    *ret = (int)v;
-    return true;
-}
-
-/* A percent sign that starts no valid escape is kept. */
-static char *percent_decode(const char *text)
-{
-    char *decoded = memory_copy_text(text), *out = decoded;
-    while (*text != '\0') {
-        long byte = 0;
-        if (*text == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2]))
-            byte = strtol((char[]){text[1], text[2], '\0'}, NULL, 16);
-        *out++ = (char)(byte != 0 ? byte : *text);
-        text += byte != 0 ? 3 : 1;
-    }
-    *out = '\0';
-    return decoded;
-}
-
-static bool parse_authority(struct prefilter *p, char *rest)
-{
-    char *at = strrchr(rest, '@');
-    if (at != NULL) {
-        *at = '\0';
-        char *colon = strchr(rest, ':');
-        if (colon != NULL)
-            *colon = '\0';
-        p->user = percent_decode(colon ? rest : "");
-        p->password = percent_decode(colon ? colon + 1 : rest);
-        rest = at + 1;
-    }
-    char *slash = strchr(rest, '/');
-    if (slash != NULL) {
-        *slash = '\0';
-        if (slash[1] != '\0' && !parse_number(slash + 1, 65535, &p->database))
-            return false;
-    }
-    char *colon = strrchr(rest, ':');
-    bool bracketed = rest[0] == '[';
-    if (colon != NULL && (!bracketed || colon > strchr(rest, ']'))) {
-        *colon = '\0';
-        if (!parse_number(colon + 1, 65535, &p->port))
-            return false;
-    }
-    size_t n = strlen(rest);
-    if (bracketed && n > 2 && rest[n - 1] == ']') {
-        rest[n - 1] = '\0';
-        rest++;
-    }
-    p->host = memory_copy_text(rest);
-    return *rest != '\0';
-}
-
-static bool parse_url(struct prefilter *p, const char *url, const char *ca_file)
-{
-    static const char plain[] = "redis://", local[] = "unix://";
-    if (strncmp(url, local, sizeof(local) - 1) == 0) {
-        p->unix_socket = true;
-        p->host = memory_copy_text(url + sizeof(local) - 1);
-        return p->host[0] == '/';
-    }
-    if (strncmp(url, "rediss://", 9) == 0)
-        p->tls = redis_tls_new(ca_file);
-    if (p->tls == NULL && strncmp(url, plain, sizeof(plain) - 1) != 0)
-        return false;
-    char *rest CLEANUP(memory_drop) = memory_copy_text(strstr(url, "//") + 2);
-    return parse_authority(p, rest);
-}
-
 enum outcome prefilter_open(const struct config *cfg, struct prefilter **ret)
 {
     struct prefilter *p = memory_new(1, sizeof(*p));
-    p->port = 6379;
-    p->url_file = memory_copy_text(config_secret_file(cfg, "redis", "url"));
     p->prefix = memory_copy_text(cfg->redis.prefix);
-    p->timeout_us = cfg->redis.timeout_ms * CLOCK_MS;
     p->ttl_ms = cfg->redis.key_life == REDIS_KEYS_LEASE ? cfg->lease.ttl_ms : cfg->redis.key_ttl_ms;
     p->on_failure = cfg->redis.on_failure;
     p->breaker_us = BREAKER_FIRST_US;
     p->drop.text = DROP_SCRIPT;
     p->extend.text = EXTEND_SCRIPT;
     p->off = cfg->redis.url[0] == '\0';
-    if (!p->off && !parse_url(p, cfg->redis.url, cfg->redis.ca_file)) {
+    if (!redis_link_init(&p->link, cfg, cfg->redis.timeout_ms * CLOCK_MS) && !p->off) {
         prefilter_close(p);
         return OUTCOME_INVALID;
     }
@@ -149,49 +58,22 @@ enum outcome prefilter_open(const struct config *cfg, struct prefilter **ret)
     return OUTCOME_OK;
 }
 
-static void disconnect(struct prefilter *p)
-{
-    if (p->redis != NULL)
-        redisFree(p->redis);
-    p->redis = NULL;
-    text_free(&p->unsent);
-    p->drop.sha[0] = '\0';
-    p->extend.sha[0] = '\0';
-}
-
 void prefilter_close(struct prefilter *p)
 {
     if (p == NULL)
         return;
-    disconnect(p);
-    redis_tls_free(p->tls);
-    free(p->host);
-    free(p->user);
-    free(p->password);
+    redis_link_free(&p->link);
     free(p->prefix);
-    free(p->url_file);
     free(p);
 }
 
 /* ---- connection and breaker ---- */
 
-/* At most once a minute, because a server may alternate between errors and successes. */
-static void log_failure(struct prefilter *p, const char *error)
-{
-    if (clock_mono_us() < p->log_after_us)
-        return;
-    p->log_after_us = clock_deadline_us(60 * CLOCK_SECOND);
-    if (strncmp(error, "MOVED ", 6) == 0 || strncmp(error, "CLUSTERDOWN ", 12) == 0)
-        error = "Redis Cluster is not supported; use a single server or unset redis.url";
-    else if (strncmp(error, "ERR unknown command", 19) == 0)
-        error = "ERR unknown command"; /* the rest may quote the password */
-    log_event(LOG_WARN, "redis.failed", LOG_TEXT("detail", error));
-}
-
 static void trip(struct prefilter *p)
 {
-    log_failure(p, p->redis != NULL && p->redis->err != 0 ? p->redis->errstr : "no valid response");
-    disconnect(p);
+    redis_fail(&p->link);
+    p->drop.sha[0] = '\0';
+    p->extend.sha[0] = '\0';
     p->closed_until_us = clock_deadline_us(p->breaker_us);
     p->breaker_us = p->breaker_us * 2 > BREAKER_LAST_US ? BREAKER_LAST_US : p->breaker_us * 2;
     metric_set(METRIC_PREFILTER_OPEN, NO_LABELS, 1);
@@ -205,100 +87,13 @@ static void heal(struct prefilter *p)
     p->closed_until_us = 0;
 }
 
-/* Queues a formatted command and frees it. */
-static void append_formatted(struct prefilter *p, char *command, long long n)
-{
-    CHECK(n >= 0);
-    if (p->tls != NULL)
-        text_add(&p->unsent, command, (size_t)n);
-    else
-        redisAppendFormattedCommand(p->redis, command, (size_t)n);
-    redisFreeCommand(command);
-}
-
-static void append(struct prefilter *p, const char *format, ...)
-{
-    char *command = NULL;
-    va_list args;
-    va_start(args, format);
-    int n = redisvFormatCommand(&command, format, args);
-    va_end(args);
-    append_formatted(p, command, n);
-}
-
-/* NULL: no answer; the connection is of no use any more. */
-static redisReply *next_reply(struct prefilter *p)
-{
-    void *reply = NULL;
-    if (p->redis != NULL && p->tls != NULL) {
-        reply = redis_tls_exchange(p->tls, text_span(&p->unsent), p->redis->reader);
-        text_reset(&p->unsent);
-        return reply;
-    }
-    return p->redis != NULL && redisGetReply(p->redis, &reply) == REDIS_OK ? reply : NULL;
-}
-
-static bool reply_ok(struct prefilter *p, redisReply *reply)
-{
-    bool ok = reply != NULL && reply->type != REDIS_REPLY_ERROR;
-    if (reply != NULL && !ok)
-        log_failure(p, reply->str);
-    if (reply != NULL)
-        freeReplyObject(reply);
-    return ok;
-}
-
-/* A login for another server must not be sent to this one, so a new address needs a restart. */
-static void reload_login(struct prefilter *p)
-{
-    char *url CLEANUP(memory_drop) = config_secret_read(p->url_file);
-    char *authority = url != NULL ? strstr(url, "//") : NULL;
-    struct prefilter fresh = {.port = 6379};
-    if (authority != NULL && parse_authority(&fresh, authority + 2) &&
-        strcmp(fresh.host, p->host) == 0 && fresh.port == p->port) {
-        free(p->user);
-        free(p->password);
-        p->user = fresh.user;
-        p->password = fresh.password;
-    } else {
-        free(fresh.user);
-        free(fresh.password);
-    }
-    free(fresh.host);
-}
-
-static bool greet(struct prefilter *p)
-{
-    reload_login(p);
-    int asked = 0;
-    if (p->password != NULL && p->password[0] != '\0') {
-        if (p->user[0] != '\0')
-            append(p, "AUTH %s %s", p->user, p->password);
-        else
-            append(p, "AUTH %s", p->password);
-        asked++;
-    }
-    if (p->database != 0) {
-        append(p, "SELECT %d", p->database);
-        asked++;
-    }
-    for (int i = 0; i < asked; i++)
-        if (!reply_ok(p, next_reply(p)))
-            return false;
-    return true;
-}
-
 static bool connected(struct prefilter *p)
 {
-    if (p->redis != NULL)
+    if (p->link.redis != NULL)
         return true;
     if (p->closed_until_us > clock_mono_us())
         return false;
-    struct timeval timeout = {p->timeout_us / CLOCK_SECOND, p->timeout_us % CLOCK_SECOND};
-    p->redis = p->unix_socket ? redisConnectUnixWithTimeout(p->host, timeout)
-                              : redisConnectWithTimeout(p->host, p->port, timeout);
-    if (p->redis == NULL || p->redis->err != 0 || redisSetTimeout(p->redis, timeout) != REDIS_OK ||
-        (p->tls != NULL && !redis_tls_connect(p->tls, p->redis->fd, p->host)) || !greet(p)) {
+    if (!redis_connect(&p->link)) {
         trip(p);
         return false;
     }
@@ -317,7 +112,7 @@ static void key_text(const struct prefilter *p, const struct prefilter_key *key,
 static void ask_take(struct prefilter *p, const struct prefilter_key *key, struct text *t)
 {
     key_text(p, key, t);
-    append(p, "SET %b %b NX PX %lld", t->p, t->n, key->token.p, key->token.n,
+    redis_append(&p->link, "SET %b %b NX PX %lld", t->p, t->n, key->token.p, key->token.n,
                        (long long)p->ttl_ms);
 }
 
@@ -330,9 +125,9 @@ static bool take_some(struct prefilter *p, const struct prefilter_key *keys, siz
     for (size_t i = 0; i < n; i++)
         ask_take(p, &keys[i], &t);
     for (size_t i = 0; i < n; i++) {
-        redisReply *reply = next_reply(p);
+        redisReply *reply = redis_reply(&p->link);
         if (reply == NULL || reply->type == REDIS_REPLY_ERROR) {
-            reply_ok(p, reply);
+            redis_reply_ok(&p->link, reply);
             *ret_done = i;
             return false;
         }
@@ -386,9 +181,9 @@ bool prefilter_connect(struct prefilter *p)
 /* Reads one reply. A failure leaves *ret_not_nil alone. */
 static bool exchange(struct prefilter *p, bool *ret_not_nil)
 {
-    redisReply *reply = next_reply(p);
+    redisReply *reply = redis_reply(&p->link);
     bool not_nil = reply != NULL && reply->type != REDIS_REPLY_NIL;
-    if (!reply_ok(p, reply)) {
+    if (!redis_reply_ok(&p->link, reply)) {
         trip(p);
         return false;
     }
@@ -399,14 +194,14 @@ static bool exchange(struct prefilter *p, bool *ret_not_nil)
 
 bool prefilter_set(struct prefilter *p, const char *name, int64_t ttl_ms, bool *ret_won)
 {
-    append(p, "SET %s%s 1 NX PX %lld", p->prefix, name, (long long)(ttl_ms > 0 ? ttl_ms : 1));
+    redis_append(&p->link, "SET %s%s 1 NX PX %lld", p->prefix, name, (long long)(ttl_ms > 0 ? ttl_ms : 1));
     return exchange(p, ret_won);
 }
 
 bool prefilter_delete(struct prefilter *p, const char *name)
 {
     bool answered;
-    append(p, "DEL %s%s", p->prefix, name);
+    redis_append(&p->link, "DEL %s%s", p->prefix, name);
     return exchange(p, &answered);
 }
 
@@ -416,13 +211,13 @@ static bool load(struct prefilter *p, struct script *script)
 {
     if (script->sha[0] != '\0')
         return true;
-    append(p, "SCRIPT LOAD %s", script->text);
-    redisReply *reply = next_reply(p);
+    redis_append(&p->link, "SCRIPT LOAD %s", script->text);
+    redisReply *reply = redis_reply(&p->link);
     bool ok =
         reply != NULL && reply->type == REDIS_REPLY_STRING && reply->len == sizeof(script->sha) - 1;
     if (ok)
         memcpy(script->sha, reply->str, sizeof(script->sha));
-    reply_ok(p, reply);
+    redis_reply_ok(&p->link, reply);
     return ok;
 }
 
@@ -435,12 +230,12 @@ static bool run_once(struct prefilter *p, struct script *script, const struct pr
         return false;
     for (size_t i = 0; i < n; i++) {
         key_text(p, &keys[i], &t);
-        append(p, "EVALSHA %s 1 %b %b %lld", script->sha, t.p, t.n,
-                           keys[i].token.p, keys[i].token.n, (long long)ttl_ms);
+        redis_append(&p->link, "EVALSHA %s 1 %b %b %lld", script->sha, t.p, t.n,
+                     keys[i].token.p, keys[i].token.n, (long long)ttl_ms);
     }
     *ret_flushed = false;
     for (size_t i = 0; i < n; i++) {
-        redisReply *reply = next_reply(p);
+        redisReply *reply = redis_reply(&p->link);
         if (reply == NULL)
             return false;
         *ret_flushed |= reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "NOSCRIPT", 8) == 0;
@@ -496,10 +291,10 @@ bool redis_place(const struct config *cfg, char *host, size_t size, char port[16
     struct prefilter *p;
     if (cfg->redis.url[0] == '\0' || prefilter_open(cfg, &p) != OUTCOME_OK)
         return false;
-    (void)snprintf(host, size, "%s", p->host);
+    (void)snprintf(host, size, "%s", p->link.host);
     port[0] = '\0';
-    if (!p->unix_socket)
-        (void)snprintf(port, 16, "%d", p->port);
+    if (!p->link.unix_socket)
+        (void)snprintf(port, 16, "%d", p->link.port);
     prefilter_close(p);
     return true;
 }
@@ -509,16 +304,13 @@ bool redis_ask(const struct config *cfg, const char *argv[], char *ret, size_t s
     struct prefilter *p;
     if (cfg->redis.url[0] == '\0' || prefilter_open(cfg, &p) != OUTCOME_OK)
         return false;
-    p->timeout_us = 2 * CLOCK_SECOND;
+    p->link.timeout_us = 2 * CLOCK_SECOND;
     int argc = 0;
     while (argv[argc] != NULL)
         argc++;
-    if (connected(p)) {
-        char *command = NULL;
-        long long n = redisFormatCommandArgv(&command, argc, argv, NULL);
-        append_formatted(p, command, n);
-    }
-    redisReply *reply = next_reply(p);
+    if (connected(p))
+        redis_append_argv(&p->link, argc, argv, NULL);
+    redisReply *reply = redis_reply(&p->link);
     prefilter_close(p);
     if (reply == NULL)
         return false;

@@ -1,0 +1,232 @@
+/* A blocking connection to Redis: its URL, login and TLS. */
+#include "fence/redis_link_int.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "config/secret.h"
+
+/* ---- where Redis is: redis://[user:password@]host[:port][/database], unix:///path ---- */
+
+static bool parse_number(const char *text, int max, int *ret)
+{
+    char *end;
+    long v = strtol(text, &end, 10);
+    if (end == text || *end != '\0' || v < 0 || v > max)
+        return false;
+    *ret = (int)v;
+    return true;
+}
+
+/* A percent sign that starts no valid escape is kept. */
+static char *percent_decode(const char *text)
+{
+    char *decoded = memory_copy_text(text), *out = decoded;
+    while (*text != '\0') {
+        long byte = 0;
+        if (*text == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2]))
+            byte = strtol((char[]){text[1], text[2], '\0'}, NULL, 16);
+        *out++ = (char)(byte != 0 ? byte : *text);
+        text += byte != 0 ? 3 : 1;
+    }
+    *out = '\0';
+    return decoded;
+}
+
+static bool parse_authority(struct redis_link *p, char *rest)
+{
+    char *at = strrchr(rest, '@');
+    if (at != NULL) {
+        *at = '\0';
+        char *colon = strchr(rest, ':');
+        if (colon != NULL)
+            *colon = '\0';
+        p->user = percent_decode(colon ? rest : "");
+        p->password = percent_decode(colon ? colon + 1 : rest);
+        rest = at + 1;
+    }
+    char *slash = strchr(rest, '/');
+    if (slash != NULL) {
+        *slash = '\0';
+        if (slash[1] != '\0' && !parse_number(slash + 1, 65535, &p->database))
+            return false;
+    }
+    char *colon = strrchr(rest, ':');
+    bool bracketed = rest[0] == '[';
+    if (colon != NULL && (!bracketed || colon > strchr(rest, ']'))) {
+        *colon = '\0';
+        if (!parse_number(colon + 1, 65535, &p->port))
+            return false;
+    }
+    size_t n = strlen(rest);
+    if (bracketed && n > 2 && rest[n - 1] == ']') {
+        rest[n - 1] = '\0';
+        rest++;
+    }
+    p->host = memory_copy_text(rest);
+    return *rest != '\0';
+}
+
+static bool parse_url(struct redis_link *p, const char *url, const char *ca_file)
+{
+    static const char plain[] = "redis://", local[] = "unix://";
+    if (strncmp(url, local, sizeof(local) - 1) == 0) {
+        p->unix_socket = true;
+        p->host = memory_copy_text(url + sizeof(local) - 1);
+        return p->host[0] == '/';
+    }
+    if (strncmp(url, "rediss://", 9) == 0)
+        p->tls = redis_tls_new(ca_file);
+    if (p->tls == NULL && strncmp(url, plain, sizeof(plain) - 1) != 0)
+        return false;
+    char *rest CLEANUP(memory_drop) = memory_copy_text(strstr(url, "//") + 2);
+    return parse_authority(p, rest);
+}
+
+/* At most once a minute, because a server may alternate between errors and successes. */
+static void log_failure(struct redis_link *p, const char *error)
+{
+    _Atomic int64_t *after_us = p->shared_log_us != NULL ? p->shared_log_us : &p->log_after_us;
+    if (clock_mono_us() < *after_us)
+        return;
+    *after_us = clock_deadline_us(60 * CLOCK_SECOND);
+    if (strncmp(error, "MOVED ", 6) == 0 || strncmp(error, "CLUSTERDOWN ", 12) == 0)
+        error = "Redis Cluster is not supported; use a single server or unset redis.url";
+    else if (strncmp(error, "ERR unknown command", 19) == 0)
+        error = "ERR unknown command"; /* the rest may quote the password */
+    log_event(LOG_WARN, "redis.failed", LOG_TEXT("detail", error));
+}
+
+/* Queues a formatted command and frees it. */
+static void append_formatted(struct redis_link *p, char *command, long long n)
+{
+    CHECK(n >= 0);
+    if (p->tls != NULL)
+        text_add(&p->unsent, command, (size_t)n);
+    else
+        redisAppendFormattedCommand(p->redis, command, (size_t)n);
+    redisFreeCommand(command);
+}
+
+void redis_append(struct redis_link *p, const char *format, ...)
+{
+    char *command = NULL;
+    va_list args;
+    va_start(args, format);
+    int n = redisvFormatCommand(&command, format, args);
+    va_end(args);
+    append_formatted(p, command, n);
+}
+
+redisReply *redis_reply(struct redis_link *p)
+{
+    void *reply = NULL;
+    if (p->redis != NULL && p->tls != NULL) {
+        reply = redis_tls_exchange(p->tls, text_span(&p->unsent), p->redis->reader);
+        text_reset(&p->unsent);
+        return reply;
+    }
+    return p->redis != NULL && redisGetReply(p->redis, &reply) == REDIS_OK ? reply : NULL;
+}
+
+bool redis_reply_ok(struct redis_link *p, redisReply *reply)
+{
+    bool ok = reply != NULL && reply->type != REDIS_REPLY_ERROR;
+    if (reply != NULL && !ok)
+        log_failure(p, reply->str);
+    if (reply != NULL)
+        freeReplyObject(reply);
+    return ok;
+}
+
+/* A login for another server must not be sent to this one, so a new address needs a restart. */
+static void reload_login(struct redis_link *p)
+{
+    char *url CLEANUP(memory_drop) = config_secret_read(p->url_file);
+    char *authority = url != NULL ? strstr(url, "//") : NULL;
+    struct redis_link fresh = {.port = 6379};
+    if (authority != NULL && parse_authority(&fresh, authority + 2) &&
+        strcmp(fresh.host, p->host) == 0 && fresh.port == p->port) {
+        free(p->user);
+        free(p->password);
+        p->user = fresh.user;
+        p->password = fresh.password;
+    } else {
+        free(fresh.user);
+        free(fresh.password);
+    }
+    free(fresh.host);
+}
+
+static bool greet(struct redis_link *p)
+{
+    reload_login(p);
+    int asked = 0;
+    if (p->password != NULL && p->password[0] != '\0') {
+        if (p->user[0] != '\0')
+            redis_append(p, "AUTH %s %s", p->user, p->password);
+        else
+            redis_append(p, "AUTH %s", p->password);
+        asked++;
+    }
+    if (p->database != 0) {
+        redis_append(p, "SELECT %d", p->database);
+        asked++;
+    }
+    for (int i = 0; i < asked; i++)
+        if (!redis_reply_ok(p, redis_reply(p)))
+            return false;
+    return true;
+}
+
+bool redis_link_init(struct redis_link *p, const struct config *cfg, int64_t timeout_us)
+{
+    *p = (struct redis_link){.port = 6379, .timeout_us = timeout_us};
+    p->url_file = memory_copy_text(config_secret_file(cfg, "redis", "url"));
+    return cfg->redis.url[0] != '\0' && parse_url(p, cfg->redis.url, cfg->redis.ca_file);
+}
+
+static void disconnect(struct redis_link *p)
+{
+    if (p->redis != NULL)
+        redisFree(p->redis);
+    p->redis = NULL;
+    text_free(&p->unsent);
+}
+
+void redis_link_free(struct redis_link *p)
+{
+    disconnect(p);
+    redis_tls_free(p->tls);
+    free(p->host);
+    free(p->user);
+    free(p->password);
+    free(p->url_file);
+}
+
+void redis_fail(struct redis_link *p)
+{
+    log_failure(p, p->redis != NULL && p->redis->err != 0 ? p->redis->errstr : "no valid response");
+    disconnect(p);
+}
+
+bool redis_connect(struct redis_link *p)
+{
+    struct timeval timeout = {p->timeout_us / CLOCK_SECOND, p->timeout_us % CLOCK_SECOND};
+    p->redis = p->unix_socket ? redisConnectUnixWithTimeout(p->host, timeout)
+                              : redisConnectWithTimeout(p->host, p->port, timeout);
+    return p->redis != NULL && p->redis->err == 0 &&
+           redisSetTimeout(p->redis, timeout) == REDIS_OK &&
+           (p->tls == NULL || redis_tls_connect(p->tls, p->redis->fd, p->host)) && greet(p);
+}
+
+void redis_append_argv(struct redis_link *p, int argc, const char **argv, const size_t *sizes)
+{
+    char *command = NULL;
+    long long n = redisFormatCommandArgv(&command, argc, argv, sizes);
+    append_formatted(p, command, n);
+}
