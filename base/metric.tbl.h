@@ -74,6 +74,7 @@ METRIC(COUNTER, PREFILTER, "holdfast_prefilter_total", "outcome", "Results of th
 METRIC(COUNTER, POLLS_SKIPPED, "holdfast_polls_skipped_total", "", "Polls of PostgreSQL that the Redis pre-filter left to another pod.")
 METRIC(GAUGE, PREFILTER_OPEN, "holdfast_prefilter_breaker_open", "", "1 while the Redis circuit breaker is open.")
 METRIC(HISTOGRAM, PREFILTER_SECONDS, "holdfast_prefilter_seconds", "", "Round trip to Redis.")
+METRIC(COUNTER, STREAM_RECORDS, "holdfast_stream_records_total", "kind,outcome", "Chunks and log lines for readers, by outcome: written, dropped (Redis is unavailable or not configured).")
 
 /* Tools */
 METRIC(COUNTER, OPERATIONS_CLAIMED, "holdfast_operations_claimed_total", "tool", "Operations claimed for dispatch.")

@@ -30,6 +30,8 @@ int command_cancel(struct invocation *inv);
 int command_retry(struct invocation *inv);
 int command_rollback(struct invocation *inv);
 int command_steps(struct invocation *inv);
+int command_stream(struct invocation *inv);
+int command_state(struct invocation *inv);
 int command_op_correct(struct invocation *inv);
 int command_signal(struct invocation *inv);
 int command_event_list(struct invocation *inv);

@@ -26,6 +26,7 @@
 #include "fence/calls/presence.h"
 #include "fence/fence.h"
 #include "fence/poll_filter.h"
+#include "fence/streams/writer.h"
 #include "net/trace/trace.h"
 #include "outbox/outbox.h"
 #include "pool/pool.h"
@@ -403,6 +404,8 @@ static bool start_console(struct pod *pod)
 static int start(struct pod *pod, const sigset_t *signals)
 {
     if (pod->cfg->n_workers > 0) {
+        if (stream_writer_start(pod->cfg) && pod->cfg->stream.logs)
+            workers_forward_logs(stream_append_log);
         pod->workers = session_pod_workers(pod->cfg);
         if (pod->workers == NULL)
             return EXIT_CANNOT_RUN;
@@ -469,6 +472,7 @@ int pod_run(const struct config *cfg)
     trace_stop();
     broker_close(pod.broker);
     workers_stop(pod.workers);
+    stream_writer_stop();
     lock_destroy(&pod.lock);
     log_event(LOG_INFO, "pod.ended", LOG_INT("code", code));
     return code;

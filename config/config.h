@@ -31,6 +31,7 @@ struct config_kafka {
 struct config {
     struct config_postgres postgres;
     struct config_redis redis;
+    struct config_stream stream;
     struct config_schema_registry schema_registry;
     struct config_topics topics;
     struct config_pod pod;

@@ -19,7 +19,7 @@ OPTION(postgres, pooler, BOOL, "false", 0, 0, "", 0,
        "Use only unnamed prepared statements, for a transaction pooler such as PgBouncer. Migrations need a direct connection")
 
 OPTION(redis, url, TEXT, "", 0, 0, "", SECRET,
-       "redis://[user:password@]host[:port][/database], the same with rediss:// for TLS, or unix:///path. Empty: no pre-filter, PostgreSQL alone decides")
+       "redis://[user:password@]host[:port][/database], the same with rediss:// for TLS, or unix:///path. Empty: no streams and no pre-filter")
 OPTION(redis, ca_file, TEXT, "", 0, 0, "", 0, "Certificate authorities (PEM) to trust for rediss://. Empty: the system's")
 OPTION(redis, on_failure, CHOICE, "bypass", 0, 0, "bypass|hold", 0,
        "Behaviour when Redis is unavailable. bypass: request leases from PostgreSQL directly. hold: ignore wake-up hints and leave those runs to the sweep")
@@ -28,6 +28,13 @@ OPTION(redis, key_life, CHOICE, "short", 0, 0, "short|lease", 0,
        "Lifetime of a pre-filter key. short: key_ttl_ms. lease: lease.ttl_ms, extended at each renewal")
 OPTION(redis, key_ttl_ms, INT, "5000", 100, 600000, "ms", 0, "Lifetime of a pre-filter key when key_life is short")
 OPTION(redis, prefix, TEXT, "holdfast:", 0, 0, "", 0, "Prefix of all keys")
+
+OPTION(stream, run_bytes, INT, "4194304", 4096, 1073741824, "bytes", 0,
+       "Chunks that Redis keeps of one run; older ones are dropped. Its log lines get a sixteenth as much again")
+OPTION(stream, total_bytes, INT, "268435456", 4096, 1099511627776, "bytes", 0,
+       "Chunks that Redis keeps of all runs; the streams that have been idle longest are dropped. Log lines get a quarter as much again")
+OPTION(stream, keep_ms, INT, "3600000", 1000, 604800000, "ms", 0, "How long Redis keeps a run's chunks and log lines after the last one")
+OPTION(stream, logs, BOOL, "true", 0, 0, "", 0, "Copy the log lines of SDK tasks to Redis, for the console and `holdfast stream --logs`")
 
 OPTION(schema_registry, url, TEXT, "", 0, 0, "", 0,
        "Schema Registry for sources with format = avro. Several URLs, separated by commas, are tried in turn")
@@ -144,6 +151,8 @@ OPTION(api, operator_groups, TEXT, "", 0, 0, "", 0,
 OPTION(api, reader_groups, TEXT, "", 0, 0, "", 0, "Groups whose members are readers")
 OPTION(api, viewer_groups, TEXT, "", 0, 0, "", 0, "Groups whose members are viewers")
 OPTION(api, sessions, INT, "4", 1, 64, "", 0, "Concurrent API requests per role; each uses up to two database connections")
+OPTION(api, max_readers, INT, "1000", 1, 20000, "", 0,
+       "Open streams and requests that wait for a reply, together. Each has a thread, and each stream a connection to Redis")
 
 OPTION(log, level, CHOICE, "info", 0, 0, "debug|info|warn|error", 0, "Minimum level to log")
 OPTION(log, file, TEXT, "", 0, 0, "", 0, "File to append to, reopened on SIGHUP. Empty: standard error")

@@ -143,7 +143,12 @@ struct config_api {
     const char *listen, *hosts, *operator_tokens, *viewer_tokens, *viewer_dsn;
     const char *reader_tokens, *operator_groups, *reader_groups, *viewer_groups;
     const char *proxy_secret, *proxy_user_header, *proxy_groups_header;
-    int64_t sessions;
+    int64_t sessions, max_readers;
+};
+
+struct config_stream {
+    int64_t run_bytes, total_bytes, keep_ms;
+    bool logs;
 };
 
 struct config_admin {

@@ -6,6 +6,7 @@
 #include <microhttpd.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -150,6 +151,70 @@ static void add_header(struct MHD_Response *response, const char *name, const ch
     }
 }
 
+static bool is_closed(struct MHD_Connection *connection)
+{
+    struct pollfd peer = {
+        .fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
+        .events = POLLRDHUP};
+    return poll(&peer, 1, 0) > 0;
+}
+
+bool http_server_is_closed(const struct http_server_request *request)
+{
+    return is_closed(request->connection);
+}
+
+struct feeding {
+    struct http_server_feed feed;
+    struct MHD_Connection *connection;
+    struct text part;
+    size_t sent;
+    bool last;
+};
+
+static ssize_t feed_read(void *opaque, uint64_t position, char *buffer, size_t max)
+{
+    (void)position;
+    struct feeding *f = opaque;
+    while (f->sent == f->part.n) {
+        if (f->last)
+            return MHD_CONTENT_READER_END_OF_STREAM;
+        text_reset(&f->part);
+        f->sent = 0;
+        f->last = !f->feed.next(f->feed.opaque, &f->part);
+        if (f->part.n == 0 && is_closed(f->connection))
+            return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    size_t n = f->part.n - f->sent < max ? f->part.n - f->sent : max;
+    memcpy(buffer, f->part.p + f->sent, n);
+    f->sent += n;
+    return (ssize_t)n;
+}
+
+static void feed_free(void *opaque)
+{
+    struct feeding *f = opaque;
+    f->feed.close(f->feed.opaque);
+    text_free(&f->part);
+    free(f);
+}
+
+static struct MHD_Response *response_of(const struct http_server_request *request,
+                                        const struct http_server_answer *answer)
+{
+    size_t n = answer->body->n;
+    if (answer->feed.next == NULL)
+        return MHD_create_response_from_buffer(n, text_take(answer->body), MHD_RESPMEM_MUST_FREE);
+    text_free(answer->body);
+    struct feeding *f = memory_new(1, sizeof *f);
+    *f = (struct feeding){.feed = answer->feed, .connection = request->connection};
+    struct MHD_Response *response = MHD_create_response_from_callback(
+        MHD_SIZE_UNKNOWN, CONNECTION_MEMORY / 2, feed_read, f, feed_free);
+    CHECK(response != NULL);
+    add_header(response, "X-Accel-Buffering", "no"); // nginx would hold the parts back
+    return response;
+}
+
 static enum MHD_Result answer_with(struct http_server *server, struct http_server_request *request)
 {
     struct text body = TEXT_EMPTY;
@@ -165,9 +230,7 @@ static enum MHD_Result answer_with(struct http_server *server, struct http_serve
         text_free(&body);
         return MHD_YES;
     }
-    size_t n = body.n;
-    struct MHD_Response *response =
-        MHD_create_response_from_buffer(n, text_take(&body), MHD_RESPMEM_MUST_FREE);
+    struct MHD_Response *response = response_of(request, &answer);
     if (response == NULL) {
         return MHD_NO;
     }
@@ -371,9 +434,10 @@ static enum outcome refuse(const char **ret_reason, const char *reason)
     return OUTCOME_INVALID;
 }
 
-static enum outcome open_server(const char *listen, bool threaded, http_server_fn *handler,
+static enum outcome open_server(const char *listen, unsigned threads, http_server_fn *handler,
                                 void *opaque, struct http_server **ret, const char **ret_reason)
 {
+    bool threaded = threads > 0;
     struct sockaddr_storage address;
     socklen_t n = 0;
     if (!parse_listen(listen, &address, &n)) {
@@ -396,7 +460,7 @@ static enum outcome open_server(const char *listen, bool threaded, http_server_f
         0, NULL, NULL, on_request, server, MHD_OPTION_LISTEN_SOCKET, fd,
         MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, server, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned)(threaded ? THREADS_MAX : CONNECTIONS_MAX + CONNECTIONS_SPARE),
+        (unsigned)(threaded ? threads : CONNECTIONS_MAX + CONNECTIONS_SPARE),
         MHD_OPTION_UNESCAPE_CALLBACK, on_escaped, server, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned)IDLE_SECONDS, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY,
         MHD_OPTION_END);
@@ -412,13 +476,14 @@ static enum outcome open_server(const char *listen, bool threaded, http_server_f
 enum outcome http_server_open(const char *listen, http_server_fn *handler, void *opaque,
                               struct http_server **ret, const char **ret_reason)
 {
-    return open_server(listen, false, handler, opaque, ret, ret_reason);
+    return open_server(listen, 0, handler, opaque, ret, ret_reason);
 }
 
-enum outcome http_server_open_threaded(const char *listen, http_server_fn *handler, void *opaque,
-                                       struct http_server **ret, const char **ret_reason)
+enum outcome http_server_open_threaded(const char *listen, unsigned extra, http_server_fn *handler,
+                                       void *opaque, struct http_server **ret,
+                                       const char **ret_reason)
 {
-    return open_server(listen, true, handler, opaque, ret, ret_reason);
+    return open_server(listen, THREADS_MAX + extra, handler, opaque, ret, ret_reason);
 }
 
 uint16_t http_server_port(const struct http_server *server)

@@ -50,6 +50,19 @@ struct span http_server_unescape(char *text);
 // The static reason phrase of a status code.
 const char *http_server_status_text(unsigned status);
 
+// Whether the client has closed its side of the connection. Does not block.
+bool http_server_is_closed(const struct http_server_request *request);
+
+// A body of unknown length, for a threaded server. Both functions run on the connection's thread,
+// after the handler has returned.
+struct http_server_feed {
+    // Appends the next part, which may be empty, and may block for about a second. It is not called
+    // again until the client has accepted that part. False: this is the last one.
+    bool (*next)(void *opaque, struct text *ret);
+    void (*close)(void *opaque); // exactly once
+    void *opaque;
+};
+
 // What a handler fills in. Starts as 200, text/plain, no body.
 struct http_server_answer {
     unsigned status;
@@ -59,6 +72,7 @@ struct http_server_answer {
     const char *retry_after;  // for 503: Retry-After, in seconds
     const char *security_policy; // static Content-Security-Policy; NULL forbids everything
     struct text *body;        // owned by the server, empty; append to it
+    struct http_server_feed feed; // if `next` is set, it replaces the body
     bool wants_body;          // no answer yet: call again once the request is whole
 };
 
@@ -72,10 +86,12 @@ typedef void http_server_fn(void *opaque, const struct http_server_request *requ
 MUST_CHECK enum outcome http_server_open(const char *listen, http_server_fn *handler, void *opaque,
                                          struct http_server **ret, const char **ret_reason);
 
-// The same with a thread per connection (at most 256), so the handler may block and must be
-// thread-safe. Paths and query arguments stay percent-encoded, so that %2F differs from a slash.
-MUST_CHECK enum outcome http_server_open_threaded(const char *listen, http_server_fn *handler,
-                                                  void *opaque, struct http_server **ret,
+// The same with a thread per connection (at most 256 and `extra`), so the handler may block and
+// must be thread-safe. Paths and query arguments stay percent-encoded, so that %2F differs from a
+// slash.
+MUST_CHECK enum outcome http_server_open_threaded(const char *listen, unsigned extra,
+                                                  http_server_fn *handler, void *opaque,
+                                                  struct http_server **ret,
                                                   const char **ret_reason);
 
 // The port it listens on.

@@ -6,6 +6,7 @@
 #ifndef HOLDFAST_WORKER_WORKER_H
 #define HOLDFAST_WORKER_WORKER_H
 
+#include "base/uuid.h"
 #include "config/config.h"
 
 enum { WORKER_BUILD_SIZE = 101 };
@@ -64,6 +65,10 @@ bool workers_available(const struct workers *all, const char *worker);
 bool workers_ready(const struct workers *all, struct text *why);
 /* Runs fn(argument) as a callback, in order of posting. Thread: any. */
 void workers_post(struct workers *all, void (*fn)(void *), void *argument);
+
+/* Passes on each log record of a task or tool, as the JSON of a `log` event, which is valid during
+ * the call. `fn` must not block. Call it before any worker starts. */
+void workers_forward_logs(void (*fn)(struct uuid run_id, struct span event));
 
 /* These wait for running callbacks, so a callback must not use them. */
 

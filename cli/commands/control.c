@@ -3,6 +3,7 @@
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
+#include "cli/commands/live.h"
 #include "cli/commands/repair_text.h"
 #include "cli/session.h"
 
@@ -112,6 +113,8 @@ static int control(struct invocation *inv, const char *type)
     struct admin_reply reply = admin_control(&a, record, "cli", session_by(inv));
     if (reply.error != NULL && reply.outcome == OUTCOME_INVALID)
         return say_usage(inv, "%s", reply.error);
+    if (strcmp(type, "signal") == 0 && invocation_flag(inv, "reply"))
+        return print_reply_to(inv, &a, reply, request_id != NULL ? request_id : made);
     bool dry_run = invocation_flag(inv, "dry-run");
     if (json_get(reply.value, "rollback") != NULL)
         return session_finish(inv, reply, dry_run ? print_rollback_preview : print_rollback);
@@ -143,6 +146,11 @@ int command_signal(struct invocation *inv)
 {
     if (invocation_value(inv, "input") != NULL && invocation_value(inv, "start") == NULL)
         return say_usage(inv, "--input needs --start");
+    int64_t timeout_us;
+    if (!invocation_timeout(inv, &timeout_us))
+        return EXIT_CANNOT_RUN;
+    if (timeout_us > 0 && !invocation_flag(inv, "reply"))
+        return say_usage(inv, "--timeout needs --reply");
     return control(inv, "signal");
 }
 

@@ -2,6 +2,7 @@
 #include "console/api/api.h"
 
 #include "base/lock.h"
+#include "base/service.h"
 #include "console/api/api_int.h"
 #include "console/assets_int.h"
 
@@ -17,6 +18,7 @@ struct api {
     struct http_server *server;
     const char *url;
     struct api_refusals refusals;
+    struct api_readers readers;
     struct lock lock;
     struct api_access *access; // replaced under the lock
 };
@@ -76,8 +78,10 @@ static void respond(struct api *api, struct api_call *call, const struct api_acc
     else if (is_public)
         serve_asset(call, path);
     else if (api_parse_request(call) &&
-             api_authorize(call, sessions_for(api, api_highest_role(call))))
-        api_sessions_run(sessions_for(api, call->role), call, api_dispatch);
+             api_authorize(call, sessions_for(api, api_highest_role(call))) &&
+             api_sessions_run(sessions_for(api, call->role), call, api_dispatch) &&
+             call->then != NULL)
+        call->then(call, &api->readers);
 }
 
 static void serve(void *opaque, const struct http_server_request *request,
@@ -88,10 +92,12 @@ static void serve(void *opaque, const struct http_server_request *request,
         text_add_str(answer->body, "ok\n");
         return;
     }
+    unsigned generation = atomic_load(&api->readers.generation); // before the access that it dates
     struct api_access *access CLEANUP(access_drop) = access_hold(api);
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct api_call call = {
         .request = request, .answer = answer, .arena = arena, .spec = api->spec};
+    call.generation = generation;
     respond(api, &call, access);
     if (call.refusal != NULL)
         api_log_refusal(&call, &api->refusals, api->operators);
@@ -110,6 +116,7 @@ const char *api_reload(struct api *api, const struct config *cfg)
     struct api_access *previous = api->access;
     api->access = access;
     access = previous;
+    atomic_fetch_add(&api->readers.generation, 1);
     return NULL;
 }
 
@@ -121,6 +128,9 @@ struct api *api_start(const struct config *cfg, const char **ret_error)
                         .options = &cfg->api,
                         .operators = api_sessions_new(cfg, false),
                         .viewers = api_sessions_new(cfg, true)};
+    api->readers.cfg = cfg;
+    api->readers.sessions = api_sessions_new(cfg, false);
+    service_raise_file_limit();
     lock_init(&api->lock);
     const struct asset *spec = find_asset("/api/v1/openapi.json");
     struct json_error problem;
@@ -130,7 +140,8 @@ struct api *api_start(const struct config *cfg, const char **ret_error)
     const char *listen = cfg->api.listen;
     *ret_error = api_reload(api, cfg);
     if (*ret_error != NULL ||
-        http_server_open_threaded(listen, serve, api, &api->server, ret_error) != OUTCOME_OK) {
+        http_server_open_threaded(listen, (unsigned)cfg->api.max_readers, serve, api, &api->server,
+                                  ret_error) != OUTCOME_OK) {
         api_stop(api);
         return NULL;
     }
@@ -148,7 +159,9 @@ void api_stop(struct api *api)
 {
     if (api == NULL)
         return;
+    atomic_store(&api->readers.stopping, true);
     http_server_close(api->server);
+    api_sessions_free(api->readers.sessions);
     api_sessions_free(api->operators);
     api_sessions_free(api->viewers);
     access_drop(&api->access);

@@ -33,6 +33,16 @@ struct api_access {
     size_t n_entries;
 };
 
+// What the requests that stay open share. They have their own database sessions, so that they
+// cannot delay the other routes.
+struct api_readers {
+    const struct config *cfg;
+    struct api_sessions *sessions;
+    atomic_int open;
+    atomic_uint generation; // rises with each reload of the tokens
+    atomic_bool stopping;
+};
+
 // One request. Everything lives in its arena.
 struct api_call {
     const struct http_server_request *request;
@@ -51,6 +61,9 @@ struct api_call {
     const char *refusal; // for api_log_refusal()
     struct admin *admin;
     const char *content_type; // of a success; NULL: JSON
+    unsigned generation;      // of api_readers, when the caller was authenticated
+    // Writes the response once `admin` is released, if the route waits for something.
+    void (*then)(struct api_call *call, struct api_readers *readers);
 };
 
 // response.c
@@ -96,6 +109,10 @@ const char *api_check_spec(const struct json_value *spec, struct arena *arena);
 
 // routes.c. Runs the operation with call->admin and writes the response.
 bool api_dispatch(struct api_call *call);
+
+// stream.c and reply.c, for api_call.then. The latter needs signal_id in the body.
+void api_stream(struct api_call *call, struct api_readers *readers);
+void api_await_reply(struct api_call *call, struct api_readers *readers);
 
 // sessions.c. A bounded, thread-safe pool of database sessions for one kind of token.
 MUST_CHECK struct api_sessions *api_sessions_new(const struct config *cfg, bool for_viewers);

@@ -44,6 +44,8 @@ static unsigned failure_status(struct admin_reply reply)
 
 void api_respond(struct api_call *call, struct admin_reply reply)
 {
+    if (call->then != NULL)
+        return;
     if (reply.error == NULL && outcome_class(reply.outcome) == CLASS_DONE) {
         const struct json_value *documented = json_get(call->operation, "responses");
         if (reply.outcome == OUTCOME_CREATED && json_get(documented, "201") != NULL)

@@ -1,6 +1,7 @@
 // Maps each operationId of openapi.json to a request of admin/.
 #include "console/api/api_int.h"
 
+#include "admin/live.h"
 #include "admin/queries.h"
 #include "admin/repair.h"
 #include "admin/schedule.h"
@@ -86,7 +87,7 @@ static struct admin_reply submit(struct api_call *c)
 
 static struct admin_reply control(struct api_call *c)
 {
-    const char *type = last_segment(c);
+    const char *type = operation_starts_with(c, "request") ? "signal" : last_segment(c);
     bool is_signal = strcmp(type, "signal") == 0;
     struct span run = value_text(c->params, "run_id"), tenant = value_text(c->params, "tenant");
     struct json_builder *b = json_builder_new(c->arena);
@@ -108,9 +109,34 @@ static struct admin_reply control(struct api_call *c)
     json_put_text(b, record, is_signal ? "signal_id" : "request_id",
                   span_of(uuid_format(uuid_v7(), id)));
     for (struct json_iter it = json_iter(c->body); json_next(&it);)
-        if (!is_signal || !span_eq_text(it.key, "reason")) // a signal's is in the audit log only
+        if (!span_eq_text(it.key, "timeout_ms") &&
+            (!is_signal || !span_eq_text(it.key, "reason"))) // a signal's is in the audit log only
             json_set(b, record, it.key, json_new_copy(b, it.value));
     return admin_control(c->admin, signed_record(c, json_seal(b, record)), c->who.via, c->who.by);
+}
+
+static struct admin_reply request(struct api_call *c)
+{
+    char id[UUID_TEXT_SIZE];
+    if (json_get(c->body, "signal_id") == NULL)
+        c->body =
+            value_with_text(c->arena, c->body, "signal_id", span_of(uuid_format(uuid_v7(), id)));
+    struct admin_reply sent = admin_signal_result(c->admin, control(c));
+    if (sent.error == NULL && outcome_class(sent.outcome) == CLASS_DONE)
+        c->then = api_await_reply;
+    return sent;
+}
+
+static struct admin_reply get_state(struct api_call *c)
+{
+    return admin_state(c->admin, value_text(c->params, "tenant"), value_text(c->params, "task_id"),
+                       value_text(c->params, "run_id"));
+}
+
+static struct admin_reply stream(struct api_call *c)
+{
+    c->then = api_stream;
+    return (struct admin_reply){0};
 }
 
 static struct admin_reply bulk(struct api_call *c)
@@ -287,6 +313,11 @@ static const struct route {
     {"cancelTask", .run = control},
     {"retryTask", .run = control},
     {"signalTask", .run = control},
+    {"requestTask", .run = request},
+    {"getTaskState", .run = get_state, .shows_payloads = true},
+    {"getRunState", .run = get_state, .shows_payloads = true},
+    {"streamTask", .run = stream, .shows_payloads = true},
+    {"streamRun", .run = stream, .shows_payloads = true},
     {"bulkCancel", .run = bulk},
     {"bulkRetry", .run = bulk},
     {"listOperations", .query = admin_operations},

@@ -7,6 +7,7 @@
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/run/resume_int.h"
+#include "pool/run/stream_int.h"
 #include "schemas/codec/rfc3339.h"
 #include "worker/worker.h"
 
@@ -248,6 +249,7 @@ static void on_begin(struct worker_call *call)
     step->session->live.echo = worker_protocol(call) < 2;
     if (!step->session->live.echo)
         live_listen(step->pool->live, step->session, on_update, step);
+    run_stream_begin(step->session);
     context_write(step->session, &line);
     restart_timeout(step);
     worker_send(call, "start", (struct span){line.p, line.n - 1});
@@ -258,6 +260,12 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct step *step = (struct step *)call;
     if (span_eq_text(verb, "timer") && worker_protocol(call) >= 2) {
         set_timer(step, body);
+        return;
+    }
+    if (span_eq_text(verb, "chunk")) {
+        const char *problem = run_stream_chunk(step->session, body);
+        if (problem != NULL)
+            fail(step, "output_refused", span_of(problem));
         return;
     }
     bool decided = span_eq_text(verb, "decide");

@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "net/trace/trace.h"
+#include "pool/run/stream_int.h"
 
 struct sessions {
     struct lock lock;
@@ -133,6 +134,7 @@ void session_free(struct session *s)
         return;
     arena_free(s->step);
     history_free(s->history);
+    run_stream_free(s->stream);
     for (size_t i = 0; i < COUNT_OF(s->replaced); i++)
         free(s->replaced[i].own);
     text_free(&s->live.written);

@@ -77,6 +77,7 @@ struct session {
     struct session *queued; /* in lists of whoever holds it */
 
     struct live_state live;
+    struct run_stream *stream; /* NULL until a step writes a chunk */
 
     /* shared */
     atomic_int stop;                /* enum session_stop */

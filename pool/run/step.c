@@ -13,6 +13,7 @@
 #include "pool/run/followups_int.h"
 #include "pool/run/give_back_int.h"
 #include "pool/run/resume_int.h"
+#include "pool/run/stream_int.h"
 #include "pool/spans_int.h"
 #include "schemas/messages/intent.h"
 
@@ -177,6 +178,7 @@ static void written(struct commit_request *r)
 {
     struct session *s = r->opaque;
     calls_send(s->pool, s, r);
+    run_stream_committed(s, &r->decision);
     r->then(r);
 }
 
@@ -196,6 +198,7 @@ void step_commit(struct pool *p, struct session *s, const struct decision *d,
         .then = done,
         .opaque = s,
     };
+    run_stream_prepare(s, &s->commit.decision);
     calls_reserve(p, &s->commit);
     commit_prepare(&s->commit);
     commit_push(lane_of(p, s), &s->commit);

@@ -98,10 +98,14 @@ const struct json_value *mask_run_value(const struct config *cfg, struct span ha
     for (size_t i = 0; i < cfg->n_handlers; i++)
         if (span_eq_text(handler, cfg->handlers[i].name))
             known = &cfg->handlers[i];
-    v = hide_all(&cfg->privacy.masks, "", v, arena);
-    for (size_t i = 0; i < cfg->n_handlers; i++)
-        if (known == NULL || known == &cfg->handlers[i])
-            v = hide_all(&cfg->handlers[i].masks, "", v, arena);
+    /* The checkpoint of an SDK run holds its state one level down. */
+    const char *const roots[] = {"", "/$state"};
+    for (size_t r = 0; r < (json_get(v, "$state") != NULL ? 2U : 1U); r++) {
+        v = hide_all(&cfg->privacy.masks, roots[r], v, arena);
+        for (size_t i = 0; i < cfg->n_handlers; i++)
+            if (known == NULL || known == &cfg->handlers[i])
+                v = hide_all(&cfg->handlers[i].masks, roots[r], v, arena);
+    }
     if (known != NULL && known->kind != HANDLER_PLAN)
         return v;
     v = hide_tools(cfg, NULL, "/steps/*/result", v, arena);
@@ -324,6 +328,18 @@ static bool any_mask(const struct config *cfg)
     for (size_t i = 0; i < cfg->n_handlers; i++)
         n += cfg->handlers[i].masks.n;
     return n > 0 || mask_is_on(cfg, NULL);
+}
+
+struct span mask_live_value(const struct config *cfg, struct span handler, struct span json,
+                            struct arena *arena)
+{
+    const struct json_value *v = NULL;
+    if (!any_mask(cfg) || json.n == 0 || (json.p[0] != '{' && json.p[0] != '['))
+        return json;
+    if (!parse(json, arena, &v))
+        return span_of(arena_printf(arena, "\"%s\"", masked));
+    return json_write(mask_tool_value(cfg, NULL, mask_run_value(cfg, handler, v, arena), arena),
+                      arena);
 }
 
 struct span mask_story(const struct config *cfg, struct span story, struct arena *arena)

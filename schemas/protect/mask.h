@@ -24,6 +24,11 @@ const struct json_value *mask_tool_value(const struct config *cfg, const struct 
 const struct json_value *mask_run_value(const struct config *cfg, struct span handler,
                                         const struct json_value *v, struct arena *arena);
 
+/* A chunk, state or reply, as compact JSON text. The masks of the handler and of all tools apply.
+ * An object or array that cannot be parsed is masked as a whole. */
+struct span mask_live_value(const struct config *cfg, struct span handler, struct span json,
+                            struct arena *arena);
+
 /* Evidence about an operation of that tool: its members body and completion. A body that is not
  * whole JSON cannot be masked and is withheld; size and digest stay. */
 struct span mask_evidence(const struct config *cfg, const struct config_tool *tool,

@@ -35,6 +35,7 @@ DECLARE
         "tool_pause": "o", "tool_hold": "w", "tool_pauses": "wov", "rate_limited_since": "w",
         "converge": "wo", "compensate": "wo", "undo_due": "wo", "undo_refused": "w",
         "admin_rollback": "o", "admin_correct": "o", "admin_retry_facts": "wo", "admin_journal": "wov",
+        "admin_live": "wo", "admin_reply_rows": "wo",
         "resolve": "o", "cancel_operation": "o", "raise_capability": "o", "close_undo": "o",
 
         "service_acquire": "w", "service_renew": "w", "service_release": "w",

@@ -12,6 +12,7 @@ from guards_live import LIVE
 from guards_rollback import ROLLBACK
 from guards_run import RUN
 from guards_scenes import scenes
+from guards_streams import STREAMS
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
 
 COMMIT, FENCE = FUNCTIONS + "runs/commit_step.sql", FUNCTIONS + "runs/commit_fence.sql"
@@ -124,6 +125,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + RUN + LIVE + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK
+GUARDS = LISTED + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

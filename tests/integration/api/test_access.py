@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.lib.api_stack import OPERATIONS, OPERATOR, SPEC, send
+from tests.lib.api_stack import OPERATIONS, OPERATOR, SPEC, VIEWER, send
 from tests.lib.stack import wait_until
 
 ACME, BOTH, READER, SECRET = (f"{name}-0123456789abcdef" for name in ("acme", "both", "reader", "secret"))
@@ -112,6 +112,13 @@ def test_a_reader_sees_payloads_and_cannot_act(console, other):
     for name in (name for name, (method, _, _) in OPERATIONS.items() if method == "POST"):
         key, body, query = request_for(name, other)
         assert "operator role" in console.call(name, key, body, expect=403, token=READER, **query)["detail"]
+
+
+def test_a_viewer_gets_no_state_or_stream(console, other):
+    assert console.call("getRunState", other["run_id"], token=READER)["state"] is None
+    for name in ("getRunState", "getTaskState", "streamRun", "streamTask"):
+        key, _, query = request_for(name, other)
+        assert "payloads" in console.call(name, key, expect=403, token=VIEWER, **query)["detail"]
 
 
 def test_groups_of_the_proxy(console, other):

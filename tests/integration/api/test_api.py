@@ -347,7 +347,8 @@ def test_schemathesis(stack, tmp_path):
         f"--header=Authorization: Bearer {OPERATOR}", "--seed=1", "--max-examples=10", "--phases=coverage,fuzzing",
         "--request-timeout=60", "--suppress-health-check=all", "--checks=all",
         "--exclude-checks=positive_data_acceptance",  # a schema cannot say which cursors and handlers exist
+        "--exclude-operation-id-regex=^(stream|request)",  # they wait for a run
     ]  # fmt: skip
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=800, check=False)
     assert done.returncode == 0, done.stdout[-10000:] + done.stderr
-    assert f"Tested: {len(OPERATIONS)}" in done.stdout
+    assert f"Tested: {len(OPERATIONS) - 3}" in done.stdout

@@ -78,7 +78,7 @@ ELSEWHERE = {
     "purge_apply": "retention/test_purge.py", "retention_sweep": "locks as purge_apply", "erase_task": "retention/test_erase.py",
     "followups_due": "reads",
     "admin_rollback": "workflow/test_rollback.py", "admin_correct": "effects/test_correct.py",
-    "admin_retry_facts": "reads", "admin_journal": "reads",
+    "admin_retry_facts": "reads", "admin_journal": "reads", "admin_live": "reads", "admin_reply_rows": "reads",
     "admin_runs": "reads", "admin_operations": "reads", "admin_status": "reads", "admin_activity": "reads",
     "admin_run_details": "reads", "admin_lookup": "reads", "admin_actions": "reads", "admin_replays": "reads",
     "admin_schedule_inputs": "reads", "admin_run_schedule": "locks a schedule, and creates a run that nobody else knows",

@@ -62,6 +62,8 @@ for functions in ALLOWED.values():
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}
     functions.add("admin_journal")
 WORKER.add("admin_retry_facts")
+WORKER |= {"admin_live", "admin_reply_rows"}
+OPERATOR |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_rollback", "admin_correct", "admin_retry_facts"}
 WORKER |= {"pod_report", "admin_record_action"}
 OPERATOR |= {"admin_record_action", "admin_run_schedule"}

@@ -1,0 +1,216 @@
+// Merges a run's stream in Redis with its state and status in PostgreSQL.
+#include "admin/live_int.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/memory.h"
+#include "fence/streams/reader.h"
+#include "schemas/protect/mask.h"
+
+#define POLL_US CLOCK_SECOND
+#define FASTEST_POLL_US (25 * CLOCK_MS)
+// How long after a commit its chunks may still be on their way to Redis.
+#define GRACE_US (2 * CLOCK_SECOND)
+enum { LAST_READ_MS = 50 };
+
+struct admin_follower {
+    const struct config *cfg;
+    void (*on_event)(void *opaque, const char *position, const char *type, struct span data);
+    void *opaque;
+    struct stream_position position;
+    struct stream_reader *reader;
+    char *handler, *ending; // `ending` is the final status, or NULL
+    struct text state, event;
+    struct arena *scratch;
+    int64_t revision;
+    int64_t polled_us, poll_us;
+    // By `expected_us`, the reader should have seen this many streaming steps finish.
+    int64_t committed, expected, expected_us;
+};
+
+static void emit(struct admin_follower *f, const char *type)
+{
+    char position[STREAM_POSITION_SIZE];
+    f->on_event(f->opaque, stream_position_format(&f->position, position), type,
+                text_span(&f->event));
+    text_reset(&f->event);
+}
+
+static void on_stream_event(void *opaque, const struct stream_event *e)
+{
+    struct admin_follower *f = opaque;
+    struct text *t = &f->event;
+    if (strcmp(e->type, "log") == 0) {
+        text_add_span(t, e->data);
+    } else if (strcmp(e->type, "gap") == 0) {
+        text_addf(t, "{\"of\":\"%s\",\"detail\":\"", e->of_logs ? "logs" : "chunks");
+        text_add_json(t, e->data);
+        text_add_str(t, "\"}");
+    } else {
+        text_add_str(t, "{\"step\":\"");
+        text_add_json(t, e->step);
+        text_add_char(t, '"');
+        if (strcmp(e->type, "chunk") == 0) {
+            arena_reset(f->scratch);
+            text_addf(t, ",\"index\":%" PRId64 ",\"data\":", e->index);
+            text_add_span(t, mask_live_value(f->cfg, span_of(f->handler), e->data, f->scratch));
+        }
+        text_add_char(t, '}');
+    }
+    emit(f, e->type);
+}
+
+static void apply(struct admin_follower *f, struct admin *a, const struct json_value *live)
+{
+    const struct json_value *checkpoint = json_get(live, "checkpoint");
+    struct span status = value_text(live, "status"), state = admin_live_state(a, live);
+    f->revision = (int64_t)json_number(json_get(live, "revision"));
+    if (checkpoint != NULL && !json_integer(json_get(checkpoint, "$streamed"), &f->committed))
+        f->committed = 0;
+    if (!span_eq_text(status, "pending") && !span_eq_text(status, "running"))
+        f->ending = memory_copy_text(status.p);
+    if (f->expected <= f->position.finished || f->ending != NULL) {
+        int64_t idle_us = (int64_t)json_number(json_get(live, "idle_ms")) * CLOCK_MS;
+        f->expected = f->committed;
+        f->expected_us = clock_deadline_us(GRACE_US - (idle_us > 0 ? idle_us : 0));
+    }
+    if (!span_is_null(state) && !span_eq(state, text_span(&f->state))) {
+        text_reset(&f->state);
+        text_add_span(&f->state, state);
+        text_addf(&f->event, "{\"state\":%.*s}", SPAN_ARG(state));
+        emit(f, "state");
+    }
+}
+
+static void schedule_poll(struct admin_follower *f)
+{
+    f->polled_us = clock_mono_us();
+    f->poll_us = f->polled_us + POLL_US;
+}
+
+// Finds the run. A position names its own, which need not be the task's latest any more.
+static struct admin_reply locate(struct admin *a, const struct admin_follow_options *o,
+                                 struct stream_position *ret)
+{
+    char text[UUID_TEXT_SIZE];
+    if (!span_is_null(o->after) && !stream_position_parse(o->after, ret))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "the position is not the ID of a stream event");
+    struct admin_reply live = admin_live(a, o->tenant, o->task, o->run, -1);
+    if (live.error != NULL)
+        return live;
+    struct uuid found;
+    CHECK(uuid_parse(value_text(live.value, "run"), &found));
+    if (span_is_null(o->after))
+        ret->run_id = found;
+    if (uuid_eq(found, ret->run_id))
+        return live;
+    struct admin_reply named =
+        admin_live(a, SPAN_NULL, SPAN_NULL, span_of(uuid_format(ret->run_id, text)), -1);
+    if (named.error != NULL && outcome_class(named.outcome) != CLASS_REFUSED)
+        return named;
+    if (!span_is_null(o->run) || !span_eq(value_text(named.value, "task_id"), o->task) ||
+        !span_eq(value_text(named.value, "tenant_id"), value_text(live.value, "tenant_id")))
+        return admin_fail(a, OUTCOME_INVALID, NULL, "the position belongs to another stream");
+    return named;
+}
+
+struct admin_follower *admin_follow_open(struct admin *a, const struct config *cfg,
+                                         const struct admin_follow_options *options)
+{
+    struct stream_position position = {0};
+    struct admin_reply live = locate(a, options, &position);
+    if (json_bool(json_get(live.value, "erased"))) // Redis may still have its chunks
+        live = admin_fail(a, OUTCOME_NOT_ALLOWED, NULL, "the run's payloads were erased");
+    if (live.error != NULL)
+        return NULL;
+    struct admin_follower *f = memory_new(1, sizeof *f);
+    *f = (struct admin_follower){.cfg = cfg,
+                                 .on_event = options->on_event,
+                                 .opaque = options->opaque,
+                                 .position = position,
+                                 .handler = memory_copy_text(value_text(live.value, "handler").p),
+                                 .scratch = arena_new()};
+    f->reader = stream_reader_new(cfg, &f->position, options->logs, on_stream_event, f);
+    schedule_poll(f);
+    if (!admin_follow_has_ended(f))
+        apply(f, a, live.value);
+    return f;
+}
+
+void admin_follow_close(struct admin_follower *f)
+{
+    if (f == NULL)
+        return;
+    stream_reader_free(f->reader);
+    text_free(&f->state);
+    text_free(&f->event);
+    arena_free(f->scratch);
+    free(f->handler);
+    free(f->ending);
+    free(f);
+}
+
+bool admin_follow_needs_poll(const struct admin_follower *f)
+{
+    return f->ending == NULL && clock_mono_us() >= f->poll_us;
+}
+
+bool admin_follow_poll(struct admin_follower *f, struct admin *a)
+{
+    char run[UUID_TEXT_SIZE];
+    struct admin_reply live = admin_live(
+        a, SPAN_NULL, SPAN_NULL, span_of(uuid_format(f->position.run_id, run)), f->revision);
+    schedule_poll(f);
+    if (live.error == NULL)
+        apply(f, a, live.value);
+    return live.error == NULL || outcome_class(live.outcome) == CLASS_RETRY ||
+           outcome_class(live.outcome) == CLASS_UNKNOWN;
+}
+
+// The reader has seen all that Redis has, or all that it will get to see.
+static void settle(struct admin_follower *f, bool available)
+{
+    if (f->position.finished < f->expected) {
+        if (clock_mono_us() < f->expected_us)
+            return;
+        f->position.finished = f->expected;
+        const char *why = available ? "chunks are no longer in Redis, or never reached it"
+                          : f->cfg->redis.url[0] == '\0'
+                              ? "streams need redis.url, which is not set"
+                              : "Redis is unavailable";
+        on_stream_event(f, &(struct stream_event){.type = "gap", .data = span_of(why)});
+    }
+    if (f->ending == NULL)
+        return;
+    char run[UUID_TEXT_SIZE];
+    f->position.phase = STREAM_ENDED;
+    text_addf(&f->event, "{\"run_id\":\"%s\",\"status\":\"%s\"}",
+              uuid_format(f->position.run_id, run), f->ending);
+    emit(f, "end");
+}
+
+void admin_follow_read(struct admin_follower *f)
+{
+    int wait_ms = f->ending != NULL ? LAST_READ_MS : clock_poll_ms(f->poll_us);
+    switch (stream_read(f->reader, wait_ms > 0 ? wait_ms : 1)) {
+    case STREAM_MORE:
+        break;
+    case STREAM_COMMITTED:
+        f->poll_us = f->polled_us + FASTEST_POLL_US;
+        break;
+    case STREAM_CAUGHT_UP:
+        settle(f, true);
+        break;
+    case STREAM_UNAVAILABLE: // while the run goes on, Redis may come back with the chunks
+        if (f->ending != NULL || f->cfg->redis.url[0] == '\0')
+            settle(f, false);
+        break;
+    }
+}
+
+bool admin_follow_has_ended(const struct admin_follower *f)
+{
+    return f->position.phase == STREAM_ENDED;
+}

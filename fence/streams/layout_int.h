@@ -1,0 +1,29 @@
+// What the writer and the reader of streams agree on.
+//
+// PREFIXchunks:RUN and PREFIXlogs:RUN are Redis streams, each with a hash KEY:meta. An entry has
+// the fields of enum entry_field, in that order. PREFIXcommits:RUN has one entry, which is replaced
+// after a commit that readers should look at.
+#ifndef HOLDFAST_FENCE_STREAMS_LAYOUT_INT_H
+#define HOLDFAST_FENCE_STREAMS_LAYOUT_INT_H
+
+#include "base/clock.h"
+
+enum entry_field {
+    ENTRY_PREVIOUS, // the ID of the entry before, or "0-0"; a reader that lacks it has a gap
+    ENTRY_TYPE,     // chunk, reset, gap, done or log
+    ENTRY_EPOCH,
+    ENTRY_FINISHED, // the streaming steps that the run had finished before
+    ENTRY_STEP,
+    ENTRY_INDEX,
+    // Of a chunk or log line: "[VALUE]", possibly encrypted. The brackets keep user data from being
+    // taken for an encrypted value. Of done: "idle" if no other step is streaming.
+    ENTRY_DATA,
+    ENTRY_FIELDS
+};
+
+#define STREAM_TIMEOUT_US (3 * CLOCK_SECOND)
+
+// The script is in two parts, because C limits the length of a string.
+extern const char stream_script_functions[], stream_script_body[];
+
+#endif
