@@ -30,6 +30,8 @@ export class Action<T = unknown> implements Handle<T> {
   readonly owner: Strand;
   intent?: Intent;
   signal?: string;
+  /** Makes the result of a signal wait from its payload and the signal's ID. */
+  asRequest?: (payload: unknown, signalId: string) => unknown;
   until: number | null = null;
   /** Its start was found in the journal. */
   recorded = false;

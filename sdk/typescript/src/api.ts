@@ -1,4 +1,5 @@
 // The client's requests to the HTTP API of `holdfast serve`.
+import { setMaxListeners } from "node:events";
 import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
@@ -11,12 +12,13 @@ const TIMEOUT_MS = 15_000;
 const MAX_SOCKETS = 4; // the server has few database sessions
 const WITHHELD = ['"[masked]"', '"sealed with ', '"not shown: ']; // what the API puts in place of a value
 
-/** The HTTP API refused a request. `status` is undefined if it did not answer. */
+/** The HTTP API refused a request. `status` and the problem's `code` are undefined if it did not answer. */
 export class ApiError extends HoldfastError {
   constructor(
     detail: string,
     readonly status?: number,
     options?: ErrorOptions,
+    readonly code?: string,
   ) {
     super(detail, options);
   }
@@ -72,12 +74,18 @@ export interface Schedule {
 
 type Query = Record<string, string | number | string[] | undefined>;
 
+function refusal(status: number, problem: { detail?: string; code?: string } | null): ApiError {
+  return new ApiError(String(problem?.detail ?? `status ${status}`), status, undefined, problem?.code);
+}
+
 /** Redirects are not followed, so the token goes nowhere else. */
 export class Api {
   private readonly url: URL;
   private readonly transport: typeof http | typeof https;
   private readonly agent: http.Agent;
   private readonly requests = new Set<http.ClientRequest>();
+  private readonly closing = new AbortController();
+  readonly closed = this.closing.signal;
 
   constructor(
     url: string,
@@ -87,26 +95,25 @@ export class Api {
     if (!/^https?:\/\//.test(url) || !URL.canParse(url))
       throw new RangeError(`api "${url}" must be an http or https URL`);
     this.url = new URL(url);
+    setMaxListeners(0, this.closed); // one for each stream
     this.transport = this.url.protocol === "https:" ? https : http;
     this.agent = new this.transport.Agent({ maxSockets: MAX_SOCKETS });
   }
 
   close(): void {
+    this.closing.abort(new HoldfastError("the client is closed"));
     for (const request of this.requests) request.destroy(new Error("the client is closed"));
   }
 
-  async request(
-    path: string[],
-    { body, query }: { body?: object; query?: Query } = {},
-  ): Promise<ReturnType<typeof parse>> {
+  /** A request that `waits` has its own connection, so that it delays no other. */
+  private create(path: string[], query: Query | undefined, data: string | undefined, waits: boolean) {
     const pairs = Object.entries(path[0] === "session" ? {} : { tenant: this.tenantId, ...query });
     const search = pairs.flatMap(([name, value]) =>
       [value ?? []].flat().map((item) => `${name}=${encodeURIComponent(item)}`),
     );
     const target = [this.url.pathname.replace(/\/$/, ""), "api/v1", ...path.map(encodeURIComponent)].join("/");
-    const data = body && encode("the request", body);
     const request = this.transport.request(this.url, {
-      agent: this.agent,
+      agent: waits ? false : this.agent,
       method: data ? "POST" : "GET",
       path: search.length ? `${target}?${search.join("&")}` : target,
       headers: {
@@ -115,6 +122,44 @@ export class Api {
       },
     });
     this.requests.add(request);
+    return request;
+  }
+
+  private unusable(cause: unknown): ApiError {
+    const { message, code } = cause as NodeJS.ErrnoException;
+    return new ApiError(`no usable answer from the API at ${this.url.host}: ${message || code}`, undefined, { cause });
+  }
+
+  /** Yields a body that the server keeps open, and ends only if there is none (204). Throws ApiError. */
+  async *stream(path: string[], query: Query, signal: AbortSignal): AsyncGenerator<string> {
+    signal.throwIfAborted();
+    const request = this.create(path, query, undefined, true);
+    const abort = () => request.destroy(new Error("aborted"));
+    signal.addEventListener("abort", abort);
+    request.setTimeout(TIMEOUT_MS, () => request.destroy(new Error(`it was silent for ${TIMEOUT_MS} ms`)));
+    try {
+      const response = await new Promise<http.IncomingMessage>((resolve, reject) =>
+        request.on("error", reject).on("response", resolve).end(),
+      );
+      if (response.statusCode === 204) return;
+      if (response.statusCode !== 200) throw refusal(response.statusCode!, parse(await text(response)));
+      yield* response.setEncoding("utf8");
+      throw new Error("the stream closed before its end");
+    } catch (cause) {
+      throw cause instanceof ApiError ? cause : this.unusable(cause);
+    } finally {
+      signal.removeEventListener("abort", abort);
+      this.requests.delete(request);
+      request.destroy();
+    }
+  }
+
+  async request(
+    path: string[],
+    { body, query, waits = false }: { body?: object; query?: Query; waits?: boolean } = {},
+  ): Promise<ReturnType<typeof parse>> {
+    const data = body && encode("the request", body);
+    const request = this.create(path, query, data, waits);
     let timer, status, answer;
     try {
       [status, answer] = await new Promise<[number, ReturnType<typeof parse>]>((resolve, reject) => {
@@ -128,13 +173,12 @@ export class Api {
       });
     } catch (cause) {
       request.destroy();
-      const { message, code } = cause as NodeJS.ErrnoException;
-      throw new ApiError(`no usable answer from the API at ${this.url.host}: ${message || code}`, undefined, { cause });
+      throw this.unusable(cause);
     } finally {
       clearTimeout(timer);
       this.requests.delete(request);
     }
-    if (status >= 300) throw new ApiError(String(answer?.detail ?? `status ${status}`), status);
+    if (status >= 300) throw refusal(status, answer);
     return answer;
   }
 

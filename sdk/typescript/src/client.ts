@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import {
   Api,
+  ApiError,
   ResultGone,
   type RunFilter,
   type RunInfo,
@@ -21,6 +22,7 @@ import { type KafkaOptions, warn } from "./kafka/options.js";
 import { type Message, type Offsets, POLL_MS, TopicReader } from "./kafka/reader.js";
 import { Poller } from "./poller.js";
 import { Results } from "./results.js";
+import { follow, request as sendRequest, type StreamEvent, type StreamOptions } from "./streams.js";
 import { type Duration, encode, identifier, optionalMs, plainObject, snakeCase } from "./values.js";
 import { type SentRequest, Wait } from "./wait.js";
 
@@ -147,7 +149,7 @@ export class Client {
   submit<In, Out>(task: Task<In, Out> | string, input?: NoInfer<In>, options?: SubmitOptions): Promise<Submission<Out>>;
   async submit(task: Task | string, input?: unknown, options: SubmitOptions = {}): Promise<Submission<unknown>> {
     const { taskId = randomUUID(), ...fields } = options;
-    return this.request(taskId, {
+    return this.send(taskId, {
       handler: nameOf(task),
       input: plainObject("the input", input),
       dedup: options.onActive ? "none" : "task_id",
@@ -217,6 +219,43 @@ export class Client {
     await this.track(() => this.connection.send(record));
   }
 
+  /**
+   * Sends a signal through the API, and returns the task's reply. With the same `signalId`, the signal is delivered
+   * once and the reply can be fetched again. Throws NoReply, a TimeoutError or ApiError.
+   */
+  async request<Reply = unknown>(
+    taskId: string,
+    name: string,
+    payload: unknown = null,
+    options: { timeout?: Duration; signalId?: string } = {},
+  ): Promise<Reply> {
+    const signal = { name: identifier("signal name", name), payload, signal_id: options.signalId ?? randomUUID() };
+    return (await sendRequest(this.needApi(), checkTaskId(taskId), signal, optionalMs(options.timeout))) as Reply;
+  }
+
+  /** Returns the last committed state of the task's latest run, or null. Throws TaskNotFound or ApiError. */
+  async state<State = unknown>(taskId: string): Promise<State | null> {
+    const read = async () => (await this.needApi().request(["tasks", checkTaskId(taskId), "state"])).state;
+    try {
+      return await read();
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.code !== "missing") throw error;
+    }
+    await this.status(taskId); // waits for a submission that is still in Kafka
+    return read();
+  }
+
+  /**
+   * Iterates over the stream of the task's latest run, from its start or `after` a position, to its "end" event. It
+   * reconnects for up to a minute. Throws TaskNotFound if the task is not stored within five seconds, or ApiError.
+   */
+  stream<Chunk = unknown, State = unknown>(
+    taskId: string,
+    options: StreamOptions = {},
+  ): AsyncGenerator<StreamEvent<Chunk, State>> {
+    return follow(this.needApi(), checkTaskId(taskId), options) as AsyncGenerator<StreamEvent<Chunk, State>>;
+  }
+
   /** Signals the task's active run. If there is none, atomically starts `options.task` with this signal. */
   async signalOrStart<In>(taskId: string, name: string, payload: unknown, options: StartOptions<In>): Promise<void> {
     const { task, input, signalId = randomUUID(), ...fields } = options;
@@ -240,7 +279,7 @@ export class Client {
 
   /** Continues an ended task from its recorded steps. With `fresh`, repeats every step and effect. */
   retry<Out = unknown>(taskId: string, { fresh = false } = {}): Promise<Submission<Out>> {
-    return this.request(taskId, { type: "retry", fresh });
+    return this.send(taskId, { type: "retry", fresh });
   }
 
   /**
@@ -301,7 +340,7 @@ export class Client {
     };
   }
 
-  private async request<Out>(taskId: string, fields: Record<string, unknown>): Promise<Submission<Out>> {
+  private async send<Out>(taskId: string, fields: Record<string, unknown>): Promise<Submission<Out>> {
     const id = randomUUID();
     const record = this.record(checkTaskId(taskId), { ...fields, request_id: id });
     const request = await this.track(async () => {

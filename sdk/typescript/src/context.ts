@@ -5,6 +5,7 @@ import { type EventKey, signalName } from "./event-waits.js";
 import { around, stepMiddleware } from "./hooks.js";
 import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js";
 import { type Json, type Known, withIntegers } from "./json.js";
+import { encodeLive, plainState, REPLY, type Request as SignalRequest } from "./live.js";
 import { race } from "./race.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
@@ -153,6 +154,28 @@ export class Context {
     const ms = optionalMs(options.timeout);
     identifier("signal name", name);
     return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, name));
+  }
+
+  /** Waits for a signal as signal() does, and returns it with a means to reply to its sender. */
+  request<T = unknown>(name: string, options: { timeout?: Duration } = {}): Handle<SignalRequest<T>> {
+    const ms = optionalMs(options.timeout);
+    identifier("signal name", name);
+    const asRequest = (payload: unknown, signalId: string): SignalRequest<unknown> => ({
+      payload,
+      reply: (value) => {
+        const text = encodeLive("the reply", value, true);
+        this.run.start(this.run.create("value", REPLY + signalId), text);
+      },
+    });
+    return this.run.begin(() => this.run.addWait(ms === undefined ? null : this.run.nowMs() + ms, name, asRequest));
+  }
+
+  /**
+   * Shows clients and operators what the run is doing. The value is committed before the next step starts.
+   * Throws a TypeError if it has no JSON form, and a RangeError above 250,000 bytes.
+   */
+  setState(value: unknown): void {
+    this.run.setState(plainState(value));
   }
 
   /** Waits for a source's next event with this name and key, which may have arrived already. Throws SignalTimeout. */

@@ -50,6 +50,8 @@ export class Journal {
   unsaved: Batch[] = [];
   /** Digests of what earlier runs published, also after the point from which this retry starts. */
   private readonly published = new Map<unknown, number>();
+  /** Unsaved. */
+  private checkpoint?: Batch["checkpoint"];
   private loaded = 0;
   /** Of the first entry. Release 0.2.0 wrote none. */
   private format?: number;
@@ -122,6 +124,16 @@ export class Journal {
     this.unsaved.push({ journal: [entry], ...along });
   }
 
+  setState(value: unknown): void {
+    if (!this.checkpoint) this.unsaved.push({});
+    this.checkpoint = { $state: value };
+  }
+
+  discard(): void {
+    this.unsaved = [];
+    this.checkpoint = undefined;
+  }
+
   /** Returns whether an earlier run published this message. Each such message answers one call. */
   publishedEarlier(digest: string): boolean {
     const count = this.published.get(digest) ?? 0;
@@ -145,6 +157,10 @@ export class Journal {
       taken++;
     }
     this.unsaved.splice(0, taken);
-    return batch;
+    // A state must not precede the results that led to it.
+    const { checkpoint } = this;
+    if (!checkpoint || this.unsaved.length) return batch;
+    this.checkpoint = undefined;
+    return { ...batch, checkpoint };
   }
 }

@@ -8,6 +8,8 @@ export interface Result {
   /** Of a step: the duration of its last attempt, and how many failed before it. */
   ms?: number;
   failures?: number;
+  /** Of a request. */
+  signal_id?: string;
 }
 export interface StartEntry {
   type: "start";
@@ -112,6 +114,7 @@ export interface Batch {
   publish?: Publication[];
   consume?: string[];
   listen?: string[];
+  checkpoint?: { $state: unknown };
 }
 
 export interface Decision extends Batch {
@@ -135,7 +138,10 @@ export interface Divergence {
   cause?: unknown;
 }
 
-export type Message = [verb: "save" | "decide", body: Decision] | [verb: "timer", body: { at: number }];
+export type Message =
+  | [verb: "save" | "decide", body: Decision]
+  | [verb: "timer", body: { at: number }]
+  | [verb: "chunk", body: { step: string; data: string }];
 
 export interface Invocation {
   tool: string;

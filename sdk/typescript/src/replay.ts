@@ -229,11 +229,25 @@ export class Run {
     return handle;
   }
 
-  create<T>(kind: string, base: string): Action<T> {
+  private checkCaller(kind: string): void {
     if (insideStep())
       throw new Fail("ctx cannot be used inside a step; move this to the task function", { reason: "invalid_use" });
     if ((kind === "event" || kind === "value") && this.callerLost())
       throw new Fail("a branch that lost ctx.race() cannot use ctx any more", { reason: "invalid_use" });
+  }
+
+  setState(value: unknown): void {
+    this.checkCaller("value");
+    if (!this.ending) this.journal.setState(value);
+    this.touch();
+  }
+
+  sendChunk(step: string, data: string): void {
+    this.send?.("chunk", { step, data });
+  }
+
+  create<T>(kind: string, base: string): Action<T> {
+    this.checkCaller(kind);
     let name = base;
     while (this.actions.has(name)) {
       // Numbering an effect would hide a repeated one.
@@ -312,9 +326,10 @@ export class Run {
     return action;
   }
 
-  addWait<T>(until: number | null, signal?: string): Action<T> {
+  addWait<T>(until: number | null, signal?: string, asRequest?: Action["asRequest"]): Action<T> {
     const action = signal ? this.create<T>("signal", `$signal:${signal}`) : this.create<T>("sleep", "$sleep");
     action.signal = signal;
+    action.asRequest = asRequest;
     action.until = this.start(action, until);
     this.waits.add(action);
     return action;
@@ -428,7 +443,7 @@ export class Run {
     if (error instanceof RetryAfter) this.ending.retry_after_ms = error.delayMs;
     else if (!final) this.ending.retry = true;
     if (this.journal.replaying) {
-      this.journal.unsaved = [];
+      this.journal.discard();
       return;
     }
     // A retry repeats the action that failed, unless the function responded with an effect such as a refund.
@@ -445,7 +460,7 @@ export class Run {
     if (this.ending) return;
     const what = name.startsWith(PATCH) ? `patch "${name.slice(PATCH.length)}"` : `${kind} "${name}"`;
     const detail = `replay diverged: recorded ${what} ${problem}; the code changed or is not deterministic`;
-    this.journal.unsaved = [];
+    this.journal.discard();
     this.divergence = { reason: "replay_diverged", step: name, detail, ...(cause !== undefined && { cause }) };
     this.ending = divergenceDecision(this.divergence);
     this.touch();
@@ -507,6 +522,7 @@ export class Run {
       action.value = action.intent
         ? unescape(this.journal.ordered(this.operations.get(action.name)?.result))
         : result.value && parseChecked(result.value);
+    if (action.asRequest && !action.error) action.value = action.asRequest(action.value, result.signal_id ?? "");
     this.wake(action);
   }
 
@@ -617,7 +633,9 @@ export class Run {
     }
     this.signals = this.signals.filter((other) => other !== signal);
     this.consumed.add(signal.signal_id);
-    return this.complete(action, order, { value: checked(this.journal.ordered(signal.payload), true) }, { consume: [signal.signal_id] });
+    const result: Result = { value: checked(this.journal.ordered(signal.payload), true) };
+    if (action.asRequest) result.signal_id = signal.signal_id;
+    return this.complete(action, order, result, { consume: [signal.signal_id] });
   }
 
   // Decisions.

@@ -4,11 +4,12 @@ import type { Foreign } from "./foreign.js";
 import type { Origin } from "./logs.js";
 import type { Strands } from "./strands.js";
 
-/** A step or tool has only `origin`. */
+/** A step has only `origin` and `writeChunk`, and a tool only `origin`. */
 export interface Scope {
   foreign?: Foreign;
   strands?: Strands;
   origin?: Origin;
+  writeChunk?: (text: string) => void;
 }
 
 export const scope = new AsyncLocalStorage<Scope>();

@@ -76,8 +76,8 @@ export class Steps {
     return failures ? { ms, failures } : { ms };
   }
 
-  private inside<T>(step: Step, work: () => T): T {
-    return scope.run({ origin: originOf(this.run.context, step.action.name) }, work);
+  private inside<T>(step: Step, work: () => T, writeChunk?: (text: string) => void): T {
+    return scope.run({ origin: originOf(this.run.context, step.action.name), writeChunk }, work);
   }
 
   async start(step: Step): Promise<void> {
@@ -89,7 +89,11 @@ export class Steps {
     this.running.set(step, { controller, timer });
     try {
       const execute = async () => await step.execute(signal);
-      const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute)));
+      // The function may leave work behind that outlives its attempt.
+      const write = (text: string) => {
+        if (this.running.get(step)?.controller === controller) this.run.sendChunk(step.action.name, text);
+      };
+      const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write)));
       if (signal.aborted) return;
       this.stop(step);
       this.run.stepFinished(step.action, { ...result, ...this.measured(step) });

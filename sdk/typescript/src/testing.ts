@@ -11,7 +11,9 @@ import { message, type Published } from "./publish.js";
 import { check, type History } from "./replay-check.js";
 import { Run } from "./replay.js";
 import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys } from "./json.js";
+import { REPLY } from "./live.js";
 import { operationName } from "./requests.js";
+import { NoReply } from "./streams.js";
 import { runLookup, runTool } from "./tools.js";
 import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainObject } from "./values.js";
 import { runTask } from "./worker.js";
@@ -88,6 +90,10 @@ export class TestRun<Out = unknown> {
   readonly events: [type: string, data: unknown][] = [];
   readonly published: Published[] = [];
   readonly calls = new Map<string, Call>();
+  /** The last committed value of ctx.setState(). */
+  state: unknown = null;
+  /** As a reader has them after applying the resets. */
+  chunks: { step: string; data: unknown }[] = [];
   runId: string = randomUUID();
   /** @internal */
   wakeMs = 0;
@@ -100,6 +106,7 @@ export class TestRun<Out = unknown> {
   private readonly journal: JournalRow[] = [];
   private signals: Signal[] = [];
   private readonly consumed = new Set<string>();
+  private readonly streaming = new Set<string>();
   private listen: string[] = [];
   private readonly adoptable = new Map<string, Call>();
   private awaitedCalls: Call[] = [];
@@ -129,8 +136,26 @@ export class TestRun<Out = unknown> {
   }
 
   async signal(name: string, payload?: unknown): Promise<void> {
+    await this.send(name, payload, randomUUID());
+  }
+
+  /** Sends a signal, skips time until the task replies, and returns the reply. Throws NoReply or Blocked. */
+  async request<Reply = unknown>(name: string, payload?: unknown): Promise<Reply> {
+    const signalId = randomUUID();
+    await this.send(name, payload, signalId);
+    this.runner.renewLookups();
+    for (;;) {
+      for (const entry of this.journal.flatMap((row) => row.entries))
+        if (entry.type === "start" && entry.name === REPLY + signalId) return parse(entry.value as string);
+      if (this.status !== "running") throw new NoReply(`task "${this.taskId}" has ended without replying to "${name}"`);
+      if (!(await this.runner.skip(Infinity)))
+        throw new Blocked(`${this.taskId} waits without having replied to "${name}"`);
+    }
+  }
+
+  private async send(name: string, payload: unknown, signalId: string): Promise<void> {
     this.signals.push({
-      signal_id: randomUUID(),
+      signal_id: signalId,
       name,
       payload: plain("the payload", payload),
       at: this.runner.now.toISOString(),
@@ -163,6 +188,9 @@ export class TestRun<Out = unknown> {
     }
     this.calls.clear();
     this.settledAt.clear();
+    this.streaming.clear();
+    this.chunks = [];
+    this.state = null;
     this.status = "running";
     this.runId = randomUUID();
     this.failures = this.wakeMs = this.idleWakes = 0;
@@ -211,6 +239,11 @@ export class TestRun<Out = unknown> {
 
   private apply(decision: Decision): void {
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
+    if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
+    for (const entry of decision.journal ?? []) {
+      if (entry.type === "done") this.streaming.delete(entry.name);
+      else if (entry.type === "attempt") this.reset(entry.name);
+    }
     for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
     this.published.push(...(decision.publish ?? []).map(message));
     this.signals = this.signals.filter((signal) => !decision.consume?.includes(signal.signal_id));
@@ -232,6 +265,10 @@ export class TestRun<Out = unknown> {
       this.idleWakes = decision.journal?.some(({ type }) => type !== "timer") ? 0 : this.idleWakes + 1;
       this.wakeMs += this.idleWakes < MAX_IDLE_WAKES ? (decision.ms ?? Infinity) : Infinity;
     }
+  }
+
+  private reset(name: string): void {
+    if (this.streaming.delete(name)) this.chunks = this.chunks.filter(({ step }) => step !== name);
   }
 
   /** @internal */
@@ -293,6 +330,7 @@ export class TestRun<Out = unknown> {
     const timeOut = () => receive(["decide", { decision: "fail", failure, retry: true }]);
     const deadline = setTimeout(timeOut, Math.min(run.timeoutMs + STALL_MS, MAX_TIMER_MS));
     this.executing = true;
+    for (const name of this.streaming) this.reset(name);
     try {
       while (this.status === "running") {
         if (!messages.length) await new Promise<void>((resolve) => (notify = resolve));
@@ -301,6 +339,9 @@ export class TestRun<Out = unknown> {
           // Time passes at its real speed while a step executes.
           clearTimeout(timer);
           timer = setTimeout(() => receive(["expired", body]), Math.min(body.at - runner.nowMs, MAX_TIMER_MS));
+        } else if (verb === "chunk") {
+          this.streaming.add(body.step);
+          this.chunks.push({ step: body.step, data: parse(body.data) });
         } else if (verb === "expired") {
           runner.nowMs = Math.max(runner.nowMs, body.at);
           await runner.progress();

@@ -3,6 +3,7 @@
 from . import events
 from ._actions import Retry
 from ._forms import register_converter
+from ._live import Request, write_chunk
 from ._logs import log_context
 from ._replay import Handle
 from ._tools import Accepted
@@ -27,6 +28,7 @@ from .errors import (
 )
 from .hooks import Invocation, Middleware
 from .options import TaskOptions, ToolOptions
+from .streams import NoReply, StreamEvent
 
 __all__ = [
     "Accepted",
@@ -45,15 +47,18 @@ __all__ = [
     "InvalidSignal",
     "Invocation",
     "Middleware",
+    "NoReply",
     "NotSent",
     "Operation",
     "Rejected",
+    "Request",
     "ResultGone",
     "Retry",
     "RetryAfter",
     "RunInfo",
     "SignalTimeout",
     "StepFailed",
+    "StreamEvent",
     "Submission",
     "SyncContext",
     "Task",
@@ -65,4 +70,5 @@ __all__ = [
     "events",
     "log_context",
     "register_converter",
+    "write_chunk",
 ]

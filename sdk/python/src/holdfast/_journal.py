@@ -41,6 +41,7 @@ class Journal:
             for entry in row["entries"]
             if entry["type"] == "start" and entry["name"].startswith(_publish.NAME)
         )
+        self._checkpoint: Object | None = None  # unsaved
         self._loaded = 0
         self._revision: int = context["revision"]
         self._written: list[Object] = []  # since that revision
@@ -116,8 +117,14 @@ class Journal:
         size = len(dumps(fields).encode(errors="replace")) if size is None else size + _SMALL_ITEM_BYTES
         self.unsaved.append((size, fields))
 
+    def set_state(self, value: object) -> None:
+        if not self._checkpoint:
+            self.add(0)
+        self._checkpoint = {"$state": value}
+
     def discard(self) -> None:
         self.unsaved.clear()
+        self._checkpoint = None
 
     def take(self) -> Object:
         """Remove and return as much unsaved work as one commit accepts."""
@@ -130,6 +137,8 @@ class Journal:
                 items = batch.setdefault(field, [])
                 items.append(item)
                 full |= len(items) == _MAX_ITEMS.get(field)
+        if self._checkpoint and not self.unsaved:  # a state must not precede the results that led to it
+            batch["checkpoint"], self._checkpoint = self._checkpoint, None
         if "journal" in batch and not self._format:
             self._format = batch["journal"][0]["format"] = _FORMAT
         self._written.extend(batch.get("journal", ()))

@@ -231,6 +231,15 @@ class Run:
         self.journal.add(journal=self._start_entry(action, value), **along)
         return value
 
+    def set_state(self, value: object) -> None:
+        self._check_caller()
+        self.journal.set_state(value)
+        self.activity.touch()
+
+    def send_chunk(self, step: str, text: str) -> None:
+        if self._send:
+            self._send("chunk", {"step": step, "data": text})
+
     def patched(self, change: str) -> bool:
         name = PATCH + change
         if name not in self.actions:
@@ -467,6 +476,8 @@ class Run:
                 value = json.loads(entry.get("value", "null"))
             note = functools.partial(self._note_mismatch, entry)
             action.value = convert_result(action.function, value, escaped=action.kind == "call", on_mismatch=note)
+        if action.as_request and not action.error:
+            action.value = action.as_request(action.value, entry.get("signal_id", ""))
         for waiter in action.waiters:
             if not waiter.done():
                 waiter.set_result(None)
@@ -565,6 +576,8 @@ class Run:
                 self._consumed.add(signal["signal_id"])
                 payload = _inputs.completed_payload(action, self.journal.ordered(signal["payload"]))
                 result, along = {"value": dumps(payload)}, {"consume": signal["signal_id"]}
+                if action.as_request:
+                    result["signal_id"] = signal["signal_id"]
         entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}
         self.journal.add(None if result else 0, journal=entry, **along)
         self._give(action, entry)

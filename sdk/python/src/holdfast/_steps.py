@@ -5,7 +5,7 @@ import logging
 import time
 from typing import TYPE_CHECKING, Any
 
-from . import _logs, _loop, errors
+from . import _live, _logs, _loop, errors
 from ._actions import Step, backoff_ms
 from ._values import Object, dumps, encode, encode_result
 
@@ -76,6 +76,12 @@ class Steps:
         task = step.task
         ends: list[float] = []
         _loop.thread_ends.set(ends)
+
+        def send_chunk(text: str) -> None:
+            if step.task is task:  # a thread may outlive its attempt
+                self._run.send_chunk(step.action.name, text)
+
+        _live.writer.set(_live.ChunkWriter(send_chunk))
         try:
             value = await step.execute()
             try:

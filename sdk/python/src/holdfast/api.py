@@ -1,5 +1,6 @@
 """The client's requests to the HTTP API of `holdfast serve`."""
 
+import contextlib
 import http.client
 import json
 from collections.abc import Iterator
@@ -17,11 +18,11 @@ _WITHHELD = ('"[masked]"', '"sealed with ', '"not shown: ')  # what the API puts
 
 
 class ApiError(HoldfastError):
-    """The HTTP API refused a request. `status` is None if it did not answer."""
+    """The HTTP API refused a request. `status` and the problem's `code` are None if it did not answer."""
 
-    def __init__(self, detail: str, status: int | None = None) -> None:
+    def __init__(self, detail: str, status: int | None = None, code: str | None = None) -> None:
         super().__init__(detail)
-        self.status = status
+        self.status, self.code = status, code
 
 
 class TaskNotFound(HoldfastError):
@@ -72,6 +73,14 @@ class Api:
             raise ValueError(f"api {url!r} must be an http or https URL")
 
     def request(self, *path: str, body: Object | None = None, query: Object | None = None) -> Any:
+        with self.open(*path, body=body, query=query) as response:
+            return json.loads(response.read())
+
+    @contextlib.contextmanager
+    def open(
+        self, *path: str, body: Object | None = None, query: Object | None = None
+    ) -> Iterator[http.client.HTTPResponse]:
+        """Yield a successful response. Raises ApiError, also if reading it fails."""
         target = "/".join([self._url.path.rstrip("/"), "api/v1", *(quote(part, safe="") for part in path)])
         if path != ("session",):
             target += "?" + urlencode({"tenant": self._tenant_id, **(query or {})}, doseq=True)
@@ -84,14 +93,15 @@ class Api:
         try:
             connection.request("POST" if data else "GET", target, data, headers)
             response = connection.getresponse()
-            answer = json.loads(response.read())
+            if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
+                problem = json.loads(response.read())
+                raise ApiError(str(problem.get("detail", response.reason)), response.status, problem.get("code"))
+            with response:
+                yield response
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise ApiError(f"no usable answer from the API at {self._url.netloc}: {error}") from error
         finally:
             connection.close()
-        if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
-            raise ApiError(str(answer.get("detail", response.reason)), response.status)
-        return answer
 
     def runs(self, query: Object) -> Iterator[RunInfo]:
         while True:

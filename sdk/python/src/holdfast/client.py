@@ -8,7 +8,7 @@ import json
 import os
 import time
 import uuid
-from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -17,7 +17,7 @@ from typing import Any, Generic, Literal, Self, TypedDict, TypeVar, Unpack, cast
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
-from . import events
+from . import events, streams
 from ._connection import Connection
 from ._poller import Poll, Poller
 from ._reader import REFRESH_SECONDS, Offsets, Wait, decode, is_group_denied
@@ -37,6 +37,7 @@ from .api import Api, ApiError, ResultGone, RunFilter, RunInfo, ScheduleOptions,
 from .app import Task
 from .errors import HoldfastError, TaskFailed
 from .events import Event
+from .streams import StreamEvent
 
 In = TypeVar("In")
 Out = TypeVar("Out")
@@ -294,6 +295,51 @@ class Client:
             }
         )
 
+    def request(
+        self,
+        task_id: str,
+        name: str,
+        payload: object = None,
+        *,
+        timeout: Duration | None = None,
+        signal_id: str | None = None,
+    ) -> Any:
+        """Send a signal through the API, and return the task's reply. Raises NoReply, TimeoutError or ApiError.
+
+        With the same `signal_id`, the signal is delivered once and the reply can be fetched again.
+        """
+        return next(itertools.chain.from_iterable(self._request(task_id, name, payload, timeout, signal_id)))
+
+    def _request(
+        self, task_id: str, name: str, payload: object, timeout: Duration | None, signal_id: str | None
+    ) -> Generator[builtins.list[Any], None, None]:
+        signal = {
+            "name": identifier("signal name", name),
+            "payload": plain_payload(payload),
+            "signal_id": signal_id or str(uuid.uuid4()),
+        }
+        return streams.request(self._need_api(), task_id, signal, None if timeout is None else milliseconds(timeout))
+
+    def state(self, task_id: str) -> Any:
+        """Return the last committed state of the task's latest run, or None. Raises TaskNotFound or ApiError."""
+        try:
+            return self._need_api().request("tasks", task_id, "state")["state"]
+        except ApiError as error:
+            if error.code != "missing":
+                raise
+        self.status(task_id)  # waits for a submission that is still in Kafka
+        return self._need_api().request("tasks", task_id, "state")["state"]
+
+    def stream(
+        self, task_id: str, *, after: str | None = None, logs: bool = False
+    ) -> Generator[StreamEvent, None, None]:
+        """Iterate over the stream of the task's latest run, from its start or `after` a position, to its "end" event.
+
+        It reconnects for up to a minute. Raises TaskNotFound if the task is not stored within five seconds, or ApiError.
+        """
+        with contextlib.closing(streams.follow(self._need_api(), task_id, after, logs)) as batches:
+            yield from itertools.chain.from_iterable(batches)
+
     def signal_or_start(
         self,
         task_id: str,
@@ -435,6 +481,27 @@ class AsyncClient:
         run_id: str | None = None,
     ) -> None:
         await self._call(lambda: self._client.signal(task_id, name, payload, signal_id=signal_id, run_id=run_id))
+
+    async def request(
+        self,
+        task_id: str,
+        name: str,
+        payload: object = None,
+        *,
+        timeout: Duration | None = None,
+        signal_id: str | None = None,
+    ) -> Any:
+        waits = self._client._request(task_id, name, payload, timeout, signal_id)
+        async with contextlib.aclosing(streams.in_thread(waits)) as replies:
+            return await anext(replies)
+
+    async def state(self, task_id: str) -> Any:
+        return await self._call(lambda: self._client.state(task_id))
+
+    def stream(
+        self, task_id: str, *, after: str | None = None, logs: bool = False
+    ) -> AsyncGenerator[StreamEvent, None]:
+        return streams.in_thread(streams.follow(self._client._need_api(), task_id, after, logs))
 
     async def signal_or_start(
         self,

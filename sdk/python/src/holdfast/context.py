@@ -6,15 +6,17 @@ import asyncio
 import concurrent.futures
 import functools
 import inspect
+import json
 import threading
 import uuid
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _annotations, _arguments, _loop, _publish, _race
+from . import _annotations, _arguments, _live, _loop, _publish, _race
 from ._actions import Action, Retry
 from ._event_waits import EventKey, signal_name
+from ._live import Request
 from ._replay import Handle, Run
 from ._requests import operation_name
 from ._values import Duration, epoch_ms, identifier, milliseconds, plain_object
@@ -210,11 +212,35 @@ class Context(_Common):
         """
         return self._signal(signal_name(name, key), type, timeout)
 
-    def _signal(self, name: str, type: object, timeout: Duration | None) -> Handle[Any]:
+    @overload
+    def request(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> Handle[Request[T]]: ...
+    @overload
+    def request(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Handle[Request[Any]]: ...
+    def request(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Handle[Request[Any]]:
+        """Wait for a signal as signal() does, and return it with a means to reply to its sender."""
+        return self._signal(identifier("signal name", name), type, timeout, self._as_request)
+
+    def _as_request(self, payload: T, signal_id: str) -> Request[T]:
+        return Request(payload, functools.partial(self._reply, signal_id))
+
+    def _reply(self, signal_id: str, value: object) -> None:
+        text = _live.encode_message("the reply", value)
+        self._run.start(self._run.create("value", _live.REPLY + signal_id), text)
+
+    def set_state(self, value: object) -> None:
+        """Show clients and operators what the run is doing. The value is committed before the next step starts.
+
+        Raises ValueError if it has no JSON form or exceeds 250,000 bytes.
+        """
+        self._run.set_state(json.loads(_live.encode_state(value)))
+
+    def _signal(
+        self, name: str, type: object, timeout: Duration | None, as_request: Callable[[Any, str], Any] | None = None
+    ) -> Handle[Any]:
         declared = _annotations.of_type(type)
         until = None if timeout is None else self._run.now_ms() + milliseconds(timeout)
         action = self._run.create("signal", "$signal:" + name)
-        action.signal, action.payload = name, declared
+        action.signal, action.payload, action.as_request = name, declared, as_request
         return self._run.add_wait(action, until)
 
     def emit(self, type: str, data: object = None) -> None:
@@ -297,12 +323,23 @@ class _Starter:
         return lambda *args, **kwargs: self._on_loop(lambda ctx: [getattr(ctx, method)(*args, **kwargs)])[0]
 
 
+class _ThreadContext(Context):
+    """Its requests are answered from the thread of a `def` task."""
+
+    def __init__(self, run: Run, on_loop: Callable[[Callable[[Context], Any]], Any]) -> None:
+        super().__init__(run)
+        self._on_loop = on_loop
+
+    def _reply(self, signal_id: str, value: object) -> None:
+        self._on_loop(lambda ctx: Context._reply(ctx, signal_id, value))
+
+
 class SyncContext(_Common):
     """Context for `def` tasks, which run in a thread. The methods are those of Context, but block."""
 
     def __init__(self, run: Run) -> None:
         super().__init__(run)
-        self._async = Context(run)
+        self._async = _ThreadContext(run, self._on_loop)
         self._loop = asyncio.get_running_loop()
         self.start = cast(Context, _Starter(self._on_loop))
         """Starts work without blocking: `ctx.all(ctx.start.step(...), ctx.start.call(...))`."""
@@ -387,6 +424,16 @@ class SyncContext(_Common):
     def event(self, name: str, key: EventKey, *, type: object = ..., timeout: Duration | None = ...) -> Any: ...
     def event(self, name: str, key: EventKey, *, type: object = Any, timeout: Duration | None = None) -> Any:
         return self._on_loop(lambda ctx: ctx.event(name, key, type=type, timeout=timeout))
+
+    @overload
+    def request(self, name: str, *, type: type[T], timeout: Duration | None = ...) -> Request[T]: ...
+    @overload
+    def request(self, name: str, *, type: object = ..., timeout: Duration | None = ...) -> Request[Any]: ...
+    def request(self, name: str, *, type: object = Any, timeout: Duration | None = None) -> Any:
+        return self._on_loop(lambda ctx: ctx.request(name, type=type, timeout=timeout))
+
+    def set_state(self, value: object) -> None:
+        self.start.set_state(value)
 
     def emit(self, type: str, data: object = None) -> None:
         self.start.emit(type, data)

@@ -19,13 +19,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import _loop, _publish, _replay, _replay_check, _tools, _worker
+from . import _live, _loop, _publish, _replay, _replay_check, _tools, _worker
 from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
+from .streams import NoReply
 
 In = TypeVar("In")
 Out = TypeVar("Out")
@@ -94,6 +95,11 @@ class Run(Generic[Out]):
     def _begin(self) -> None:
         self.status = "running"
         self.calls: dict[str, Call] = {}
+        self.state: Any = None
+        """The last committed value of ctx.set_state()."""
+        self.chunks: list[tuple[str, Any]] = []
+        """The step and value of each chunk, as a reader has them after applying the resets."""
+        self._streaming: set[str] = set()
         self._outcome: Any = None
         self._run_id = str(uuid.uuid4())
         self._revision = self._failures = self._idle_wakes = 0
@@ -115,9 +121,26 @@ class Run(Generic[Out]):
         return cast(Out, convert_result(self._task.function, self._outcome))
 
     def signal(self, name: str, payload: object = None) -> None:
+        self._signal(name, payload, str(uuid.uuid4()))
+
+    def request(self, name: str, payload: object = None) -> Any:
+        """Send a signal, skip time until the task replies, and return the reply. Raises NoReply or Blocked."""
+        signal_id = str(uuid.uuid4())
+        self._signal(name, payload, signal_id)
+        self._runner._renew_lookups()
+        while True:
+            for entry in (entry for row in self._journal for entry in row["entries"]):
+                if entry.get("name") == _live.REPLY + signal_id:
+                    return json.loads(entry["value"])
+            if self.status != "running":
+                raise NoReply(f'task "{self.task_id}" has ended without replying to "{name}"')
+            if not self._runner._skip(math.inf):
+                raise Blocked(f'{self.task_id} waits without having replied to "{name}"')
+
+    def _signal(self, name: str, payload: object, signal_id: str) -> None:
         self._signals.append(
             {
-                "signal_id": str(uuid.uuid4()),
+                "signal_id": signal_id,
                 "name": name,
                 "payload": stored(plain_payload(payload)),
                 "at": self._runner.now.isoformat(),
@@ -189,6 +212,11 @@ class Run(Generic[Out]):
         self._journal.append(
             {"run_id": self._run_id, "revision": self._revision, "entries": decision.get("journal", [])}
         )
+        if "checkpoint" in decision:
+            self.state = stored(decision["checkpoint"]["$state"])
+        entries = decision.get("journal", ())
+        self._streaming -= {entry["name"] for entry in entries if entry["type"] == "done"}
+        self._reset(self._streaming & {entry["name"] for entry in entries if entry["type"] == "attempt"})
         self.events += [(event["type"], event["body"]) for event in decision.get("events", ())]
         self.published += map(_publish.message, decision.get("publish", ()))
         self._signals = [s for s in self._signals if s["signal_id"] not in decision.get("consume", ())]
@@ -215,6 +243,11 @@ class Run(Generic[Out]):
             self._awaited_calls = [o.split("/")[2] for o in decision["operations"]] + [
                 i["id"] for i in decision.get("intents", ())
             ]
+
+    def _reset(self, steps: set[str]) -> None:
+        if steps:
+            self.chunks[:] = [chunk for chunk in self.chunks if chunk[0] not in steps]
+            self._streaming = self._streaming - steps
 
     def _match_events(self) -> None:
         for expires_ms, event in self._runner._events:
@@ -264,6 +297,7 @@ class Run(Generic[Out]):
         run.resume(context, lambda verb, body: messages.put_nowait((verb, json.loads(dumps(body)))))
         timer: asyncio.TimerHandle | None = None
         self._executing = True
+        self._reset(self._streaming)
         try:
             while self.status == "running":
                 try:
@@ -276,6 +310,9 @@ class Run(Generic[Out]):
                         timer.cancel()
                     delay = (body["at"] - runner._now_ms) / 1000
                     timer = asyncio.get_running_loop().call_later(delay, messages.put_nowait, ("expired", body))
+                elif verb == "chunk":
+                    self._streaming.add(body["step"])
+                    self.chunks.append((body["step"], json.loads(body["data"])))
                 elif verb == "expired":
                     runner._now_ms = max(runner._now_ms, body["at"])
                     await runner._progress()

@@ -1,0 +1,87 @@
+"""Chunks, states and replies: the values that a run shows while it is going on."""
+
+import asyncio
+import contextvars
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Generic, TypeVar
+
+from . import _forms, _json
+from ._values import dumps, encode
+from .errors import Fail
+
+T_co = TypeVar("T_co", covariant=True)
+REPLY = "$reply:"
+_MAX_BYTES = 250_000
+_MAX_QUEUED_CHUNKS = 64  # from the threads of one attempt to the event loop
+
+
+def _limited(what: str, text: str) -> str:
+    if _json.size(text) > _MAX_BYTES:
+        raise ValueError(f"{what} exceeds {_MAX_BYTES} bytes; store it elsewhere and pass a reference")
+    return text
+
+
+def encode_state(value: object) -> str:
+    """Return JSON text that PostgreSQL can store. Raises ValueError."""
+    return _limited("the state", encode("the state", value))
+
+
+def encode_message(what: str, value: object) -> str:
+    """Return the JSON text of a chunk or reply, which may contain any character. Raises ValueError."""
+    if not isinstance(value, str) and not _json.is_plain(value):
+        try:
+            value = _forms.Form(secrets="mask", tags=False)(_forms.without_iterators(value), ())
+            _json.check_storable(value, any_text=True)
+        except _json.Unstorable as error:
+            raise ValueError(f"{what} cannot be sent as JSON: {error}") from None
+    return _limited(what, dumps(value))
+
+
+class ChunkWriter:
+    """Passes the chunks of one attempt to `send`, in order and on the event loop. Thread-safe."""
+
+    def __init__(self, send: Callable[[str], None]) -> None:
+        self._send = send
+        self._loop, self._thread = asyncio.get_running_loop(), threading.get_ident()
+        self._slots: threading.Semaphore | None = None
+
+    def write(self, text: str) -> None:
+        if threading.get_ident() == self._thread:
+            self._send(text)
+            return
+        slots = self._slots = self._slots or threading.Semaphore(_MAX_QUEUED_CHUNKS)
+        slots.acquire()
+        self._loop.call_soon_threadsafe(self._pass_on, text, slots)
+
+    def _pass_on(self, text: str, slots: threading.Semaphore) -> None:
+        slots.release()
+        self._send(text)
+
+
+writer: contextvars.ContextVar[ChunkWriter | None] = contextvars.ContextVar("holdfast_chunk_writer", default=None)
+
+
+def write_chunk(value: object) -> None:
+    """Send a value, such as a model's token, to the readers of the run's stream. It never waits for them.
+
+    Call it in a step. If the step is retried, readers are told to discard its chunks. Raises ValueError if the value
+    has no JSON form or exceeds 250,000 bytes, and Fail outside a step.
+    """
+    current = writer.get()
+    if current is None:
+        raise Fail("write_chunk() can be used only inside a step", reason="invalid_use")
+    current.write(encode_message("the chunk", value))
+
+
+@dataclass(frozen=True)
+class Request(Generic[T_co]):
+    """A signal whose sender may be waiting for a reply."""
+
+    payload: T_co
+    _reply: Callable[[object], Any] = field(repr=False, compare=False)
+
+    def reply(self, value: object = None) -> None:
+        """Answer the sender, with the next commit. Only the first reply counts. Raises ValueError above 250,000 bytes."""
+        self._reply(value)
