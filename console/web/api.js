@@ -86,6 +86,26 @@ export async function post(url, body) {
   return JSON.parse(await request(url, `{${fields.join(",")}}`));
 }
 
+/**
+ * Yields the server-sent events of one connection. EventSource cannot send a token.
+ * @param {string} url @param {Record<string, Parameter>} parameters @param {AbortSignal} signal
+ */
+export async function* events(url, parameters, signal) {
+  const token = sessionStorage.getItem(TOKEN);
+  const headers = { ...(token && { Authorization: `Bearer ${token}` }) };
+  const response = await fetch(`api/v1${withQuery(url, parameters)}`, { headers, redirect: "manual", signal });
+  if (!response.ok || !response.body) return;
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = "", part; !(part = await reader.read()).done; ) {
+    const blocks = (rest + part.value).split("\n\n");
+    rest = blocks.pop() ?? "";
+    for (const block of blocks) {
+      const [, id, event, data] = /^id: (.*)\nevent: (.*)\ndata: ([^]*)$/.exec(block) ?? [];
+      if (data) yield { id, event, data: /** @type {StreamData} */ (JSON.parse(data, keepDigits)) };
+    }
+  }
+}
+
 /** Saves a response as a file. @param {string} url @param {Record<string, Parameter>} parameters @param {string} name */
 export async function download(url, parameters, name) {
   const href = URL.createObjectURL(new Blob([await request(withQuery(url, parameters))]));

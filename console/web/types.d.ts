@@ -69,6 +69,24 @@ type FailureGroup = Record<"group" | "handler" | "first_at" | "last_at", string>
 };
 type FailureGroups = { items: FailureGroup[]; groups: number; runs: number; complete: boolean };
 
+interface LogLine {
+  at: string;
+  level: string;
+  text: string;
+  step?: string;
+  traceback?: string;
+}
+
+/** The fields of all events of a stream. Each type has only its own. */
+interface StreamData extends LogLine {
+  step: string;
+  index: number;
+  data: unknown;
+  state: unknown;
+  of: string;
+  detail: string;
+}
+
 interface Run extends RunState, Record<"input" | "output" | "failure" | "last_failure" | "checkpoint", unknown> {
   max_attempts: number;
   deadline: string | null;

@@ -52,7 +52,8 @@ describe("repairs", () => {
       write("label", "L-1");
       const python = `PYTHONPATH=${join(ROOT, "sdk/python/src")} exec ${join(ROOT, ".venv/bin/python")}`;
       const app = `D=${stack.folder} ${python} -m holdfast ${join(ROOT, "tests/sdk/apps/repairs.py")}`;
-      return [`worker.shop.command=${app}`, `key.k1.file=${stack.path("key")}`, "encryption.write_key=k1", "privacy.mask=/card"];
+      const chat = `worker.chat.command=D=${stack.folder} ${python} -m holdfast ${join(ROOT, "tests/sdk/apps/streams.py")}`;
+      return [`worker.shop.command=${app}`, chat, `key.k1.file=${stack.path("key")}`, "encryption.write_key=k1", "privacy.mask=/card"];
     }, 1);
     browser = await launch();
     page = await newPage(browser, stack.url, problems);
@@ -63,6 +64,22 @@ describe("repairs", () => {
   });
   after(() => Promise.all([browser?.close(), stack.stop()]));
   afterEach(() => assert.deepEqual(problems.splice(0), []));
+
+  it("shows a run's state, stream and log as they arrive", async () => {
+    await stack.submit("live-1", { hold: true, fail: 1 }, { handler: "speak" });
+    await stack.run("live-1", "running");
+    await page.goto(`${stack.url}/#/runs/live-1`);
+    await see("1.9 ", section("Stream"));
+    await see('"talking"', section("State"));
+    await see("attempt 1", section("Log"));
+    await inspect(page, "live");
+    write("live-1.go", "");
+    await see("2.0 2.1 2.2", section("Stream"));
+    await see("ValueError: the model is overloaded", section("Log"));
+    await see('"done"', section("State"));
+    assert.deepEqual(await page.locator(`${section("Stream")} pre`).allInnerTexts(), ["hello ", "2.0 2.1 2.2 "]);
+    await inspect(page, "live-ended");
+  });
 
   it("shows what each step returned and how long it took", async () => {
     await start("talk-1", "talk", (run) => run.waits_for?.signal);

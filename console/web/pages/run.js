@@ -21,11 +21,13 @@ import {
 import { h } from "../dom.js";
 import { capitalize, clock, count, dateTime, duration } from "../format.js";
 import { eventsOf, finalEntry } from "../history.js";
+import { liveCards } from "../live.js";
 import { rollbackCard, stepsCard } from "../repair.js";
 import { runActions } from "../run-actions.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
 
 const ROW_LIMIT = 100;
+const SDK_CHECKPOINT = ["$state", "$streamed"];
 const ORDINARY_WAITS = ["queued", "operation", "child", "signal", "timer"];
 
 /** Shows multi-line fields, such as a traceback, as plain text. @param {unknown} failure */
@@ -137,7 +139,7 @@ export async function runPage(route) {
     const { items, truncated } = await getExact(path`/runs/${run.run_id}/steps`);
     Object.assign(run, { steps: items, steps_truncated: truncated });
   }
-  const hasCheckpoint = Object.keys(run.checkpoint ?? {}).length > 0;
+  const hasCheckpoint = Object.keys(run.checkpoint ?? {}).some((key) => !SDK_CHECKPOINT.includes(key));
   const progress =
     run.status === "succeeded"
       ? payload("Output", json(run.output))
@@ -153,6 +155,7 @@ export async function runPage(route) {
     body: [
       summary(task, run),
       h("div.stack", {}, notices(task, run), rollbackCard(task, run), failure),
+      liveCards(run),
       timeline(task, run),
       stepsCard(route, run),
       h("div.columns", {}, payload("Input", json(run.input)), progress),
