@@ -219,6 +219,15 @@ class SdkSteps:
         return sdk_steps.measure(repetitions)
 
 
+class Streams:
+    """The time from a step's chunk to its reader, with 200 runs that each write 50 chunks a second."""
+
+    @staticmethod
+    def measure(repetitions):
+        import streams
+        return streams.measure(repetitions)
+
+
 class ScaleOut:
     """400 tasks of 0.5 s reach one pod and up to seven more join, against the ideal time."""
 
@@ -275,7 +284,7 @@ class Cost:
 
 BENCHES = {"cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
-           "scale": Scale, "capacity": Capacity, "effects": Effects}
+           "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams}
 
 
 def table(rows):
