@@ -56,7 +56,7 @@ class Holdfast:
             yield system
 
     def load(self) -> Figures:
-        figures = {}
+        figures: Figures = {}
         with self.started({"worker.app.command": self.worker}) as system:
             system.run("steps1", 200, 200)  # warm-up
             for name, kind, count, rate in (("step", "steps1", 600, 100), ("empty", "plan", 100, 20)):
