@@ -2,7 +2,7 @@
 set(source "${CMAKE_SOURCE_DIR}")
 set(doc share/doc/holdfast)
 set(data share/holdfast)
-set(local_files REGEX "/(\\.[^/]*|__pycache__|node_modules|CMakeLists\\.txt|[^/]*\\.db)$" EXCLUDE)
+set(local_files REGEX "/(\\.[^/]*|__pycache__|node_modules|target|CMakeLists\\.txt|[^/]*\\.db)$" EXCLUDE)
 
 install(DIRECTORY "${source}/docs/" DESTINATION ${doc})
 install(FILES "${source}/CHANGELOG.md" "${source}/SECURITY.md" DESTINATION ${doc})

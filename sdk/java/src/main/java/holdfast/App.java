@@ -1,0 +1,140 @@
+package holdfast;
+
+import holdfast.internal.Logs;
+import holdfast.internal.Registry;
+import holdfast.internal.Transport;
+import holdfast.internal.Values;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.concurrent.Callable;
+
+/**
+ * The tasks and tools that one worker serves. Register everything on one thread, then call {@link #serve}. The
+ * registered functions are called from many threads at once.
+ */
+public final class App {
+    private final Registry registry = new Registry();
+
+    /** A task function. It is replayed from the top, so it must request the same work in the same order. */
+    @FunctionalInterface
+    public interface TaskFunction<I, O> {
+        O run(Context ctx, I input) throws Exception;
+    }
+
+    /**
+     * A side effect. It returns the result, or throws {@link RejectedException}, {@link NotSentException} or {@link
+     * AcceptedException}. Any other exception makes the outcome unknown. It is never interrupted.
+     */
+    @FunctionalInterface
+    public interface ToolFunction<I, O> {
+        O call(Operation op, I request) throws Exception;
+    }
+
+    /** Code without a result. */
+    @FunctionalInterface
+    public interface Work {
+        void run() throws Exception;
+    }
+
+    /** Wraps a task, step, tool or lookup. It must return {@code proceed.call()}, called on the same thread. */
+    @FunctionalInterface
+    public interface Middleware {
+        Object around(Invocation invocation, Callable<Object> proceed) throws Exception;
+    }
+
+    /** A tool that has been registered, and can be given a lookup and a compensation. */
+    public final class RegisteredTool<I, O> {
+        private final Registry.ToolEntry<I, O> entry;
+
+        private RegisteredTool(Registry.ToolEntry<I, O> entry) {
+            this.entry = entry;
+        }
+
+        /**
+         * Registers the function that finds out what became of a call whose outcome is unknown. It must have no side
+         * effects. It returns the call's result, or nothing if the remote system does not know the call. It throws
+         * {@link AcceptedException} if the work is unfinished, or {@link RejectedException} if it definitely failed.
+         * Until it returns a result or rejects the call, it is called again later.
+         *
+         * @throws IllegalArgumentException if the tool's capability has no lookups, or its result is {@code Void}
+         */
+        public RegisteredTool<I, O> lookup(ToolFunction<I, Optional<O>> function) {
+            entry.setLookup(function);
+            return this;
+        }
+
+        /**
+         * Registers the tool that undoes a call in a rollback, or if the call succeeds after its run was cancelled.
+         *
+         * @param undo from {@link Tool#compensation}
+         */
+        public RegisteredTool<I, O> compensate(
+                Tool<Compensation<I, O>, Void> undo, ToolFunction<Compensation<I, O>, Void> function) {
+            tool(undo, function);
+            entry.setCompensation(undo.name());
+            return this;
+        }
+    }
+
+    /** Registers the function of a task. */
+    public <I, O> App task(Task<I, O> task, TaskFunction<I, O> function) {
+        registry.add(new Registry.TaskEntry<>(task, Objects.requireNonNull(function, "function")));
+        return this;
+    }
+
+    /** Registers the function of a tool. */
+    public <I, O> RegisteredTool<I, O> tool(Tool<I, O> tool, ToolFunction<I, O> function) {
+        var entry = new Registry.ToolEntry<>(tool, Objects.requireNonNull(function, "function"));
+        registry.add(entry);
+        return new RegisteredTool<>(entry);
+    }
+
+    /** Runs {@code hook} before the process accepts work. Hooks run in order, and an exception ends the process. */
+    public App onStart(Work hook) {
+        registry.startHooks.add(hook);
+        return this;
+    }
+
+    /** Runs {@code hook} when the pod stops the process. Hooks run in reverse order and share one second. */
+    public App onStop(Work hook) {
+        registry.stopHooks.add(0, hook);
+        return this;
+    }
+
+    /**
+     * Wraps every task, step, tool and lookup. The first middleware is the outermost. Around a task it runs on every
+     * replay and must follow the rules for task functions. Around a step it runs for each attempt, and not on replay.
+     */
+    public App middleware(Middleware middleware) {
+        registry.middleware.add(middleware);
+        return this;
+    }
+
+    /** Serves the pod that started this process, and exits the JVM when the pod stops it. Never returns. */
+    public void serve() {
+        System.exit(Transport.serve(registry));
+    }
+
+    /** For {@code holdfast.testing}; not part of the API. */
+    public Registry registry() {
+        return registry;
+    }
+
+    /**
+     * Adds a Jackson module, such as one with serializers for your own types, for every app and client in this JVM.
+     * Call it before any of them is used.
+     */
+    public static void registerModule(com.fasterxml.jackson.databind.Module module) {
+        Values.register(module);
+    }
+
+    /**
+     * Returns the IDs of the calling task, step or tool, for a logger that does not write to standard output or error.
+     * The keys are tenant_id, task_id, run_id and replaying, and where they apply step, operation_id and trace_id.
+     * While replaying is "true", the task has logged the same lines before. On other threads the map is empty.
+     */
+    public static Map<String, String> logContext() {
+        return Logs.context();
+    }
+}

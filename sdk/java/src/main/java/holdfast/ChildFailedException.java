@@ -1,0 +1,12 @@
+package holdfast;
+
+import com.fasterxml.jackson.databind.JsonNode;
+
+/** A child task failed or was cancelled. */
+public final class ChildFailedException extends ActionFailedException {
+    private static final long serialVersionUID = 1L;
+
+    public ChildFailedException(String name, JsonNode failure) {
+        super("child_failed", name, failure);
+    }
+}

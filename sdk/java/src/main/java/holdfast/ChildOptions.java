@@ -1,0 +1,36 @@
+package holdfast;
+
+import holdfast.internal.Names;
+import java.util.Map;
+
+/** Options of a child task, as in {@code ChildOptions.DEFAULT.maxAttempts(10)}. */
+public final class ChildOptions extends Options<ChildOptions> {
+    public static final ChildOptions DEFAULT = new ChildOptions(Map.of());
+
+    private ChildOptions(Map<String, Object> values) {
+        super(values);
+    }
+
+    @Override
+    protected ChildOptions copy(Map<String, Object> changed) {
+        return new ChildOptions(changed);
+    }
+
+    /** From -1000 to 1000; higher goes first. */
+    public ChildOptions priority(int priority) {
+        return with("priority", priority, -1000, 1000);
+    }
+
+    public ChildOptions maxAttempts(int attempts) {
+        return with("max_attempts", attempts, 1, 1000);
+    }
+
+    public ChildOptions concurrencyKey(String key) {
+        return with("concurrency_key", Names.id("the concurrency key", key));
+    }
+
+    /** A higher version lets a retried task start the child with a changed input under the same name. */
+    public ChildOptions effectVersion(int version) {
+        return with("effect_version", Names.effectVersion(version));
+    }
+}

@@ -1,0 +1,204 @@
+package holdfast;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.Callable;
+
+/**
+ * The durable operations of a task function. The methods block; {@link #start} has the same ones without blocking.
+ *
+ * <p>Only the task function and its branches may use the context. In a step or on another thread, every method except
+ * the IDs and {@link #isStopped} fails with the reason {@code invalid_use}.
+ *
+ * <p>Any method may throw {@link Stopped}. Values pass through JSON, also on the first execution. One that would
+ * arrive changed is refused with an {@code IllegalArgumentException} that names its field.
+ */
+public interface Context {
+    String tenantId();
+
+    String taskId();
+
+    /** Changes when the task is retried, so keep it out of tool requests. */
+    String runId();
+
+    /** Returns the task's W3C trace context, or null. */
+    String traceparent();
+
+    /** Returns whether recorded work is being replayed. Use it only to suppress repeated log lines. */
+    boolean isReplaying();
+
+    /** Returns whether this execution was cancelled, timed out or moved. Its steps are also interrupted. */
+    boolean isStopped();
+
+    /** Starts work without waiting: {@code ctx.all(ctx.start().call(...), ctx.start().step(...))}. */
+    Starter start();
+
+    /**
+     * Runs {@code function} on another thread and records its result. Use it for reads and computation: it runs again
+     * if a crash comes before the record. Names may repeat.
+     *
+     * @throws StepFailedException if the function threw {@link FailException} or used all its attempts
+     */
+    default <T> T step(String name, Class<T> type, Callable<? extends T> function) {
+        return start().<T>step(name, type, function).get();
+    }
+
+    default <T> T step(String name, Class<T> type, StepOptions options, Callable<? extends T> function) {
+        return start().<T>step(name, type, options, function).get();
+    }
+
+    /** Runs a step whose result has a generic type, such as {@code new TypeReference<List<Item>>() {}}. */
+    default <T> T step(String name, TypeReference<T> type, Callable<? extends T> function) {
+        return start().<T>step(name, type, function).get();
+    }
+
+    default <T> T step(String name, TypeReference<T> type, StepOptions options, Callable<? extends T> function) {
+        return start().<T>step(name, type, options, function).get();
+    }
+
+    /** Runs a step that has no result. */
+    default void step(String name, App.Work work) {
+        start().step(name, work).get();
+    }
+
+    default void step(String name, StepOptions options, App.Work work) {
+        start().step(name, options, work).get();
+    }
+
+    /**
+     * Causes a side effect through the ledger, and waits while its outcome is unknown.
+     *
+     * @param name identifies the effect, so it must be unique in the run; at most 1,000 characters
+     * @throws CallFailedException if the call had no effect
+     */
+    default <I, O> O call(String name, Tool<I, O> tool, I request) {
+        return start().call(name, tool, request).get();
+    }
+
+    /** A higher {@code effectVersion} lets a retried task send a changed request under the same name. */
+    default <I, O> O call(String name, Tool<I, O> tool, I request, int effectVersion) {
+        return start().call(name, tool, request, effectVersion).get();
+    }
+
+    /**
+     * Runs another task exactly once. It is cancelled if this run fails or is cancelled.
+     *
+     * @param name unique among the run's calls and children
+     * @throws ChildFailedException if the child failed or was cancelled
+     */
+    default <I, O> O child(String name, Task<I, O> task, I input) {
+        return start().child(name, task, input).get();
+    }
+
+    default <I, O> O child(String name, Task<I, O> task, I input, ChildOptions options) {
+        return start().child(name, task, input, options).get();
+    }
+
+    /** Starts a task that outlives this run, and returns once it exists. */
+    default <I> void spawn(String name, Task<I, ?> task, I input) {
+        start().spawn(name, task, input).get();
+    }
+
+    default <I> void spawn(String name, Task<I, ?> task, I input, ChildOptions options) {
+        start().spawn(name, task, input, options).get();
+    }
+
+    /** Waits without occupying a worker. */
+    default void sleep(Duration duration) {
+        start().sleep(duration).get();
+    }
+
+    default void sleepUntil(Instant time) {
+        start().sleepUntil(time).get();
+    }
+
+    /**
+     * Returns the payload of the next signal of this name, which may have arrived already.
+     *
+     * @param timeout null to wait without a limit
+     * @throws SignalTimeoutException if none arrives in time
+     * @throws InvalidSignalException if the payload does not match {@code type}
+     */
+    default <T> T signal(String name, Class<T> type, Duration timeout) {
+        return start().signal(name, type, timeout).get();
+    }
+
+    default <T> T signal(String name, Class<T> type) {
+        return start().signal(name, type).get();
+    }
+
+    default <T> T signal(String name, TypeReference<T> type, Duration timeout) {
+        return start().signal(name, type, timeout).get();
+    }
+
+    default <T> T signal(String name, TypeReference<T> type) {
+        return start().signal(name, type).get();
+    }
+
+    /**
+     * Like {@link #signal}, for a source's next event with this name and key.
+     *
+     * @param key a string of 1 to 200 printable characters, an integer or a UUID
+     */
+    default <T> T event(String name, Object key, Class<T> type, Duration timeout) {
+        return start().event(name, key, type, timeout).get();
+    }
+
+    default <T> T event(String name, Object key, Class<T> type) {
+        return start().event(name, key, type).get();
+    }
+
+    default <T> T event(String name, Object key, TypeReference<T> type, Duration timeout) {
+        return start().event(name, key, type, timeout).get();
+    }
+
+    /** Waits until every handle has finished, then returns the results in order or throws the first failure. */
+    <T> List<T> all(Collection<? extends Handle<? extends T>> handles);
+
+    default List<Object> all(Handle<?>... handles) {
+        return all(Arrays.asList(handles));
+    }
+
+    /**
+     * Returns the handle that finishes first, or throws its failure. A losing branch is stopped and has no result.
+     * Other losers start no further attempt and consume no signal, unless you wait for them again. Calls and children
+     * that have started continue.
+     */
+    <H extends Handle<?>> H race(List<H> handles);
+
+    default Handle<?> race(Handle<?>... handles) {
+        return race(Arrays.asList(handles));
+    }
+
+    /** Publishes an event on the results topic, once. {@code data} must be a JSON object or null. */
+    void emit(String type, Object data);
+
+    /**
+     * Publishes a message to a topic of {@code publish.topics}, exactly once. Key, value and up to 50 headers may have
+     * 450,000 bytes together.
+     *
+     * @param key a {@code String}, {@code byte[]} or null
+     * @param value sent as it is if it is a {@code byte[]}, as a tombstone if it is null, and otherwise as JSON
+     * @param headers each value is a {@code String} or {@code byte[]}
+     */
+    void publish(String topic, Object key, Object value, Map<String, ?> headers);
+
+    default void publish(String topic, Object key, Object value) {
+        publish(topic, key, value, Map.of());
+    }
+
+    /** Returns the database's time in whole milliseconds, recorded for replay. */
+    Instant now();
+
+    /** Returns a random UUID, recorded for replay. */
+    UUID uuid();
+
+    /** Guards a code change: false in runs that passed this point before the check was added, otherwise true. */
+    boolean patched(String change);
+}

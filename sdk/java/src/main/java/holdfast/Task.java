@@ -1,0 +1,67 @@
+package holdfast;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import holdfast.internal.Names;
+import java.lang.reflect.Type;
+import java.time.Duration;
+import java.util.Map;
+
+/**
+ * A task's name, types and options. Pass it to {@link App#task}, {@link Context#child}, a client or the test runner.
+ *
+ * @param <I> the input: a record, map or other type that is a JSON object, or {@code Void}
+ * @param <O> the output
+ */
+public final class Task<I, O> extends Definition<Task<I, O>> {
+    /** When a run's effects are undone automatically. */
+    public enum Rollback {
+        NEVER,
+        CANCEL,
+        FAILURE,
+        CANCEL_OR_FAILURE
+    }
+
+    private Task(String name, Type input, Type output, Map<String, Object> options) {
+        super(name, input, output, options);
+    }
+
+    public static <I, O> Task<I, O> of(String name, Class<I> input, Class<O> output) {
+        return new Task<>(name, input, output, Map.of());
+    }
+
+    public static <I, O> Task<I, O> of(String name, Class<I> input, TypeReference<O> output) {
+        return new Task<>(name, input, output.getType(), Map.of());
+    }
+
+    public static <I, O> Task<I, O> of(String name, TypeReference<I> input, Class<O> output) {
+        return new Task<>(name, input.getType(), output, Map.of());
+    }
+
+    public static <I, O> Task<I, O> of(String name, TypeReference<I> input, TypeReference<O> output) {
+        return new Task<>(name, input.getType(), output.getType(), Map.of());
+    }
+
+    @Override
+    protected Task<I, O> copy(Map<String, Object> changed) {
+        return new Task<>(name(), inputType(), outputType(), changed);
+    }
+
+    /** Limits how long the task may execute without recording anything. Default: 5 minutes. */
+    public Task<I, O> timeout(Duration timeout) {
+        return with("timeout_ms", Names.millis(timeout));
+    }
+
+    /** Limits the runs that execute at once on all pods. */
+    public Task<I, O> maxConcurrency(int runs) {
+        return with("max_concurrency", runs);
+    }
+
+    public Task<I, O> rollbackOn(Rollback when) {
+        return with("rollback_on", when);
+    }
+
+    /** Makes a run wait for a build that can replay it, instead of failing with {@code replay_diverged}. */
+    public Task<I, O> waitIfDiverged() {
+        return with("on_diverged", "wait");
+    }
+}

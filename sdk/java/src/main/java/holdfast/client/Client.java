@@ -1,0 +1,363 @@
+package holdfast.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.HoldfastException;
+import holdfast.Options;
+import holdfast.Task;
+import holdfast.internal.Json;
+import holdfast.internal.Names;
+import holdfast.internal.Values;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.UUID;
+import java.util.concurrent.locks.LockSupport;
+import java.util.stream.Collectors;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
+
+/**
+ * Submits tasks through Kafka, and reads their results from Kafka or the HTTP API. Thread-safe; use one per process.
+ *
+ * <p>A method that sends returns once Kafka has stored the record, or throws {@code KafkaException} after 30 s. A method
+ * that needs the API throws {@link ApiException} if it refuses the request or does not answer within 15 s.
+ */
+public final class Client implements AutoCloseable {
+    private static final Duration POSITION_AGE = Duration.ofSeconds(10);
+    private static final Duration STATUS_GRACE = Duration.ofSeconds(2);
+    private static final String REASON = "SDK client";
+
+    final String tenantId;
+    final Api api; // or null
+    final ResultReader reader;
+    final ResultPoller poller; // or null
+    private final Kafka kafka;
+    private final String tasksTopic;
+    private final String controlTopic;
+
+    /** The settings of a client. Each has a default. */
+    public static final class Builder {
+        private final Map<String, Object> kafka = new HashMap<>();
+        private String brokers;
+        private String topicPrefix;
+        private String tenantId = "default";
+        private String api;
+        private String token;
+        private String tasksTopic;
+        private String controlTopic;
+
+        private Builder() {}
+
+        /** Default: HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, then the stack of {@code holdfast up APP} in this directory. */
+        public Builder brokers(String value) {
+            brokers = value;
+            return this;
+        }
+
+        /** Default: HOLDFAST_TOPICS_PREFIX, then "holdfast.". */
+        public Builder topicPrefix(String value) {
+            topicPrefix = value;
+            return this;
+        }
+
+        public Builder tenantId(String value) {
+            tenantId = Names.identifier("tenant ID", value);
+            return this;
+        }
+
+        /** Adds properties of kafka-clients, for example for TLS and SASL. */
+        public Builder kafka(Map<String, ?> properties) {
+            kafka.putAll(properties);
+            return this;
+        }
+
+        /** The URL of {@code holdfast serve}. Default: HOLDFAST_CLIENT_API, then the stack of {@code holdfast up}. */
+        public Builder api(String url) {
+            api = url;
+            return this;
+        }
+
+        /** For the API. Default: HOLDFAST_CLIENT_TOKEN. */
+        public Builder token(String value) {
+            token = value;
+            return this;
+        }
+
+        /** The full name of the tenant's own topic, if it has one in ingest.tenants. */
+        public Builder tasksTopic(String name) {
+            tasksTopic = name;
+            return this;
+        }
+
+        /** The pods' ingest.control_topic. Default: HOLDFAST_INGEST_CONTROL_TOPIC. */
+        public Builder controlTopic(String name) {
+            controlTopic = name;
+            return this;
+        }
+
+        /** Connections are opened on first use. */
+        public Client build() {
+            return new Client(this);
+        }
+    }
+
+    private Client(Builder settings) {
+        Object property = settings.kafka.get("bootstrap.servers");
+        String brokers = first(
+                settings.brokers,
+                property instanceof List<?> list
+                        ? list.stream().map(String::valueOf).collect(Collectors.joining(","))
+                        : (String) property,
+                System.getenv("HOLDFAST_KAFKA_BOOTSTRAP_SERVERS"));
+        JsonNode stack = brokers == null ? stack() : Json.object();
+        String prefix = settings.topicPrefix != null
+                ? settings.topicPrefix
+                : stack.path("topic_prefix")
+                        .asText(System.getenv().getOrDefault("HOLDFAST_TOPICS_PREFIX", "holdfast."));
+        tenantId = settings.tenantId;
+        tasksTopic = first(settings.tasksTopic, prefix + "tasks");
+        controlTopic = first(
+                settings.controlTopic,
+                System.getenv("HOLDFAST_INGEST_CONTROL_TOPIC"),
+                stack.path("control_topic").textValue(),
+                tasksTopic);
+        String url = first(
+                settings.api,
+                System.getenv("HOLDFAST_CLIENT_API"),
+                stack.path("console_url").textValue());
+        api = url == null
+                ? null
+                : new Api(url, first(settings.token, System.getenv("HOLDFAST_CLIENT_TOKEN")), tenantId);
+        kafka = new Kafka(
+                first(brokers, stack.path("bootstrap").textValue()), settings.kafka, prefix + "results", tenantId);
+        reader = new ResultReader(kafka);
+        poller = api == null ? null : new ResultPoller(api, reader);
+    }
+
+    /** Returns a client with the default settings. */
+    public static Client create() {
+        return builder().build();
+    }
+
+    public static Builder builder() {
+        return new Builder();
+    }
+
+    private static String first(String... values) {
+        return Arrays.stream(values)
+                .filter(value -> value != null && !value.isEmpty())
+                .findFirst()
+                .orElse(null);
+    }
+
+    private static JsonNode stack() {
+        try {
+            return Json.parse(Files.readString(Path.of(".holdfast/stack.json")));
+        } catch (IOException e) {
+            throw new HoldfastException(
+                    "no Kafka address: set brokers or HOLDFAST_KAFKA_BOOTSTRAP_SERVERS, or run \"holdfast up APP\""
+                            + " here",
+                    e);
+        }
+    }
+
+    /** Submits a task under a random ID. */
+    public <I, O> Submission<O> submit(Task<I, O> task, I input) {
+        return submit(task, input, SubmitOptions.DEFAULT);
+    }
+
+    /** A second submission with the same task ID joins the first, unless it has {@link SubmitOptions#onActive}. */
+    public <I, O> Submission<O> submit(Task<I, O> task, I input, SubmitOptions options) {
+        if (options.options().containsKey("signal_id")) {
+            throw new IllegalArgumentException("signalId applies only to signalOrStart");
+        }
+        boolean replaces = options.options().containsKey("on_active");
+        String requestId = UUID.randomUUID().toString();
+        ObjectNode record = start(task, input, options)
+                .put("dedup", replaces ? "none" : "task_id")
+                .put("request_id", requestId);
+        record.putIfAbsent("task_id", Json.node(requestId));
+        Map<TopicPartition, Long> position = kafka.endOffsets(POSITION_AGE);
+        for (int i = replaces ? 2 : 1; i > 0; i--) { // see Wait.replaces
+            send(record.deepCopy());
+        }
+        return new Submission<>(this, record.get("task_id").asText(), task.outputType(), position, requestId, replaces);
+    }
+
+    private static ObjectNode start(Task<?, ?> task, Object input, Options<?> options) {
+        return Json.object("handler", task.name(), "input", Values.object("the input", input, task.inputType()))
+                .setAll((ObjectNode) Json.node(options.options()));
+    }
+
+    /** Refers to a task that was submitted earlier. Without the API, its result is searched for in Kafka. */
+    public <O> Submission<O> task(Task<?, O> task, String taskId) {
+        return new Submission<>(this, Names.id("task ID", taskId), task.outputType(), Map.of(), null, false);
+    }
+
+    /** Sends a signal to the task's active run. */
+    public void signal(String taskId, String name, Object payload) {
+        signal(taskId, name, payload, null, null);
+    }
+
+    /**
+     * Sends a signal with options, each of which may be null.
+     *
+     * @param signalId makes the signal safe to resend
+     * @param runId addresses only that run
+     */
+    public void signal(String taskId, String name, Object payload, String signalId, String runId) {
+        ObjectNode record = signalRecord("signal", name, payload, signalId).put("task_id", taskId);
+        send(
+                runId == null
+                        ? record
+                        : record.put("run_id", UUID.fromString(runId).toString()));
+    }
+
+    /** Signals the task's active run. If there is none, atomically starts the task with this input and signal. */
+    public <I> void signalOrStart(String taskId, String name, Object payload, Task<I, ?> task, I input) {
+        signalOrStart(taskId, name, payload, task, input, SubmitOptions.DEFAULT);
+    }
+
+    public <I> void signalOrStart(
+            String taskId, String name, Object payload, Task<I, ?> task, I input, SubmitOptions options) {
+        if (options.options().containsKey("on_active") || options.options().containsKey("task_id")) {
+            throw new IllegalArgumentException("taskId and onActive do not apply to signalOrStart");
+        }
+        send(signalRecord("signal_or_start", name, payload, null)
+                .put("task_id", taskId)
+                .setAll(start(task, input, options)));
+    }
+
+    private static ObjectNode signalRecord(String type, String name, Object payload, String signalId) {
+        String id = signalId == null ? UUID.randomUUID().toString() : Names.id("signal ID", signalId);
+        return Json.object("type", type, "name", Names.identifier("signal name", name), "signal_id", id).set("payload", Values.plain("the payload", payload));
+    }
+
+    /** Ends the task's active run at once. {@code reason} may be null, and has at most 1,000 bytes on one line. */
+    public void cancel(String taskId, String reason) {
+        if (reason != null
+                && (reason.getBytes(UTF_8).length > 1000 || reason.chars().anyMatch(Character::isISOControl))) {
+            throw new IllegalArgumentException("the reason must have at most 1,000 bytes and no control characters");
+        }
+        send(Json.object("type", "cancel", "task_id", taskId, "reason", reason));
+    }
+
+    /** Continues an ended task from its recorded steps. */
+    public <O> Submission<O> retry(Task<?, O> task, String taskId) {
+        return retry(task, taskId, false);
+    }
+
+    /** Starts an ended task again, repeating every step and effect. */
+    public <O> Submission<O> retryFresh(Task<?, O> task, String taskId) {
+        return retry(task, taskId, true);
+    }
+
+    private <O> Submission<O> retry(Task<?, O> task, String taskId, boolean fresh) {
+        Map<TopicPartition, Long> position = kafka.endOffsets(Duration.ZERO);
+        String requestId = UUID.randomUUID().toString();
+        send(Json.object("type", "retry", "task_id", taskId, "fresh", fresh, "request_id", requestId));
+        return new Submission<>(this, taskId, task.outputType(), position, requestId, false);
+    }
+
+    private void send(ObjectNode record) {
+        String taskId = Names.id("task ID", record.path("task_id").textValue());
+        JsonNode traceparent = record.remove("traceparent");
+        boolean control = record.has("type");
+        // Submissions that share a concurrency key keep their order only within one partition.
+        String key = control ? taskId : record.path("concurrency_key").asText(taskId);
+        byte[] value = Json.bytes(record.put("tenant_id", tenantId));
+        Names.inRange("the size of the record", value.length, 0, 900_000);
+        var message = new ProducerRecord<>(control ? controlTopic : tasksTopic, key.getBytes(UTF_8), value);
+        if (traceparent != null) {
+            message.headers().add("traceparent", traceparent.asText().getBytes(UTF_8));
+        }
+        kafka.send(message);
+    }
+
+    /** Reads the tenant's events, from the oldest that Kafka retains. */
+    public Events events() {
+        return new Events(kafka, tenantId, null);
+    }
+
+    /** Continues where the consumer group stopped. An event counts as handled when the next is requested. */
+    public Events events(String group) {
+        return new Events(kafka, tenantId, Objects.requireNonNull(group, "group"));
+    }
+
+    /**
+     * Returns the task's latest run. Needs the API.
+     *
+     * @throws TaskNotFoundException if no pod has stored it within two seconds
+     */
+    public RunInfo status(String taskId) {
+        Instant deadline = Instant.now().plus(STATUS_GRACE);
+        while (true) {
+            try {
+                return api().latest(taskId);
+            } catch (TaskNotFoundException e) {
+                if (Instant.now().isAfter(deadline)) {
+                    throw e;
+                }
+                LockSupport.parkNanos(100_000_000);
+            }
+        }
+    }
+
+    /** Returns at most {@code limit} of the tenant's runs, newest first. Needs the API. */
+    public List<RunInfo> list(RunFilter filter, int limit) {
+        return api().items("runs", filter.options(), limit).stream()
+                .map(RunInfo::of)
+                .toList();
+    }
+
+    /** Creates or replaces a schedule. Needs the API. */
+    public <I> void setSchedule(String name, String cron, Task<I, ?> task, I input, ScheduleOptions options) {
+        JsonNode schedule = start(task, input, options).put("cron", cron);
+        api().post(Json.object("reason", REASON, "schedule", schedule), "schedules", name);
+    }
+
+    public void pauseSchedule(String name) {
+        api().post(Json.object("reason", REASON), "schedules", name, "pause");
+    }
+
+    public void resumeSchedule(String name) {
+        api().post(Json.object("reason", REASON), "schedules", name, "resume");
+    }
+
+    public void deleteSchedule(String name) {
+        api().post(Json.object("reason", REASON), "schedules", name, "delete");
+    }
+
+    /** Returns the tenant's schedules, with the fields of {@code holdfast schedule list --json}. Needs the API. */
+    public List<JsonNode> schedules() {
+        return api().get(Map.of(), "schedules").path("items").valueStream().toList();
+    }
+
+    private Api api() {
+        if (api == null) {
+            throw new HoldfastException(
+                    "this method needs the HTTP API: set api(URL), or run \"holdfast up APP\" here");
+        }
+        return api;
+    }
+
+    /** Releases the connections. Waits that are in progress throw {@link HoldfastException}. */
+    @Override
+    public void close() {
+        if (poller != null) {
+            poller.close();
+        }
+        reader.close();
+        kafka.close();
+    }
+}

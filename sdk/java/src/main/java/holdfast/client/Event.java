@@ -1,0 +1,116 @@
+package holdfast.client;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.HoldfastException;
+import holdfast.internal.Json;
+import holdfast.internal.Values;
+import java.io.IOException;
+import java.math.BigDecimal;
+import java.time.Instant;
+import java.time.OffsetDateTime;
+import java.util.List;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.msgpack.core.MessagePack;
+import org.msgpack.value.Value;
+
+/**
+ * An event on the results topic.
+ *
+ * @param type such as "run.succeeded", or the type that a task has emitted
+ * @param runId null for a rejected submission
+ * @param json the whole event; if its body was too large for Kafka, it has the field "omitted" instead
+ */
+public record Event(
+        String type, String eventId, String tenantId, String taskId, String runId, Instant time, JsonNode json) {
+    private static final List<String> BODIES =
+            List.of("output", "failure", "operation", "data", "submission", "rollback", "takeover");
+
+    /** Returns the output, failure, operation or emitted data, or a missing node if the event has none. */
+    public JsonNode body() {
+        return BODIES.stream().filter(json::has).findFirst().map(json::get).orElse(json.path(""));
+    }
+
+    /**
+     * Converts the body.
+     *
+     * @throws ResultGoneException if it was too large for Kafka
+     * @throws IllegalArgumentException if it does not match the type
+     */
+    public <T> T body(Class<T> bodyType) {
+        return body(Values.type(bodyType));
+    }
+
+    public <T> T body(TypeReference<T> bodyType) {
+        return body(Values.type(bodyType.getType()));
+    }
+
+    <T> T body(JavaType bodyType) {
+        if (json.hasNonNull("omitted")) {
+            throw new ResultGoneException("the body was too large for Kafka; read it with: "
+                    + json.at("/omitted/fetch").asText());
+        }
+        return Values.decode(Json.stored(body()), bodyType);
+    }
+
+    boolean endsRun() {
+        return List.of("run.succeeded", "run.failed", "run.cancelled").contains(type);
+    }
+
+    static Instant time(JsonNode text) {
+        return text.isTextual() ? OffsetDateTime.parse(text.textValue()).toInstant() : null;
+    }
+
+    static Event of(JsonNode json) {
+        return new Event(
+                json.required("type").asText(),
+                json.path("event_id").textValue(),
+                json.path("tenant_id").textValue(),
+                json.path("task_id").textValue(),
+                json.path("run_id").textValue(),
+                time(json.required("time")),
+                json);
+    }
+
+    static Event of(ConsumerRecord<byte[], byte[]> record) {
+        byte[] value = record.value();
+        try {
+            return of(
+                    value[0] == '{'
+                            ? Json.parse(new String(value, UTF_8))
+                            : unpack(MessagePack.newDefaultUnpacker(value).unpackValue()));
+        } catch (IOException | RuntimeException e) {
+            throw new HoldfastException(
+                    "the record at " + record.topic() + ":" + record.partition() + ":" + record.offset()
+                            + " is not a result event",
+                    e);
+        }
+    }
+
+    private static JsonNode unpack(Value value) {
+        JsonNodeFactory nodes = JsonNodeFactory.instance;
+        return switch (value.getValueType()) {
+            case NIL, BOOLEAN, INTEGER -> Json.parse(value.toJson());
+            case FLOAT ->
+                nodes.numberNode(BigDecimal.valueOf(value.asFloatValue().toDouble()));
+            case STRING -> nodes.textNode(value.asStringValue().asString());
+            case ARRAY ->
+                Json.node(
+                        value.asArrayValue().list().stream().map(Event::unpack).toList());
+            case MAP -> {
+                ObjectNode object = nodes.objectNode();
+                value.asMapValue()
+                        .entrySet()
+                        .forEach(field ->
+                                object.set(field.getKey().asStringValue().asString(), unpack(field.getValue())));
+                yield object;
+            }
+            case BINARY, EXTENSION -> throw new IllegalArgumentException("an event has only JSON types");
+        };
+    }
+}

@@ -1,0 +1,36 @@
+package holdfast.client;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Instant;
+import java.util.Collections;
+import java.util.Map;
+import java.util.TreeMap;
+
+/**
+ * A run, without its payloads.
+ *
+ * @param handler the task's name
+ * @param status "pending", "running", "succeeded", "failed" or "cancelled"
+ * @param endedAt null while the run is active
+ */
+public record RunInfo(
+        String taskId,
+        String runId,
+        String handler,
+        String status,
+        Map<String, String> labels,
+        Instant createdAt,
+        Instant endedAt) {
+    static RunInfo of(JsonNode item) {
+        Map<String, String> labels = new TreeMap<>();
+        item.path("labels").forEachEntry((key, value) -> labels.put(key, value.asText()));
+        return new RunInfo(
+                item.get("task_id").asText(),
+                item.get("run_id").asText(),
+                item.get("handler").asText(),
+                item.get("status").asText(),
+                Collections.unmodifiableMap(labels),
+                Event.time(item.path("created_at")),
+                Event.time(item.path("ended_at")));
+    }
+}

@@ -1,0 +1,54 @@
+package holdfast.client;
+
+import holdfast.Options;
+import java.time.ZoneId;
+import java.util.Map;
+
+/** Options of a schedule. */
+public final class ScheduleOptions extends Options<ScheduleOptions> {
+    public static final ScheduleOptions DEFAULT = new ScheduleOptions(Map.of());
+
+    /** Which of the times that passed while no pod was running still start a task. */
+    public enum Missed {
+        LATEST,
+        ALL,
+        SKIP
+    }
+
+    /** What happens when a time arrives while the previous task is active. */
+    public enum Overlap {
+        ALLOW,
+        SKIP,
+        QUEUE
+    }
+
+    private ScheduleOptions(Map<String, Object> values) {
+        super(values);
+    }
+
+    @Override
+    protected ScheduleOptions copy(Map<String, Object> changed) {
+        return new ScheduleOptions(changed);
+    }
+
+    /** A region, such as Europe/Paris. */
+    public ScheduleOptions timeZone(ZoneId zone) {
+        return with("time_zone", zone.getId().equals("Z") ? "UTC" : zone.getId());
+    }
+
+    public ScheduleOptions missed(Missed policy) {
+        return with("missed", policy);
+    }
+
+    public ScheduleOptions overlap(Overlap policy) {
+        return with("overlap", policy);
+    }
+
+    public ScheduleOptions priority(int priority) {
+        return with("priority", priority, -1000, 1000);
+    }
+
+    public ScheduleOptions maxAttempts(int attempts) {
+        return with("max_attempts", attempts, 1, 1000);
+    }
+}

@@ -1,0 +1,110 @@
+package holdfast.client;
+
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.common.TopicPartition;
+
+/** Completes its future with the event that ends a task's most recent run, or that rejects the request. */
+final class Wait {
+    private static final Duration SEARCH = Duration.ofMinutes(1);
+    private static final Duration QUEUED = Duration.ofDays(1);
+
+    final CompletableFuture<Event> future = new CompletableFuture<>();
+    final String taskId;
+    /** The caller or the API will end the wait. */
+    volatile boolean hasTimeout;
+
+    // The rest is written only by the reader's thread.
+    /** A missing partition is read from its beginning. */
+    final Map<TopicPartition, Long> start;
+
+    final Set<TopicPartition> partitions = new HashSet<>();
+    boolean inPass; // the consumer has been positioned for it
+    private final String tenantId;
+    /** The task may have other runs. The record was sent twice, and the duplicate's event names its own run. */
+    private final boolean replaces;
+    /** The last event by partition, or by run if the request replaces one. */
+    private final Map<Object, Event> seen = new HashMap<>();
+
+    private final Instant began = Instant.now();
+    private volatile String requestId;
+    /** The run that holdfast named when it reported the request as a duplicate. */
+    private volatile String runId;
+
+    Wait(String tenantId, String taskId, String requestId, Map<TopicPartition, Long> start, boolean replaces) {
+        this.tenantId = tenantId;
+        this.taskId = taskId;
+        this.requestId = requestId;
+        this.start = new HashMap<>(start);
+        this.replaces = replaces;
+    }
+
+    /** Returns whether the wait is for a task that existed before it. */
+    boolean isJoined() {
+        return requestId == null || runId != null && !replaces;
+    }
+
+    void see(TopicPartition partition, ConsumerRecord<byte[], byte[]> record) {
+        if (record.offset() < start.getOrDefault(partition, 0L)) {
+            return;
+        }
+        start.put(partition, record.offset() + 1);
+        Event event = Event.of(record);
+        String request = event.body().path("request_id").textValue();
+        boolean ours = requestId != null && requestId.equals(request);
+        if (!tenantId.equals(event.tenantId())) {
+            return;
+        } else if (event.type().equals("submission.duplicate") && ours) {
+            runId = event.runId();
+        } else if (event.type().equals("submission.rejected")
+                && (ours || requestId != null && request == null && seen.isEmpty())) {
+            future.complete(event);
+        } else if (event.type().startsWith("run.")) {
+            partitions.add(partition);
+            seen.put(replaces ? event.runId() : partition, event);
+        }
+    }
+
+    /** Call at the end of its partitions. Returns whether it must search them again from their beginning. */
+    boolean decide() {
+        Event latest = replaces
+                ? seen.get(runId)
+                : seen.values().stream().max(Comparator.comparing(Event::time)).orElse(null);
+        if (latest != null && latest.endsRun()) {
+            future.complete(latest);
+        } else if (latest == null && requestId != null && isJoined()) {
+            requestId = null; // the task may have ended long ago
+            start.clear();
+            inPass = false;
+            return true;
+        }
+        return false;
+    }
+
+    /** Ends a fruitless search that has no timeout. Kafka alone cannot tell a queued task from an unknown one. */
+    void giveUp() {
+        if (hasTimeout || requestId != null || !seen.isEmpty() || Instant.now().isBefore(began.plus(SEARCH))) {
+            return;
+        }
+        String task = "task \"" + taskId + "\" ";
+        String advice = "; pass a timeout to wait longer, or give the client the HTTP API";
+        if (runId == null) {
+            future.completeExceptionally(new TaskNotFoundException(
+                    task + "has had no event in Kafka for a minute: it is unknown, expired or still queued" + advice));
+        } else if (Instant.ofEpochMilli(UUID.fromString(runId).getMostSignificantBits() >>> 16)
+                .plus(QUEUED)
+                .isBefore(Instant.now())) { // UUIDv7
+            future.completeExceptionally(new ResultGoneException(
+                    task + "is over a day old and has no event in Kafka: its result has expired, or it is still queued"
+                            + advice));
+        }
+    }
+}

@@ -1,0 +1,2 @@
+/** Submits tasks and reads their results; see {@link holdfast.client.Client}. */
+package holdfast.client;

@@ -1,0 +1,68 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.CallFailedException;
+import holdfast.ChildFailedException;
+import holdfast.InvalidSignalException;
+import holdfast.SignalTimeoutException;
+import holdfast.StepFailedException;
+
+/** Something that the function started: a step, call, child, sleep, signal wait, event or recorded value. */
+final class Action<T> extends Pending<T> {
+    final String name;
+    final String kind;
+    final int index;
+    JavaType type;
+    ObjectNode intent;
+    String signal;
+    Long until; // Unix milliseconds
+    boolean recorded; // its start was found in the journal
+    boolean abandoned; // the function has stopped waiting for it
+    int position; // how many actions existed when the function received the result
+    JsonNode failure;
+    String json = "null"; // the result, until it is decoded
+
+    private T value;
+
+    Action(Run run, Branch<?> owner, String name, String kind, int index) {
+        super(run, owner);
+        this.name = name;
+        this.kind = kind;
+        this.index = index;
+    }
+
+    /** False for the work of a losing branch, unless something waits for it again. */
+    boolean isWanted() {
+        return !waiters.isEmpty() || !(abandoned || owner.isLost());
+    }
+
+    @Override
+    T result() {
+        if (failure != null) {
+            throw switch (kind) {
+                case "step" -> new StepFailedException(name, failure);
+                case "call" -> new CallFailedException(name, failure);
+                case "child" -> new ChildFailedException(name, failure);
+                default ->
+                    json == null
+                            ? new InvalidSignalException(name, failure)
+                            : new SignalTimeoutException(name, failure);
+            };
+        } else if (json == null || type == null) {
+            return value;
+        }
+        try {
+            value = Values.decode(json, type);
+        } catch (IllegalArgumentException e) {
+            if (signal == null) {
+                // The work is done, so this must not look like its failure. Another build may have the right type.
+                throw run.asBranch(branch -> run.replay.mismatch(this, e.getMessage()));
+            }
+            run.asBranch(branch -> failure = Json.object("detail", Failures.clip(e.getMessage(), 1000)));
+        }
+        json = null;
+        return result();
+    }
+}

@@ -1,0 +1,46 @@
+package holdfast.internal;
+
+import holdfast.Handle;
+import java.util.Collection;
+import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.locks.Condition;
+
+/** The task function, or a function that it runs concurrently. It has a thread, but executes only during its turn. */
+final class Branch<T> extends Pending<T> {
+    final Callable<? extends T> function;
+    final Condition turn;
+    Thread thread;
+    boolean started;
+    boolean stopped; // it must unwind
+    boolean loose; // it was stopped during its turn, and unwinds beside the others
+    int refusals; // how often it has been told to stop
+    Collection<? extends Pending<?>> awaited = List.of();
+    int missing; // how many more of those must finish
+    T value;
+    Throwable error;
+
+    Branch(Run run, Branch<?> owner, Callable<? extends T> function) {
+        super(run, owner);
+        this.function = function;
+        this.turn = run.lock.newCondition();
+    }
+
+    /** Returns whether it, or a branch that started it, was stopped. */
+    boolean isLost() {
+        return stopped || owner != null && owner.isLost();
+    }
+
+    @Override
+    T result() {
+        if (error != null) {
+            throw Failures.rethrow(error);
+        }
+        return value;
+    }
+
+    @Override
+    public Handle<T> detach() {
+        throw Failures.invalidUse("a branch cannot outlive the task function; detach its call, or use ctx.spawn");
+    }
+}

@@ -1,0 +1,44 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+
+/** Replays a recorded run without executing a step or tool, and without writing anything. */
+public final class Checks {
+    private static final int TIMEOUT_SECONDS = 30;
+
+    private Checks() {}
+
+    /** Returns the {@code replay_diverged} failure, or null if the application can continue the run. Blocks. */
+    public static JsonNode check(Registry registry, JsonNode history) {
+        String handler = history.path("handler").asText();
+        if (!registry.tasks.containsKey(handler)) {
+            return failure("the application has no task \"" + handler + '"');
+        } else if (history.path("journal").valueStream().allMatch(row -> row.path("entries")
+                .isEmpty())) {
+            return null; // nothing can diverge, and a task that never uses the context must not execute
+        }
+        ObjectNode context = Json.object("epoch", 0, "revision", 0, "now", "1970-01-01T00:00:00Z");
+        context.setAll((ObjectNode) history.deepCopy());
+        context.remove("since_epoch");
+        var stopped = new CountDownLatch(1);
+        var run = new Run(registry, context, Run.Mode.CHECK);
+        try {
+            run.resume(context, TIMEOUT_SECONDS * 1000L, 0, message -> stopped.countDown());
+            return stopped.await(TIMEOUT_SECONDS, TimeUnit.SECONDS)
+                    ? run.divergence()
+                    : failure("the replay did not finish within " + TIMEOUT_SECONDS + " s");
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            return failure("the replay was interrupted");
+        } finally {
+            run.close();
+        }
+    }
+
+    private static JsonNode failure(String detail) {
+        return Json.object("reason", "replay_diverged", "detail", detail).putNull("step");
+    }
+}

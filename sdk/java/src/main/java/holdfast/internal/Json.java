@@ -1,0 +1,196 @@
+package holdfast.internal;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.core.JsonFactory;
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.core.StreamReadConstraints;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
+import com.fasterxml.jackson.databind.json.JsonMapper;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.NullNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.UncheckedIOException;
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
+import java.time.Instant;
+import java.time.OffsetDateTime;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.Comparator;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Map;
+
+/** JSON trees and text, and what the database does to them. Numbers are never rounded. */
+public final class Json {
+    /** Starts a string that the pod has escaped in a tool's reply. */
+    private static final char ESCAPED = 0xFDD0;
+
+    private static final ObjectMapper TREES = JsonMapper.builder(factory())
+            .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS)
+            .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
+            .build();
+    private static final Comparator<String> AS_JSONB = Comparator.comparing(
+            key -> key.getBytes(UTF_8),
+            Comparator.<byte[]>comparingInt(bytes -> bytes.length).thenComparing(Arrays::compareUnsigned));
+
+    private Json() {}
+
+    static JsonFactory factory() {
+        return JsonFactory.builder()
+                .disable(JsonFactory.Feature.INTERN_FIELD_NAMES)
+                .streamReadConstraints(StreamReadConstraints.builder()
+                        .maxNameLength(Integer.MAX_VALUE)
+                        .maxStringLength(Integer.MAX_VALUE)
+                        .build())
+                .build();
+    }
+
+    /** Builds an object from names and values, leaving out Java nulls. */
+    public static ObjectNode object(Object... fields) {
+        ObjectNode object = JsonNodeFactory.instance.objectNode();
+        for (int i = 0; i < fields.length; i += 2) {
+            if (fields[i + 1] != null) {
+                object.set((String) fields[i], node(fields[i + 1]));
+            }
+        }
+        return object;
+    }
+
+    /** Converts the SDK's own values. Those of the application go through {@link Values}. */
+    public static JsonNode node(Object value) {
+        JsonNodeFactory nodes = JsonNodeFactory.instance;
+        if (value == null) {
+            return nodes.nullNode();
+        } else if (value instanceof JsonNode node) {
+            return node;
+        } else if (value instanceof String text) {
+            return nodes.textNode(text);
+        } else if (value instanceof Boolean flag) {
+            return nodes.booleanNode(flag);
+        } else if (value instanceof Map<?, ?> map) {
+            ObjectNode object = nodes.objectNode();
+            map.forEach((key, item) -> object.set((String) key, node(item)));
+            return object;
+        } else if (value instanceof Collection<?> items) {
+            ArrayNode array = nodes.arrayNode();
+            items.forEach(item -> array.add(node(item)));
+            return array;
+        }
+        return nodes.numberNode(((Number) value).longValue());
+    }
+
+    public static JsonNode parse(String text) {
+        try {
+            return TREES.readTree(text);
+        } catch (JsonProcessingException e) {
+            throw new IllegalArgumentException("invalid JSON: " + e.getOriginalMessage(), e);
+        }
+    }
+
+    /** Surrogates are written as escapes, so a lone one survives. */
+    public static byte[] bytes(JsonNode value) {
+        try {
+            return TREES.writeValueAsBytes(value);
+        } catch (JsonProcessingException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    public static String text(JsonNode value) {
+        return new String(bytes(value), UTF_8);
+    }
+
+    /** Compares numbers by value, because a parsed 1 is an int and a built one a long. */
+    public static boolean equal(JsonNode a, JsonNode b) {
+        return a.equals(
+                (x, y) -> x.isNumber() && y.isNumber()
+                        ? x.decimalValue().compareTo(y.decimalValue())
+                        : x.equals(y) ? 0 : 1,
+                b);
+    }
+
+    /** Returns a copy whose keys are in the order of jsonb: shorter ones first, then by bytes. */
+    public static JsonNode stored(JsonNode value) {
+        return sorted(value, AS_JSONB);
+    }
+
+    /** Returns a copy whose keys are sorted. */
+    public static JsonNode canonical(JsonNode value) {
+        return sorted(value, Comparator.naturalOrder());
+    }
+
+    private static JsonNode sorted(JsonNode value, Comparator<String> order) {
+        if (value.isObject()) {
+            List<String> keys = new ArrayList<>(value.size());
+            value.fieldNames().forEachRemaining(keys::add);
+            keys.sort(order);
+            ObjectNode copy = object();
+            keys.forEach(key -> copy.set(key, sorted(value.get(key), order)));
+            return copy;
+        } else if (value.isArray()) {
+            return node(value.valueStream().map(item -> sorted(item, order)).toList());
+        }
+        return value.isMissingNode() ? NullNode.instance : value;
+    }
+
+    /** Returns a digest that does not depend on key order. */
+    static String digest(JsonNode value) {
+        return sha256(bytes(canonical(value))).substring(0, 32);
+    }
+
+    static String sha256(byte[] data) {
+        try {
+            return HexFormat.of().formatHex(MessageDigest.getInstance("SHA-256").digest(data));
+        } catch (NoSuchAlgorithmException e) {
+            throw new IllegalStateException(e);
+        }
+    }
+
+    /** Returns the first code point that PostgreSQL cannot store or that the pod reserves, or -1. */
+    static int unstorable(String text) {
+        for (int i = 0; i < text.length(); ) {
+            int point = text.codePointAt(i);
+            if (point == 0 || Character.getType(point) == Character.SURROGATE || i == 0 && point == ESCAPED) {
+                return point;
+            }
+            i += Character.charCount(point);
+        }
+        return -1;
+    }
+
+    /** Restores what a tool returned: strings that the pod escaped, without the notes of the Python SDK. */
+    static JsonNode unescape(JsonNode value) {
+        if (value.isObject()) {
+            ObjectNode copy = object();
+            value.forEachEntry((key, item) -> copy.set(unescape(key), unescape(item)));
+            copy.remove("$holdfast_unset");
+            return copy;
+        } else if (value.isArray()) {
+            return node(value.valueStream().map(Json::unescape).toList());
+        }
+        return value.isTextual() ? node(unescape(value.textValue())) : value;
+    }
+
+    private static String unescape(String text) {
+        try {
+            return text.indexOf(ESCAPED) == 0
+                    ? parse('"' + text.substring(1) + '"').textValue()
+                    : text;
+        } catch (IllegalArgumentException notEscaped) {
+            return text;
+        }
+    }
+
+    /** Converts an RFC 3339 time to Unix microseconds. */
+    static long micros(JsonNode time) {
+        Instant instant = OffsetDateTime.parse(time.asText()).toInstant();
+        return instant.getEpochSecond() * 1_000_000 + instant.getNano() / 1000;
+    }
+}

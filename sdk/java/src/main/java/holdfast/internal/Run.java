@@ -1,0 +1,451 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.FailException;
+import holdfast.Invocation;
+import holdfast.Task;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.function.Supplier;
+
+/**
+ * One execution of a task function. It outlives a lease if the worker keeps it. This class exchanges messages with the
+ * pod, and {@link Replay} gives results to the function.
+ *
+ * <p>One lock guards all its parts. It is never held while application code executes. Whichever thread makes the
+ * function idle, or brings news to an idle function, takes the next decision.
+ */
+public final class Run {
+    /** What executes the decisions. */
+    public enum Mode {
+        LIVE,
+        /** The test runner, whose clock moves only with {@code as_of}. */
+        TEST,
+        /** Nothing: the run stops where it would start new work or commit. */
+        CHECK
+    }
+
+    static final int MAX_WAITED_OPERATIONS = 1000;
+    private static final int MAX_WAITED_SIGNALS = 100;
+    private static final long MAX_WAIT_MS = 365 * 86_400_000L;
+    private static final long POLL_MS = 5000; // for conditions that a decision cannot wait for
+    private static final long KEEPALIVE_MS = 30_000;
+    private static final Set<Run> LEASED = ConcurrentHashMap.newKeySet();
+
+    static {
+        Threads.TIMERS.scheduleWithFixedDelay(
+                Threads.guarded(() -> LEASED.forEach(Run::checkBlocked)), 1, 1, TimeUnit.SECONDS);
+    }
+
+    final ReentrantLock lock = new ReentrantLock();
+    final CountDownLatch unwound = new CountDownLatch(1);
+    final Mode mode;
+    final ObjectNode identity;
+    final Map<String, Action<?>> actions = new LinkedHashMap<>();
+    final Journal journal;
+    final Replay replay;
+    final Branches branches = new Branches(this);
+    final Steps steps = new Steps(this);
+    final EventWaits events;
+    long timeoutMs;
+    long progressedAt = Threads.monotonicMs(); // when the journal last grew
+    long asOf; // Unix microseconds
+
+    private final Registry registry;
+    private volatile boolean closed;
+    private Consumer<Message> pod; // set while the pod holds the lease
+    private long epoch;
+    private boolean saving;
+    private boolean draining;
+    private long timerMs; // the invocation's timer in the pod, or 0
+    private Future<?> keepalive;
+    private long savedAt; // when the pod last restarted the task's timeout
+    private long clockMs;
+    private long clockSetAt;
+
+    /** Takes ownership of the context, which must be complete. */
+    public Run(Registry registry, ObjectNode context, Mode mode) {
+        this.registry = registry;
+        this.mode = mode;
+        identity = Json.object().<ObjectNode>setAll(context).retain("tenant_id", "task_id", "run_id", "traceparent");
+        journal = new Journal(context);
+        replay = new Replay(this, context);
+        events = new EventWaits(journal, replay.waits.values());
+        var task = registry.tasks.get(context.get("handler").asText());
+        JsonNode input = context.path("input");
+        branches.start(null, () -> enter(task, input));
+    }
+
+    private <I, O> JsonNode enter(Registry.TaskEntry<I, O> entry, JsonNode json) throws Exception {
+        Task<I, O> task = entry.task();
+        I input;
+        try {
+            input = Values.decode(Json.stored(json), task.inputType());
+        } catch (IllegalArgumentException e) {
+            asBranch(branch -> replay.inputRejected = true);
+            throw new FailException(e.getMessage(), "invalid_input", null);
+        }
+        Object output =
+                around(Invocation.Kind.TASK, task.name(), () -> entry.function().run(new TaskContext(this), input));
+        try {
+            return Values.encode("the task's output", output, task.outputType());
+        } catch (IllegalArgumentException e) { // another attempt would repeat a plain job for nothing
+            throw new FailException(e.getMessage(), "invalid_result", null);
+        }
+    }
+
+    Object around(Invocation.Kind kind, String name, Callable<Object> function) throws Exception {
+        return registry.around(
+                new Invocation(kind, name, id("tenant_id"), taskId(), id("run_id"), id("traceparent"), null), function);
+    }
+
+    String id(String name) {
+        return identity.path(name).textValue();
+    }
+
+    String taskId() {
+        return id("task_id");
+    }
+
+    // Messages from the pod.
+
+    /** Returns whether this kept execution can continue with the context. */
+    boolean catchUp(JsonNode context) {
+        return locked(() -> !closed && context.path("since_epoch").asLong(epoch) == epoch && journal.catchUp(context));
+    }
+
+    /** Begins an invocation. {@code sender} is called with the lock held. */
+    public void resume(JsonNode context, long taskTimeoutMs, long ageMs, Consumer<Message> sender) {
+        update(() -> {
+            pod = sender;
+            LEASED.add(this);
+            epoch = context.get("epoch").asLong();
+            timeoutMs = taskTimeoutMs;
+            timerMs = 0;
+            clockMs = Json.micros(context.get("now")) / 1000 + ageMs;
+            clockSetAt = Threads.monotonicMs();
+            savedAt = clockSetAt - ageMs;
+            events.committed(0);
+            receive(context);
+            if (context.path("since_epoch").asLong(-1) != epoch) {
+                replay.leaseChanged();
+            }
+        });
+    }
+
+    public void deliver(JsonNode news) {
+        update(() -> receive(news));
+    }
+
+    private void receive(JsonNode news) {
+        asOf = Math.max(asOf, Json.micros(news.get(news.hasNonNull("as_of") ? "as_of" : "now")));
+        if (asOf / 1000 > nowMs()) {
+            clockMs = asOf / 1000;
+            clockSetAt = Threads.monotonicMs();
+        }
+        if (timerMs * 1000 <= asOf) {
+            timerMs = 0;
+        }
+        replay.receive(news);
+    }
+
+    public void saved(boolean drain) {
+        update(() -> {
+            saving = false;
+            draining = drain;
+            savedAt = Threads.monotonicMs();
+            events.committed(nowMs() * 1000);
+        });
+    }
+
+    /** Discards the function. Its threads unwind afterwards. */
+    public void close() {
+        update(this::shut);
+    }
+
+    /** Waits a moment for the function's finally blocks. */
+    public void awaitUnwound() throws InterruptedException {
+        unwound.await(5, TimeUnit.SECONDS);
+    }
+
+    private void shut() {
+        if (!closed) {
+            closed = true;
+            pod = null;
+            LEASED.remove(this);
+            if (keepalive != null) {
+                keepalive.cancel(false);
+            }
+            steps.cancel();
+            branches.stopAll();
+        }
+    }
+
+    boolean isClosed() {
+        return closed;
+    }
+
+    JsonNode divergence() {
+        return locked(() -> replay.divergence);
+    }
+
+    long nowMs() {
+        return mode == Mode.TEST ? asOf / 1000 : clockMs + Threads.monotonicMs() - clockSetAt;
+    }
+
+    // Entering the lock.
+
+    <T> T locked(Supplier<T> reader) {
+        lock.lock();
+        try {
+            return reader.get();
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Makes a change from outside the function, and takes the decisions that follow from it. */
+    void update(Runnable change) {
+        lock.lock();
+        try {
+            change.run();
+            dispatch();
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    Future<?> after(long ms, Runnable change) {
+        return Threads.after(ms, () -> update(change));
+    }
+
+    /** Executes a request of the function, after checking that it comes from the branch whose turn it is. */
+    <T> T asBranch(Function<Branch<?>, T> request) {
+        lock.lock();
+        try {
+            Branch<?> branch = branches.caller();
+            if (branch == null) {
+                var error = Failures.invalidUse(
+                        "ctx and its handles cannot be used inside a step or another thread; move this to the task"
+                                + " function, or use ctx.start().branch");
+                if (!Logs.hasOrigin()) { // an executor may swallow the exception
+                    abort(error);
+                }
+                throw error;
+            } else if (branch.stopped) {
+                throw branches.refuse(branch);
+            }
+            return request.apply(branch);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private void abort(FailException error) {
+        if (!closed && replay.ending == null) {
+            replay.abort(error);
+            dispatch();
+        }
+    }
+
+    /** Work starts only when the function is idle, so a function that waits for it by other means would hang. */
+    private void checkBlocked() {
+        locked(() -> {
+            Thread thread = branches.blockedThread();
+            if (thread != null && (branches.count() > 1 || !steps.queued.isEmpty() || replay.hasUnsentCalls())) {
+                var error = Failures.invalidUse(
+                        "the task function has blocked its other work for 10 s on a lock, latch or future; wait"
+                                + " through ctx, or move this into a step");
+                error.setStackTrace(thread.getStackTrace());
+                abort(error);
+            }
+            return null;
+        });
+    }
+
+    // Decisions.
+
+    /** Lets the function proceed, and applies the rules of replay each time it is idle. */
+    void dispatch() {
+        while (pod != null && !saving) {
+            if (replay.ending != null) {
+                end(replay.ending);
+            } else if (branches.proceed()) {
+                return;
+            } else if (!replay.advance()) {
+                work();
+                break;
+            }
+        }
+        branches.proceed();
+    }
+
+    private void work() {
+        if (pod == null) {
+            return; // the replay has decided
+        } else if (mode == Mode.CHECK) {
+            decide(Json.object("decision", "continue"));
+            return;
+        }
+        replay.register();
+        events.register();
+        long now = nowMs();
+        long wakeMs = Long.MAX_VALUE;
+        List<Steps.Step> due = new ArrayList<>();
+        for (Steps.Step step : steps.queued.values()) {
+            if (step.action().isWanted() && steps.dueMs(step) <= now) {
+                due.add(step);
+            } else if (step.action().isWanted()) {
+                wakeMs = Math.min(wakeMs, steps.dueMs(step));
+            }
+        }
+        Set<String> signals = new TreeSet<>();
+        for (Action<?> wait : replay.waits.values()) {
+            if (!wait.waiters.isEmpty()) {
+                wakeMs = wait.until == null ? wakeMs : Math.min(wakeMs, wait.until);
+                Optional.ofNullable(wait.signal).ifPresent(signals::add);
+            }
+        }
+        if (!steps.anyRunning() && due.isEmpty()) {
+            park(replay.calls.values(), signals, wakeMs);
+        } else if (!steps.anyRunning() && draining) {
+            commit(Json.object("decision", "continue", "keep", true));
+        } else if (!journal.unsaved.isEmpty()) {
+            commit(null); // earlier results are durable before another step starts
+        } else {
+            if (!draining) {
+                due.forEach(steps::start);
+            }
+            setTimers(wakeMs);
+        }
+    }
+
+    private void setTimers(long wakeMs) {
+        if (wakeMs != Long.MAX_VALUE && wakeMs != timerMs) {
+            timerMs = wakeMs;
+            pod.accept(new Message("timer", Json.object("at", wakeMs)));
+        }
+        if (keepalive == null) {
+            // An empty save restarts the pod's timeout, so that a step's timeout and attempts apply.
+            keepalive = after(keepaliveMs(), () -> {
+                keepalive = null;
+                if (steps.anyRunning() && !saving && keepaliveMs() <= 0) {
+                    journal.add();
+                }
+            });
+        }
+    }
+
+    private long keepaliveMs() {
+        return savedAt + Math.min(KEEPALIVE_MS, timeoutMs / 3) - Threads.monotonicMs();
+    }
+
+    private void park(Collection<Action<?>> calls, Set<String> signals, long wakeMs) {
+        Set<String> added = new HashSet<>(); // new intents are waited for without being listed
+        journal.unsaved.forEach(
+                work -> added.add(work.items().path("intents").path("id").asText()));
+        ObjectNode decision = Json.object("decision", "plan", "wait", "any", "keep", true);
+        ArrayNode operations = decision.putArray("operations");
+        calls.stream()
+                .limit(MAX_WAITED_OPERATIONS)
+                .filter(call -> !added.contains(call.name))
+                .forEach(call -> operations.add(replay.operationId(call)));
+        if (!signals.isEmpty()) {
+            decision.set(
+                    "signals",
+                    Json.node(signals.stream().limit(MAX_WAITED_SIGNALS).toList()));
+        }
+        boolean partial = calls.size() > MAX_WAITED_OPERATIONS || signals.size() > MAX_WAITED_SIGNALS;
+        if (partial || wakeMs != Long.MAX_VALUE) {
+            decision.put("ms", Math.min(Math.max(0, wakeMs - nowMs()), partial ? POLL_MS : MAX_WAIT_MS));
+        }
+        commit(decision);
+    }
+
+    private void end(ObjectNode ending) {
+        if (mode == Mode.CHECK || replay.divergence != null) {
+            decide(ending);
+        } else if (ending.has("failure")) {
+            // A failed attempt takes neither consumed signals nor intents, so those are committed first.
+            // A rejected signal ends the run, and must stay unconsumed in case another build accepts it.
+            boolean saveFirst = journal.unsaved.stream()
+                    .anyMatch(work ->
+                            work.items().has("intents") || work.items().has("consume") && !replay.inputRejected);
+            commit(saveFirst ? null : ending);
+        } else {
+            replay.register();
+            List<Action<?>> unsettled = replay.unsettled();
+            List<Action<?>> blocking = unsettled.stream()
+                    .filter(call -> !call.detached || !replay.wasSent(call))
+                    .toList();
+            if (blocking.isEmpty()) {
+                commit(ending.set(
+                        "detach",
+                        Json.node(unsettled.stream().map(replay::operationId).toList())));
+            } else {
+                park(
+                        blocking,
+                        Set.of(),
+                        blocking.stream().anyMatch(call -> call.detached) ? nowMs() + POLL_MS : Long.MAX_VALUE);
+            }
+        }
+    }
+
+    /** Sends the decision, or only a save if there is none or the unsaved work needs several commits. */
+    private void commit(ObjectNode decision) {
+        replay.unfollowedPatches.clear();
+        ObjectNode batch = journal.take();
+        if (batch.has("journal")) {
+            progressedAt = Threads.monotonicMs();
+        }
+        Set<String> listen = replay.ending == null ? events.listen() : Set.of();
+        if (!listen.isEmpty()) {
+            batch.set("listen", Json.node(listen));
+        }
+        if (decision == null || !journal.unsaved.isEmpty()) {
+            saving = true;
+            batch.setAll(
+                    batch.has("intents")
+                            ? Json.object("decision", "plan", "wait", "none")
+                            : Json.object("decision", "continue"));
+            pod.accept(new Message("save", batch));
+            return;
+        }
+        if (!decision.has("keep")) {
+            batch.remove("consume"); // the default consumes leftover signals, which must not reach the task's next run
+        }
+        decide(batch.setAll(decision));
+    }
+
+    void decide(ObjectNode decision) {
+        Consumer<Message> sender = pod;
+        pod = null;
+        LEASED.remove(this);
+        if (decision.has("output") && mode != Mode.CHECK) {
+            replay.reportUnawaited();
+        } else if (decision.has("failure") && replay.inputRejected) {
+            decision.put("incompatible", true);
+        }
+        if (!decision.has("keep")) {
+            shut();
+        }
+        sender.accept(new Message("decide", decision));
+    }
+}

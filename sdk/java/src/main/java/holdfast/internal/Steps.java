@@ -1,0 +1,184 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.FailException;
+import holdfast.Invocation;
+import holdfast.RetryAfterException;
+import holdfast.StepOptions;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import java.util.concurrent.Future;
+import java.util.concurrent.ThreadLocalRandom;
+
+/** Executes the steps of one run, with their timeouts and retries. Its methods need the run's lock. */
+final class Steps {
+    private final Run run;
+    final Map<String, Step> queued = new LinkedHashMap<>();
+    private final Set<Attempt> running = new HashSet<>();
+
+    /** A step that has no result yet. */
+    record Step(Action<?> action, StepOptions options, Callable<?> function) {}
+
+    private static final class Attempt {
+        final Step step;
+        final long startedAt = Threads.monotonicMs();
+        Future<?> thread;
+        Future<?> timer;
+
+        Attempt(Step step) {
+            this.step = step;
+        }
+    }
+
+    Steps(Run run) {
+        this.run = run;
+    }
+
+    /** Returns whether a step failed because it had no timeout of its own and reached the task's. */
+    static boolean isTaskTimeout(JsonNode failure) {
+        return failure.path("reason").asText().equals("timeout")
+                && failure.path("type").asText().equals("TimeoutError");
+    }
+
+    boolean anyRunning() {
+        return !running.isEmpty();
+    }
+
+    long dueMs(Step step) {
+        return lastAttempt(step, "until");
+    }
+
+    private long lastAttempt(Step step, String field) {
+        ObjectNode entry = run.journal.attempts.get(step.action.name);
+        return entry == null ? 0 : entry.get(field).asLong();
+    }
+
+    void start(Step step) {
+        queued.remove(step.action.name);
+        var attempt = new Attempt(step);
+        running.add(attempt);
+        long limitMs = step.options.timeout() == null ? run.timeoutMs : Names.millis(step.options.timeout());
+        attempt.timer = run.after(limitMs, () -> expire(attempt));
+        attempt.thread = Threads.start(() -> execute(attempt));
+    }
+
+    void cancel() {
+        for (Attempt attempt : List.copyOf(running)) {
+            stop(attempt);
+            attempt.thread.cancel(true);
+        }
+    }
+
+    private boolean stop(Attempt attempt) {
+        attempt.timer.cancel(false);
+        return running.remove(attempt);
+    }
+
+    private void expire(Attempt attempt) {
+        Duration own = attempt.step.options.timeout();
+        // The task's timeout restarts whenever the run records something.
+        long leftMs = own == null ? run.progressedAt + run.timeoutMs - Threads.monotonicMs() : 0;
+        if (leftMs > 0 && running.contains(attempt)) {
+            attempt.timer = run.after(leftMs, () -> expire(attempt));
+        } else if (stop(attempt)) {
+            attempt.thread.cancel(true); // without waiting, because the function may ignore the interrupt
+            String limit = own == null ? "the task's timeout of " + run.timeoutMs : Long.toString(Names.millis(own));
+            String detail = "TimeoutError: no result within " + limit + " ms";
+            var origin = new Logs.Origin(run.identity, attempt.step.action.name, () -> false);
+            failed(
+                    attempt,
+                    null,
+                    Json.object(
+                            "reason", own == null ? "timeout" : "exception", "type", "TimeoutError", "detail", detail));
+            origin.close();
+        }
+    }
+
+    /** Runs on the attempt's thread, without the lock. */
+    private void execute(Attempt attempt) {
+        Action<?> action = attempt.step.action;
+        var origin = new Logs.Origin(run.identity, action.name, () -> false);
+        try {
+            String json =
+                    encode(run.around(Invocation.Kind.STEP, action.name, attempt.step.function::call), action.type);
+            run.update(() -> {
+                if (stop(attempt)) {
+                    run.replay.stepFinished(action, measured(attempt).put("value", json));
+                }
+            });
+        } catch (Throwable thrown) {
+            ObjectNode failure = Failures.describe(thrown);
+            run.update(() -> {
+                if (stop(attempt)) {
+                    failed(attempt, Failures.unwrap(thrown), failure);
+                }
+            });
+        } finally {
+            origin.close();
+        }
+    }
+
+    private static String encode(Object value, JavaType type) {
+        try {
+            String json = Values.text("the result", value, type);
+            if (json.length() > 100_000) {
+                Values.plain("the result", json); // the journal holds it as a string, which is longer
+            }
+            return json;
+        } catch (IllegalArgumentException e) {
+            throw new FailException(e.getMessage(), "invalid_result", null);
+        }
+    }
+
+    /** Returns what the journal keeps about an attempt for operators. */
+    private ObjectNode measured(Attempt attempt) {
+        long failures = lastAttempt(attempt.step, "failures");
+        return Json.object(
+                "ms", Threads.monotonicMs() - attempt.startedAt, "failures", failures == 0 ? null : failures);
+    }
+
+    private void failed(Attempt attempt, Throwable error, ObjectNode failure) {
+        Step step = attempt.step;
+        String name = step.action.name;
+        long failures = lastAttempt(step, "failures") + 1;
+        String detail = failure.get("detail").asText();
+        Logs.warn(
+                "task " + run.taskId() + ": attempt " + failures + " of step \"" + name + "\" failed: " + detail,
+                error);
+        ObjectNode measured = measured(attempt);
+        if (error instanceof FailException || failures >= step.options.attempts()) {
+            run.replay.stepFinished(step.action, measured.put("error", Json.text(failure)));
+            return;
+        }
+        long until = run.nowMs()
+                + (error instanceof RetryAfterException retry
+                        ? Names.millis(retry.delay())
+                        : backOffMs(step.options, failures));
+        String summary =
+                Json.text(Json.object("reason", failure.get("reason"), "detail", detail)); // the log has the rest
+        ObjectNode entry = Json.object(
+                "type",
+                "attempt",
+                "name",
+                name,
+                "failures",
+                failures,
+                "until", until).put("error", summary).set("ms", measured.get("ms"));
+        run.journal.attempts.put(name, entry);
+        run.journal.add("journal", entry);
+        queued.put(name, step);
+    }
+
+    private static long backOffMs(StepOptions options, long failures) {
+        double doubled = Names.millis(options.delay()) * Math.pow(2, Math.min(failures - 1, 30));
+        long longest = (long) Math.min(doubled, Math.min(Names.millis(options.maxDelay()), Names.MAX_RETRY_MS));
+        return ThreadLocalRandom.current().nextLong(longest / 2, longest + 1);
+    }
+}

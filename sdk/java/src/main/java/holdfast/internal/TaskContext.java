@@ -1,0 +1,224 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import holdfast.Context;
+import holdfast.Handle;
+import holdfast.Starter;
+import holdfast.Stopped;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.Comparator;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Supplier;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+import java.util.stream.IntStream;
+
+/** The context of one execution. Values are converted before the run's lock is taken. */
+final class TaskContext implements Context {
+    private static final Pattern RESERVED_EVENT = Pattern.compile("(?i)(run|operation|submission)\\..*");
+
+    private final Run run;
+    private final Starter starter;
+    private int races;
+
+    TaskContext(Run run) {
+        this.run = run;
+        this.starter = new TaskStarter(run);
+    }
+
+    @Override
+    public String tenantId() {
+        return run.id("tenant_id");
+    }
+
+    @Override
+    public String taskId() {
+        return run.taskId();
+    }
+
+    @Override
+    public String runId() {
+        return run.id("run_id");
+    }
+
+    @Override
+    public String traceparent() {
+        return run.id("traceparent");
+    }
+
+    @Override
+    public boolean isReplaying() {
+        return run.locked(run.journal::isReplaying);
+    }
+
+    @Override
+    public boolean isStopped() {
+        return run.isClosed();
+    }
+
+    @Override
+    public Starter start() {
+        return starter;
+    }
+
+    @Override
+    public <T> List<T> all(Collection<? extends Handle<? extends T>> handles) {
+        List<Pending<?>> items = own(handles);
+        int before = run.asBranch(branch -> {
+            int count = run.actions.size();
+            run.branches.await(branch, items, true);
+            return count;
+        });
+        Throwable first = null;
+        for (Pending<?> item : items.stream()
+                .sorted(Comparator.comparingLong(item -> item.order.sequence()))
+                .toList()) {
+            try {
+                item.get();
+            } catch (Stopped e) {
+                throw e;
+            } catch (Throwable error) {
+                first = first == null ? error : first;
+                run.asBranch(branch -> {
+                    // What other branches did meanwhile was no response to the failure.
+                    Action<?> cause = run.replay.causeOf(error);
+                    if (cause != null && cause.position == Math.max(before, item.endPosition)) {
+                        cause.position = run.actions.size();
+                    }
+                    return null;
+                });
+            }
+        }
+        if (first != null) {
+            throw Failures.rethrow(first);
+        }
+        return handles.stream().<T>map(Handle::get).toList();
+    }
+
+    @Override
+    public <H extends Handle<?>> H race(List<H> handles) {
+        List<Pending<?>> items = own(handles);
+        if (items.isEmpty()) {
+            throw new IllegalArgumentException("a race needs at least one handle");
+        }
+        Pending<?> winner = run.asBranch(branch -> {
+            String name = "$race:" + ++races;
+            List<Pending<?>> contenders = contenders(branch, name, items);
+            Pending<?> first =
+                    contenders.stream().filter(item -> item.done).findFirst().orElse(null);
+            if (first == null) {
+                run.branches.await(branch, contenders, false);
+                first = earliest(contenders);
+            }
+            stopLosers(items, first);
+            return first;
+        });
+        winner.get();
+        return handles.get(items.indexOf(winner));
+    }
+
+    private static Pending<?> earliest(List<Pending<?>> items) {
+        return items.stream()
+                .filter(item -> item.done)
+                .min(Comparator.comparing(item -> item.order))
+                .orElse(null);
+    }
+
+    /** Leaves out handles that have finished, unless theirs is the earliest result. */
+    private List<Pending<?>> contenders(Branch<?> branch, String name, List<Pending<?>> items) {
+        List<Integer> late = IntStream.range(0, items.size())
+                .filter(i -> items.get(i).done)
+                .boxed()
+                .collect(Collectors.toList());
+        if (late.isEmpty()) {
+            return items;
+        } else if (!run.journal.starts.containsKey(name)) {
+            Pending<?> first = earliest(items);
+            boolean overtaken = items.stream().anyMatch(item -> run.replay.endsBefore(item, first.order));
+            if (run.journal.isReplaying() || !overtaken && first == items.get(late.get(0))) {
+                return items;
+            } else if (!overtaken) {
+                late.removeIf(i -> items.get(i) == first);
+            }
+        }
+        Set<Integer> left = new HashSet<>();
+        run.replay.start(run.replay.create(branch, "value", name), late).forEach(index -> left.add(index.asInt()));
+        List<Pending<?>> rest = IntStream.range(0, items.size())
+                .filter(i -> !left.contains(i))
+                .<Pending<?>>mapToObj(items::get)
+                .toList();
+        return rest.isEmpty() ? items : rest;
+    }
+
+    private void stopLosers(List<Pending<?>> items, Pending<?> winner) {
+        List<Branch<?>> losers = new ArrayList<>();
+        for (Pending<?> item : items) {
+            if (item != winner && item instanceof Branch<?> loser) {
+                losers.add(loser);
+            } else if (item instanceof Action<?> action && !action.done) {
+                action.abandoned = true;
+            }
+        }
+        run.branches.stop(losers);
+    }
+
+    private List<Pending<?>> own(Collection<? extends Handle<?>> handles) {
+        List<Pending<?>> items = new ArrayList<>();
+        for (Handle<?> handle : handles) {
+            if (!(handle instanceof Pending<?> item) || item.run != run) {
+                throw Failures.invalidUse("all and race take only handles from this task's ctx.start()");
+            }
+            items.add(item);
+        }
+        return items;
+    }
+
+    @Override
+    public void emit(String type, Object data) {
+        if (RESERVED_EVENT.matcher(Names.identifier("event type", type)).matches()) {
+            throw new IllegalArgumentException("event type \"" + type + "\" is reserved");
+        }
+        JsonNode event = Json.object(
+                "type", type, "body", Values.object("event \"" + type + '"', data, Values.type(Object.class)));
+        run.asBranch(branch ->
+                run.replay.start(run.replay.create(branch, "event", "$event:" + type), null, "events", event));
+    }
+
+    @Override
+    public void publish(String topic, Object key, Object value, Map<String, ?> headers) {
+        var message = Publishing.of(topic, key, value, headers);
+        run.asBranch(branch -> {
+            Action<?> action = run.replay.create(branch, "event", Publishing.NAME + topic);
+            return run.journal.publishedEarlier(message.digest())
+                    ? run.replay.start(action, null)
+                    : run.replay.start(action, message.digest(), "publish", message.item());
+        });
+    }
+
+    @Override
+    public Instant now() {
+        return Instant.ofEpochMilli(recorded("$now", run::nowMs).asLong());
+    }
+
+    @Override
+    public UUID uuid() {
+        return UUID.fromString(
+                recorded("$uuid", () -> UUID.randomUUID().toString()).asText());
+    }
+
+    private JsonNode recorded(String name, Supplier<Object> value) {
+        return run.asBranch(branch -> run.replay.start(run.replay.create(branch, "value", name), value.get()));
+    }
+
+    @Override
+    public boolean patched(String change) {
+        Names.stored("the name of a patch", change);
+        return run.asBranch(branch -> run.replay.patched(branch, change));
+    }
+}

@@ -1,0 +1,152 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.ChildOptions;
+import holdfast.Handle;
+import holdfast.Starter;
+import holdfast.StepOptions;
+import holdfast.Task;
+import holdfast.Tool;
+import java.lang.reflect.Type;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Map;
+import java.util.Objects;
+import java.util.TreeMap;
+import java.util.concurrent.Callable;
+import java.util.function.Supplier;
+
+/** Starts the actions of one execution. Values are converted before the run's lock is taken. */
+final class TaskStarter implements Starter {
+    private final Run run;
+
+    TaskStarter(Run run) {
+        this.run = run;
+    }
+
+    @Override
+    public <T> Handle<T> step(String name, Class<T> type, StepOptions options, Callable<? extends T> function) {
+        return addStep(name, type, options, function);
+    }
+
+    @Override
+    public <T> Handle<T> step(String name, TypeReference<T> type, StepOptions options, Callable<? extends T> function) {
+        return addStep(name, type.getType(), options, function);
+    }
+
+    private <T> Handle<T> addStep(String name, Type type, StepOptions options, Callable<?> function) {
+        Names.stored("the name of a step", name);
+        Objects.requireNonNull(options, "options");
+        Objects.requireNonNull(function, "function");
+        JavaType resultType = Values.type(type);
+        return run.asBranch(branch -> {
+            Action<T> step = run.replay.create(branch, "step", name);
+            step.type = resultType;
+            run.steps.queued.put(step.name, new Steps.Step(step, options, function));
+            return step;
+        });
+    }
+
+    @Override
+    public <I, O> Handle<O> call(String name, Tool<I, O> tool, I request, int effectVersion) {
+        long version = Names.effectVersion(effectVersion);
+        JsonNode json = request == null && Values.isVoid(tool.inputType())
+                ? Json.object()
+                : Values.encode("the request of \"" + name + '"', request, tool.inputType());
+        return addCall(
+                "call",
+                name,
+                Json.object("tool", tool.name(), "request", json),
+                tool.outputType(),
+                version == 1 ? Map.of() : Map.of("effect_version", version));
+    }
+
+    @Override
+    public <I, O> Handle<O> child(String name, Task<I, O> task, I input, ChildOptions options) {
+        return addCall("child", name, childRequest(name, task, input), task.outputType(), options.options());
+    }
+
+    @Override
+    public <I> Handle<Void> spawn(String name, Task<I, ?> task, I input, ChildOptions options) {
+        Map<String, Object> detached = new TreeMap<>(options.options());
+        detached.put("detached", true);
+        return addCall("child", name, childRequest(name, task, input), null, detached);
+    }
+
+    private static ObjectNode childRequest(String name, Task<?, ?> task, Object input) {
+        JsonNode json = Values.object("the input of \"" + name + '"', input, task.inputType());
+        return Json.object("handler", task.name(), "input", json);
+    }
+
+    private <T> Handle<T> addCall(
+            String kind, String name, ObjectNode body, JavaType type, Map<String, Object> options) {
+        String key = Names.operation(name);
+        var request = new Request(body);
+        return run.asBranch(branch -> {
+            Action<T> call = run.replay.create(branch, kind, key);
+            call.type = type;
+            run.replay.addCall(call, request, options);
+            return call;
+        });
+    }
+
+    @Override
+    public Handle<Void> sleep(Duration duration) {
+        long ms = Names.millis(duration);
+        return addSleep(() -> run.nowMs() + ms);
+    }
+
+    @Override
+    public Handle<Void> sleepUntil(Instant time) {
+        long until = Names.millis(Duration.between(Instant.EPOCH, time));
+        return addSleep(() -> until);
+    }
+
+    private Handle<Void> addSleep(Supplier<Long> until) {
+        return run.asBranch(branch -> {
+            Action<Void> sleep = run.replay.create(branch, "sleep", "$sleep");
+            run.replay.addWait(sleep, until.get());
+            return sleep;
+        });
+    }
+
+    @Override
+    public <T> Handle<T> signal(String name, Class<T> type, Duration timeout) {
+        return addSignal(Names.identifier("signal name", name), type, timeout);
+    }
+
+    @Override
+    public <T> Handle<T> signal(String name, TypeReference<T> type, Duration timeout) {
+        return addSignal(Names.identifier("signal name", name), type.getType(), timeout);
+    }
+
+    @Override
+    public <T> Handle<T> event(String name, Object key, Class<T> type, Duration timeout) {
+        return addSignal(Names.eventSignal(name, key), type, timeout);
+    }
+
+    @Override
+    public <T> Handle<T> event(String name, Object key, TypeReference<T> type, Duration timeout) {
+        return addSignal(Names.eventSignal(name, key), type.getType(), timeout);
+    }
+
+    private <T> Handle<T> addSignal(String name, Type type, Duration timeout) {
+        JavaType payloadType = Values.type(type);
+        return run.asBranch(branch -> {
+            Action<T> wait = run.replay.create(branch, "signal", "$signal:" + name);
+            wait.signal = name;
+            wait.type = payloadType;
+            run.replay.addWait(wait, timeout == null ? null : run.nowMs() + Names.millis(timeout));
+            return wait;
+        });
+    }
+
+    @Override
+    public <T> Handle<T> branch(Callable<? extends T> function) {
+        Objects.requireNonNull(function, "function");
+        return run.asBranch(parent -> run.branches.<T>start(parent, function));
+    }
+}

@@ -1,0 +1,244 @@
+package holdfast.internal;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JavaType;
+import com.fasterxml.jackson.databind.JsonMappingException;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.ObjectReader;
+import com.fasterxml.jackson.databind.exc.ValueInstantiationException;
+import com.fasterxml.jackson.databind.type.TypeFactory;
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.lang.reflect.Type;
+import java.math.BigDecimal;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Objects;
+import java.util.stream.Collectors;
+
+/** Converts the application's values to JSON and back. A refusal is an IllegalArgumentException. Thread-safe. */
+public final class Values {
+    private static final int MAX_BYTES = 800_000;
+    private static final int MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
+    private static final int MAX_DIGITS = 400;
+    private static final JavaType ANY = type(Object.class);
+    private static volatile ObjectMapper mapper = StrictJackson.mapper();
+
+    private Values() {}
+
+    public static synchronized void register(com.fasterxml.jackson.databind.Module module) {
+        mapper = mapper.copy().registerModule(module);
+    }
+
+    public static JavaType type(Type type) {
+        return TypeFactory.defaultInstance().constructType(Objects.requireNonNull(type, "type"));
+    }
+
+    static boolean isVoid(JavaType type) {
+        return type.hasRawClass(Void.class) || type.hasRawClass(void.class);
+    }
+
+    /** Returns JSON text from which {@code type} reads an equal value. It may contain any character. */
+    static String text(String what, Object value, JavaType type) {
+        byte[] bytes = write(what, value, type, true);
+        String text = new String(bytes, UTF_8);
+        String problem = change(value, text, type);
+        if (problem != null) {
+            throw refusal(what, problem);
+        }
+        return text;
+    }
+
+    /** Returns JSON that PostgreSQL can store, and from which {@code type} reads an equal value. */
+    public static JsonNode encode(String what, Object value, JavaType type) {
+        JsonNode tree = Json.parse(text(what, value, type));
+        checkStorable(what, tree, new ArrayDeque<>());
+        return tree;
+    }
+
+    /** Encodes a value for a receiver whose type is not known. */
+    public static JsonNode plain(String what, Object value) {
+        return encode(what, value, ANY);
+    }
+
+    /** Encodes a value that must be a JSON object. Null stands for an empty one. */
+    public static JsonNode object(String what, Object value, JavaType type) {
+        JsonNode tree = value == null ? Json.object() : encode(what, value, type);
+        if (!tree.isObject()) {
+            throw new IllegalArgumentException(what + " must be a JSON object, such as a record or map, not "
+                    + value.getClass().getName());
+        }
+        return tree;
+    }
+
+    /** Encodes a tool's result. The effect has happened, so only a value without a JSON form is refused. */
+    static JsonNode reply(String what, Object value, JavaType type) {
+        String text = new String(write(what, value, type, false), UTF_8);
+        String problem = change(value, text, type);
+        if (problem != null) {
+            Logs.warn(what + " will not arrive as it was returned: " + problem, null);
+        }
+        return Json.parse(text);
+    }
+
+    public static <T> T decode(JsonNode value, JavaType type) {
+        return decode(Json.text(value), type);
+    }
+
+    static <T> T decode(String text, JavaType type) {
+        try {
+            return read(text, type, mapper.readerFor(type));
+        } catch (IOException e) {
+            throw new IllegalArgumentException(problem(e), e);
+        }
+    }
+
+    /** Returns the path of a field of {@code sent} that {@code decoded} has lost, or null. */
+    static String droppedField(JsonNode sent, Object decoded, JavaType type) {
+        if (!sent.isContainerNode() || sent.isEmpty()) {
+            return null;
+        }
+        try {
+            read(Json.text(sent), type, mapper.readerFor(type).with(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES));
+            return null;
+        } catch (IOException unknownField) {
+            // A field that a getter computes is unknown to the reader too, but is not lost.
+            return missing(sent, Json.parse(new String(write("the request", decoded, type, false), UTF_8)));
+        }
+    }
+
+    private static String missing(JsonNode sent, JsonNode kept) {
+        for (var part : parts(sent).entrySet()) {
+            JsonNode other = kept.isArray() && sent.isArray()
+                    ? kept.get(Integer.parseInt(part.getKey()))
+                    : kept.get(part.getKey());
+            if (other == null && !part.getValue().isNull()) {
+                return part.getKey();
+            }
+            String below = other == null ? null : missing(part.getValue(), other);
+            if (below != null) {
+                return part.getKey() + "." + below;
+            }
+        }
+        return null;
+    }
+
+    /** Returns the fields of an object, or the items of an array by index. */
+    static Map<String, JsonNode> parts(JsonNode value) {
+        Map<String, JsonNode> parts = new LinkedHashMap<>();
+        value.forEachEntry(parts::put);
+        for (int i = 0; value.isArray() && i < value.size(); i++) {
+            parts.put(Integer.toString(i), value.get(i));
+        }
+        return parts;
+    }
+
+    private static <T> T read(String text, JavaType type, ObjectReader reader) throws IOException {
+        if (isVoid(type)) {
+            return null;
+        }
+        try (JsonParser parser = StrictJackson.exactNumbers(mapper.createParser(text))) {
+            return reader.readValue(parser);
+        }
+    }
+
+    private static byte[] write(String what, Object value, JavaType type, boolean finite) {
+        var output = new ByteArrayOutputStream() {
+            @Override
+            public synchronized void write(byte[] bytes, int offset, int length) {
+                if (count + length > MAX_BYTES) {
+                    throw new TooLarge();
+                }
+                super.write(bytes, offset, length);
+            }
+        };
+        try {
+            JsonGenerator generator = mapper.createGenerator(output);
+            // Only a generic declaration says more than the value's class, for example that its items are polymorphic.
+            var writer = type.hasGenericTypes() ? mapper.writerFor(type) : mapper.writer();
+            writer.writeValue(finite ? StrictJackson.finiteNumbers(generator) : generator, value);
+            generator.close();
+            return output.toByteArray();
+        } catch (IOException | TooLarge e) {
+            if (Failures.causes(e).stream().anyMatch(TooLarge.class::isInstance)) {
+                throw new IllegalArgumentException(
+                        what + " exceeds " + MAX_BYTES + " bytes; store it elsewhere and pass a reference");
+            }
+            throw refusal(what, problem(e));
+        } catch (StackOverflowError e) {
+            throw refusal(what, "it contains itself");
+        }
+    }
+
+    private static final class TooLarge extends RuntimeException {
+        private static final long serialVersionUID = 1L;
+    }
+
+    /** Says how a value would differ after it was read back, or returns null. */
+    private static String change(Object value, String text, JavaType type) {
+        if (type.isJavaLangObject() || value instanceof String && type.hasRawClass(String.class)) {
+            return null;
+        }
+        try {
+            return RoundTrip.difference(value, decode(text, type));
+        } catch (IllegalArgumentException e) {
+            return "it cannot be read back as " + type.toCanonical() + ": " + e.getMessage();
+        }
+    }
+
+    private static void checkStorable(String what, JsonNode value, Deque<String> path) {
+        String problem = null;
+        if (value.isTextual()) {
+            int point = Json.unstorable(value.textValue());
+            problem = point < 0
+                    ? null
+                    : String.format("contains U+%04X, which cannot be stored; remove or encode it", point);
+        } else if (value.isBigDecimal() || value.isBigInteger()) {
+            BigDecimal number = value.decimalValue();
+            long whole = Math.max(0, (long) number.precision() - number.scale());
+            problem =
+                    whole + Math.max(0, number.scale()) > MAX_DIGITS ? "has more than " + MAX_DIGITS + " digits" : null;
+        } else if (value.isContainerNode() && path.size() >= MAX_DEPTH) {
+            problem = "is nested more than " + MAX_DEPTH + " deep";
+        } else if (value.isContainerNode()) {
+            parts(value).forEach((key, item) -> {
+                path.addLast(key);
+                checkStorable(what, Json.node(key), path);
+                checkStorable(what, item, path);
+                path.removeLast();
+            });
+        }
+        if (problem != null) {
+            throw refusal(
+                    what, (path.isEmpty() ? "the value" : Failures.clip(String.join(".", path), 200)) + " " + problem);
+        }
+    }
+
+    private static IllegalArgumentException refusal(String what, String problem) {
+        return new IllegalArgumentException(what + " cannot be stored as JSON: " + problem);
+    }
+
+    private static String problem(Exception error) {
+        if (!(error instanceof JsonMappingException mapping)) {
+            return error instanceof JsonProcessingException json ? json.getOriginalMessage() : error.toString();
+        }
+        String path = mapping.getPath().stream()
+                .limit(20)
+                .map(part -> part.getFieldName() == null ? Integer.toString(part.getIndex()) : part.getFieldName())
+                .collect(Collectors.joining("."));
+        String message = error instanceof ValueInstantiationException && error.getCause() != null
+                ? String.valueOf(error.getCause().getMessage())
+                : mapping.getOriginalMessage();
+        // Jackson suggests settings that the application cannot change.
+        return (path.isEmpty() ? "" : path + ": ")
+                + message.replaceAll(" \\((set |but |to avoid |enable )[^)]*\\)", "");
+    }
+}

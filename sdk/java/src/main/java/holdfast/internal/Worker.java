@@ -1,0 +1,138 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** Routes the pod's messages to runs and tools. One thread calls {@link #receive}; it never executes application code. */
+final class Worker {
+    private static final int KEPT_RUNS = 1000;
+    private static final int KEPT_PLATFORM_THREADS = 2000;
+    private static final long KEPT_MS = 600_000;
+
+    /** Sends a message to the pod, from any thread. */
+    interface Sender {
+        void send(long id, String verb, JsonNode body);
+    }
+
+    private record Parked(Run run, long since, int threads) {}
+
+    private final Registry registry;
+    private final Sender pod;
+    private final ToolCalls tools;
+    private final Map<Long, Run> active = new ConcurrentHashMap<>();
+    private final Map<String, Parked> parked = new LinkedHashMap<>(); // oldest first; guarded by itself
+    private final Queue<Run> replaced = new java.util.concurrent.ConcurrentLinkedQueue<>();
+    private int parkedThreads;
+
+    Worker(Registry registry, Sender pod) {
+        this.registry = registry;
+        this.pod = pod;
+        this.tools = new ToolCalls(registry);
+    }
+
+    void receive(long id, String verb, JsonNode body) {
+        Run run = active.get(id);
+        switch (verb) {
+            case "start" -> start(id, body);
+            case "invoke", "lookup" ->
+                Threads.start(() -> {
+                    Message reply =
+                            tools.answer(registry.tools.get(body.get("tool").asText()), verb, body);
+                    pod.send(id, reply.verb(), reply.body());
+                });
+            case "check" ->
+                Threads.start(() -> pod.send(
+                        id, "checked", Json.object("failure", Json.node(Checks.check(registry, body.get("context"))))));
+            case "ping" -> {
+                pod.send(0, "pong", Json.object());
+                evict();
+            }
+            default -> {
+                if (run != null) {
+                    forward(id, run, verb, body);
+                }
+            }
+        }
+    }
+
+    private void forward(long id, Run run, String verb, JsonNode body) {
+        switch (verb) {
+            case "saved" -> run.saved(body.path("drain").asBoolean());
+            case "deliver" -> run.deliver(body);
+            case "stop" -> {
+                active.remove(id);
+                run.close();
+            }
+            default -> {} // a later version's
+        }
+    }
+
+    void close() {
+        active.values().forEach(Run::close);
+    }
+
+    private void start(long id, JsonNode start) {
+        ObjectNode context = (ObjectNode) start.get("context");
+        String runId = context.get("run_id").asText();
+        Run kept = unpark(runId);
+        if (kept != null && !kept.catchUp(context)) {
+            kept.close();
+            kept = null;
+        }
+        if (kept == null && context.has("since_epoch")) {
+            pod.send(id, "decide", Json.object("decision", "reload"));
+            return;
+        }
+        Run run = kept == null ? new Run(registry, context, Run.Mode.LIVE) : kept;
+        active.put(id, run);
+        long ageMs =
+                Math.max(0, System.currentTimeMillis() - start.get("sent_ms").asLong());
+        run.resume(context, start.get("timeout_ms").asLong(), ageMs, message -> {
+            // The next start may follow the decision at once, so the run is parked first.
+            if (message.verb().equals("decide") && active.remove(id) != null && !run.isClosed()) {
+                park(runId, run);
+            }
+            pod.send(id, message.verb(), message.body());
+        });
+        evict();
+    }
+
+    /** The caller holds the run's lock, so closing another run here could deadlock. */
+    private void park(String runId, Run run) {
+        int threads = Threads.areVirtual() ? 0 : run.branches.count();
+        synchronized (parked) {
+            Optional.ofNullable(unpark(runId)).ifPresent(replaced::add);
+            parked.put(runId, new Parked(run, Threads.monotonicMs(), threads));
+            parkedThreads += threads;
+        }
+    }
+
+    private Run unpark(String runId) {
+        synchronized (parked) {
+            Parked found = parked.remove(runId);
+            parkedThreads -= found == null ? 0 : found.threads;
+            return found == null ? null : found.run;
+        }
+    }
+
+    private void evict() {
+        synchronized (parked) {
+            while (!parked.isEmpty()) {
+                var oldest = parked.entrySet().iterator().next();
+                boolean fits = parked.size() <= KEPT_RUNS && parkedThreads <= KEPT_PLATFORM_THREADS;
+                if (fits && Threads.monotonicMs() - oldest.getValue().since < KEPT_MS) {
+                    break;
+                }
+                replaced.add(unpark(oldest.getKey()));
+            }
+        }
+        for (Run run = replaced.poll(); run != null; run = replaced.poll()) {
+            run.close();
+        }
+    }
+}

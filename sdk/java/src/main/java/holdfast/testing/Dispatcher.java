@@ -1,0 +1,109 @@
+package holdfast.testing;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.internal.Json;
+import holdfast.internal.Message;
+import holdfast.internal.Registry;
+import holdfast.internal.ToolCalls;
+import java.util.HashMap;
+import java.util.Map;
+
+/** The model of the pod's dispatcher: when a call is sent again, looked up or left unknown. */
+final class Dispatcher {
+    private static final int MAX_SENDS = 10;
+    private static final long SAFE_ATTEMPTS = 5; // the default of tool.NAME.max_attempts
+    private static final long LOOKUP_MS = 1000; // the delay doubles
+    private static final long MAX_LOOKUP_MS = 3_600_000;
+
+    final Map<String, Registry.ToolEntry<?, ?>> tools;
+    final Map<String, Boolean> losses = new HashMap<>(); // by call name: whether the function executes
+    private final Runner runner;
+    private final ToolCalls functions;
+
+    Dispatcher(Runner runner) {
+        this.runner = runner;
+        this.tools = runner.registry.tools;
+        this.functions = new ToolCalls(runner.registry);
+    }
+
+    Registry.ToolEntry<?, ?> tool(String name) {
+        if (!tools.containsKey(name)) {
+            throw new IllegalStateException("the app has no tool \"" + name + "\"; supply one with runner.tool");
+        }
+        return tools.get(name);
+    }
+
+    void send(JsonNode identity, Call call) {
+        var tool = tool(call.tool);
+        boolean safe = tool.options.get("capability").equals("safe_to_repeat");
+        boolean repeatable = safe || tool.options.get("capability").equals("idempotency_key");
+        boolean inDoubt = false;
+        call.status = "unknown";
+        for (int attempt = 1; attempt <= MAX_SENDS && call.isOpen(); attempt++) {
+            Boolean loss = losses.remove(call.name);
+            Message reply = null;
+            if (!Boolean.FALSE.equals(loss)) {
+                call.executions++;
+                reply = functions.answer(tool, "invoke", message(identity, call).put("attempt", attempt));
+            }
+            String verb = loss == null ? reply.verb() : "unknown";
+            if (verb.equals("accepted")) {
+                scheduleLookup(call, reply.body());
+                return;
+            } else if (verb.equals("unknown") || repeatable && runner.crashes()) {
+                inDoubt = !safe;
+                if (!repeatable) {
+                    break;
+                } else if (safe
+                        && attempt >= ((Number) tool.options.getOrDefault("max_attempts", SAFE_ATTEMPTS)).longValue()) {
+                    call.settle(false, Json.object("error", "attempts_exhausted", "attempts", attempt));
+                } else if (tool.hasLookup()) {
+                    lookUp(identity, call); // precedes each repeat
+                }
+            } else if (!verb.equals("not_sent")) {
+                boolean coversEarlier =
+                        verb.equals("rejected_again") && Boolean.TRUE.equals(tool.options.get("replays_errors"));
+                if (verb.equals("succeeded") || !inDoubt || coversEarlier) {
+                    call.settle(verb.equals("succeeded"), reply.body());
+                }
+                break;
+            }
+        }
+        if (call.isOpen()) {
+            scheduleLookup(call, Json.object());
+        }
+    }
+
+    void lookUp(JsonNode identity, Call call) {
+        call.lookups++;
+        Message reply = functions.answer(tool(call.tool), "lookup", message(identity, call));
+        if (reply.verb().equals("found") || reply.verb().equals("rejected")) {
+            call.settle(reply.verb().equals("found"), reply.body());
+        } else {
+            scheduleLookup(call, reply.body());
+        }
+    }
+
+    private void scheduleLookup(Call call, JsonNode accepted) {
+        call.remoteId = accepted.path("remote_id").asText(call.remoteId);
+        call.lookupMs = Long.MAX_VALUE;
+        if (tool(call.tool).hasLookup()) {
+            long delayMs = Math.min(LOOKUP_MS << Math.min(call.lookups, 30), MAX_LOOKUP_MS);
+            call.lookupMs =
+                    runner.nowMs + Math.max(accepted.path("retry_after_ms").asLong(), delayMs);
+            call.lookupsLeft--;
+        }
+    }
+
+    private static ObjectNode message(JsonNode identity, Call call) {
+        return Json.object(
+                        "operation_id",
+                        call.key,
+                        "key",
+                        call.key,
+                        "request",
+                        Json.canonical(call.request)).put("remote_id", call.remoteId).put("attempt", call.executions).put("start_before_ms", Long.MAX_VALUE)
+                .setAll((ObjectNode) identity);
+    }
+}

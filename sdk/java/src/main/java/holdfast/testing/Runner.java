@@ -1,0 +1,222 @@
+package holdfast.testing;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.App;
+import holdfast.HoldfastException;
+import holdfast.Task;
+import holdfast.Tool;
+import holdfast.internal.Checks;
+import holdfast.internal.Json;
+import holdfast.internal.Names;
+import holdfast.internal.Registry;
+import holdfast.internal.Values;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * Executes an app's tasks in a unit test. It replaces the database with a model, skips time, and uses the real worker
+ * code. It replays a function after every wait, so code that is not deterministic fails here first.
+ *
+ * <p>Steps, and tools that are not replaced, really execute. Hooks do not. Every method returns once all runs have ended
+ * or are waiting. Not thread-safe.
+ */
+public final class Runner {
+    static final int MAX_IDLE_WAKES = 100;
+
+    final Registry registry;
+    final Dispatcher dispatcher;
+    final List<KeyedEvent> events = new ArrayList<>();
+    long nowMs = System.currentTimeMillis();
+    long sequence;
+
+    private final List<TestRun<?>> runs = new ArrayList<>();
+    private int crashPoint = -1;
+    private int points;
+
+    /** An event from a source, as the signal that it becomes. */
+    record KeyedEvent(long expiresMs, JsonNode signal) {}
+
+    /** The body of a test. */
+    @FunctionalInterface
+    public interface Scenario {
+        void run(Runner runner) throws Exception;
+    }
+
+    public Runner(App app) {
+        registry = app.registry().copy();
+        dispatcher = new Dispatcher(this);
+    }
+
+    /**
+     * Runs the scenario once for each point at which it can crash, and last without a crash. The points are before and
+     * after each commit, and after each execution of a tool that may be sent again.
+     */
+    public static void eachCrash(App app, Scenario scenario) throws Exception {
+        Runner runner;
+        int point = 0;
+        do {
+            runner = new Runner(app).crashAt(point++);
+            try {
+                scenario.run(runner);
+            } catch (Exception | AssertionError e) {
+                e.addSuppressed(new HoldfastException(
+                        "to repeat this, use new Runner(app).crashAt(" + runner.crashPoint + ")"));
+                throw e;
+            }
+        } while (runner.points > runner.crashPoint);
+    }
+
+    /**
+     * Checks that the app can continue a recorded run, without executing a step or tool.
+     *
+     * @param history from {@link TestRun#history}
+     * @throws DivergedException if it cannot
+     */
+    public static void replay(App app, JsonNode history) {
+        JsonNode context = history.has("context") ? history.get("context") : history;
+        for (String field : List.of("tenant_id", "task_id", "run_id", "handler", "input")) {
+            if (!context.has(field)) {
+                throw new IllegalArgumentException("this is not the history of a run: it lacks " + field);
+            }
+        }
+        JsonNode failure = Checks.check(app.registry(), context);
+        if (failure != null) {
+            throw new DivergedException(context.get("task_id").asText(), failure);
+        }
+    }
+
+    /** Checks a history that {@code holdfast replay --export} has written. */
+    public static void replay(App app, Path history) throws IOException {
+        replay(app, Json.parse(Files.readString(history)));
+    }
+
+    /** Simulates one crash, at the point with this number; see {@link #eachCrash}. */
+    public Runner crashAt(int point) {
+        crashPoint = point;
+        return this;
+    }
+
+    /** Replaces a tool's function and removes its lookup, or supplies a tool that the pod's configuration defines. */
+    public <I, O> Runner tool(Tool<I, O> tool, App.ToolFunction<I, O> function) {
+        var entry = new Registry.ToolEntry<>(tool, function);
+        Optional.ofNullable(dispatcher.tools.put(tool.name(), entry))
+                .ifPresent(real -> entry.options.putAll(real.options));
+        return this;
+    }
+
+    /** Replaces a tool's lookup. Call it after {@link #tool}. */
+    @SuppressWarnings("unchecked")
+    public <I, O> Runner lookup(Tool<I, O> tool, App.ToolFunction<I, Optional<O>> function) {
+        tool(tool, (App.ToolFunction<I, O>) dispatcher.tool(tool.name()).function);
+        ((Registry.ToolEntry<I, O>) dispatcher.tool(tool.name())).setLookup(function);
+        return this;
+    }
+
+    /** Supplies a child task that the app does not have, or replaces one. */
+    public <I, O> Runner task(Task<I, O> task, App.TaskFunction<I, O> function) {
+        registry.tasks.put(task.name(), new Registry.TaskEntry<>(task, function));
+        return this;
+    }
+
+    /** Starts a task with three attempts, and executes it until it ends or waits. */
+    public <I, O> TestRun<O> start(Task<I, O> task, I input) {
+        return start(task, input, "task-" + (runs.size() + 1), 3);
+    }
+
+    public <I, O> TestRun<O> start(Task<I, O> task, I input, String taskId, int maxAttempts) {
+        TestRun<O> run = create(task.name(), Values.object("the input", input, task.inputType()), taskId, maxAttempts);
+        settle();
+        return run;
+    }
+
+    /** Returns the simulated time. */
+    public Instant now() {
+        return Instant.ofEpochMilli(nowMs);
+    }
+
+    /** Lets time pass. */
+    public void advance(Duration duration) {
+        long end = nowMs + Names.millis(duration);
+        renewLookups();
+        boolean skipped = true;
+        while (skipped) {
+            skipped = skip(end + 1);
+        }
+        nowMs = Math.max(nowMs, end);
+    }
+
+    /** Delivers an event to the runs that wait for its name and key, now or within a day, as a source would. */
+    public void sendEvent(String name, Object key, Object payload) {
+        events.add(
+                new KeyedEvent(nowMs + Duration.ofDays(1).toMillis(), signal(Names.eventSignal(name, key), payload)));
+        runs.forEach(TestRun::matchEvents);
+        settle();
+    }
+
+    /** Loses the response of the next call with this name, after its function has executed. */
+    public Runner loseResponse(String callName) {
+        dispatcher.losses.put(Names.operation(callName), true);
+        return this;
+    }
+
+    /** Loses the request of the next call with this name. Its outcome is unknown, although it did not execute. */
+    public Runner loseRequest(String callName) {
+        dispatcher.losses.put(Names.operation(callName), false);
+        return this;
+    }
+
+    ObjectNode signal(String name, Object payload) {
+        return Json.object(
+                "signal_id",
+                UUID.randomUUID().toString(),
+                "name", name).put("at", now().toString()).set("payload", Values.plain("the payload", payload));
+    }
+
+    <O> TestRun<O> create(String name, JsonNode input, String taskId, int maxAttempts) {
+        var entry = registry.tasks.get(name);
+        if (entry == null) {
+            throw new IllegalStateException("the app has no task \"" + name + "\"; supply one with runner.task");
+        }
+        var run = new TestRun<O>(this, entry.task(), input, taskId, maxAttempts);
+        runs.add(run);
+        return run;
+    }
+
+    boolean crashes() {
+        return points++ == crashPoint;
+    }
+
+    /** Moves to the next time at which something happens, if that is before the limit. */
+    boolean skip(long beforeMs) {
+        long wakeMs = runs.stream().mapToLong(TestRun::nextWakeMs).min().orElse(Long.MAX_VALUE);
+        if (wakeMs >= beforeMs) {
+            return false;
+        }
+        nowMs = Math.max(nowMs, wakeMs);
+        settle();
+        return true;
+    }
+
+    /** Does everything that is possible without time passing. */
+    void settle() {
+        for (boolean progressed = true; progressed; ) {
+            progressed = false;
+            for (int i = 0; i < runs.size(); i++) {
+                progressed |= runs.get(i).progress();
+            }
+        }
+    }
+
+    /** The test may have changed what a lookup finds. */
+    void renewLookups() {
+        runs.forEach(run -> run.calls().values().forEach(call -> call.lookupsLeft = MAX_IDLE_WAKES));
+    }
+}

@@ -1,0 +1,451 @@
+package holdfast.testing;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.Context;
+import holdfast.HoldfastException;
+import holdfast.Task;
+import holdfast.TaskFailedException;
+import holdfast.internal.Json;
+import holdfast.internal.Message;
+import holdfast.internal.Names;
+import holdfast.internal.Run;
+import holdfast.internal.Values;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Base64;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/** A task under test. Its methods act as a client or an operator, and return once all runs have ended or are waiting. */
+public final class TestRun<O> {
+    private static final long RETRY_MS = 1000; // the defaults of handler.NAME
+    private static final long MAX_RETRY_MS = 60_000;
+    private static final long TIMEOUT_MS = 300_000;
+    private static final long STALL_MS =
+            5000; // added to the task's timeout, so that a busy machine does not fail a test
+
+    /** An event from {@link Context#emit}. */
+    public record Emitted(String type, JsonNode data) {}
+
+    /** A message from {@link Context#publish}, as a consumer receives it. The key and the value may be null. */
+    public record Published(String topic, byte[] key, byte[] value, Map<String, byte[]> headers) {}
+
+    private final Runner runner;
+    private final Task<?, ?> task;
+    private final JsonNode input;
+    private final String taskId;
+    private final int maxAttempts;
+    private final List<JsonNode> journal = new ArrayList<>();
+    private final List<JsonNode> signals = new ArrayList<>();
+    private final Set<JsonNode> consumed = new HashSet<>();
+    private final List<Emitted> emitted = new ArrayList<>();
+    private final List<Published> published = new ArrayList<>();
+    private final Map<String, Call> calls = new LinkedHashMap<>();
+    private final Map<String, Call> adoptable = new HashMap<>();
+    private String runId;
+    private String status;
+    private JsonNode outcome;
+    private JsonNode decision; // the last one
+    private long revision;
+    private int failures;
+    private int idleWakes;
+    private long wakeMs;
+    private boolean executing;
+
+    TestRun(Runner runner, Task<?, ?> task, JsonNode input, String taskId, int maxAttempts) {
+        this.runner = runner;
+        this.task = task;
+        this.input = input;
+        this.taskId = taskId;
+        this.maxAttempts = maxAttempts;
+        begin();
+    }
+
+    private void begin() {
+        runId = UUID.randomUUID().toString();
+        status = "running";
+        decision = Json.object();
+        calls.clear();
+        revision = 0;
+        failures = 0;
+        idleWakes = 0;
+        wakeMs = 0;
+    }
+
+    public String taskId() {
+        return taskId;
+    }
+
+    /** Returns "running", "succeeded", "failed" or "cancelled". */
+    public String status() {
+        return status;
+    }
+
+    /** Returns the calls and children of the latest run, by name. */
+    public Map<String, Call> calls() {
+        return Collections.unmodifiableMap(calls);
+    }
+
+    public List<Emitted> events() {
+        return List.copyOf(emitted);
+    }
+
+    public List<Published> published() {
+        return List.copyOf(published);
+    }
+
+    /**
+     * Skips time until the run ends, and returns its output.
+     *
+     * @throws TaskFailedException if it failed or was cancelled
+     * @throws BlockedException if it waits for something that time does not bring
+     */
+    public O result() {
+        runner.renewLookups();
+        while (isRunning()) {
+            if (!runner.skip(Long.MAX_VALUE)) {
+                Stream<String> names = decision.path("signals").valueStream().map(name -> "signal " + name);
+                throw new BlockedException(taskId + " waits for "
+                        + Stream.concat(names, awaitedCalls().map(Call::toString))
+                                .collect(Collectors.joining(", ")));
+            }
+        }
+        if (!status.equals("succeeded")) {
+            throw new TaskFailedException(taskId, status, outcome);
+        }
+        return Values.decode(outcome, task.outputType());
+    }
+
+    public void signal(String name, Object payload) {
+        JsonNode signal = runner.signal(Names.identifier("signal name", name), payload);
+        if (isRunning()) {
+            signals.add(signal);
+            runner.settle();
+        }
+    }
+
+    /** Decides that a call whose outcome is unknown has succeeded with this result. */
+    public void resolve(String callName, Object result) {
+        resolve(callName, true, Values.plain("the result", result));
+    }
+
+    /** Decides that a call whose outcome is unknown has had no effect. */
+    public void resolveFailed(String callName, String detail) {
+        resolve(callName, false, Json.object("detail", detail));
+    }
+
+    private void resolve(String name, boolean succeeded, JsonNode result) {
+        Call call = calls.get(Names.operation(name));
+        if (call == null || !call.status.equals("unknown")) {
+            throw new IllegalStateException(
+                    "call \"" + name + "\" is " + (call == null ? "not planned" : call.status) + ", not unknown");
+        }
+        call.settle(succeeded, result);
+        compensate(call);
+        runner.settle();
+    }
+
+    public void cancel() {
+        end("cancelled", Json.object("reason", "cancelled"));
+        runner.settle();
+    }
+
+    /** Continues from the recorded steps, like {@code holdfast retry}. */
+    public void retry() {
+        if (isRunning() || calls.values().stream().anyMatch(call -> call.status.equals("unknown"))) {
+            throw new IllegalStateException("only a run that has ended without unknown outcomes can be retried");
+        }
+        adoptable.putAll(calls);
+        adoptable
+                .values()
+                .removeIf(call -> !call.status.equals("succeeded") || calls.containsKey(call.name + ".compensate"));
+        begin();
+        runner.settle();
+    }
+
+    /** Returns what the run has recorded, for {@link Runner#replay}. */
+    public ObjectNode history() {
+        ObjectNode context = Json.object("handler", task.name(), "input", input, "journal", journal).put("epoch", 1).put("revision", revision).put("failures", failures).put("now", runner.now().toString());
+        context.setAll(identity());
+        context.setAll(news());
+        return context.deepCopy();
+    }
+
+    private ObjectNode identity() {
+        return Json.object("tenant_id", "default", "task_id", taskId, "run_id", runId);
+    }
+
+    private ObjectNode news() {
+        stamp();
+        List<ObjectNode> operations = calls.values().stream()
+                .sorted(Comparator.comparingLong(call -> call.settledSequence))
+                .map(call -> Json.object(
+                        "step_id",
+                        call.name,
+                        "status",
+                        call.status,
+                        "result", call.result).put("settled_at", call.isOpen()
+                                ? null
+                                : Instant.ofEpochMilli(call.settledMs).toString()))
+                .toList();
+        return Json.object(
+                "operations",
+                operations,
+                "signals", signals).put("as_of",
+                runner.now().toString());
+    }
+
+    private void stamp() {
+        for (Call call : calls.values()) {
+            if (!call.isOpen() && call.settledSequence == 0) {
+                call.settledMs = runner.nowMs;
+                call.settledSequence = ++runner.sequence;
+            }
+        }
+    }
+
+    private boolean isRunning() {
+        return status.equals("running");
+    }
+
+    private long option(String name, long otherwise) {
+        return ((Number) task.options().getOrDefault(name, otherwise)).longValue();
+    }
+
+    private void end(String newStatus, JsonNode result) {
+        if (!isRunning()) {
+            return;
+        }
+        status = newStatus;
+        outcome = Json.stored(result);
+        signals.clear();
+        for (Call call : calls.values()) {
+            if (call.status.equals("prepared")) {
+                call.status = "cancelled";
+            } else if (call.child != null && call.isOpen() && !status.equals("succeeded")) {
+                call.child.end("cancelled", Json.object("reason", "cancelled"));
+            }
+        }
+    }
+
+    /** Undoes a call that has succeeded after the cancellation. */
+    private void compensate(Call call) {
+        Object undo = runner.dispatcher.tool(call.tool).options.get("compensate_tool");
+        if (undo != null && status.equals("cancelled") && call.status.equals("succeeded")) {
+            JsonNode request = Json.object("request", call.request, "result", call.result);
+            register(Json.object("id", call.name + ".compensate", "tool", undo, "request", request));
+        }
+    }
+
+    private void register(JsonNode intent) {
+        String name = intent.get("id").asText();
+        int version = intent.path("effect_version").asInt(1);
+        JsonNode request = intent.get(intent.has("tool") ? "request" : "input");
+        Call call = adoptable.get(name);
+        if (call == null || version > 1 && !Json.equal(call.request, request)) {
+            call = new Call(
+                    name,
+                    intent.path("tool").asText("holdfast.task"),
+                    "default/" + runId + "/" + name + "/" + version,
+                    request);
+            if (intent.has("handler")) {
+                call.child = runner.create(
+                        intent.get("handler").asText(),
+                        request,
+                        taskId + ":" + name,
+                        intent.path("max_attempts").asInt(3));
+                call.status = intent.path("detached").asBoolean() ? "succeeded" : "dispatching";
+            }
+        }
+        calls.put(name, call);
+    }
+
+    private void apply(JsonNode next) {
+        decision = next;
+        Object entries = next.has("journal") ? next.get("journal") : List.of();
+        journal.add(Json.object(
+                "run_id",
+                runId,
+                "revision",
+                ++revision,
+                "entries", entries));
+        next.path("events")
+                .forEach(event -> emitted.add(new Emitted(event.get("type").asText(), event.get("body"))));
+        for (JsonNode message : next.path("publish")) {
+            Map<String, byte[]> headers = new LinkedHashMap<>();
+            message.get("headers_base64").forEachEntry((name, value) -> headers.put(name, bytes(value)));
+            published.add(new Published(
+                    message.get("topic").asText(),
+                    bytes(message.get("key_base64")),
+                    bytes(message.get("value_base64")),
+                    headers));
+        }
+        next.path("consume").forEach(consumed::add);
+        signals.removeIf(signal -> consumed.contains(signal.get("signal_id")));
+        matchEvents();
+        next.path("intents").forEach(this::register);
+        wakeMs = 0;
+        if (next.has("output")) {
+            end("succeeded", next.get("output"));
+        } else if (next.has("failure")) {
+            long backOffMs = Math.min(
+                    option("retry_ms", RETRY_MS) << Math.min(failures++, 20), option("retry_max_ms", MAX_RETRY_MS));
+            wakeMs = runner.nowMs + next.path("retry_after_ms").asLong(backOffMs);
+            if (!next.has("retry") && !next.has("retry_after_ms") || failures >= maxAttempts) {
+                end("failed", next.get("failure"));
+            }
+        } else if (next.path("wait").asText().equals("any")) {
+            failures = 0;
+            idleWakes = next.has("journal") ? 0 : idleWakes + 1;
+            wakeMs = next.has("ms") && idleWakes < Runner.MAX_IDLE_WAKES
+                    ? runner.nowMs + next.get("ms").asLong()
+                    : Long.MAX_VALUE;
+        }
+    }
+
+    private static byte[] bytes(JsonNode base64) {
+        return base64.isNull() ? null : Base64.getDecoder().decode(base64.asText());
+    }
+
+    void matchEvents() {
+        for (Runner.KeyedEvent event : runner.events) {
+            JsonNode name = event.signal().get("name");
+            boolean wanted = decision.path("listen").valueStream().anyMatch(name::equals)
+                    && signals.stream().noneMatch(signal -> signal.get("name").equals(name));
+            if (isRunning()
+                    && wanted
+                    && runner.nowMs <= event.expiresMs()
+                    && !consumed.contains(event.signal().get("signal_id"))) {
+                signals.add(event.signal());
+            }
+        }
+    }
+
+    private Stream<Call> awaitedCalls() {
+        return Stream.concat(
+                        decision.path("operations").valueStream().map(id -> id.asText()
+                                .split("/")[2]),
+                        decision.path("intents").valueStream().map(intent -> intent.get("id")
+                                .asText()))
+                .map(calls::get);
+    }
+
+    long nextWakeMs() {
+        long lookupMs = calls.values().stream()
+                .filter(call -> call.status.equals("unknown") && call.lookupsLeft > 0)
+                .mapToLong(call -> call.lookupMs)
+                .min()
+                .orElse(Long.MAX_VALUE);
+        return isRunning() ? Math.min(wakeMs, lookupMs) : lookupMs;
+    }
+
+    /** Does what is possible without time passing, and returns whether there was anything. */
+    boolean progress() {
+        boolean changed = false;
+        for (Call call : List.copyOf(calls.values())) {
+            String before = call.status;
+            if (before.equals("prepared")) {
+                runner.dispatcher.send(identity(), call);
+            } else if (before.equals("unknown") && call.lookupMs <= runner.nowMs) {
+                runner.dispatcher.lookUp(identity(), call);
+                compensate(call);
+            } else if (call.child != null && call.isOpen() && !call.child.isRunning()) {
+                call.settle(call.child.status.equals("succeeded"), call.child.outcome);
+            }
+            changed |= !call.status.equals(before);
+        }
+        stamp();
+        boolean due = wakeMs <= runner.nowMs
+                || awaitedCalls().anyMatch(call -> !call.isOpen())
+                || signals.stream()
+                        .anyMatch(
+                                signal -> decision.path("signals").valueStream().anyMatch(signal.get("name")::equals));
+        if (executing || !isRunning() || !due) {
+            return changed;
+        }
+        executing = true;
+        try {
+            execute();
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new HoldfastException("the test was interrupted", e);
+        } finally {
+            executing = false;
+        }
+        return true;
+    }
+
+    /** Replays the function and serves one invocation of it. */
+    private void execute() throws InterruptedException {
+        BlockingQueue<Message> messages = new LinkedBlockingQueue<>();
+        ObjectNode context = history();
+        var run = new Run(runner.registry, context, Run.Mode.TEST);
+        long timeoutMs = option("timeout_ms", TIMEOUT_MS);
+        try {
+            run.resume(
+                    context,
+                    timeoutMs,
+                    0,
+                    message -> messages.add(new Message(message.verb(), Json.parse(Json.text(message.body())))));
+            long timerMs = Long.MAX_VALUE;
+            long timerNanos = 0; // time passes at its real speed while a step executes
+            while (isRunning()) {
+                long untilTimer = timerMs == Long.MAX_VALUE
+                        ? Long.MAX_VALUE
+                        : timerMs - runner.nowMs - (System.nanoTime() - timerNanos) / 1_000_000;
+                Message message = messages.poll(Math.min(untilTimer, timeoutMs + STALL_MS), TimeUnit.MILLISECONDS);
+                if (message == null && untilTimer <= timeoutMs + STALL_MS) {
+                    runner.nowMs = Math.max(runner.nowMs, timerMs);
+                    timerMs = Long.MAX_VALUE;
+                    runner.settle();
+                    run.deliver(news());
+                } else if (message == null) {
+                    String detail = "the task recorded nothing within its timeout";
+                    apply(Json.object("failure", Json.object("reason", "timeout", "detail", detail), "retry", true));
+                    return;
+                } else if (message.verb().equals("timer")) {
+                    timerMs = message.body().get("at").asLong();
+                    timerNanos = System.nanoTime();
+                } else if (!commit(run, message)) {
+                    return;
+                }
+            }
+        } finally {
+            run.close();
+            run.awaitUnwound();
+        }
+    }
+
+    /** Returns whether the invocation continues. */
+    private boolean commit(Run run, Message message) {
+        if (runner.crashes()) {
+            return false;
+        }
+        apply(message.body());
+        if (message.verb().equals("decide") || runner.crashes()) {
+            return false;
+        }
+        if (decision.has("listen")) {
+            run.deliver(news());
+        }
+        run.saved(false);
+        if (decision.has("intents")) {
+            runner.settle();
+            run.deliver(news());
+        }
+        return true;
+    }
+}
