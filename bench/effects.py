@@ -5,6 +5,7 @@ Each round starts one system afresh and stops it before the other starts. The or
 
 import argparse
 import contextlib
+import shutil
 import statistics
 import subprocess
 import sys
@@ -15,6 +16,7 @@ from typing import Any
 import harness
 import report
 import restate
+import stack as servers
 import systems
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -45,9 +47,17 @@ def go_worker() -> str:
     return f"exec {binary}"
 
 
+def java_worker() -> str:
+    classes, libraries = ROOT / "build/effects_java", Path(servers.DEPS, "java/libs/*")
+    sources = ["-sourcepath", ROOT / "sdk/java/src/main/java", ROOT / "bench/sdk/EffectsApp.java"]
+    shutil.rmtree(classes, ignore_errors=True)
+    subprocess.run(["javac", "-d", classes, "-cp", libraries, *sources], check=True)
+    return f"exec java -cp '{classes}:{libraries}' EffectsApp"
+
+
 # Each builds its application and returns the worker's command. The system "holdfast" is the Python SDK.
-WORKERS = {"holdfast": python_worker, "go": go_worker}
-TITLES = {"holdfast": "holdfast, Python", "go": "holdfast, Go", "restate": f"Restate {restate.VERSION}"}
+WORKERS = {"holdfast": python_worker, "go": go_worker, "java": java_worker}
+TITLES = {"holdfast": "holdfast, Python", "go": "holdfast, Go", "java": "holdfast, Java", "restate": f"Restate {restate.VERSION}"}
 
 
 class Side:

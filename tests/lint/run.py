@@ -18,6 +18,16 @@ BUILD = "build/lint"
 RUFF = (sys.executable, "-m", "ruff")
 LANGUAGES = {".c": "c", ".h": "c", ".py": "python", ".pyi": "python", ".sh": "shell", ".bash": "shell", ".go": "go"}
 LANGUAGES |= dict.fromkeys((".js", ".mjs", ".cjs", ".jsx", ".ts", ".mts", ".cts", ".tsx"), "js")
+LANGUAGES[".java"] = "java"
+QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
+JAVA = ("java", *QUICK_JVM, "-cp", f"{DEPS}/java-tools/libs/*")
+JAVAC_PARTS = ("api", "code", "file", "main", "parser", "tree", "util")  # the formatter uses the compiler's parser
+JAVA_FORMAT = (
+    *JAVA,
+    *(f"--add-exports=jdk.compiler/com.sun.tools.javac.{part}=ALL-UNNAMED" for part in JAVAC_PARTS),
+    "com.palantir.javaformat.java.Main",
+    "--palantir",
+)
 
 
 def language(path):
@@ -66,6 +76,15 @@ def python_commands(files, exempt):
         yield [sys.executable, "-m", "mypy", f"--cache-dir={BUILD}/mypy/{folder}", *allowed, *group]
 
 
+def java_commands(files):
+    yield [*JAVA_FORMAT, "--dry-run", "--set-exit-if-changed", *files]
+    yield [*JAVA, "com.puppycrawl.tools.checkstyle.Main", "-c", "tests/lint/checkstyle.xml", *files]
+    if sdk := [path for path in files if path.startswith("sdk/java/")]:
+        checks = ["--release", "17", "-Werror", "-Xlint:all,-path,-classfile", "-Xdoclint:all,-missing", "-proc:none"]
+        places = ["-d", f"{BUILD}/java", "-cp", f"{DEPS}/java/libs/*", "-sourcepath", "sdk/java/src/main/java"]
+        yield ["javac", *(f"-J{flag}" for flag in QUICK_JVM), *checks, *places, *sdk]
+
+
 def js_commands(files):
     def project(path):
         return next((folder for folder in Path(path).parents if (folder / "tsconfig.json").exists()), None)
@@ -94,6 +113,7 @@ def fix(files):
         ("python", [*RUFF, "check", "--fix-only"]),
         ("python", [*RUFF, "format"]),
         ("js", [NODE_MODULES / ".bin/eslint", "--fix"]),
+        ("java", [*JAVA_FORMAT, "--replace"]),
     ):
         if files[kind]:  # whatever remains is reported by the checks that follow
             subprocess.run([*command, *files[kind]], capture_output=True, check=False)
@@ -122,6 +142,8 @@ def lint(options):
     if options.fix:
         fix(files)
     commands = [["shellcheck", "--external-sources", *files["shell"]]] if files["shell"] else []
+    if files["java"]:
+        commands += java_commands(files["java"])
     if files["python"]:
         commands += python_commands(files["python"], exempt)
     if files["js"]:

@@ -8,6 +8,7 @@ import pytest
 from tests.lib.fixtures import build, kafka, postgres  # noqa: F401
 from tests.sdk.cluster import APPS, NODE_MODULES, PIP_OFFLINE, ROOT, TEST_MODULES, run
 from tests.sdk.go.fixtures import go_app  # noqa: F401
+from tests.sdk.java.fixtures import java_app  # noqa: F401
 
 
 @pytest.fixture(scope="session")

@@ -15,6 +15,7 @@ LANGUAGES = [
     "python",
     "typescript",
     pytest.param("go", marks=pytest.mark.go),
+    pytest.param("java", marks=pytest.mark.java),
 ]
 
 

@@ -35,3 +35,17 @@ def test_children_cross_languages_in_both_directions(request, language, build, p
         assert handlers == {f"{side}_{role}" for side in ("python", language) for role in ("echo", "parent")}
     finally:
         cluster.finish()
+
+
+@pytest.mark.full
+@pytest.mark.java
+def test_children_cross_between_java_and_go(request, build, postgres, kafka, tmp_path):
+    cluster = Cluster(build, postgres, kafka, tmp_path, worker(request, "java", "polyglot"))
+    cluster.settings["worker.go.command"] = worker(request, "go", "polyglot")
+    try:
+        cluster.start().await_events("pod.running", PATIENCE)
+        for parent, peer in ("java", "go"), ("go", "java"):
+            input = VALUES | {"peer": peer}
+            assert cluster.client.submit(f"{parent}_parent", input).result(PATIENCE) == input
+    finally:
+        cluster.finish()

@@ -35,8 +35,9 @@ DEFAULT = {
     ("orders", "remote", "SIGKILL"),
     ("orders", "worker", "SIGSTOP"),
     ("orders-go", "worker", "SIGKILL"),
+    ("orders-java", "remote", "SIGKILL"),
 }
-ORDERS = ("orders", "orders-go")  # "orders-LANGUAGE" is the application "orders" of that language
+ORDERS = ("orders", "orders-go", "orders-java")  # "orders-LANGUAGE" is the application "orders" of that language
 CASES = [(example, point, how) for example in ("agent", *ORDERS) for point in POINTS for how in ("SIGKILL", "SIGSTOP")]
 SHORT_TIMES = {"lease.ttl_ms": 3100, "lease.heartbeat_timeout_ms": 1000, "dispatch.claim_ttl_ms": 3000}
 

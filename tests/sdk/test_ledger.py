@@ -2,16 +2,15 @@
 
 import pytest
 
-from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker
+from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.languages import worker
 
 pytestmark = pytest.mark.timeout(300)
 
 
-@pytest.fixture(params=["python", "typescript"])
+@pytest.fixture(params=["python", "typescript", pytest.param("java", marks=pytest.mark.java)])
 def command(request):
-    if request.param == "python":
-        return python_worker(request.getfixturevalue("python_site"), APPS / "ledger.py")
-    return f"exec node {request.getfixturevalue('node_project')}/ledger.mjs"
+    return worker(request, request.param, "ledger")
 
 
 def test_an_accepted_call_is_looked_up(command, build, postgres, kafka, tmp_path):

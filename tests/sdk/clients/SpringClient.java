@@ -14,7 +14,8 @@ public class SpringClient {
     ApplicationRunner submit(KafkaTemplate<String, String> kafka) {
         return arguments -> {
             for (int n = 1; ; n++) {
-                var task = "{\"task_id\": \"spring-%d\", \"handler\": \"plan\", \"input\": {\"steps\": []}}".formatted(n);
+                var task =
+                        "{\"task_id\": \"spring-%d\", \"handler\": \"plan\", \"input\": {\"steps\": []}}".formatted(n);
                 kafka.send("holdfast.tasks", "spring-" + n, task).get();
                 Thread.sleep(500);
             }

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 
 	"holdfast.local/holdfast"
@@ -18,7 +19,8 @@ func main() {
 		return input, nil
 	})
 	holdfast.NewTask(app, "go_parent", func(ctx *holdfast.Context, input object) (object, error) {
-		return holdfast.Child(ctx, "echo", holdfast.TaskNamed[object, object]("python_echo"), input)
+		peer, _ := input["peer"].(string)
+		return holdfast.Child(ctx, "echo", holdfast.TaskNamed[object, object](cmp.Or(peer, "python")+"_echo"), input)
 	})
 	app.Serve()
 }

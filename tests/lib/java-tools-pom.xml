@@ -1,0 +1,21 @@
+<!-- The formatter, linter and test launcher for Java. scripts/deps copies the jars into .deps/java-tools. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>holdfast</groupId>
+  <artifactId>java-tools-jars</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>com.palantir.javaformat</groupId><artifactId>palantir-java-format</artifactId><version>2.80.0</version>
+    </dependency>
+    <!-- The last series that runs on Java 17. -->
+    <dependency>
+      <groupId>com.puppycrawl.tools</groupId><artifactId>checkstyle</artifactId><version>12.3.1</version>
+    </dependency>
+    <dependency>
+      <groupId>org.junit.platform</groupId><artifactId>junit-platform-console-standalone</artifactId><version>6.0.3</version>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,71 @@
+"""Builds the Java SDK and its test applications once, with javac. Maven is used only by the full check."""
+
+import os
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from tests.lib.stack import DEPS
+from tests.sdk.cluster import ROOT, run
+
+QUICK = ["-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:+UseSerialGC", "-XX:-UsePerfData"]
+MAIN_CLASSES = {"conformance": "conformance.Conformance", "orders": "orders.Orders"}
+
+
+def jars(name, pattern="*.jar"):
+    found = sorted(Path(DEPS, name, "libs").resolve().glob(pattern))
+    assert found, f"{DEPS}/{name} is missing; run scripts/deps --tests"
+    return found
+
+
+def class_path(*places):
+    return os.pathsep.join(map(str, places))
+
+
+def javac(output, libraries, *folders):
+    sources = [source for folder in folders for source in Path(folder).rglob("*.java")]
+    options = ["-proc:none", "-encoding", "UTF-8", "-d", output, "-cp", class_path(*libraries)]
+    run("javac", *(f"-J{flag}" for flag in QUICK), *options, *sources)
+
+
+def pack(jar, classes, package, main=None, libraries=()):
+    """Writes a jar with one package of a folder of classes, and replaces the file atomically."""
+    manifest = "Manifest-Version: 1.0\n"
+    if main:
+        paths = "Class-Path: " + " ".join(library.as_uri() for library in libraries)
+        manifest += f"Main-Class: {main}\n" + "\n ".join(paths[i : i + 70] for i in range(0, len(paths), 70)) + "\n"
+    with zipfile.ZipFile(jar.with_suffix(".part"), "w") as archive:
+        archive.writestr("META-INF/MANIFEST.MF", manifest)
+        for file in (classes / package).rglob("*.class"):
+            archive.write(file, file.relative_to(classes))
+    return jar.with_suffix(".part").replace(jar)
+
+
+class Java:
+    def __init__(self, folder):
+        self.classes, self.junit = folder / "classes", jars("java-tools", "junit-*.jar")
+        sources = ROOT / "sdk/java/src", ROOT / "examples/orders/java/src", Path(__file__).parent
+        javac(self.classes, [*jars("java"), *self.junit], *sources)
+        self.libraries = [pack(folder / "holdfast-sdk.jar", self.classes, "holdfast"), *jars("java")]
+
+    def __call__(self, app, program="java"):
+        """Returns the words that start an application."""
+        main = MAIN_CLASSES.get(app, f"apps.{app.title()}")
+        return [program, *QUICK, "-cp", class_path(*self.libraries, self.classes), main]
+
+    def test(self, *selection, program="java", environment=None):
+        """Runs JUnit tests of the package `unit`."""
+        places = class_path(*self.libraries, self.classes, *self.junit)
+        launcher = (
+            "org.junit.platform.console.ConsoleLauncher",
+            "execute",
+            "--fail-if-no-tests",
+            "--disable-ansi-colors",
+        )
+        run(program, *QUICK, "-cp", places, *launcher, "-p", "unit", *selection, env=os.environ | (environment or {}))
+
+
+@pytest.fixture(scope="session")
+def java_app(tmp_path_factory):
+    return Java(tmp_path_factory.mktemp("java"))

@@ -1,0 +1,192 @@
+package unit;
+
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static unit.Tasks.assertContains;
+
+import apps.Shop;
+import holdfast.HoldfastException;
+import holdfast.TaskFailedException;
+import holdfast.client.ApiException;
+import holdfast.client.Client;
+import holdfast.client.Event;
+import holdfast.client.Events;
+import holdfast.client.RunFilter;
+import holdfast.client.RunInfo;
+import holdfast.client.ScheduleOptions;
+import holdfast.client.Submission;
+import holdfast.client.SubmitOptions;
+import holdfast.client.TaskNotFoundException;
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.OffsetDateTime;
+import java.time.ZoneId;
+import java.util.ArrayList;
+import java.util.Iterator;
+import java.util.List;
+import java.util.Map;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+
+/** Needs a pod with the worker apps.Shop. The environment names the broker, and for the tag "api" the HTTP API. */
+@Tag("pod")
+class ClientTest {
+    private static final Duration PATIENCE = Duration.ofMinutes(2);
+    private static final Client CLIENT = Client.create();
+
+    @AfterAll
+    static void close() {
+        CLIENT.close();
+    }
+
+    private static Submission<String> ask(String id, String key, SubmitOptions options) {
+        return CLIENT.submit(Shop.ASK, new Shop.Key(key), options.taskId(id));
+    }
+
+    @Test
+    void valuesArriveExactly() throws Exception {
+        // MessagePack results carry a long decimal as a string, and a short one as a float.
+        var sent = new Shop.Exact(
+                Long.MAX_VALUE,
+                new BigDecimal("12345678901234567890.123456789010"),
+                BigInteger.TEN.pow(30),
+                new byte[] {0, -1},
+                Instant.ofEpochSecond(1, 1),
+                OffsetDateTime.parse("2030-01-02T10:30+05:45"),
+                "\u00e9\u2028\ud83d\ude00");
+        Shop.Exact got = CLIENT.submit(Shop.ECHO, sent).result(PATIENCE);
+        assertArrayEquals(sent.data(), got.data());
+        assertEquals(
+                sent,
+                new Shop.Exact(got.id(), got.total(), got.huge(), sent.data(), got.at(), got.local(), got.text()));
+    }
+
+    @Test
+    void aSecondSubmissionJoinsTheFirstUnlessItReplacesIt() throws Exception {
+        Submission<String> first = ask("joined", "first", SubmitOptions.DEFAULT);
+        assertThrows(TimeoutException.class, () -> first.result(Duration.ofMillis(50)));
+        CLIENT.signal("joined", "answer", "yes");
+        assertEquals("first yes", first.result(PATIENCE));
+        try (Client other = Client.create()) {
+            assertEquals(
+                    "first yes",
+                    other.submit(Shop.ASK, new Shop.Key("second"), SubmitOptions.DEFAULT.taskId("joined"))
+                            .result(PATIENCE));
+            assertEquals("first yes", other.task(Shop.ASK, "joined").result(PATIENCE));
+        }
+        Submission<String> third =
+                ask("joined", "third", SubmitOptions.DEFAULT.onActive(SubmitOptions.OnActive.CANCEL_PREVIOUS));
+        CLIENT.signal("joined", "answer", "no", "answer-2", null);
+        assertEquals("third no", third.result(PATIENCE));
+    }
+
+    @Test
+    void manyWaitsShareTheReader() throws Exception {
+        List<CompletableFuture<String>> results = new ArrayList<>();
+        for (int i = 0; i < 20; i++) {
+            CLIENT.signalOrStart("many-" + i, "answer", "a" + i, Shop.ASK, new Shop.Key("k"));
+            results.add(CLIENT.task(Shop.ASK, "many-" + i).resultAsync());
+        }
+        for (int i = 0; i < 20; i++) {
+            assertEquals("k a" + i, results.get(i).get(2, TimeUnit.MINUTES));
+        }
+    }
+
+    @Test
+    void cancellationsRejectionsAndRetriesAreReported() throws Exception {
+        Submission<String> cancelled = ask("cancelled", "k", SubmitOptions.DEFAULT);
+        CLIENT.cancel("cancelled", "not needed");
+        assertEquals(
+                "cancelled",
+                assertThrows(TaskFailedException.class, () -> cancelled.result(PATIENCE))
+                        .status());
+        Submission<String> refused = ask("refused", "k", SubmitOptions.DEFAULT.labels(Map.of("k", "v".repeat(300))));
+        assertEquals(
+                "rejected",
+                assertThrows(TaskFailedException.class, () -> refused.result(PATIENCE))
+                        .status());
+
+        Submission<String> broken = CLIENT.submit(Shop.MEND, new Shop.Key("fix"));
+        assertContains(
+                assertThrows(TaskFailedException.class, () -> broken.result(PATIENCE))
+                        .getMessage(),
+                "NoSuchFileException");
+        Files.writeString(Path.of(System.getenv("D"), "fix"), "");
+        assertEquals("mended", CLIENT.retry(Shop.MEND, broken.taskId()).result(PATIENCE));
+    }
+
+    @Test
+    void aGroupContinuesAfterTheLastHandledEvent() throws Exception {
+        CLIENT.signalOrStart("grouped", "answer", "a", Shop.ASK, new Shop.Key("k"));
+        String group = "java-" + UUID.randomUUID();
+        for (String first : List.of("run.started", "run.succeeded")) {
+            try (Events events = CLIENT.events(group)) {
+                Iterator<Event> ours = events.stream()
+                        .filter(event -> event.taskId().equals("grouped"))
+                        .iterator();
+                Event event = ours.next();
+                assertEquals(first, event.type());
+                assertEquals("k a", (first.equals("run.started") ? ours.next() : event).body(String.class));
+            }
+        }
+    }
+
+    @Test
+    void closingEndsWaitsAndIterations() throws Exception {
+        Client client = Client.create();
+        CompletableFuture<String> wait =
+                client.submit(Shop.ASK, new Shop.Key("k")).resultAsync();
+        Events events = client.events();
+        CompletableFuture<Long> count =
+                CompletableFuture.supplyAsync(() -> events.stream().count());
+        events.close();
+        client.close();
+        count.get(2, TimeUnit.MINUTES);
+        assertContains(
+                assertThrows(ExecutionException.class, () -> wait.get(2, TimeUnit.MINUTES))
+                        .getMessage(),
+                "closed");
+        assertThrows(HoldfastException.class, () -> client.cancel("any", null));
+    }
+
+    @Test
+    @Tag("api")
+    void theApiShowsRunsAndSchedules() throws Exception {
+        String id = "a/b c+\u00e9";
+        Submission<String> submission = ask(id, "k", SubmitOptions.DEFAULT.labels(Map.of("team", "a&b")));
+        CLIENT.signal(id, "answer", "a");
+        submission.result(PATIENCE);
+        assertEquals("succeeded", CLIENT.status(id).status());
+        assertEquals(
+                List.of(id),
+                CLIENT.list(RunFilter.ALL.labels("team=a&b").task(Shop.ASK), 5).stream()
+                        .map(RunInfo::taskId)
+                        .toList());
+        assertThrows(TaskNotFoundException.class, () -> CLIENT.status("nothing"));
+
+        CLIENT.setSchedule(
+                "yearly",
+                "0 0 1 1 *",
+                Shop.ASK,
+                new Shop.Key("k"),
+                ScheduleOptions.DEFAULT.timeZone(ZoneId.of("Europe/Paris")).overlap(ScheduleOptions.Overlap.SKIP));
+        CLIENT.pauseSchedule("yearly");
+        assertEquals("Europe/Paris", CLIENT.schedules().get(0).get("time_zone").asText());
+        CLIENT.deleteSchedule("yearly");
+        assertEquals(
+                404,
+                assertThrows(ApiException.class, () -> CLIENT.resumeSchedule("yearly"))
+                        .status());
+    }
+}

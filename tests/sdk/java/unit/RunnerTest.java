@@ -1,0 +1,240 @@
+package unit;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+import static unit.Tasks.ECHO;
+import static unit.Tasks.HOUR;
+import static unit.Tasks.TASK;
+import static unit.Tasks.app;
+import static unit.Tasks.assertContains;
+import static unit.Tasks.assertFails;
+import static unit.Tasks.failure;
+import static unit.Tasks.start;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import holdfast.AcceptedException;
+import holdfast.App;
+import holdfast.Handle;
+import holdfast.RetryAfterException;
+import holdfast.Task;
+import holdfast.Tool;
+import holdfast.internal.Json;
+import holdfast.internal.ToolCalls;
+import holdfast.testing.BlockedException;
+import holdfast.testing.DivergedException;
+import holdfast.testing.Runner;
+import java.io.IOException;
+import java.sql.SQLException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Function;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+
+class RunnerTest {
+    private static final Tool<String, String> KEYED =
+            Tool.of("keyed", String.class, String.class).idempotencyKey(HOUR);
+
+    @Test
+    void everyCrashLeavesOneEffectAndOneEvent() throws Exception {
+        var scenarios = new AtomicInteger();
+        App app = app(ctx -> {
+            String id = ctx.step("draw", String.class, () -> UUID.randomUUID().toString());
+            ctx.emit("drawn", Map.of("id", id));
+            ctx.publish("orders", id, new byte[] {1});
+            ctx.sleep(HOUR);
+            return ctx.call("pay", KEYED, id);
+        });
+        Runner.eachCrash(app, runner -> {
+            Set<String> keys = new HashSet<>();
+            var run = runner.tool(KEYED, (op, id) -> {
+                        keys.add(op.key());
+                        return id;
+                    })
+                    .start(TASK, null);
+            Object id = run.result();
+            assertEquals(
+                    List.of(id),
+                    run.events().stream()
+                            .map(event -> event.data().get("id").asText())
+                            .toList());
+            assertEquals(
+                    List.of(id),
+                    run.published().stream()
+                            .map(message -> new String(message.key(), UTF_8))
+                            .toList());
+            assertEquals(1, keys.size());
+            scenarios.incrementAndGet();
+        });
+        assertTrue(scenarios.get() > 4);
+    }
+
+    @Test
+    void anUnknownOutcomeBlocksUntilItIsResolved() {
+        var run = new Runner(app(ctx -> ctx.call("pay", ECHO, "x")))
+                .loseResponse("pay")
+                .start(TASK, null);
+        assertContains(assertThrows(BlockedException.class, run::result).getMessage(), "\"pay\" (unknown)");
+        run.resolve("pay", "found");
+        assertEquals("found", run.result());
+        assertEquals(1, run.calls().get("pay").executions());
+    }
+
+    @Test
+    void aLookupSettlesAnAcceptedCallAndACompensationFollowsACancellation() {
+        var job = Tool.of("job", String.class, String.class).deterministicId();
+        var done = new AtomicBoolean();
+        List<String> undone = new ArrayList<>();
+        App app = app(ctx -> ctx.call("job", job, "x"));
+        app.tool(job, (op, request) -> {
+                    throw new AcceptedException("r1");
+                })
+                .lookup((op, request) -> Optional.of(op.remoteId()).filter(id -> done.get()))
+                .compensate(job.compensation("undo"), (op, call) -> {
+                    undone.add(call.request() + call.result());
+                    return null;
+                });
+        var runner = new Runner(app);
+        var run = runner.start(TASK, null);
+        assertThrows(BlockedException.class, run::result);
+        run.cancel();
+        done.set(true);
+        runner.advance(Duration.ofDays(1));
+        assertEquals(List.of("xr1"), undone);
+    }
+
+    @Test
+    void aRetryKeepsEffectsAndMessagesAndRepeatsTheFailedStep() {
+        var fixed = new AtomicBoolean();
+        var run = start(ctx -> {
+            ctx.call("pay", ECHO, "x");
+            ctx.publish("orders", "k", Map.of("a", 1));
+            return ctx.step("check", Boolean.class, () -> {
+                if (!fixed.get()) {
+                    throw new SQLException("deadlock", "40P01", new IOException("inner"));
+                }
+                return true;
+            });
+        });
+        JsonNode cause = failure(run).get("cause");
+        assertEquals(
+                List.of("SQLException", "40P01", "IOException"),
+                Stream.of("/type", "/code", "/cause/type")
+                        .map(path -> cause.at(path).asText())
+                        .toList());
+        fixed.set(true);
+        run.retry();
+        assertEquals(true, run.result());
+        assertEquals(
+                List.of(1, 1),
+                List.of(run.calls().get("pay").executions(), run.published().size()));
+    }
+
+    @Test
+    void anEventThatCameFirstBeatsAZeroTimeout() {
+        var runner = new Runner(app(ctx -> ctx.event("paid", "order 1", Integer.class, Duration.ZERO)));
+        runner.sendEvent("paid", "order 2", 2);
+        assertFails(runner.start(TASK, null), "signal_timeout", "paid@order%201");
+        runner.sendEvent("paid", "order 1", 1);
+        assertEquals(1, runner.start(TASK, null).result());
+    }
+
+    @Test
+    void aRaceOfFinishedHandlesGoesToTheEarliestAlsoOnReplay() {
+        var runner = new Runner(app(ctx -> {
+            Handle<Void> timer = ctx.start().sleep(Duration.ofMinutes(1));
+            Handle<Object> late = ctx.start().signal("late", Object.class);
+            late.get();
+            boolean timedOut = ctx.race(late, timer) == timer;
+            ctx.sleep(HOUR);
+            return timedOut;
+        }));
+        var run = runner.start(TASK, null);
+        runner.advance(HOUR);
+        run.signal("late", null);
+        assertEquals(true, run.result());
+    }
+
+    @Test
+    void aPatchGuardsAChangeAndCodeThatPredatesItDiverges() {
+        Tasks.Body old = ctx -> ctx.call("pay", ECHO, "x") + ctx.signal("go", String.class);
+        App patched = app(ctx -> {
+            if (ctx.patched("audit")) {
+                ctx.step("audit", () -> {});
+            }
+            return old.run(ctx);
+        });
+        Runner.replay(patched, start(old).history());
+        JsonNode history = new Runner(patched).start(TASK, null).history();
+        assertEquals(
+                "audit",
+                assertThrows(DivergedException.class, () -> Runner.replay(app(old), history))
+                        .step());
+    }
+
+    @Test
+    void aRetryDelayIsLimited() {
+        assertThrows(IllegalArgumentException.class, () -> new RetryAfterException(Duration.ofDays(367), "later"));
+    }
+
+    @Test
+    void nondeterminismIsExposed() {
+        assertFails(
+                start(ctx -> ctx.call("pay", ECHO, UUID.randomUUID().toString())),
+                "replay_diverged",
+                "different request");
+    }
+
+    @Test
+    void aToolGivesBackACallWithAFieldThatItWouldDrop() {
+        record Line(int count) {
+            public boolean isEmpty() {
+                return count == 0;
+            }
+        }
+        var app = new App();
+        app.tool(Tool.of("tool", Line.class, Integer.class), (op, line) -> line.count());
+        var calls = new ToolCalls(app.registry());
+        Function<String, String> reply = request -> {
+            var call = Json.object(
+                    "request", Json.parse(request), "can_defer", true, "attempt", 1, "start_before_ms", Long.MAX_VALUE);
+            List.of("operation_id", "key", "tenant_id", "task_id", "run_id").forEach(field -> call.put(field, request));
+            return calls.answer(app.registry().tools.get("tool"), "invoke", call)
+                    .verb();
+        };
+        assertEquals("succeeded", reply.apply("{\"count\":1,\"empty\":false,\"added\":null}"));
+        assertEquals("incompatible", reply.apply("{\"count\":1,\"added\":2}"));
+        assertEquals("succeeded", reply.apply("{\"count\":1,\"added\":2}"));
+        assertEquals("incompatible", reply.apply("{\"count\":\"many\"}"));
+    }
+
+    @Test
+    void mistakesInRegistrationAreNamed() {
+        App app = app(ctx -> null);
+        assertContains(
+                assertThrows(IllegalArgumentException.class, () -> app.task(TASK, (ctx, none) -> null))
+                        .getMessage(),
+                "twice");
+        assertContains(
+                assertThrows(
+                                IllegalArgumentException.class,
+                                () -> app.task(Task.of("text", String.class, Void.class), (ctx, text) -> null))
+                        .getMessage(),
+                "record");
+        var plain = app.tool(Tool.of("plain", Void.class, String.class), (op, none) -> "");
+        assertContains(
+                assertThrows(IllegalArgumentException.class, () -> plain.lookup((op, none) -> Optional.empty()))
+                        .getMessage(),
+                "query()");
+    }
+}

@@ -1,0 +1,53 @@
+package unit;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import holdfast.App;
+import holdfast.Context;
+import holdfast.Task;
+import holdfast.TaskFailedException;
+import holdfast.Tool;
+import holdfast.testing.Runner;
+import holdfast.testing.TestRun;
+import java.time.Duration;
+
+/** Shortcuts for tests in the runner. */
+final class Tasks {
+    static final Task<Void, Object> TASK = Task.of("task", Void.class, Object.class);
+    static final Tool<String, String> ECHO = Tool.of("echo", String.class, String.class);
+    static final Duration HOUR = Duration.ofHours(1);
+
+    /** A task function without an input. */
+    interface Body {
+        Object run(Context ctx) throws Exception;
+    }
+
+    private Tasks() {}
+
+    static App app(Body body) {
+        var app = new App().task(TASK, (ctx, none) -> body.run(ctx));
+        app.tool(ECHO, (op, text) -> text);
+        return app;
+    }
+
+    static TestRun<Object> start(Body body) {
+        return new Runner(app(body)).start(TASK, null);
+    }
+
+    static JsonNode failure(TestRun<?> run) {
+        return assertThrows(TaskFailedException.class, run::result).failure();
+    }
+
+    static void assertFails(TestRun<?> run, String reason, String detail) {
+        JsonNode failure = failure(run);
+        assertEquals(reason, failure.get("reason").asText(), failure::toString);
+        assertContains(failure.get("detail").asText(), detail);
+    }
+
+    static void assertContains(String text, String part) {
+        assertTrue(text.contains(part), text);
+    }
+}
