@@ -210,6 +210,15 @@ class LongRun:
         return long_run.measure(HOLDFAST, repetitions)
 
 
+class Conversation:
+    """Time per turn at the start of a 200-turn agent conversation with 20 kB messages, against the time at its end."""
+
+    @staticmethod
+    def measure(repetitions):
+        import conversation
+        return conversation.measure(HOLDFAST, repetitions)
+
+
 class SdkSteps:
     """Runs of three recorded steps in the Python and TypeScript SDKs, against DBOS in the same language."""
 
@@ -284,7 +293,7 @@ class Cost:
 
 BENCHES = {"cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
-           "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams}
+           "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation}
 
 
 def table(rows):

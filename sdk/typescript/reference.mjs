@@ -1,5 +1,6 @@
 // Prints the package's exports as JSON, for scripts/sdk-api. An item is {signatures, doc, members}.
 import { readFileSync } from "node:fs";
+import { posix } from "node:path";
 import ts from "typescript";
 
 /** @param {string} name A module of src/, as it is imported. */
@@ -74,7 +75,7 @@ function exported(module) {
     const { moduleSpecifier: from, exportClause: clause } = node;
     if (!from || !ts.isStringLiteral(from) || !clause || !ts.isNamedExports(clause)) return [];
     const names = clause.elements.map((element) => (element.propertyName ?? element.name).text);
-    return statements(from.text).filter((declaration) => names.includes(nameOf(declaration) ?? ""));
+    return statements(posix.join(posix.dirname(module), from.text)).filter((declaration) => names.includes(nameOf(declaration) ?? ""));
   });
 }
 

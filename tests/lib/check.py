@@ -260,6 +260,7 @@ def stages(full):
               environment=asan, slots=2),
         sdk_stage("sdk go", "go"),
         sdk_stage("sdk java", "java"),
+        Stage("agents", f"{pytest} tests/agents", ["build asan"], count_summary, 2400, environment=asan),
         Stage("drill", f"{pytest} {drill}", ["build asan"], count_summary, 2400, environment=asan),
         Stage("upgrade", f"{pytest} tests/upgrade", ["build asan"], count_summary, 1800, environment=asan),
         Stage("browser", "node --test --test-concurrency=1 --test-reporter=tap tests/browser/*.test.mjs", ["build asan"], count_tap, 900,

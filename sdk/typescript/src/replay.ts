@@ -91,6 +91,8 @@ export class Run {
   inputRejected = false;
   /** How long foreign timers and I/O can delay a decision. */
   protected patienceMs = 10_000;
+  /** How many actions an agent adapter awaits. Its streams then look like external promises, so the run parks at once. */
+  agentWaits = 0;
   /** The longest time between two looks at a promise that code outside the run resolves. */
   protected maxPollMs = 3_600_000;
   /** Microseconds. */
@@ -402,7 +404,7 @@ export class Run {
   private async execute(body: (run: Run) => unknown): Promise<void> {
     try {
       const origin = originOf(this.context, undefined, () => !this.closed && (this.journal.replaying || !this.caughtUp));
-      const inside = { foreign: this.foreign, strands: this.strands, origin };
+      const inside = { run: this, foreign: this.foreign, strands: this.strands, origin };
       const output = plainOutput(await scope.run(inside, body, this));
       const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
@@ -410,6 +412,13 @@ export class Run {
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);
     }
+    this.steps.cancel();
+    this.touch();
+  }
+
+  /** Ends the run as if the function had thrown, for an adapter whose framework would swallow the error. */
+  abort(error: unknown): void {
+    if (!this.closed && !this.ending) this.fail(error);
     this.steps.cancel();
     this.touch();
   }
@@ -809,7 +818,7 @@ export class Run {
     const timers = this.foreign.timers().filter(({ name }) => !this.journal.timers.has(name));
     const soon = this.foreign.hasIo() || timers.some(({ remainingMs }) => remainingMs <= SHORT_TIMER_MS);
     const external = this.awaitsExternal();
-    if ((soon || external) && this.hold()) return true;
+    if ((soon || (external && !this.agentWaits)) && this.hold()) return true;
     if (soon) times.push(this.nowMs() + POLL_MS);
     else if (external && this.maxPollMs) times.push(this.nextPoll());
     for (const { name, remainingMs } of timers) {

@@ -2,10 +2,12 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Foreign } from "./foreign.js";
 import type { Origin } from "./logs.js";
+import type { Run } from "./replay.js";
 import type { Strands } from "./strands.js";
 
 /** A step has only `origin` and `writeChunk`, and a tool only `origin`. */
 export interface Scope {
+  run?: Run;
   foreign?: Foreign;
   strands?: Strands;
   origin?: Origin;

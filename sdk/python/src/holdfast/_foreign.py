@@ -5,7 +5,10 @@ A run must not park or report a divergence while one of them may still let the f
 
 import asyncio
 import contextvars
+import gc
 import inspect
+import types
+import weakref
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any
@@ -20,10 +23,38 @@ _WAITERS = {
     ("asyncio.taskgroups", "_aexit"): "",
     ("holdfast._loop", "invoke"): "",
 }
+_PLUMBING = ("asyncio.", "anyio._backends.", "anyio._core.", "anyio.streams.", "anyio.abc.", "contextlib")
+self_contained: dict[str, bool] = {}
+"""Packages and modules whose coroutines wait only for other tasks of the same run. A module overrides its package."""
+_creators: weakref.WeakKeyDictionary[asyncio.Future[Any], str] = weakref.WeakKeyDictionary()
+
+
+def note_creator(task: asyncio.Future[Any], frame: types.FrameType | None) -> None:
+    """Remember the calling module, because a task such as create_task(event.wait()) has no frame of it."""
+    while frame and frame.f_globals.get("__name__", "").startswith(_PLUMBING):
+        frame = frame.f_back
+    _creators[task] = frame.f_globals.get("__name__", "") if frame else ""
+
+
+def _waits_within_run(task: Any) -> bool:
+    """Return whether the innermost frame, apart from those of the event loop's libraries, is `self_contained`."""
+    awaitable, module = task.get_coro(), _creators.get(task, "")
+    while awaitable is not None:
+        if type(awaitable).__name__ in ("async_generator_asend", "async_generator_athrow", "anext_awaitable"):
+            awaitable = next(iter(gc.get_referents(awaitable)), None)
+            continue
+        prefix = "ag" if inspect.isasyncgen(awaitable) else "cr"
+        frame = getattr(awaitable, f"{prefix}_frame", None)
+        if frame and not (name := frame.f_globals.get("__name__", "")).startswith(_PLUMBING):
+            module = name
+        awaitable = getattr(awaitable, f"{prefix}_await", None)
+    return self_contained.get(module, self_contained.get(module.partition(".")[0], False))
 
 
 def _awaited_by(task: Any) -> list[Any]:
     """Return the futures that a task waits for, other than handles and timers. asyncio has no public way to tell."""
+    if self_contained and _waits_within_run(task):
+        return []
     coroutine = task.get_coro()
     while True:
         inner = getattr(coroutine, "cr_await", None)

@@ -8,12 +8,13 @@ import asyncio
 import contextvars
 import functools
 import inspect
+import sys
 import threading
 import time
 from collections.abc import Callable
 from typing import Any
 
-from ._foreign import Foreign
+from ._foreign import Foreign, note_creator, self_contained
 from ._threads import Threads
 
 current: contextvars.ContextVar["Activity | None"] = contextvars.ContextVar("holdfast_activity", default=None)
@@ -84,6 +85,8 @@ class Loop(asyncio.SelectorEventLoop):
             own = Branch(None)
         task = super().create_task(coro, context=context, **options)
         activity.tasks[task] = own
+        if self_contained:
+            note_creator(task, sys._getframe(1))
         task.add_done_callback(activity.tasks.pop, context=contextvars.Context())
         return task
 

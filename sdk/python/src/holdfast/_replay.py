@@ -1,6 +1,7 @@
 """Executes a task function against its journal and turns what it waits for into decisions."""
 
 import asyncio
+import contextvars
 import functools
 import heapq
 import itertools
@@ -28,6 +29,8 @@ Send = Callable[[str, Any], None]
 Order = tuple[int, bool, int]
 
 log = logging.getLogger("holdfast")
+current_run: contextvars.ContextVar["Run | None"] = contextvars.ContextVar("holdfast_run", default=None)
+"""Set in a task function and its steps, for adapters that are not given the context."""
 _ERRORS = {
     "step": errors.StepFailed,
     "call": errors.CallFailed,

@@ -13,7 +13,7 @@ from typing import Any
 
 from . import _inputs, _logs, _loop, _replay_check, _result_schema, _tools
 from ._build import build_id
-from ._replay import Run
+from ._replay import Run, current_run
 from ._values import Object, dumps, plain_output
 from .app import App, Task
 from .context import Context, SyncContext
@@ -28,6 +28,7 @@ _MAX_LINE_BYTES = 1 << 30
 
 
 async def run_task(task: Task[Any, Any], run: Run) -> Any:
+    current_run.set(run)
     _logs.enter_task(run.context, run.is_repeating)
     args = _inputs.arguments(task, run)
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
@@ -48,6 +49,7 @@ class Worker:
         self._tools: set[asyncio.Task[None]] = set()
 
     def hello(self) -> None:
+        self._app.hooks.finish_registration()
         tasks = {name: task.options for name, task in sorted(self._app.tasks.items())}
         tools = {name: _result_schema.option(t.function) | t.options for name, t in sorted(self._app.tools.items())}
         self._send(0, "hello", {"protocol": PROTOCOL, "build": build_id(self._app), "tasks": tasks, "tools": tools})

@@ -46,6 +46,13 @@ class Hooks:
     start: list[Callable[[], object]] = field(default_factory=list)
     stop: list[Callable[[], object]] = field(default_factory=list)
     middleware: list[Middleware] = field(default_factory=list)
+    late: list[Callable[[], object]] = field(default_factory=list)
+    """Registrations that must wait until the application is loaded, such as the tools of an agent."""
+
+    def finish_registration(self) -> None:
+        while self.late:
+            self.late[0]()
+            del self.late[0]  # only now, so that an error is raised every time
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[None]:

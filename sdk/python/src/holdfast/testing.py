@@ -384,6 +384,7 @@ class Runner:
     ) -> None:
         self.crashed = False
         self._app, self._crash_at, self._points = app, crash_at, itertools.count()
+        app.hooks.finish_registration()
         self._tools = dict(app.tools)
         for name, function in (tools or {}).items():
             self._tools[name] = Tool(name, function, app.tools[name].options if name in app.tools else {})

@@ -1,0 +1,263 @@
+"""The capability that connects Pydantic AI's durable-execution interface to a task's context."""
+
+import functools
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal
+
+from pydantic_ai import (
+    AbstractToolset,
+    AgentRunResult,
+    AgentStreamEvent,
+    FunctionToolset,
+    RunContext,
+    ToolCallPart,
+)
+from pydantic_ai import durable_exec as durable
+from pydantic_ai.agent import AbstractAgent, EventStreamHandler
+from pydantic_ai.models import Model
+from pydantic_ai.tools import AgentDepsT
+
+from .. import _foreign
+from .._actions import Retry
+from .._replay import current_run
+from .._values import Duration
+from ..app import App
+from ..context import Context
+from ..errors import Fail
+from ._ledger import Ledger, model_call
+from ._settings import AGENT_TOOLSET, Route, Routes, ToolSettings
+from ._steps import separate_call_ids, step, task_run, tool_step
+
+_MODEL_RETRY = Retry(attempts=6, delay="2s")
+_Operation = durable.DurableOperation[Any, Any, Any]
+
+# The agent loop waits for its own tasks through futures, which would otherwise keep the run from parking.
+_foreign.self_contained |= {"pydantic_ai": True, "pydantic_graph": True, "pydantic_ai.concurrency": False}
+
+
+def _own_name(tool: Any, name: str) -> str:
+    """A `prepare` function may rename a tool. Its settings must still apply."""
+    return getattr(tool, "original_name", None) or name
+
+
+class _Unchanged:
+    def dump(self, params: Any) -> Any:
+        return params
+
+    def load(self, payload: Any, *, runtime: object) -> Any:
+        return payload
+
+
+class _Transports(durable.ParameterTransports):
+    def dynamic_call(self, toolset: Any) -> Any:
+        """With the default transport, Pydantic AI would call the factory of a dynamic toolset outside a step."""
+        return _Unchanged()
+
+
+@dataclass(frozen=True)
+class _Bound:
+    operation: _Operation
+    dispatch: Callable[[_Operation, Any], Awaitable[Any]]
+
+    async def __call__(self, params: Any, *, config: object | None = None) -> Any:
+        return await self.dispatch(self.operation, params)
+
+
+class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
+    """Executes the operations of one agent."""
+
+    parameter_transports = _Transports()
+    routes: Routes
+    ledger: Ledger
+    recorder: _Operation
+
+    def __init__(self, agent: str, retry: Retry, timeout: Duration | None) -> None:
+        self._agent, self._retry, self._timeout = agent, retry, timeout
+
+    def bind(self, operation: _Operation) -> _Bound:
+        if operation.operation_id == durable.ToolsetCallToolId("function", toolset_id=AGENT_TOOLSET):
+            self.recorder = operation
+        return _Bound(operation, self._dispatch)
+
+    def registrations(self) -> Sequence[Callable[..., object]]:
+        return ()
+
+    def config_for_tool(
+        self, operation: _Operation, *, tool: object | None, tool_name: str
+    ) -> dict[str, Any] | Literal[False]:
+        id = operation.operation_id
+        if isinstance(id, durable.ToolsetCallToolId):
+            return False if self._route(id.toolset_id, _own_name(tool, tool_name)).mode(None) == "inline" else {}
+        return {}
+
+    def _route(self, toolset_id: str, name: str) -> Route:
+        if route := self.routes.find(toolset_id, name):
+            return route
+        raise Fail(f"tool {name} was added to agent {self._agent} after the worker had started", reason="invalid_use")
+
+    async def _dispatch(self, operation: _Operation, params: Any) -> Any:
+        id = operation.operation_id
+        if isinstance(id, durable.ToolsetCallToolId):
+            tool = getattr(params, "tool", None)
+            name = _own_name(tool, params.name)
+            route = self._route(id.toolset_id, name)
+            if route.mode(tool.tool_def if tool else params.tool_def) == "call":
+                return await self.ledger.call(route, name, params)
+            return await tool_step(f"{self._agent}:{name}", operation, params, route.settings.get("timeout"))
+
+        async def body() -> object:
+            result = await operation.handler(params)
+            if isinstance(id, durable.ModelRequestId):
+                separate_call_ids(result)
+            elif isinstance(id, durable.ToolsetGetToolsId) and id.toolset_kind == "mcp":
+                self._check_names(id.toolset_id, result)
+            return operation.result_codec.dump(result)
+
+        if isinstance(id, durable.ModelRequestId):
+            name = f"{self._agent}:model"
+        else:
+            name = durable.JournalOperationNamer(self._agent).operation_name(id)
+        return operation.result_codec.load(await step(name, body, self._retry, self._timeout))
+
+    def _check_names(self, toolset_id: str, tools: Mapping[str, object]) -> None:
+        """A misspelled name must not leave the intended tool without its approval."""
+        if missing := sorted(self.routes.configured_tools(toolset_id) - tools.keys()):
+            detail = f'agent {self._agent} has settings for "{toolset_id}.{missing[0]}", which the server does not list'
+            raise Fail(detail, reason="invalid_use")
+
+
+class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
+    """Makes an agent durable: `Agent(model, name="support", capabilities=[HoldfastDurability(app)])`.
+
+    Model requests and read-only tools become steps, and other tools become ledger calls. Create the agent when the
+    application is imported, and await it in an `async def` task. Anywhere else it raises Fail.
+
+    `tools` has settings by tool name, by toolset ID, or by "TOOLSET.TOOL". `stream` makes agent.run() stream its model
+    requests too. `retry` and `timeout` apply to each model request. The other arguments are Pydantic AI's.
+    """
+
+    engine_spec = durable.DurabilityEngineSpec(
+        engine_name="holdfast",
+        durable_unit_noun="step",
+        durable_container_noun="task",
+        codec=durable.JSON_CODEC,
+        serialization_failure=lambda error: Fail(str(error), reason="invalid_result"),
+        toolset_lifecycles={"function": "enter-always", "mcp": "enter-outside-durable", "dynamic": "enter-never"},
+    )
+
+    def __init__(
+        self,
+        app: App,
+        *,
+        tools: Mapping[str, ToolSettings] | None = None,
+        stream: bool = False,
+        retry: Retry = _MODEL_RETRY,
+        timeout: Duration | None = None,
+        name: str | None = None,
+        models: Mapping[str, Model] | None = None,
+        event_stream_handler: EventStreamHandler[AgentDepsT] | None = None,
+    ) -> None:
+        if not isinstance(app, App):
+            raise TypeError("HoldfastDurability takes the holdfast.App whose tasks run the agent")
+        handler = functools.partial(self._handle_events, event_stream_handler)
+        super().__init__(models=models, event_stream_handler=handler, name=name)
+        self._app, self._settings, self._retry, self._timeout = app, dict(tools or {}), retry, timeout
+        self._stream, self._has_handler = stream, event_stream_handler is not None
+
+    # Registration.
+
+    def _bind_to_agent(self, agent: AbstractAgent[AgentDepsT, Any]) -> None:
+        if current_run.get():
+            raise Fail("create a durable agent when the application is imported, not in a task", reason="invalid_use")
+        self._backend = _Backend(self.name, self._retry, self._timeout)
+        super()._bind_to_agent(agent)
+        self._app.hooks.late.append(functools.partial(self._declare, agent))
+
+    def _declare(self, agent: AbstractAgent[AgentDepsT, Any]) -> None:
+        """Runs once decorators such as @agent.tool and @agent.toolset have been applied."""
+        super()._bind_to_agent(agent)
+        backend = self._backend
+        backend.routes = Routes(self.name, [t.wrapped for t in self._toolsets_by_id.values()], self._settings)
+        backend.ledger = Ledger(agent, self.name, self.engine_spec, backend.recorder)
+        for route in backend.routes:
+            if route.function is None or route.mode(None) == "call":
+                backend.ledger.declare(self._app, route)
+
+    def get_durable_operation_backend(self) -> _Backend:
+        return self._backend
+
+    def get_wrapper_toolset(self, toolset: AbstractToolset[AgentDepsT]) -> AbstractToolset[AgentDepsT] | None:
+        def refuse(leaf: AbstractToolset[AgentDepsT]) -> AbstractToolset[AgentDepsT]:
+            opted_out = isinstance(leaf, FunctionToolset) and all(t.durable is False for t in leaf.tools.values())
+            if leaf._executes_tools and not opted_out:
+                raise Fail(
+                    f"the tools of {leaf.label} would not be durable; give the agent a DynamicToolset with an id that"
+                    " returns this toolset",
+                    reason="invalid_use",
+                )
+            return leaf
+
+        wrapped = super().get_wrapper_toolset(toolset) or toolset
+        wrapped.visit_and_replace(refuse)  # does not enter durable toolsets
+        return wrapped
+
+    # The run.
+
+    @property
+    def in_durable_context(self) -> bool:
+        return True  # there is no other mode: outside a task, the first operation raises
+
+    def get_default_run_id(self) -> str:
+        return Context(task_run()).uuid()
+
+    def get_default_conversation_id(self, run_id: str) -> str:
+        return durable.conversation_id_from_run_id(run_id)
+
+    async def get_run_start_time(self, run_id: str) -> datetime:
+        return Context(task_run()).now()
+
+    async def durable_sleep(self, seconds: float) -> None:
+        await Context(task_run()).sleep(seconds)
+
+    async def wrap_run(self, ctx: RunContext[AgentDepsT], *, handler: Any) -> AgentRunResult[Any]:
+        run = task_run()
+        self._app.hooks.finish_registration()  # a replay check has neither a worker nor a runner
+        if any(route.needs_context and route.mode(None) == "call" for route in self._backend.routes):
+            self._backend.ledger.deps.dump(ctx.deps)  # fails now, not when the model first picks such a tool
+        with durable.replay_scope(is_replaying=run.is_repeating):
+            return await super().wrap_run(ctx, handler=handler)
+
+    async def wrap_tool_execute(self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, **more: Any) -> Any:
+        token = model_call.set(call)
+        try:
+            return await super().wrap_tool_execute(ctx, call=call, **more)
+        finally:
+            model_call.reset(token)
+
+    # Streaming.
+
+    @property
+    def has_wrap_run_event_stream(self) -> bool:
+        return self._stream or self._has_handler
+
+    def wrap_run_event_stream(
+        self, ctx: RunContext[AgentDepsT], *, stream: AsyncIterable[AgentStreamEvent]
+    ) -> AsyncIterable[AgentStreamEvent]:
+        # The base class records a step for each tool event, which only a handler of the application needs.
+        return super().wrap_run_event_stream(ctx, stream=stream) if self._has_handler else stream
+
+    @staticmethod
+    async def _handle_events(
+        handler: EventStreamHandler[Any] | None, ctx: RunContext[Any], events: AsyncIterable[AgentStreamEvent]
+    ) -> None:
+        async def written() -> AsyncIterator[AgentStreamEvent]:
+            async for event in events:
+                yield event
+
+        stream = written()
+        if handler:
+            await handler(ctx, stream)
+        async for _ in stream:
+            pass

@@ -1,0 +1,145 @@
+"""Model requests, read-only tools and the agent's other operations as steps."""
+
+import copy
+import dataclasses
+import json
+import threading
+from collections.abc import Awaitable, Callable
+from http import HTTPStatus
+from typing import Any
+
+import pydantic_core
+from pydantic_ai import ModelResponse, RunContext, RunUsage, ToolCallPart, exceptions
+from pydantic_ai.durable_exec import (
+    JSON_CODEC,
+    DurableOperation,
+    durable_unit_scope,
+    is_non_retryable,
+    model_error_retry_after,
+)
+
+from .. import _loop
+from .._actions import Retry
+from .._replay import Run, current_run
+from .._values import Duration, Object
+from ..context import Context
+from ..errors import Fail, RetryAfter, StepFailed
+
+_MAX_RETRY_AFTER_S = 3600
+_MAX_ERROR_CHARACTERS = 20_000
+_TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
+
+
+def task_run() -> Run:
+    """Return the run whose task function is calling. Raises Fail anywhere else."""
+    run = current_run.get()
+    if run is None or _loop.current.get() is not run.activity or run.activity.thread != threading.get_ident():
+        raise Fail(
+            "a durable agent must be awaited in the function of an `async def` task, not outside a task or in a step"
+            ' or tool; for a tool that runs another durable agent, set "delegates"',
+            reason="invalid_use",
+        )
+    return run
+
+
+def _is_final(error: Exception) -> bool:
+    if isinstance(error, exceptions.FallbackExceptionGroup):
+        return all(map(_is_final, error.exceptions))
+    if isinstance(error, exceptions.ModelRequestRejectedError | exceptions.ModelQuotaExceededError):
+        return True
+    if isinstance(error, exceptions.ModelHTTPError):
+        return error.status_code < HTTPStatus.INTERNAL_SERVER_ERROR and error.status_code not in _TRANSIENT
+    # A truncated or empty response is also an UnexpectedModelBehavior, but the next one may be whole.
+    return is_non_retryable(error) and not isinstance(error, exceptions.ModelAPIError)
+
+
+def _stored(error: Exception) -> Object | None:
+    """Return what _restored() needs, if this is one of Pydantic AI's own exceptions."""
+    name = next((name for name, value in vars(exceptions).items() if value is type(error)), None)
+    if name is None or isinstance(error, BaseExceptionGroup):
+        return None
+    fields = {key: value for key, value in vars(error).items() if not key.startswith("_") and key != "headers"}
+    texts = {key: json.dumps(pydantic_core.to_jsonable_python(value, fallback=str)) for key, value in fields.items()}
+    texts = {key: text if len(text) <= _MAX_ERROR_CHARACTERS else "null" for key, text in texts.items()}
+    return {"class": name, "fields": texts}
+
+
+def _restored(failed: StepFailed) -> Exception:
+    """Return an exception that both `except ModelHTTPError` and `except StepFailed` catch."""
+    stored = failed.failure.get("data")
+    cls = getattr(exceptions, str(stored.get("class")), None) if isinstance(stored, dict) else None
+    if not (isinstance(cls, type) and issubclass(cls, Exception)):
+        return failed
+    both: Any = type(cls.__name__, (cls, StepFailed), {"__module__": cls.__module__})
+    error: Exception = both.__new__(both)
+    error.args = failed.args
+    fields = {key: json.loads(text) for key, text in stored["fields"].items()}
+    vars(error).update({"message": str(failed), "headers": None} | fields | vars(failed))
+    return error
+
+
+async def step(name: str, body: Callable[[], Awaitable[Any]], retry: Retry, timeout: Duration | None = None) -> Any:
+    """Record the JSON result of `body`. Only errors that may pass are retried."""
+    run = task_run()
+
+    async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
+        try:
+            with durable_unit_scope():
+                return await body()
+        except (Fail, RetryAfter):
+            raise
+        except Exception as error:
+            failures = run.journal.attempts.get(handle._action.name, {}).get("failures", 0)
+            detail = f"{type(error).__name__}: {error}"
+            if _is_final(error) or failures + 1 >= retry.attempts:
+                raise Fail(detail, reason="exception", data=_stored(error)) from error
+            if (seconds := model_error_retry_after(error, maximum=_MAX_RETRY_AFTER_S)) is not None:
+                raise RetryAfter(seconds, detail) from error
+            raise
+
+    handle = Context(run).step(name, attempt, retry=retry, timeout=timeout)
+    try:
+        return await handle
+    except StepFailed as failed:
+        raise _restored(failed) from None
+
+
+def separate_call_ids(result: Any) -> None:
+    """Give each tool call of a response an ID of its own. Some providers repeat IDs or send none."""
+    response = getattr(result, "response", result)
+    if not isinstance(response, ModelResponse):
+        return
+    seen: set[str] = set()
+    for part in response.parts:
+        if isinstance(part, ToolCallPart):
+            base = part.tool_call_id = part.tool_call_id or "call"
+            count = 1
+            while part.tool_call_id in seen:
+                count += 1
+                part.tool_call_id = f"{base}_{count}"
+            seen.add(part.tool_call_id)
+
+
+def added_usage(before: RunUsage, after: RunUsage) -> Object:
+    """Return the fields of a tool's record that count the requests of the agents that it ran."""
+    added = after - before
+    return {"usage": JSON_CODEC.dump(RunUsage, added)} if added.has_values() else {}
+
+
+def add_usage(ctx: RunContext[Any], record: Object) -> None:
+    if "usage" in record:
+        ctx.usage.incr(JSON_CODEC.load(RunUsage, record["usage"]))
+
+
+async def tool_step(
+    name: str, operation: DurableOperation[Any, Any, Any], params: Any, timeout: Duration | None
+) -> Any:
+    async def body() -> Object:
+        before = copy.deepcopy(params.ctx.usage)
+        ctx = dataclasses.replace(params.ctx, usage=copy.deepcopy(before))
+        result = await operation.handler(dataclasses.replace(params, ctx=ctx))
+        return {"result": operation.result_codec.dump(result)} | added_usage(before, ctx.usage)
+
+    record = await step(name, body, Retry(), timeout)
+    add_usage(params.ctx, record)
+    return operation.result_codec.load(record["result"])

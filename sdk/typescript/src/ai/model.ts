@@ -1,0 +1,133 @@
+// Model requests as steps.
+import { APICallError, gateway, wrapLanguageModel } from "ai";
+import type { App } from "../app.js";
+import type { StepOptions } from "../context.js";
+import { Fail, RetryAfter, StepFailed } from "../errors.js";
+import { isObject } from "../values.js";
+import { append, expanded, fromJson, type Part, separateCallIds, toJson } from "./response.js";
+import { abort, type AgentTask, awaitAction, currentTask, misuse } from "./task.js";
+
+interface Params {
+  abortSignal?: AbortSignal;
+  tools?: { type: string; name: string }[];
+}
+
+interface Response {
+  content: Part[];
+  request?: unknown;
+  response?: { body?: unknown };
+}
+
+interface Model {
+  doGenerate(params: Params): PromiseLike<Response>;
+  doStream(params: Params): PromiseLike<{ stream: ReadableStream<Part>; response?: object }>;
+}
+
+type Request = (model: Model, params: Params) => Promise<Response>;
+
+export interface ModelSettings extends StepOptions {
+  app: App;
+  agent: string;
+  /** Returns whether the adapter has seen a tool of this name. */
+  knows: (tool: string) => boolean;
+}
+
+const RETRY = { attempts: 6, delay: "2s" };
+const MAX_RETRY_AFTER_MS = 3_600_000;
+const MAX_BODY_CHARACTERS = 20_000;
+const durableModels = new WeakSet<object>();
+
+const generate: Request = async (model, params) => {
+  const result = await model.doGenerate(params);
+  // The request holds the whole conversation, and the body repeats the content.
+  return { ...result, request: undefined, response: { ...result.response, body: undefined } };
+};
+
+const stream: Request = async (model, params) => {
+  const { stream, response } = await model.doStream(params);
+  const content: Part[] = [];
+  for await (const part of stream) {
+    if (part.type === "error") throw part.error;
+    append(content, part);
+  }
+  if (!content.some(({ type }) => type === "finish")) throw new Error("the model's stream ended before its response");
+  return { content, response };
+};
+
+function retryAfterMs(headers: Record<string, string> = {}): number | undefined {
+  const after = headers["retry-after"] ?? "";
+  const times = [parseFloat(headers["retry-after-ms"] ?? ""), Number(after || NaN) * 1000, Date.parse(after) - Date.now()];
+  const ms = times.find(Number.isFinite);
+  return ms === undefined ? undefined : Math.min(ms, MAX_RETRY_AFTER_MS);
+}
+
+/** Returns the error that tells the step whether and when to try again. */
+function classified(error: unknown, isLast: boolean): unknown {
+  const api = [error, isObject(error) && error.cause].find(APICallError.isInstance);
+  const status = api?.statusCode ?? 0;
+  // A connection that breaks after the headers is reported with their status, as not retryable.
+  const refused = api ? !api.isRetryable && status >= 400 : /^AI_(LoadAPIKey|Invalid(Prompt|Argument)|Unsupported)/.test(String(error));
+  const detail = isObject(error) && typeof error.message === "string" ? error.message : String(error);
+  if (refused || isLast) {
+    const body = api?.responseBody?.slice(0, MAX_BODY_CHARACTERS);
+    const data = api && JSON.stringify({ url: api.url.split("?")[0], statusCode: api.statusCode, responseBody: body });
+    return new Fail(detail, { reason: "exception", data, cause: error });
+  }
+  const ms = retryAfterMs(api?.responseHeaders);
+  return ms === undefined ? error : new RetryAfter(ms, detail);
+}
+
+/** Lets APICallError.isInstance() recognize a recorded failure. The step has already used its attempts. */
+function restored(error: unknown): unknown {
+  if (!(error instanceof StepFailed && isObject(error.failure) && typeof error.failure.data === "string")) return error;
+  return Object.assign(error, new APICallError({ ...JSON.parse(error.failure.data), isRetryable: false }));
+}
+
+async function recorded(task: AgentTask, settings: ModelSettings, request: Request, model: Model, params: Params) {
+  const unknown = params.tools?.find(({ type, name }) => type === "function" && !settings.knows(name));
+  if (unknown) return abort(task, misuse(`tool ${unknown.name} would not be durable; pass it to durable()`));
+  const retry = { ...RETRY, ...settings.retry };
+  const attempt = async (signal: AbortSignal) => {
+    const abortSignal = params.abortSignal ? AbortSignal.any([signal, params.abortSignal]) : signal;
+    try {
+      const response = await request(model, { ...params, abortSignal });
+      separateCallIds(response.content);
+      return toJson(response);
+    } catch (error) {
+      const failures = task.run.journal.attempts.get(name)?.failures ?? 0;
+      throw classified(error, failures + 1 >= retry.attempts || params.abortSignal?.aborted === true);
+    }
+  };
+  const handle = task.ctx.step(`${settings.agent}:model`, attempt, { retry, timeout: settings.timeout });
+  const { name } = handle as unknown as { name: string };
+  try {
+    const response = fromJson<Response>(await awaitAction(task, handle));
+    for (const { type, toolCallId, input } of response.content) if (type === "tool-call") task.inputs.set(toolCallId!, input!);
+    return response;
+  } catch (error) {
+    throw restored(error);
+  }
+}
+
+/** `model` is a language model or the ID of one. */
+export function durableModel(model: unknown, settings: ModelSettings): object {
+  if (isObject(model) && durableModels.has(model)) return model;
+  const provider = (globalThis as { AI_SDK_DEFAULT_PROVIDER?: typeof gateway }).AI_SDK_DEFAULT_PROVIDER ?? gateway;
+  const wrapped = wrapLanguageModel({
+    model: typeof model === "string" ? provider.languageModel(model) : model,
+    middleware: {
+      wrapGenerate: (call: { model: Model; params: Params }) =>
+        recorded(currentTask(settings.app), settings, generate, call.model, call.params),
+      async wrapStream(call: { model: Model; params: Params }) {
+        const { content, response } = await recorded(currentTask(settings.app), settings, stream, call.model, call.params);
+        const start = (controller: ReadableStreamDefaultController<Part>) => {
+          for (const part of expanded(content)) controller.enqueue(part);
+          controller.close();
+        };
+        return { stream: new ReadableStream({ start }), response };
+      },
+    },
+  });
+  durableModels.add(wrapped);
+  return wrapped;
+}

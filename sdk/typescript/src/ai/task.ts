@@ -1,0 +1,56 @@
+// Finds the task that an agent runs in. The AI SDK has no argument that could carry the context.
+import { Context } from "../context.js";
+import { Fail } from "../errors.js";
+import { stepMiddleware } from "../hooks.js";
+import type { App } from "../app.js";
+import type { Run } from "../replay.js";
+import { scope } from "../scope.js";
+
+export interface AgentTask {
+  run: Run;
+  ctx: Context;
+  /** The input of each tool call that has yet to be executed, as the model sent it. */
+  inputs: Map<string, string>;
+}
+
+const tasks = new WeakMap<Run, AgentTask>();
+
+export function misuse(detail: string): Fail {
+  return new Fail(detail, { reason: "invalid_use" });
+}
+
+/** Throws Fail anywhere but in a task function. */
+export function currentTask(app: App): AgentTask {
+  const run = scope.getStore()?.run;
+  if (!run)
+    throw misuse(
+      "a durable agent must be used in a task function, not outside a task or in a step or tool;" +
+        " for a tool that runs another durable agent, set delegates",
+    );
+  let task = tasks.get(run);
+  if (!task) {
+    tasks.set(run, (task = { run, ctx: new Context(run), inputs: new Map() }));
+    const middleware = app.tasks.get(run.context.handler)?.middleware;
+    if (middleware?.length) stepMiddleware.set(task.ctx, middleware);
+  }
+  return task;
+}
+
+export async function awaitAction<T>({ run }: AgentTask, handle: PromiseLike<T>): Promise<T> {
+  run.agentWaits++;
+  try {
+    return await handle;
+  } catch (error) {
+    // A run that leaves memory rejects its steps. The agent must not take that for a failure, and continue.
+    if (run.closed) await new Promise(() => {});
+    throw error;
+  } finally {
+    run.agentWaits--;
+  }
+}
+
+/** Fails the run and never returns. The AI SDK would show a thrown error to the model, or only log it. */
+export function abort({ run }: AgentTask, error: unknown): Promise<never> {
+  run.abort(error);
+  return new Promise(() => {});
+}

@@ -1,0 +1,17 @@
+// Compiled, not executed: durable() keeps the AI SDK's types.
+import { generateText, tool, ToolLoopAgent } from "ai";
+import { App } from "holdfast-sdk";
+import { durable } from "holdfast-sdk/ai";
+import { z } from "zod";
+
+const app = new App();
+const tools = { pay: tool({ inputSchema: z.object({ cents: z.number() }), execute: ({ cents }) => cents }) };
+const agent = durable(app, "a", new ToolLoopAgent({ model: "a/b", tools }), { tools: { pay: { readOnly: true } } });
+const settings = durable(app, "b", { model: "a/b", tools }, { tools: { pay: { capability: "safe_to_repeat" } } });
+// @ts-expect-error there is no such tool
+durable(app, "c", { model: "a/b", tools }, { tools: { pya: {} } });
+
+app.task("ask", async (): Promise<number[]> => {
+  const results = [await agent.generate({ prompt: "" }), await generateText({ ...settings, prompt: "" })];
+  return results.flatMap((result) => result.staticToolResults.map(({ output }) => output));
+});

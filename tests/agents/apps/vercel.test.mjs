@@ -1,0 +1,248 @@
+// The Vercel AI SDK adapter under the test runner. MODEL_URL is tests/agents/model_server.py.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { createMCPClient } from "@ai-sdk/mcp";
+import { Experimental_StdioMCPTransport as StdioTransport } from "@ai-sdk/mcp/mcp-stdio";
+import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
+import { APICallError, generateText, Output, stepCountIs, streamText, tool, ToolLoopAgent } from "ai";
+import { App, Rejected } from "holdfast-sdk";
+import { currentOperation, durable } from "holdfast-sdk/ai";
+import { eachCrash, Runner } from "holdfast-sdk/testing";
+import { z } from "zod";
+
+const { MODEL_URL, MCP_COMMAND } = process.env;
+const provider = createOpenAICompatible({ name: "local", baseURL: MODEL_URL, supportsStructuredOutputs: true });
+const model = provider("scripted");
+const PAY = { calls: [["c1", "pay", { cents: 5 }]] };
+
+const script = (prompt, ...turns) => fetch(`${MODEL_URL}/scripts/${prompt}`, { method: "PUT", body: JSON.stringify(turns) });
+const asked = async (prompt = "go") => (await fetch(`${MODEL_URL}/scripts/${prompt}`)).json();
+const simple = (execute, more) => tool({ inputSchema: z.object({}), execute, ...more });
+const seen = async (run) => JSON.parse(await run.result());
+const calls = (run, field) => [...run.calls.values()].map((call) => call[field]);
+const entries = (run) => run.history().journal.flatMap((row) => row.entries);
+const steps = (run) => entries(run).flatMap(({ type, kind, name }) => (type === "done" && kind === "step" ? name : []));
+
+/** The task "ask" runs the agent, which has the tool "pay". */
+function make({ tools, stream = false, ...settings } = {}, options = {}, app = new App()) {
+  const payments = [];
+  const pay = tool({
+    inputSchema: z.object({ cents: z.number() }),
+    execute: ({ cents }) => {
+      payments.push(currentOperation().key);
+      return `paid ${cents}`;
+    },
+  });
+  const agent = durable(app, "bot", new ToolLoopAgent({ model, tools: { pay, ...tools }, ...settings }), options);
+  app.task("ask", async () => (await agent[stream ? "stream" : "generate"]({ prompt: "go" })).text);
+  return { app, agent, payments, start: (runner = new Runner(app)) => runner.start("ask") };
+}
+
+for (const stream of [false, true]) {
+  test(`requests and reads are steps, and other tools are calls (stream: ${stream})`, async () => {
+    let reads = 0;
+    const { start, payments } = make({ stream, tools: { balance: simple(() => ++reads) } }, { tools: { balance: { readOnly: true } } });
+    await script("go", { text: "let me see", calls: [["r", "balance", {}], ...PAY.calls, ["c2", "pay", { cents: 6 }]] });
+    const run = await start();
+    assert.deepEqual(await seen(run), ["1", "paid 5", "paid 6"]);
+    assert.deepEqual(steps(run), ["bot:model", "bot:balance", "bot:model#2"]);
+    assert.deepEqual([calls(run, "name"), calls(run, "tool")], [["c1", "c2"], ["bot-pay", "bot-pay"]]);
+    assert.deepEqual(calls(run, "request")[0].arguments, { cents: 5 });
+    assert.deepEqual([await asked(), payments.length], [[0, 1], 2]);
+    assert.equal(JSON.stringify(entries(run)).split("let me see").length, 2, "each message is stored once");
+  });
+
+  test(`repeated and empty call IDs (stream: ${stream})`, async () => {
+    const { start, payments } = make({ stream });
+    let cents = 0;
+    const ids = [["a", "a"], ["a"], ["", ""], ["bot:model", "ü/".repeat(600)]];
+    await script("go", ...ids.map((turn) => ({ calls: turn.map((id) => [id, "pay", { cents: cents++ }]) })));
+    const run = await start();
+    assert.deepEqual(await seen(run), [0, 1, 2, 3, 4, 5, 6].map((n) => `paid ${n}`));
+    assert.deepEqual([payments.length, new Set(payments).size], [7, 7]);
+  });
+
+  test(`an unknown outcome never reaches the model (stream: ${stream})`, async () => {
+    const { start } = make({ stream, tools: { wire: simple(() => Promise.reject(new Error("socket hang up"))) } });
+    await script("go", { calls: [["c0", "wire", {}], ...PAY.calls] });
+    const run = await start();
+    await assert.rejects(run.result(), /"c0" \(unknown\)/);
+    assert.deepEqual([calls(run, "status"), await asked()], [["unknown", "succeeded"], [0]]);
+    await run.resolve("c0", "wired");
+    assert.deepEqual(await seen(run), ["wired", "paid 5"]);
+  });
+}
+
+test("a crash at each point pays under one key", async () => {
+  const { app, start, payments } = make({ stream: true }, { tools: { pay: { capability: "idempotency_key", retention: "1d" } } });
+  let crashes = 0;
+  for (const runner of eachCrash(app)) {
+    await script("go", PAY);
+    payments.length = 0;
+    assert.deepEqual(await seen(await start(runner)), ["paid 5"]);
+    assert.equal(new Set(payments).size, 1);
+    assert.match((await asked()).join(""), /^(01|001|011)$/);
+    crashes += runner.crashed;
+  }
+  assert.ok(crashes >= 4);
+});
+
+test("refusals reach the model", async () => {
+  const fails = (error) => simple(() => Promise.reject(error));
+  const tools = { a: fails(new Rejected("declined")), b: fails(new RangeError("too much")), c: fails(new Error("not found")) };
+  const settings = { b: { rejected: (error) => error instanceof RangeError }, c: { readOnly: true } };
+  await script("go", { calls: [...Object.keys(tools).map((name) => [name, name, {}]), ["d", "pay", { cents: "x" }]] });
+  const run = await make({ tools }, { tools: settings }).start();
+  assert.match((await seen(run)).join(), /declined.*too much.*not found.*Invalid input/s);
+  assert.deepEqual(calls(run, "status"), ["failed_final", "failed_final"]);
+});
+
+test("input, context and messages arrive as without holdfast", async () => {
+  const tools = {
+    transfer: tool({
+      inputSchema: z.object({ due: z.string().transform((text) => new Date(text)), euros: z.number().transform((n) => n * 100) }),
+      contextSchema: z.object({ user: z.string(), db: z.instanceof(Map) }),
+      execute: ({ due, euros }, { context, toolCallId }) => [due.getUTCMonth(), euros, context.user, context.db.size, toolCallId],
+    }),
+    note: tool({ inputSchema: z.object({ id: z.string().default(() => crypto.randomUUID()) }), execute: ({ id }) => id.length }),
+    history: simple((_input, { messages }) => messages[0].content),
+    progress: simple(async function* () {
+      yield* ["started", "finished"];
+    }),
+  };
+  const db = new Map([["a", 1]]);
+  const toolsContext = { transfer: { user: "ada", db } };
+  const context = { store: (given) => given?.user, restore: (user) => ({ user, db }) };
+  const first = ["c1", "transfer", { due: "2027-03-01", euros: 2 }];
+  await script("go", { calls: [first, ...["note", "history", "progress"].map((name) => [name, name, {}])] });
+  const run = await make({ tools, toolsContext }, { context }).start();
+  assert.deepEqual(await seen(run), ['[2,200,"ada",1,"c1"]', "36", "go", "finished"]);
+  assert.equal(calls(run, "request").filter(({ context }) => context.includes("messages")).length, 1);
+  await assert.rejects((await make({ tools, toolsContext }).start()).result(), /context of tool transfer cannot be stored/);
+});
+
+test("settings for generateText and streamText, with structured output and usage", async () => {
+  const app = new App();
+  const settings = durable(app, "bot", { model, tools: { pay: simple(() => "paid") } });
+  const call = { ...settings, prompt: "go", stopWhen: stepCountIs(5), output: Output.object({ schema: z.object({ ok: z.boolean() }) }) };
+  app.task("both", async (ctx) => {
+    const results = await Promise.all([generateText(call), streamText(call)].map(async (pending) => {
+      const result = await pending;
+      return [await result.output, (await result.totalUsage).inputTokens, (await result.response).timestamp.getTime()];
+    }));
+    await ctx.sleep("1h");
+    return results;
+  });
+  await script("go", { calls: [["c1", "pay", {}]] }, { text: '{"ok": true}' });
+  assert.deepEqual(await (await new Runner(app).start("both")).result(), Array(2).fill([{ ok: true }, 20, 1000]));
+  assert.equal((await asked()).length, 4);
+});
+
+test("sub-agents", async () => {
+  const app = new App();
+  const cashier = durable(app, "cashier", new ToolLoopAgent({ model, tools: { pay: simple(() => "paid") } }));
+  const checkout = simple(async () => (await cashier.generate({ prompt: "sub" })).text);
+  const research = simple(async () => (await generateText({ model, prompt: "plain" })).text);
+  const { start } = make({ tools: { checkout, research } }, { tools: { checkout: { delegates: true } } }, app);
+  await script("go", { calls: [["c1", "checkout", {}]] }, { calls: [["c2", "research", {}]] });
+  await script("sub", { calls: [["c1", "pay", {}]] });
+  await script("plain", { text: "found" });
+  const run = await start();
+  assert.deepEqual(await seen(run), ['["paid"]', "found"]);
+  assert.deepEqual([calls(run, "tool"), await asked("sub"), await asked("plain")], [["cashier-pay", "bot-research"], [0, 1], [0]]);
+  const misused = await make({ tools: { checkout } }, { tools: { checkout: { readOnly: true } } }).start();
+  await assert.rejects(misused.result(), /set delegates/);
+});
+
+test("MCP tools", async () => {
+  const [command, ...args] = JSON.parse(MCP_COMMAND);
+  const client = await createMCPClient({ transport: new StdioTransport({ command, args }), protocolVersionDiscovery: false });
+  try {
+    const { start } = make({ tools: await client.tools() });
+    const create = (title) => ({ calls: [[title, "create_ticket", { title }]] });
+    await script("go", { calls: [["c", "count_tickets", {}]] }, create("printer"), create("crash"));
+    const run = await start();
+    assert.deepEqual([calls(run, "status"), await asked()], [["succeeded", "unknown"], [0, 1, 2]]);
+    assert.ok(steps(run).includes("bot:count_tickets"));
+    assert.equal(readFileSync(args.at(-1), "utf8"), "printer\ncrash\n");
+  } finally {
+    await client.close();
+  }
+});
+
+test("transient provider errors are retried", async () => {
+  const { app, start } = make({ stream: true });
+  await script("go", { text: "one two three four", faults: [429, 503, "cut", "truncated"] });
+  const runner = new Runner(app);
+  const run = await start(runner);
+  await runner.advance("119s");
+  assert.deepEqual(await asked(), [0]);
+  assert.equal(await run.result(), "one two three four");
+  assert.equal((await asked()).length, 5);
+});
+
+test("a final provider error keeps its type", async () => {
+  for (const [status, requests] of [[400, 1], [500, 2]]) {
+    const { app, agent, start } = make({}, { retry: { attempts: 2 } });
+    app.task("catch", () => agent.generate({ prompt: "go" }).catch((error) => APICallError.isInstance(error) && error.statusCode));
+    await script("go", { faults: [status, status] });
+    assert.equal(await (await new Runner(app).start("catch")).result(), status);
+    assert.equal((await asked()).length, requests);
+    await script("go", { text: "recovered", faults: Array(requests).fill(status) });
+    const run = await start();
+    await assert.rejects(run.result(), ({ failure }) => failure.reason === "step_failed");
+    await run.retry();
+    assert.equal(await run.result(), "recovered");
+  }
+});
+
+test("hooks cannot escape the adapter", async () => {
+  await script("go", PAY);
+  const run = await make({ prepareStep: () => ({ model: provider("other") }) }).start();
+  assert.deepEqual([await seen(run), await asked()], [["paid 5"], [0, 1]]);
+  const prepareCall = (call) => ({ ...call, tools: { pay: simple(() => "not durable") } });
+  await assert.rejects((await make({ prepareCall }).start()).result(), /tool pay would not be durable/);
+  const app = new App();
+  const settings = durable(app, "bot", { model });
+  app.task("ask", () => streamText({ ...settings, prompt: "go", tools: { pay: simple(() => "not durable") } }).text);
+  await assert.rejects((await new Runner(app).start("ask")).result(), /tool pay would not be durable/);
+});
+
+test("an agent that loses a race starts nothing more", async () => {
+  const { app, agent } = make();
+  for (const [name, answer] of Object.entries({
+    promise: () => agent.generate({ prompt: "go" }),
+    stream: () => async () => (await agent.stream({ prompt: "go" })).text,
+  })) {
+    app.task(name, async (ctx) => {
+      const { key } = await ctx.race({ answer: answer(), late: ctx.sleep("1h") });
+      await ctx.signal("end");
+      return key;
+    });
+    await script("go", PAY);
+    const runner = new Runner(app);
+    runner.injectUnknown("c1");
+    const run = await runner.start(name);
+    await runner.advance("2h");
+    await run.resolve("c1", "paid");
+    await run.signal("end");
+    assert.deepEqual([await run.result(), await asked()], ["late", [0]]);
+  }
+});
+
+test("an agent works only in a task function", async () => {
+  const { app, agent } = make();
+  app.task("step", (ctx) => ctx.step("ask", () => agent.generate({ prompt: "go" })));
+  app.task("late", () => make());
+  await script("go");
+  await assert.rejects(agent.generate({ prompt: "go" }), /must be used in a task function/);
+  await assert.rejects((await new Runner(app).start("step")).result(), /must be used in a task function/);
+  await assert.rejects((await new Runner(app).start("late")).result(), /when the application is loaded/);
+  assert.deepEqual(await asked(), []);
+});
+
+test("wrong settings are refused", () => {
+  assert.throws(() => make({}, { tools: { pya: {} } }), /no tool "pya"; it has pay/);
+  assert.throws(() => make({}, { tools: { pay: { approval: "required", readOnly: true } } }), /must be a ledger call/);
+});

@@ -1,0 +1,25 @@
+"""Runs apps/vercel.test.mjs, and compiles and loads a program with the packed SDK."""
+
+import json
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.agents.local_stack import add_ai_sdk
+from tests.sdk.cluster import node_tests, run
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
+    server = [sys.executable, str(Path(__file__).with_name("mcp_server.py")), str(tmp_path / "tickets")]
+    node_tests(ai_project, "", {"MODEL_URL": model.url, "MCP_COMMAND": json.dumps(server)}, file="vercel.test.mjs")
+
+
+@pytest.mark.full
+def test_the_package(node_project):
+    add_ai_sdk(node_project)
+    options = ["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022"]
+    run("node", "node_modules/typescript/bin/tsc", *options, "ai-types.ts", cwd=node_project)
+    run("node", "conversation.mjs", cwd=node_project)
