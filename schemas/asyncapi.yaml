@@ -50,6 +50,8 @@ channels:
       runTakenOver: {$ref: '#/components/messages/runTakenOver'}
       submissionRolledBack: {$ref: '#/components/messages/submissionRolledBack'}
       operationCorrected: {$ref: '#/components/messages/operationCorrected'}
+      operationApprovalRequested: {$ref: '#/components/messages/operationApprovalRequested'}
+      operationApproved: {$ref: '#/components/messages/operationApproved'}
       runSucceeded: {$ref: '#/components/messages/runSucceeded'}
       runFailed: {$ref: '#/components/messages/runFailed'}
       runCancelled: {$ref: '#/components/messages/runCancelled'}
@@ -212,6 +214,30 @@ components:
       payload:
         schemaFormat: application/schema+json;version=draft-2020-12
         schema: {$ref: './json/result.operation.corrected.schema.json'}
+      bindings:
+        kafka:
+          key: {type: string, description: task_id}
+    operationApprovalRequested:
+      name: operationApprovalRequested
+      title: operation.approval_requested
+      headers:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.headers.schema.json'}
+      payload:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.operation.approval_requested.schema.json'}
+      bindings:
+        kafka:
+          key: {type: string, description: task_id}
+    operationApproved:
+      name: operationApproved
+      title: operation.approved
+      headers:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.headers.schema.json'}
+      payload:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.operation.approved.schema.json'}
       bindings:
         kafka:
           key: {type: string, description: task_id}

@@ -38,6 +38,8 @@ DECLARE
         "admin_live": "wo", "admin_reply_rows": "wo",
         "resolve": "o", "cancel_operation": "o", "raise_capability": "o", "close_undo": "o",
 
+        "require_approval": "w", "admin_approvals": "wov", "admin_decide_approval": "o", "admin_lift_approval": "o",
+
         "service_acquire": "w", "service_renew": "w", "service_release": "w",
         "presence_join": "w", "presence_leave": "w", "presence_check": "w",
         "events_read": "w", "events_delete": "w", "relay_position": "wov", "relay_checked": "w",

@@ -71,6 +71,10 @@ INSERT INTO @schema@.operation_transition (from_status, verb, to_status, authori
     ('dispatching', 'followups_apply',  'failed_final', 'control'),
     ('prepared',    'followups_apply',  'cancelled',    'control'),    -- of a cancelled child
     ('unknown',     'followups_apply',  'cancelled',    'control'),    -- unsent
+    ('prepared',    'admin_decide_approval', 'failed_final', 'operator'), -- denied
+    ('unknown',     'admin_decide_approval', 'failed_final', 'operator'), -- unsent when its tool began to need approval
+    ('prepared',    'sweep',            'failed_final', 'control'),    -- not approved in time
+    ('unknown',     'sweep',            'failed_final', 'control'),    -- unsent
     ('prepared',    'cancel_operation', 'cancelled',    'operator'),
     ('unknown',     'cancel_operation', 'cancelled',    'operator');
 

@@ -5,6 +5,7 @@ guards_*.py, and what each scene must notice in guards_scenes.py.
 """
 from guards_events import EVENTS
 from guards_failover import FAILOVER
+from guards_approval import APPROVAL
 from guards_ledger import LEDGER
 from guards_pod import POD
 from guards_retention import RETENTION
@@ -125,6 +126,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK
+GUARDS = LISTED + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK + APPROVAL
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

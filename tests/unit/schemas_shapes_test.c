@@ -107,6 +107,8 @@ static const struct {
     {"operation.cancelled", OPERATION},
     {"operation.contradiction", OPERATION},
     {"operation.corrected", OPERATION},
+    {"operation.approval_requested", OPERATION},
+    {"operation.approved", OPERATION},
     {"submission.rolled_back",
      "{\"rollback\": {\"total\": 0, \"undone\": 0, \"kept\": 0, \"calls\": []}}"},
     {"submission.duplicate", "{\"submission\": {\"source\": \"t/0/1/2\", \"request_id\": \"r\", "

@@ -23,6 +23,10 @@ FROM @schema@.tool_operations o JOIN @schema@.agent_runs r ON r.run_id = o.run_i
 WHERE r.status NOT IN ('pending', 'running') AND NOT o.detached
   AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent))
 UNION ALL
+SELECT 'approval', p.operation_id, o.run_id, 'its operation does not wait for approval'
+FROM @schema@.pending_approvals p LEFT JOIN @schema@.tool_operations o ON o.operation_id = p.operation_id
+WHERE (o.approval = 'pending' AND o.status IN ('prepared', 'unknown')) IS NOT TRUE
+UNION ALL
 SELECT 'ready', y.run_id::text, y.run_id, 'its run has ended or does not exist'
 FROM @schema@.ready y LEFT JOIN @schema@.agent_runs r ON r.run_id = y.run_id
 WHERE coalesce(r.status, '') NOT IN ('pending', 'running')

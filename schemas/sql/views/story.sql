@@ -126,6 +126,7 @@ AS $$
                               'dispatch_until', o.dispatch_until, 'not_before', o.not_before,
                               'remote_id', o.remote_id, 'result', CASE WHEN p_values THEN o.result END, 'detached', o.detached,
                               'adopted_from', o.adopted_from, 'compensates', o.compensates,
+                              'approval', @schema@.approval_state(o.approval, o.status),
                               'created_at', o.created_at, 'updated_at', o.updated_at, 'settled_at', o.settled_at,
                               'evidence', coalesce((
                                   SELECT jsonb_agg(jsonb_build_object(

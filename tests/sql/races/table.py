@@ -79,6 +79,8 @@ ELSEWHERE = {
     "followups_due": "reads",
     "admin_rollback": "workflow/test_rollback.py", "admin_correct": "effects/test_correct.py",
     "admin_retry_facts": "reads", "admin_journal": "reads", "admin_live": "reads", "admin_reply_rows": "reads",
+    "admin_decide_approval": "effects/test_approval.py", "admin_approvals": "reads",
+    "require_approval": "no run's rows", "admin_lift_approval": "no run's rows",
     "admin_runs": "reads", "admin_operations": "reads", "admin_status": "reads", "admin_activity": "reads",
     "admin_run_details": "reads", "admin_lookup": "reads", "admin_actions": "reads", "admin_replays": "reads",
     "admin_schedule_inputs": "reads", "admin_run_schedule": "locks a schedule, and creates a run that nobody else knows",

@@ -54,6 +54,10 @@ WORKER |= {"signal_or_start", "store_events", "expire_events", "admin_events"}
 OPERATOR |= {"signal_or_start", "store_events", "admin_events"}
 VIEWER |= {"admin_events"}
 TABLES += ["keyed_events", "event_claims", "event_waits", "unclaimed_events", "remote_ids"]
+WORKER |= {"require_approval", "admin_approvals"}
+OPERATOR |= {"admin_decide_approval", "admin_lift_approval", "admin_approvals"}
+VIEWER |= {"admin_approvals"}
+TABLES += ["approval_rules", "pending_approvals"]
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

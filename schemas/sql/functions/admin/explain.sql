@@ -37,7 +37,8 @@ DECLARE
 BEGIN
     SELECT x.* INTO o FROM @schema@.tool_operations x
      WHERE x.operation_id = ANY (p_ids) AND x.status IN ('prepared', 'dispatching', 'unknown')
-     ORDER BY x.status = 'unknown' AND x.attempts > x.attempts_not_sent DESC, x.status = 'dispatching', x.operation_id LIMIT 1;
+     ORDER BY x.status = 'unknown' AND x.attempts > x.attempts_not_sent DESC, x.approval IS DISTINCT FROM 'pending',
+              x.status = 'dispatching', x.operation_id LIMIT 1;
     IF NOT FOUND THEN
         RETURN NULL;
     ELSIF o.tool_name = 'holdfast.task' THEN
@@ -52,7 +53,7 @@ BEGIN
             || format('Read holdfast op show %s, check the remote system, then use holdfast op resolve.', o.operation_id));
     END IF;
     SELECT * INTO p FROM @iface@.tool_pauses() x WHERE x.tool_name = o.tool_name;
-    RETURN coalesce(@schema@.explain_gate(), CASE
+    RETURN coalesce(@schema@.explain_gate(), @schema@.explain_approval(o), CASE
         WHEN p.paused THEN @schema@.wait_reason('tool_paused',
             concat('Tool ', o.tool_name, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
             'Resume it with holdfast tool resume ' || o.tool_name)

@@ -8,6 +8,7 @@
 --   tools   [{"tool", "prepared", "dispatching", "unsent", "unknown", "unknown_oldest_seconds", "contradicted"}, …]
 --           contradicted: settled operations that a fact denied within the last hour, whoever brought it
 --           queued_oldest_seconds: age of the oldest prepared or unsent call that waits for no other call; 0: none
+--           approvals_pending, approval_oldest_seconds: calls that wait for approval; prepared and unsent leave them out
 --   shards  [{"shard", "rows", "oldest_seconds"}, …] of every shard
 -- Each call checks the next 10,000 runs for stranded ones: the count rises at once, and falls after a whole pass.
 -- parked and stranded are costly. All pods together spend at most a twentieth of one core on it: an answer
@@ -116,19 +117,23 @@ BEGIN
            coalesce(jsonb_agg(jsonb_build_object('tool', g.tool_name, 'prepared', g.prepared,
                                                  'dispatching', g.dispatching, 'unsent', g.unsent,
                                                  'unknown', g.unknown, 'unknown_oldest_seconds', coalesce(g.oldest, 0),
-                                                 'contradicted', g.contradicted, 'queued_oldest_seconds', coalesce(g.queued, 0))
+                                                 'contradicted', g.contradicted, 'queued_oldest_seconds', coalesce(g.queued, 0),
+                                                 'approvals_pending', g.approvals, 'approval_oldest_seconds', coalesce(g.unapproved, 0))
                               ORDER BY g.tool_name), '[]')
       INTO prepared, dispatching, unsent, unknown, oldest, tools
-      FROM (SELECT x.tool_name, count(*) FILTER (WHERE x.status = 'prepared') AS prepared,
+      FROM (SELECT x.tool_name, count(*) FILTER (WHERE x.status = 'prepared' AND x.priority IS NOT NULL) AS prepared,
                    count(*) FILTER (WHERE x.status = 'dispatching') AS dispatching,
-                   count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts = x.attempts_not_sent) AS unsent,
+                   count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts = x.attempts_not_sent AND x.priority IS NOT NULL) AS unsent,
                    count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts > x.attempts_not_sent) AS unknown,
                    max(extract(epoch FROM t - x.first_sent_at))
                        FILTER (WHERE x.status = 'unknown' AND x.attempts > x.attempts_not_sent)::double precision
                        AS oldest,
+                   max(extract(epoch FROM t - coalesce(x.approved_at, x.created_at)))
+                       FILTER (WHERE x.priority IS NOT NULL AND ((x.status = 'prepared' AND x.after_operation IS NULL)
+                                  OR (x.status = 'unknown' AND x.attempts = x.attempts_not_sent)))::double precision AS queued,
+                   count(*) FILTER (WHERE x.approval = 'pending' AND x.status IN ('prepared', 'unknown')) AS approvals,
                    max(extract(epoch FROM t - x.created_at))
-                       FILTER (WHERE (x.status = 'prepared' AND x.after_operation IS NULL)
-                                  OR (x.status = 'unknown' AND x.attempts = x.attempts_not_sent))::double precision AS queued,
+                       FILTER (WHERE x.approval = 'pending' AND x.status IN ('prepared', 'unknown'))::double precision AS unapproved,
                    count(*) FILTER (WHERE x.status IN ('succeeded', 'failed_final', 'cancelled')) AS contradicted
               FROM (SELECT a.* FROM @schema@.tool_operations a WHERE a.status = 'prepared'
                     UNION ALL SELECT a.* FROM @schema@.tool_operations a WHERE a.status = 'dispatching'

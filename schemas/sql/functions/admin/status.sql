@@ -50,9 +50,12 @@ BEGIN
                           FROM slots s WHERE s.handler = b.handler) u),
     tools AS (
         SELECT p.tool_name AS name, coalesce(o.prepared + o.unsent, 0) AS prepared, coalesce(o.dispatching, 0) AS dispatching,
-               coalesce(o.unknown, 0) AS unknown, p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason
+               coalesce(o.unknown, 0) AS unknown, p.paused, p.paused_by, p.pause_reason, p.held_until, p.hold_reason,
+               coalesce(o.approvals_pending, 0) AS pending_approvals,
+               EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = p.tool_name) AS needs_approval
           FROM @iface@.tool_pauses() p
-          LEFT JOIN jsonb_to_recordset(v_operations.tools) o (tool text, prepared int, unsent int, dispatching int, unknown int)
+          LEFT JOIN jsonb_to_recordset(v_operations.tools) o (tool text, prepared int, unsent int, dispatching int, unknown int,
+                                                              approvals_pending int)
             ON o.tool = p.tool_name)
     SELECT jsonb_build_object(
                'now', clock_timestamp(), 'gate', jsonb_build_object('open', g.reason IS NULL, 'reason', g.reason),
@@ -60,6 +63,7 @@ BEGIN
                                    'waiting', (SELECT count(*) FROM @schema@.agent_runs r
                                                 WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL)) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
+               'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals),
                'builds', @schema@.build_status(), 'workers_down', @schema@.workers_down(),
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),

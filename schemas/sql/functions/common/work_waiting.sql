@@ -21,7 +21,14 @@ BEGIN
         PERFORM FROM @schema@.ready y ORDER BY y.handler LIMIT 1; -- by the index whose dead entries claims have marked
         waiting := FOUND;
     ELSIF p_kind = 'operations' THEN
-        waiting := EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.status = 'prepared')
+        SELECT o.priority IS NOT NULL INTO waiting FROM @schema@.tool_operations o WHERE o.status = 'prepared' LIMIT 1;
+        IF NOT waiting THEN -- that call waits for approval; skip all such calls with one index probe per tool
+            waiting := EXISTS (SELECT FROM unnest(@schema@.open_tools()) AS u(tool) CROSS JOIN LATERAL (
+                                   SELECT FROM @schema@.tool_operations o
+                                   WHERE o.status = 'prepared' AND o.tool_name = u.tool AND o.priority IS NOT NULL
+                                   ORDER BY o.priority DESC LIMIT 1) q);
+        END IF;
+        waiting := waiting IS TRUE
                 OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.not_before <= t);
     ELSE
         RAISE EXCEPTION 'work_waiting: the kind must be runs or operations, not %', p_kind USING ERRCODE = '22023';

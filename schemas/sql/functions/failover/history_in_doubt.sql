@@ -35,6 +35,7 @@ BEGIN
     IF coalesce(cardinality(p_operation_ids), 0) = 0 THEN
         RETURN;
     END IF;
+    PERFORM @schema@.request_approvals(p_t, p_operation_ids); -- or a resend would skip an approval that was not requested yet
     -- Those that are in doubt now and were not before: to be published.
     SELECT array_agg(o.operation_id ORDER BY o.operation_id) INTO v_told FROM @schema@.tool_operations o
      WHERE o.operation_id = ANY (p_operation_ids)
@@ -58,6 +59,8 @@ BEGIN
     SELECT p_t, d.operation_id, d.attempts, l.epoch, 'lost_history', '{}'
       FROM doubt d LEFT JOIN @schema@.worker_leases l ON l.run_id = d.run_id
      ORDER BY d.operation_id;
+    -- A timeout would report a call that may have been approved and sent as failed.
+    UPDATE @schema@.pending_approvals p SET expires_at = NULL WHERE p.operation_id = ANY (p_operation_ids);
     IF v_told IS NOT NULL THEN
         PERFORM @schema@.emit_operations(p_t, v_told, array_fill('operation.unknown'::text, ARRAY[cardinality(v_told)]),
                                          array_fill('{"why": "lost_history"}'::jsonb, ARRAY[cardinality(v_told)]));

@@ -64,7 +64,7 @@ BEGIN
              WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
                AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
                AND o.attempts > o.attempts_not_sent AND coalesce(o.query_until <= t, true)
-               AND @schema@.may_repeat_key(o, p_until)
+               AND @schema@.may_repeat_key(o, p_until) AND o.approval IS DISTINCT FROM 'pending'
                AND (o.queried_attempt = o.attempts OR NOT @schema@.has_query(o.capability, o.declaration))
                AND o.operation_id <> ALL (p_not)
              ORDER BY o.not_before FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit);
@@ -83,7 +83,7 @@ BEGIN
           FROM @schema@.tool_operations o
           JOIN @schema@.agent_runs r ON r.run_id = o.run_id
          WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
-           AND o.attempts = o.attempts_not_sent
+           AND o.attempts = o.attempts_not_sent AND o.approval IS DISTINCT FROM 'pending'
            AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
            AND (r.status IN ('pending', 'running') OR o.detached)
            AND o.operation_id <> ALL (p_not)
@@ -96,6 +96,7 @@ BEGIN
           LEFT JOIN @schema@.tool_operations p ON p.operation_id = o.after_operation
          WHERE o.status = 'prepared' AND o.tool_name = p_tool
            AND (r.status IN ('pending', 'running') OR o.detached)
+           AND o.priority IS NOT NULL -- NULL: it waits for approval
            AND (o.after_operation IS NULL OR p.status IN ('succeeded', 'failed_final', 'cancelled'))
            AND o.operation_id <> ALL (p_not)
          ORDER BY o.priority DESC, o.created_at FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit) l;

@@ -61,6 +61,10 @@ BEGIN
                    WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN 'terminal'
                    WHEN o.status = 'dispatching' OR (p_which = 'again' AND o.query_until > t) THEN 'busy'
                    WHEN p_operation_ids IS NOT NULL AND NOT coalesce(i.id = ANY (v_locked), false) THEN 'busy'
+                   WHEN o.approval <> 'approved' THEN 'not_ready'
+                   -- Queued before its tool required approval; the sweep will request it.
+                   WHEN o.approval IS NULL AND o.attempts = o.attempts_not_sent
+                        AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name OFFSET 0) THEN 'not_ready'
                    WHEN o.refused_by IS NOT NULL AND @schema@.is_for_another_build(o.refused_by,
                         (SELECT @schema@.builds_seen_by(p_owner, 'tool')) -> o.tool_name) THEN 'not_ready'
                    WHEN p_which = 'new' THEN CASE

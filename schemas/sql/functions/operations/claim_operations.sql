@@ -19,7 +19,7 @@
 --
 -- Outcomes: claimed; gate_closed (one row, nothing was looked at); token_used (asked again: no longer held);
 --           and for named ones busy (locked, or dispatching), terminal (settled, or its run ended), not_ready
---           (back-off, predecessor, a higher priority waits, another tool, its tool's limit, or it may have been sent: claim_unknown), missing.
+--           (approval, back-off, predecessor, a higher priority waits, another tool, its tool's limit, or it may have been sent: claim_unknown), missing.
 -- Errors: 22023, 25001.
 -- Locks: token (advisory), gate (shared), tool_limits and operations (SKIP LOCKED: never waits for a row).
 -- Tables: control, claims, tool_limits, tool_operations, agent_runs, run_data, worker_leases, operation_evidence.

@@ -116,11 +116,13 @@ BEGIN
     SELECT v_names[i.ord], o.run_id, v_steps[i.ord], o.effect_version, i.tool, i.digest, i.body, 'prepared',
            coalesce(i.capability, 'none'), coalesce(i.declaration, '{}'),
            trunc(@schema@.declared(i.declaration, 'retention_ms'))::bigint, coalesce(i.external_key, v_names[i.ord]),
-           o.operation_id, true, t, t, o.priority -- detached: its run has ended
+           o.operation_id, true, t, t, coalesce(o.priority, 0) -- detached: its run has ended
       FROM unnest(p_operation_ids, p_tool, p_body, p_digest, p_capability, p_declaration, p_external_key, v_outcomes)
            WITH ORDINALITY AS i(operation_id, tool, body, digest, capability, declaration, external_key, outcome, ord)
       JOIN @schema@.tool_operations o ON o.operation_id = i.operation_id
      WHERE i.outcome = 'registered' ORDER BY v_names[i.ord];
+    PERFORM @schema@.request_approvals(t, array_agg(i.name)) FROM unnest(v_names, v_outcomes) AS i(name, outcome)
+     WHERE i.outcome = 'registered';
 
     RETURN QUERY
     SELECT g.n, v_outcomes[g.n], v_names[g.n], o.run_id, e.status, v_details[g.n]

@@ -207,6 +207,7 @@ BEGIN
         RETURNING o.operation_id, o.status)
     SELECT array_agg(w.operation_id ORDER BY w.operation_id) FILTER (WHERE w.status = 'cancelled') INTO v_gone FROM written w;
     IF v_gone IS NOT NULL THEN
+        DELETE FROM @schema@.pending_approvals p WHERE p.operation_id = ANY (v_gone);
         PERFORM @schema@.emit_operations(t, v_gone, array_fill('operation.cancelled'::text, ARRAY[cardinality(v_gone)]),
                                          array_fill(NULL::jsonb, ARRAY[cardinality(v_gone)]));
     END IF;

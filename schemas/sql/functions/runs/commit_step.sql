@@ -16,8 +16,8 @@
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
 --   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
 --   p_s_*  consumed signals. Each row names its item by its 1-based position in the batch.
---   p_i_claim_ms, p_dispatcher  if positive, claim the intent for this long if it may be sent now. The claim's owner is
---                             p_dispatcher/commit_id.
+--   p_i_claim_ms, p_dispatcher  if positive, claim the intent for this long if it may be sent now and needs no approval. The
+--                             claim's owner is p_dispatcher/commit_id.
 --
 -- Outcomes, in order of precedence:
 --   ok                also for a commit_id that this epoch or the previous one has applied
@@ -94,6 +94,7 @@ DECLARE
     v_ready     uuid[];
     v_listening uuid[];
     v_claimed   text[];           -- by intent: the owner of its claim
+    v_to_approve integer[];       -- the intents whose tool needs approval
     v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
 BEGIN
     IF (cardinality(p_i_item) + cardinality(p_i_operation_id) + cardinality(p_i_step) + cardinality(p_i_version)
@@ -236,13 +237,23 @@ BEGIN
     END IF;
     followups := false;
     IF cardinality(p_i_item) > 0 THEN
+        SELECT array_agg(g.n) INTO v_to_approve FROM generate_series(1, cardinality(p_i_item)) AS g(n)
+        WHERE @schema@.declares_approval(p_i_declaration[g.n])
+           OR p_i_tool[g.n] = ANY (ARRAY(SELECT a.tool_name FROM @schema@.approval_rules a WHERE a.tool_name = ANY (p_i_tool)));
         IF v_claims AND v_gate_open THEN
+            FOR n IN 1 .. coalesce(cardinality(v_to_approve), 0) LOOP
+                p_i_claim_ms[v_to_approve[n]] := 0;
+            END LOOP;
             v_claimed := @schema@.claim_intents(t, p_dispatcher, p_commit_ids, v_write, v_end, f.o_priorities, p_i_item,
                 p_i_operation_id, p_i_tool, p_i_external_key, p_i_claim_ms, i.o_verdict, i.o_adopted, i.o_after, c.max_claim_ttl_ms);
         END IF;
         followups := @schema@.register_intents(t, p_run_ids, p_epochs, p_revisions, p_commit_ids, v_write, f.o_priorities, p_i_item,
             p_i_operation_id, p_i_step, p_i_version, p_i_tool, p_i_digest, p_i_body, p_i_capability, p_i_declaration,
             p_i_compensates, i.o_verdict, i.o_replaces, i.o_after, i.o_adopted, i.o_key, v_claimed, p_i_claim_ms);
+        IF v_to_approve IS NOT NULL THEN
+            PERFORM @schema@.request_approvals(t, array_agg(p_i_operation_id[k.n])) FROM unnest(v_to_approve) AS k(n)
+            WHERE i.o_verdict[k.n] = 'new' AND v_write[p_i_item[k.n]] AND v_end[p_i_item[k.n]] IS NULL;
+        END IF;
     END IF;
     IF cardinality(p_d_item) > 0 THEN
         UPDATE @schema@.tool_operations o SET detached = true, updated_at = t

@@ -52,6 +52,7 @@ BEGIN
             v_spent[k] := 0;
             v_waiting[k] := (SELECT o.priority FROM @schema@.tool_operations o
                              WHERE o.status = 'prepared' AND o.tool_name = p_tool[n] AND o.after_operation IS NULL
+                               AND o.priority IS NOT NULL
                              ORDER BY o.priority DESC LIMIT 1);
         END IF;
         CONTINUE WHEN v_spent[k] >= v_left[k] OR v_waiting[k] > p_priorities[p_item[n]]

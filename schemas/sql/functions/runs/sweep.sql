@@ -49,6 +49,7 @@ DECLARE
     v_fail     uuid[];
     v_woken    uuid[];
     v_expired  uuid[];
+    v_refused  uuid[]; -- woken because an approval timed out
     v_claims   integer;
     v_missing  integer := 0;
     v_records  jsonb;
@@ -121,6 +122,7 @@ BEGIN
 
     SELECT x.expired, x.doubtful INTO v_claims, v_doubtful FROM @iface@.expire_claims(p_limit, p_careful) x;
     v_escalated := @schema@.escalate(p_limit, p_careful);
+    v_refused := @schema@.sweep_approvals(p_limit, p_careful);
     DELETE FROM @schema@.claims o WHERE o.token = ANY (ARRAY(
         SELECT k.token FROM @schema@.claims k WHERE k.made_at < t - c.token_keep_ms * interval '1 millisecond' LIMIT p_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_pruned = ROW_COUNT;
@@ -128,7 +130,7 @@ BEGIN
 
     RETURN QUERY SELECT 'ok', coalesce(cardinality(v_ready), 0) + coalesce(cardinality(v_fail), 0),
         coalesce(cardinality(v_woken), 0), cardinality(v_expired), coalesce(cardinality(v_fail), 0), coalesce(v_claims, 0), v_missing,
-        v_pruned, ARRAY(SELECT u.id FROM unnest(v_ready || v_woken) AS u(id) WHERE u.id <> ALL (v_expired)),
+        v_pruned, ARRAY(SELECT u.id FROM unnest(v_ready || v_woken || v_refused) AS u(id) WHERE u.id <> ALL (v_expired)),
         v_records, v_escalated, v_doubtful,
         @schema@.prune_requests(t, p_limit);
 END $$;

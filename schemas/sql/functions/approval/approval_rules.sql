@@ -1,0 +1,65 @@
+-- Which tools need approval. The requirement outlives the declaration that introduced it, so a pod or build that lacks the
+-- setting cannot send a call past it.
+
+-- declares_approval: whether a tool's declaration has approval = required. Internal.
+CREATE OR REPLACE FUNCTION @schema@.declares_approval(p_declaration jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN p_declaration @> '{"approval": "required"}';
+
+-- keep_approval_rules: stores the requirement of each tool that declares it. Never removes one. Internal.
+CREATE OR REPLACE FUNCTION @schema@.keep_approval_rules(p_tools text[], p_declarations jsonb[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.approval_rules AS a (tool_name, timeout_ms)
+    SELECT u.tool, nullif(@schema@.declared(u.declaration, 'approval_timeout_ms')::bigint, 0)
+    FROM unnest(p_tools, p_declarations) AS u(tool, declaration)
+    WHERE @schema@.declares_approval(u.declaration) AND u.tool <> 'holdfast.task' ORDER BY u.tool
+    ON CONFLICT (tool_name) DO UPDATE SET timeout_ms = excluded.timeout_ms WHERE a.timeout_ms IS DISTINCT FROM excluded.timeout_ms;
+END $$;
+
+-- require_approval(p_query) → document                                  interface; worker
+--
+-- p_query maps tool names to declarations. A pod calls this before it claims anything; register() does the same later.
+-- Returns {outcome: ok}. Errors: 22023, 25001, 54000. Locks: rows of approval_rules, in key order.
+CREATE OR REPLACE FUNCTION @iface@.require_approval(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+AS $$
+BEGIN
+    PERFORM @schema@.batch_check('require_approval', ARRAY[count(*)::integer]),
+            @schema@.check_texts('require_approval', 'name', array_agg(e.key)),
+            @schema@.keep_approval_rules(array_agg(e.key), array_agg(e.value))
+    FROM jsonb_each(p_query) e;
+    RETURN QUERY SELECT '{"outcome": "ok"}'::jsonb;
+END $$;
+
+-- admin_lift_approval(p_query) → document                               interface; operator
+--
+-- Removes the requirement of {tool}. Calls that already wait still need a decision. Returns {outcome, detail}.
+-- Outcomes: ok; missing (the tool needs no approval); not_allowed (a pod still declares it, and would restore it).
+-- Errors: 25001. Locks: one row of approval_rules.
+CREATE OR REPLACE FUNCTION @iface@.admin_lift_approval(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+AS $$
+DECLARE
+    v_tool text := p_query ->> 'tool';
+    v_pod  text;
+BEGIN
+    PERFORM @schema@.read_committed('admin_lift_approval');
+    SELECT g.pod INTO v_pod FROM @schema@.registry g
+    WHERE g.kind = 'tool' AND g.name = v_tool AND @schema@.declares_approval(g.declaration)
+      AND g.seen_at > clock_timestamp() - interval '90 s';
+    IF FOUND THEN
+        RETURN QUERY SELECT jsonb_build_object('outcome', 'not_allowed', 'detail',
+            format('pod %s declares approval = required for tool %s; deploy without the setting first', v_pod, v_tool));
+        RETURN;
+    END IF;
+    DELETE FROM @schema@.approval_rules a WHERE a.tool_name = v_tool;
+    RETURN QUERY SELECT CASE WHEN FOUND THEN '{"outcome": "ok"}'
+                             ELSE jsonb_build_object('outcome', 'missing', 'detail', format('tool %s needs no approval', v_tool)) END;
+END $$;

@@ -1,0 +1,62 @@
+-- admin_approvals(p_query) → document                                   interface; worker, operator, viewer
+--
+-- One page of pending approvals, oldest first. Filters: tenant, tool, and task, which includes its child tasks.
+-- An operator also gets each stored request as JSON text; the page then ends after about 4 MB of them.
+-- Errors: 22023, 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_approvals(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+SET plan_cache_mode = force_custom_plan
+SET enable_seqscan = off
+SET jit = off
+AS $$
+DECLARE
+    v_page     record := @schema@.page_request(p_query, '-infinity');
+    v_tenant   text := p_query ->> 'tenant';
+    v_task     text := p_query ->> 'task';
+    v_requests boolean := pg_has_role(session_user, '@role@operator', 'USAGE');
+    v_tasks    text[];
+    v_items    jsonb[] := '{}';
+    v_bytes    bigint := 0;
+    v_request  text;
+    v_cursor   text;
+    v_more     boolean := false;
+    x          record;
+BEGIN
+    PERFORM @schema@.read_committed('admin_approvals');
+    IF v_task IS NOT NULL THEN
+        v_tasks := v_task || @schema@.task_family(coalesce(v_tenant, 'default'), v_task);
+    END IF;
+    FOR x IN SELECT p.*, o.run_id, o.step_id, o.tool_name, o.request_digest, o.compensates,
+                    o.attempts <> o.attempts_not_sent AS may_have_been_sent
+             FROM @schema@.pending_approvals p
+             CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y WHERE y.operation_id = p.operation_id OFFSET 0) o
+             WHERE (p.requested_at, p.operation_id) > (v_page.at, v_page.id) AND (v_tenant IS NULL OR p.tenant_id = v_tenant)
+               AND (v_task IS NULL OR p.task_id = ANY (v_tasks)) AND o.tool_name = coalesce(p_query ->> 'tool', o.tool_name)
+             ORDER BY p.requested_at, p.operation_id LIMIT v_page.size + 1
+    LOOP
+        v_more := cardinality(v_items) = v_page.size OR v_bytes > 4000000;
+        EXIT WHEN v_more;
+        v_request := (SELECT o.request_body::text FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id AND v_requests);
+        v_bytes := v_bytes + coalesce(octet_length(v_request), 0);
+        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request));
+        v_cursor := @schema@.page_cursor(x.requested_at, x.operation_id);
+    END LOOP;
+    RETURN QUERY SELECT jsonb_build_object('items', v_items, 'next_cursor', CASE WHEN v_more THEN v_cursor END);
+END $$;
+
+-- explain_approval: why a call waits for approval; NULL if it does not. Internal.
+CREATE OR REPLACE FUNCTION @schema@.explain_approval(o @schema@.tool_operations) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT @schema@.wait_reason('approval',
+                       concat('Step ', o.step_id, ' is waiting for approval to call tool ', o.tool_name,
+                              ' until ' || date_trunc('second', p.expires_at), '.'),
+                       concat('Review it with holdfast approval list, then approve or deny it.',
+                              CASE WHEN NOT @schema@.declares_approval(o.declaration)
+                                   THEN ' Another pod or an earlier configuration set the requirement; see holdfast approval lift.' END))
+            FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id);
+END $$;

@@ -1,0 +1,44 @@
+-- sweep_approvals: the sweep's part of approval. Fails calls whose approval has timed out, and moves calls into the inbox that were
+-- queued before their tool required approval; no claim takes those meanwhile. Returns the runs that woke. Internal.
+-- Locks: runs, then operations (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.sweep_approvals(p_limit integer, p_careful boolean) RETURNS uuid[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    t         timestamptz := clock_timestamp();
+    v_ids     text[];
+    v_runs    uuid[];
+    v_expired text[];
+BEGIN
+    v_ids := ARRAY(
+        (SELECT p.operation_id FROM @schema@.pending_approvals p WHERE p.expires_at <= t ORDER BY p.expires_at LIMIT p_limit)
+        UNION ALL
+        (SELECT q.operation_id FROM @schema@.approval_rules a CROSS JOIN LATERAL (
+             SELECT o.operation_id FROM @schema@.tool_operations o
+             WHERE o.status = 'prepared' AND o.tool_name = a.tool_name AND o.priority IS NOT NULL AND o.approval IS NULL
+             UNION ALL
+             SELECT o.operation_id FROM @schema@.tool_operations o
+             WHERE o.status = 'unknown' AND o.tool_name = a.tool_name AND o.not_before IS NOT NULL
+               AND o.attempts = o.attempts_not_sent AND o.approval IS NULL
+             OFFSET 0) q
+         LIMIT p_limit));
+    IF cardinality(v_ids) = 0 THEN
+        RETURN '{}';
+    END IF;
+    v_runs := ARRAY(SELECT o.run_id FROM @schema@.tool_operations o WHERE o.operation_id = ANY (v_ids));
+    v_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) FOR NO KEY UPDATE SKIP LOCKED);
+    v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
+                   WHERE o.operation_id = ANY (v_ids) AND o.run_id = ANY (v_runs) FOR NO KEY UPDATE SKIP LOCKED);
+    t := clock_timestamp();
+
+    -- A history that was lost may have approved and sent the call, so it cannot be reported as failed.
+    IF NOT @schema@.history_in_doubt() THEN
+        v_expired := ARRAY(SELECT p.operation_id FROM (SELECT * FROM @schema@.pending_approvals x WHERE x.operation_id = ANY (v_ids) OFFSET 0) p
+                           WHERE p.expires_at <= t ORDER BY p.operation_id);
+    END IF;
+    IF p_careful THEN
+        v_ids := @schema@.possible(format('SELECT @schema@.request_approvals(%L, $1)', t), v_ids);
+        v_expired := @schema@.possible(format('SELECT @schema@.expire_approvals(%L, $1)', t), v_expired);
+    END IF;
+    PERFORM @schema@.request_approvals(t, v_ids);
+    RETURN CASE WHEN cardinality(v_expired) > 0 THEN @schema@.expire_approvals(t, v_expired) ELSE '{}' END;
+END $$;
