@@ -29,6 +29,11 @@ const char *admin_submit_source(const struct submission *s);
 // An operation's idempotency key as the remote saw it. Null if that needs a missing key_secret.
 struct span admin_remote_key(const struct json_value *story, const struct admin *a);
 
+// The `stored` request of an operation, decrypted and masked, or a string that says why it cannot
+// be shown. Reads operation_id, tool_name and compensates of `operation`.
+struct json_node *admin_shown_request(struct admin *a, struct json_builder *b,
+                                      const struct json_value *operation, struct span stored);
+
 // For people: opened as far as the keys reach ("sealed with k2" elsewhere), and masked.
 struct span story_for_people(const struct config *cfg, struct span story, struct arena *arena);
 // For a request that is made of it: opened, not masked. False: *ret_why.

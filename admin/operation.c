@@ -66,6 +66,30 @@ static const struct json_value *sent_story(const struct json_value *story, struc
     return span_is_null(from) ? story : load_story(a, from, true, &text);
 }
 
+static struct json_node *not_shown(struct admin *a, struct json_builder *b, struct span why)
+{
+    return json_new_text(b, span_of(arena_printf(a->arena, "not shown: %.*s", SPAN_ARG(why))));
+}
+
+struct json_node *admin_shown_request(struct admin *a, struct json_builder *b,
+                                      const struct json_value *operation, struct span stored)
+{
+    if (!span_is_null(value_text(operation, "compensates")) && mask_is_on(a->cfg, NULL))
+        return not_shown(a, b, SPAN_LIT("a compensation may copy masked values to other fields"));
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct span plain, why;
+    struct span place =
+        seal_operation_place(value_text(operation, "operation_id"), "request", a->arena);
+    if (seal_open(seal, stored, place, a->arena, &plain, &why) != SEAL_OPENED)
+        return not_shown(a, b, why);
+    const struct json_value *body;
+    struct json_error problem;
+    if (!json_parse(plain, NULL, a->arena, &body, &problem))
+        return not_shown(a, b, problem.detail);
+    const struct config_tool *tool = config_tool(a->cfg, value_text(operation, "tool_name").p);
+    return json_new_copy(b, mask_tool_value(a->cfg, tool, body, a->arena));
+}
+
 // The request is read apart from the story, which older programs would print without masking it.
 static struct json_node *visible_request(struct admin *a, struct json_builder *b,
                                          const struct json_value *story)
@@ -75,25 +99,12 @@ static struct json_node *visible_request(struct admin *a, struct json_builder *b
         return json_new_null(b);
     struct admin_reply found =
         admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "operation", id));
-    const struct json_value *body = json_get(found.value, "body");
-    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
-    struct span plain, why;
-    struct json_error problem;
     if (found.error != NULL)
-        why = span_of(found.error);
-    else if (json_kind(body) == JSON_NULL)
-        return json_new_null(b);
-    else if (!span_is_null(value_text(story, "compensates")) && mask_is_on(a->cfg, NULL))
-        why = SPAN_LIT("a compensation may copy masked values to other fields");
-    else if (seal_open(seal, json_write(body, a->arena),
-                       seal_operation_place(id, "request", a->arena), a->arena, &plain,
-                       &why) == SEAL_OPENED) {
-        if (json_parse(plain, NULL, a->arena, &body, &problem))
-            return json_new_copy(
-                b, mask_tool_value(a->cfg, config_tool(a->cfg, tool.p), body, a->arena));
-        why = problem.detail;
-    }
-    return json_new_text(b, span_of(arena_printf(a->arena, "not shown: %.*s", SPAN_ARG(why))));
+        return not_shown(a, b, span_of(found.error));
+    const struct json_value *body = json_get(found.value, "body");
+    return json_kind(body) == JSON_NULL
+               ? json_new_null(b)
+               : admin_shown_request(a, b, story, json_write(body, a->arena));
 }
 
 struct admin_reply admin_op_show(struct admin *a, struct span operation)

@@ -60,6 +60,8 @@ METRIC(GAUGE, RUNS_PARKED, "holdfast_runs_parked", "", "Runs that wait for an op
 METRIC(GAUGE, RUNS_STRANDED, "holdfast_runs_stranded", "", "Active runs that are not held, ready or parked. Any value above 0 is a bug.")
 METRIC(GAUGE, OPERATIONS_UNKNOWN, "holdfast_operations_unknown", "tool", "Operations with unknown outcome now.")
 METRIC(GAUGE, TOOL_OLDEST_QUEUED, "holdfast_tool_oldest_queued_seconds", "tool", "Age of the oldest call that is due but has not been executed; 0 if there is none.")
+METRIC(GAUGE, APPROVALS_PENDING, "holdfast_approvals_pending", "tool", "Calls that wait for approval.")
+METRIC(GAUGE, APPROVAL_OLDEST, "holdfast_approval_oldest_seconds", "tool", "Age of the oldest call that waits for approval; 0 if there is none.")
 METRIC(GAUGE, OPERATIONS_CONTRADICTED, "holdfast_operations_contradicted", "tool", "Settled operations contradicted in the last hour by a response, status query, completion or operator.")
 METRIC(GAUGE, OUTBOX_ROWS, "holdfast_outbox_rows", "", "Events not yet published.")
 METRIC(GAUGE, OUTBOX_OLDEST_AGE, "holdfast_outbox_oldest_age_seconds", "", "Age of the oldest event not yet published.")

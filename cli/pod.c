@@ -21,6 +21,7 @@
 #include "cli/command.h"
 #include "cli/session.h"
 #include "console/console.h"
+#include "fence/calls/approvals.h"
 #include "fence/calls/failover.h"
 #include "fence/calls/ledger.h"
 #include "fence/calls/presence.h"
@@ -177,6 +178,8 @@ static bool wait_for_postgres(struct pod *pod, const sigset_t *signals, struct a
         outcome = compare_calls(lane);
         if (outcome == OUTCOME_OK)
             outcome = ledger_facts(lane, arena, ret_server);
+        if (outcome == OUTCOME_OK) // before this pod can claim a call that is already queued
+            outcome = fence_require_approvals(lane, pod->cfg, arena);
         const char *service = "PostgreSQL", *reason = fence_error(lane);
         if (outcome == OUTCOME_OK) {
             service = "failover.mode = strict";

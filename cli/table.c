@@ -35,6 +35,7 @@
     {"task", 0, "TASK", "only this task"}, \
     {"since", 0, "TIME", "first sent at or after TIME: RFC 3339, or an age such as 2h"}, \
     {"until", 0, "TIME", "first sent before TIME"}
+#define OPTION_DIGEST {"digest", 0, "DIGEST", "the digest of the request that you reviewed"}
 #define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
 #define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
 #define OPTIONS_BULK OPTIONS_FILTER, \
@@ -295,6 +296,33 @@ const struct command command_table[] = {
     {"schedule delete", "NAME", 1, 1, command_schedule_delete, "delete a schedule (operator)", NULL,
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast schedule delete report", "existing runs continue"})},
+
+    {"approval list", "", 0, 0, command_approval_list, "list tool calls that wait for approval",
+     "Lists the oldest first. Operators see each request, with masks applied.",
+     OPTIONS({"tool", 0, "NAME", "only this tool"},
+             {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},
+             {"task", 0, "TASK", "only this task and its child tasks"},
+             {"limit", 'n', "N", "at most N (default: 50)"}),
+     EXAMPLES_AND_JSON({"holdfast approval list --tool payments", "review the requests"}),
+     .section = "Approvals"},
+    {"approval approve", "OPERATION", 1, 1, command_approval_approve,
+     "let a call be sent (operator)", "Needs --digest and --reason.",
+     OPTIONS(OPTION_DIGEST, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast approval approve $OP --digest $DIGEST --reason 'invoice checked'",
+                        "send this request"})},
+    {"approval deny", "OPERATION", 1, 1, command_approval_deny,
+     "fail a call without sending it (operator)",
+     "Needs --digest and --reason. The task receives the reason.",
+     OPTIONS(OPTION_DIGEST, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast approval deny $OP --digest $DIGEST --reason 'wrong account'",
+                        "refuse this request"})},
+    {"approval lift", "TOOL", 1, 1, command_approval_lift,
+     "stop requiring approval for a tool (operator)",
+     "Remove approval = required from all pods first. Calls that already wait still need a\n"
+     "decision. Needs --reason.",
+     OPTIONS(OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast approval lift payments --reason 'limits are in place'",
+                        "send new calls at once"})},
 
     {"op list", "", 0, 0, command_op_list, "list operations with an unknown outcome",
      "Lists the oldest first, followed by failed compensations. Operations that were never sent\n"

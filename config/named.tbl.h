@@ -108,6 +108,9 @@ NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", 0, "Maximum number of conc
 NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL, "Maximum number of concurrent calls across all pods. 0: no limit")
 NAMED(tool, rate_per_s, INT, "0", 0, 1000000, "/s", OVERALL, "Requests per second over all pods. 0: no limit")
 NAMED(tool, rate_burst, INT, "0", 0, 1000000, "", OVERALL, "Burst size of the rate limit. 0: equal to rate_per_s")
+NAMED(tool, approval, CHOICE, "none", 0, 0, "none|required", DECLARED,
+      "required: each call waits until an operator approves its request. Removing the setting does not end this; holdfast approval lift does")
+NAMED(tool, approval_timeout_ms, INT, "0", 0, 31536000000, "ms", DECLARED, "A call that is not approved within this time fails. 0: no limit")
 NAMED(tool, on_cancel, CHOICE, "finish", 0, 0, "finish|remote_cancel|compensate", DECLARED | SHOWN,
       "What happens to an operation in flight when its run is cancelled")
 NAMED(tool, compensate_tool, TEXT, "", 0, 0, "", DECLARED, "The tool that undoes an effect of this one")

@@ -218,6 +218,7 @@ enum config_capability {
     CAPABILITY_SAFE_TO_REPEAT
 };
 enum config_key_scope { KEY_SCOPE_RUN, KEY_SCOPE_SUBMISSION };
+enum config_approval { APPROVAL_NONE, APPROVAL_REQUIRED };
 enum config_on_cancel { ON_CANCEL_FINISH, ON_CANCEL_REMOTE_CANCEL, ON_CANCEL_COMPENSATE };
 
 struct config_header {
@@ -313,6 +314,8 @@ struct config_tool {
     int64_t max_in_flight_total;
     int64_t rate_per_s;
     int64_t rate_burst;
+    enum config_approval approval;
+    int64_t approval_timeout_ms;
     enum config_on_cancel on_cancel;
     const char *compensate_tool;
     const char *compensate_request;

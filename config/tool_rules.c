@@ -322,6 +322,8 @@ static void check_times(const struct tool_check *c)
               t->retention_ms, claim_ttl_ms);
     if (t->rate_burst != 0 && t->rate_per_s == 0)
         wrong(c, "rate_burst", "rate_burst requires rate_per_s");
+    if (t->approval_timeout_ms != 0 && t->approval != APPROVAL_REQUIRED)
+        wrong(c, "approval_timeout_ms", "approval_timeout_ms requires approval = required");
 }
 
 static void check_statuses(const struct tool_check *c)

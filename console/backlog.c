@@ -99,6 +99,8 @@ static const enum metric_id gauges[] = {
     METRIC_TOOL_OPERATION_UNKNOWN_OLDEST_AGE,
     METRIC_OPERATIONS_CONTRADICTED,
     METRIC_TOOL_OLDEST_QUEUED,
+    METRIC_APPROVALS_PENDING,
+    METRIC_APPROVAL_OLDEST,
     METRIC_HANDLER_READY,
     METRIC_HANDLER_OLDEST_WAIT,
     METRIC_SCHEDULE_FAILING,
@@ -136,6 +138,10 @@ static void set_tools(struct span tools, struct arena *arena)
                    json_number(json_get(it.value, "contradicted")));
         metric_set(METRIC_TOOL_OLDEST_QUEUED, labels,
                    json_number(json_get(it.value, "queued_oldest_seconds")));
+        metric_set(METRIC_APPROVALS_PENDING, labels,
+                   json_number(json_get(it.value, "approvals_pending")));
+        metric_set(METRIC_APPROVAL_OLDEST, labels,
+                   json_number(json_get(it.value, "approval_oldest_seconds")));
     }
 }
 

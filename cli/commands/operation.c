@@ -39,6 +39,8 @@ static void print_story(const struct admin_reply *r)
         const char *member, *label;
     } lines[] = {
         {"status", "status"},
+        {"approval", "approval"},
+        {"approval_expires_at", "approval times out"},
         {"may_have_been_sent", "may have been sent"},
         {"tool_name", "tool"},
         {"capability", "capability"},

@@ -32,8 +32,9 @@ bool pager_advance(struct pager *p, const struct json_value *page)
     return p->cursor.n > 0;
 }
 
-int pager_list(const struct invocation *inv, const struct admin *a, pager_source *source,
-               const struct json_value *filter, pager_printer *print, const char *if_empty)
+static int list(const struct invocation *inv, const struct admin *a, const char *first,
+                pager_source *source, const struct json_value *filter, pager_printer *print,
+                const char *if_empty)
 {
     long limit = DEFAULT_LIMIT, shown = 0;
     if (!invocation_integer(inv, "limit", 1, INT_MAX, &limit))
@@ -56,8 +57,20 @@ int pager_list(const struct invocation *inv, const struct admin *a, pager_source
     }
     (void)fflush(stdout);
     if (more)
-        (void)fprintf(stderr, "showing the newest %ld; raise --limit for more\n", shown);
+        (void)fprintf(stderr, "showing the %s %ld; raise --limit for more\n", first, shown);
     else if (shown == 0)
         (void)fprintf(stderr, "%s\n", if_empty);
     return EXIT_HOLDS;
+}
+
+int pager_list(const struct invocation *inv, const struct admin *a, pager_source *source,
+               const struct json_value *filter, pager_printer *print, const char *if_empty)
+{
+    return list(inv, a, "newest", source, filter, print, if_empty);
+}
+
+int pager_list_oldest(const struct invocation *inv, const struct admin *a, pager_source *source,
+                      const struct json_value *filter, pager_printer *print, const char *if_empty)
+{
+    return list(inv, a, "oldest", source, filter, print, if_empty);
 }

@@ -25,5 +25,8 @@ typedef void pager_printer(const struct invocation *inv, const struct json_value
 // gets `if_empty`. Returns the exit code.
 int pager_list(const struct invocation *inv, const struct admin *a, pager_source *source,
                const struct json_value *filter, pager_printer *print, const char *if_empty);
+// The same for a source that lists the oldest items first.
+int pager_list_oldest(const struct invocation *inv, const struct admin *a, pager_source *source,
+                      const struct json_value *filter, pager_printer *print, const char *if_empty);
 
 #endif

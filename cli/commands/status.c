@@ -53,6 +53,8 @@ static void print_tools(const struct json_value *tools)
         printf("%-24s %8lld %8lld %8lld", field_text(t.value, "name"),
                field_integer(t.value, "prepared"), field_integer(t.value, "dispatching"),
                field_integer(t.value, "unknown"));
+        if (json_bool(json_get(t.value, "needs_approval")))
+            printf("  needs approval: %lld pending", field_integer(t.value, "pending_approvals"));
         print_pause(t.value);
         print_field("  on hold: ", t.value, "hold_reason");
         putchar('\n');
@@ -107,6 +109,9 @@ static void print_status(const struct admin_reply *reply)
     printf("Unpublished events  %lld\n", field_integer(s, "unpublished_events"));
     long long unknown = field_integer(s, "unknown_operations");
     printf("Unknown operations  %lld%s\n", unknown, unknown > 0 ? "; see holdfast op list" : "");
+    if (field_integer(s, "pending_approvals") > 0)
+        printf("Pending approvals   %lld; see holdfast approval list\n",
+               field_integer(s, "pending_approvals"));
     print_workers_down(json_get(s, "workers_down"));
     print_pods(json_get(s, "pods"));
     print_builds(s);

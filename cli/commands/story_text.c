@@ -180,6 +180,8 @@ static void add_operations(struct text *t, const struct json_value *run, struct 
         text_addf(t, "    %.*s (version %lld), tool %.*s: %.*s", SPAN_ARG(text_of(o, "step_id")),
                   number_of(o, "effect_version"), SPAN_ARG(text_of(o, "tool_name")),
                   SPAN_ARG(text_of(o, "status")));
+        if (has(o, "approval"))
+            text_addf(t, ", approval %s", text_of(o, "approval").p);
         if (has(o, "adopted_from"))
             text_addf(t, ", result reused from %.*s", SPAN_ARG(text_of(o, "adopted_from")));
         else if (sent == 0)

@@ -1,6 +1,7 @@
 // Maps each operationId of openapi.json to a request of admin/.
 #include "console/api/api_int.h"
 
+#include "admin/approval.h"
 #include "admin/live.h"
 #include "admin/queries.h"
 #include "admin/repair.h"
@@ -202,6 +203,24 @@ static struct admin_reply cancel_operation(struct api_call *c)
     return admin_op_decide(c->admin, &op_cancel, decision(c), value_text(c->body, "evidence").p);
 }
 
+static struct admin_reply decide_approval(struct api_call *c)
+{
+    struct span id = value_text(c->params, "operation_id"),
+                tenant = value_text(c->params, "tenant");
+    if (!span_is_null(tenant) &&
+        !span_starts_with(id, span_of(arena_printf(c->arena, "%s/", tenant.p))))
+        return (struct admin_reply){
+            .outcome = OUTCOME_MISSING,
+            .error = arena_printf(c->arena, "tenant %s has no operation %s", tenant.p, id.p)};
+    return admin_decide_approval(c->admin, id, value_text(c->body, "request_digest"),
+                                 operation_starts_with(c, "approve"));
+}
+
+static struct admin_reply lift_approval(struct api_call *c)
+{
+    return admin_lift_approval(c->admin, value_text(c->params, "name"));
+}
+
 static struct admin_reply close_compensation(struct api_call *c)
 {
     return admin_op_decide(c->admin, &op_close_undo, decision(c),
@@ -331,6 +350,10 @@ static const struct route {
     {"raiseOperation", .run = raise_operation},
     {"compensateOperation", .run = compensate_operation},
     {"closeCompensation", .run = close_compensation},
+    {"listApprovals", .query = admin_approvals},
+    {"approveOperation", .run = decide_approval},
+    {"denyOperation", .run = decide_approval},
+    {"liftApproval", .run = lift_approval},
     {"listUnclaimedEvents", .query = admin_events},
     {"listDeadLetters", .query = admin_dead_letters},
     {"getDeadLetter", .run = get_dead_letter},

@@ -26,6 +26,7 @@ static const struct {
     {"listFailedCompensations", SCOPE_LIST},
     {"exportOperations", SCOPE_LIST},
     {"listUnclaimedEvents", SCOPE_LIST},
+    {"listApprovals", SCOPE_LIST},
     {"listSchedules", SCOPE_LIST},
     {"bulkCancel", SCOPE_FILTER},
     {"bulkRetry", SCOPE_FILTER},

@@ -25,6 +25,10 @@ export const toneOf = (status) => TONES[status] ?? "neutral";
 export const badge = (status, tone = toneOf(status)) =>
   h("span.badge", { class: tone }, status === "failed_final" ? "Failed" : capitalize(words(status)));
 
+/** @param {{status: string, approval?: string | null}} call */
+export const callBadge = ({ status, approval }) =>
+  status === "prepared" && approval === "pending" ? badge("needs approval", "wait") : badge(status);
+
 /** @param {RunState} run */
 export const runBadge = (run) => badge(CONDITIONS[run.condition] ?? run.status);
 

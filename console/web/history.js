@@ -35,6 +35,8 @@ const EVIDENCE = {
   converged: "Outcome confirmed",
   absent: "The remote service has no record of the call",
   manual: "Operator decision",
+  approval_requested: "Approval requested",
+  approval_expired: "Approval timed out",
   undone_by: "Compensation registered",
   rollback: "Chosen by a rollback",
   lost_history: "May have been sent before a failover",

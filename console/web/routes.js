@@ -1,3 +1,4 @@
+import { approvalsPage } from "./pages/approvals.js";
 import { auditPage } from "./pages/audit.js";
 import { deadLetterPage, deadLettersPage } from "./pages/dead-letters.js";
 import { failuresPage } from "./pages/failures.js";
@@ -24,6 +25,7 @@ export const SECTIONS = [
   { path: "", name: "Overview", icon: "M3 3v14h14M6 12l3-4 3 3 5-6", index: overviewPage },
   { path: "runs", name: "Runs", icon: "M3 5h7M6 10h8M10 15h7", index: runsPage, item: runPage, byTenant: true },
   { path: "failures", name: "Failures", icon: "M10 3l8 14H2zM10 9v3M10 14.5h0", index: failuresPage, refreshMs: 10000, byTenant: true },
+  { path: "approvals", name: "Approvals", icon: "M10 2l7 3v5c0 4-3 7-7 8-4-1-7-4-7-8V5zM7 10l2 2 4-4", index: approvalsPage, byTenant: true },
   {
     path: "operations",
     name: "Unknown operations",

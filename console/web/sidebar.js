@@ -12,6 +12,7 @@ const THEMES = ["auto", "dark", "light"];
 /** Whether pages refresh by themselves. */
 export let live = true;
 let unknownOperations = 0;
+let pendingApprovals = 0;
 
 function toggleLive() {
   live = !live;
@@ -44,12 +45,14 @@ function sectionLink(section) {
     h("svg", { viewBox: "0 0 20 20", "aria-hidden": "true" }, h("path", { d: section.icon })),
     section.name,
     section.path === "operations" && unknownOperations > 0 && h("span.count.warn", {}, compact(unknownOperations)),
+    section.path === "approvals" && pendingApprovals > 0 && h("span.count.warn", {}, compact(pendingApprovals)),
   );
 }
 
 /** @param {Status} [status] */
 export function drawSidebar(status) {
   unknownOperations = status?.unknown_operations ?? unknownOperations;
+  pendingApprovals = status?.pending_approvals ?? pendingApprovals;
   const theme = (document.documentElement.dataset.theme = localStorage.getItem(THEME) ?? "auto");
   function nextTheme() {
     localStorage.setItem(THEME, THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]);

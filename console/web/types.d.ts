@@ -28,6 +28,7 @@ interface Status {
   gate: { open: boolean; reason: string | null };
   runs: { ready: number; running: number; waiting: number };
   unknown_operations: number;
+  pending_approvals: number;
   unpublished_events: number;
   builds: { build: string; pods: string[]; needed_by: number | null; last_ran: number | null }[];
   diverged_runs: number;
@@ -38,6 +39,8 @@ interface Status {
   tools: (Pausable & {
     prepared: number;
     dispatching: number;
+    needs_approval: boolean;
+    pending_approvals: number;
     unknown: number;
     held_until: string | null;
     hold_reason: string | null;
@@ -163,11 +166,20 @@ interface Operation extends Record<
   revision: number;
   attempts: number;
   may_have_been_sent: boolean;
+  approval?: string | null;
   settled_at?: string | null;
   remote_id: string | null;
   result: unknown;
   evidence: Evidence[];
 }
+
+type Approval = TaskReference &
+  Pick<Operation, "operation_id" | "step_id" | "tool_name" | "may_have_been_sent"> & {
+    request: unknown;
+    request_digest: string;
+    requested_at?: string;
+    expires_at?: string | null;
+  };
 
 type OperationSummary = TaskReference & Pick<Operation, "operation_id" | "tool_name" | "revision">;
 type UnknownOperation = OperationSummary & {
@@ -180,7 +192,7 @@ type Resolution = Record<"matched" | "ambiguous" | "absent" | "decided" | "appli
   code: string;
   items: (TaskReference & { match: string; line: number | null; verdict: string | null; note: string | null; result?: unknown })[];
 };
-type OperationDetail = Operation & UnknownOperation & { remote_key: string | null; request: unknown };
+type OperationDetail = Operation & UnknownOperation & Approval & { remote_key: string | null };
 
 interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at", string | null> {
   id: string;

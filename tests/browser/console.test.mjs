@@ -68,6 +68,7 @@ describe("web console", () => {
   it("explains empty pages", async () => {
     const hints = {
       "Unknown operations": "Nothing to resolve",
+      Approvals: "Nothing to approve",
       "Dead letters": "No dead letters",
       Runs: "No runs yet",
     };
@@ -198,6 +199,32 @@ describe("web console", () => {
     await confirm("Found in the mail log");
     await see("oncall: Found in the mail log");
     assert.deepEqual((await stack.run("receipt-5", "succeeded")).operations[0].result, { id: "m-7" });
+  });
+
+  it("approves one call and denies another in the inbox", async () => {
+    function wire(task_id, request) {
+      const record = { task_id, handler: "plan", input: { steps: [{ id: "transfer", tool: "wire", request }] } };
+      stack.command(["submit", "-"], JSON.stringify(record).replace(`"${BIG}"`, BIG));
+    }
+    wire("payout-1", { account: "DE02 1203 0000", cents: 125000, password: "opensesame" });
+    await stack.run("payout-1", (run) => run.waiting?.reason === "approval");
+    wire("payout-2", { account: `${MARKUP}\u202e21`, cents: BIG });
+    await stack.run("payout-2", (run) => run.waiting?.reason === "approval");
+    await open("/approvals", "Approvals");
+    for (const text of [BIG, "\\u202e21", "[masked]"]) await see(text);
+    await inspect(page, "approvals");
+    await page.getByRole("button", { name: "Deny" }).last().click();
+    await see(BIG, "dialog");
+    await inspect(page, "approval-dialog");
+    await confirm("Unknown account");
+    assert.equal((await stack.run("payout-2", "failed")).operations[0].result.detail, "Unknown account");
+    await openTask("payout-1");
+    await see("Needs approval");
+    await follow("Review the request");
+    await press("Approve");
+    await confirm();
+    await see("Nothing to approve");
+    await stack.run("payout-1", "succeeded");
   });
 
   it("explains a rejected task and replays its dead letter", async () => {

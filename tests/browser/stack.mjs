@@ -49,6 +49,8 @@ command = ${join(ROOT, ".venv/bin/python")} ${join(ROOT, "tests/browser/handler.
 signals = until_waited
 processes = 2
 ${["stock", "payments", "mailer"].map((name) => tool(name, port)).join("\n")}
+${tool("wire", port)}
+approval = required
 `;
 
 export class Stack {

@@ -3,6 +3,7 @@ import { Problem, download, get, getExact, path, post, seesPayloads } from "../a
 import { bulkResolveActions } from "../bulk-resolve.js";
 import {
   badge,
+  callBadge,
   card,
   code,
   empty,
@@ -22,6 +23,7 @@ import { h } from "../dom.js";
 import { AGES, filterForm, filterOf, listQuery, selectFilter, shownFilter, textFilter } from "../filters.js";
 import { dateTime } from "../format.js";
 import { describeEvidence } from "../history.js";
+import { approvalActions } from "./approvals.js";
 
 const evidenceField = () => field("Evidence", "evidence", { required: true, maxlength: 4000 }, "What you checked, and where.");
 
@@ -150,17 +152,18 @@ export async function operationPage(route) {
   const decided = evidence.findLast(({ kind, detail }) => kind === "manual" && detail?.verdict)?.detail;
   return {
     title: operation.step_id,
-    badge: badge(status),
+    badge: callBadge(operation),
     actions: decided
       ? action("Correct", () => resolveDialog(operation, "Correct"))
-      : status === "unknown" &&
-        operation.may_have_been_sent &&
-        action("Resolve", () => resolveDialog(operation), { class: "primary" }),
+      : status === "unknown" && operation.may_have_been_sent
+        ? action("Resolve", () => resolveDialog(operation), { class: "primary" })
+        : operation.approval === "pending" && approvalActions(operation),
     body: [
       facts({
         Tool: operation.tool_name,
         Task: taskLink(operation),
         Capability: operation.capability,
+        Approval: operation.approval,
         Attempts: operation.attempts,
         "First sent": time(operation.first_sent_at, dateTime),
         "Remote ID": code(operation.remote_id),

@@ -91,7 +91,10 @@ function handlersAndTools(status) {
     State: (tool) =>
       pausedState(tool) ||
       (isDown(status, "tools", tool.name) && badge("down", "bad")) ||
-      (held(tool) ? badge(tool.hold_reason ?? "held", "warn") : badge("active", "good")),
+      (held(tool) && badge(tool.hold_reason ?? "held", "warn")) ||
+      (tool.needs_approval
+        ? h("a", { href: withQuery("#/approvals", { tool: tool.name }) }, badge(`${count(tool.pending_approvals)} to approve`, "wait"))
+        : badge("active", "good")),
     "In flight": ({ dispatching }) => count(dispatching),
     Queued: ({ prepared }) => count(prepared),
     Unknown: ({ name, unknown }) => unknown && link(withQuery("#/operations", { tool: name }), count(unknown)),

@@ -1,6 +1,7 @@
 import { getExact, path, withQuery } from "../api.js";
 import {
   badge,
+  callBadge,
   block,
   card,
   code,
@@ -28,7 +29,7 @@ import { CHILD_TOOL, timeline } from "../timeline.js";
 
 const ROW_LIMIT = 100;
 const SDK_CHECKPOINT = ["$state", "$streamed"];
-const ORDINARY_WAITS = ["queued", "operation", "child", "signal", "timer"];
+const ORDINARY_WAITS = ["approval", "queued", "operation", "child", "signal", "timer"];
 
 /** Shows multi-line fields, such as a traceback, as plain text. @param {unknown} failure */
 function failureView(failure) {
@@ -46,6 +47,8 @@ function failureView(failure) {
 function notices(task, run) {
   const unknown = run.operations.find(({ status }) => status === "unknown");
   const { waiting } = run;
+  const inbox = withQuery("#/approvals", { tenant: task.tenant_id, task: task.task_id });
+  const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting?.advice;
   return [
     run.run_id !== task.active_run_id && notice("info", "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
     unknown &&
@@ -56,7 +59,7 @@ function notices(task, run) {
       ),
     waiting &&
       waiting.reason !== "unknown_operation" &&
-      notice(ORDINARY_WAITS.includes(waiting.reason) ? "wait" : "warn", capitalize(waiting.message), waiting.advice),
+      notice(ORDINARY_WAITS.includes(waiting.reason) ? "wait" : "warn", capitalize(waiting.message), advice),
   ];
 }
 
@@ -91,7 +94,7 @@ function lists(route, task, run) {
   return [
     list("Tool calls", calls, {
       Step: (call) => link(operationUrl(call), call.step_id),
-      Status: (call) => badge(call.status),
+      Status: callBadge,
       Tool: (call) => call.tool_name,
       Attempts: (call) => call.attempts,
       "Remote ID": (call) => code(call.remote_id),

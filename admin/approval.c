@@ -1,0 +1,62 @@
+#include "admin/approval.h"
+
+#include "admin/repair_int.h"
+#include "fence/calls/approvals.h"
+#include "schemas/protect/seal.h"
+
+struct admin_reply admin_approvals(struct admin *a, const struct json_value *query)
+{
+    struct admin_reply page = admin_query(a, &query_approvals, query);
+    if (page.error != NULL)
+        return page;
+    struct json_builder *b = json_builder_new(a->arena);
+    struct json_node *items = json_new_array(b);
+    for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);) {
+        struct json_node *item = json_new_copy(b, it.value);
+        struct span stored = value_text(it.value, "request");
+        if (!span_is_null(stored))
+            json_set(b, item, SPAN_LIT("request"), admin_shown_request(a, b, it.value, stored));
+        json_push(b, items, item);
+    }
+    return admin_value_reply(a, OUTCOME_OK,
+                             value_with(a->arena, page.value, "items", json_seal(b, items)));
+}
+
+// The result of a denied call, encrypted like any other result.
+static const struct json_value *denial(struct admin *a, struct span operation)
+{
+    const struct json_value *result =
+        value_with_text(a->arena, NULL, "reason", SPAN_LIT("approval_denied"));
+    result = value_with_text(a->arena, result, "detail", span_of(a->actor.reason));
+    struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
+    struct span stored = seal_value(seal, json_write(result, a->arena),
+                                    seal_operation_place(operation, "result", a->arena), a->arena);
+    struct json_error problem;
+    return json_parse(stored, NULL, a->arena, &result, &problem) ? result : NULL;
+}
+
+struct admin_reply admin_decide_approval(struct admin *a, struct span operation, struct span digest,
+                                         bool approved)
+{
+    const struct json_value *target = value_with_text(a->arena, NULL, "operation_id", operation);
+    target = value_with_text(a->arena, target, "request_digest", digest);
+    if (!admin_audit_begin(a, a->actor, approved ? "approveOperation" : "denyOperation", target))
+        return a->failure;
+    const struct json_value *query = value_with_text(a->arena, NULL, "operation", operation);
+    query = value_with_text(a->arena, query, "digest", digest);
+    query = value_with_text(a->arena, query, "decision", span_of(approved ? "approved" : "denied"));
+    query = value_with_text(a->arena, query, "by", span_of(a->actor.by));
+    query = value_with_text(a->arena, query, "reason", span_of(a->actor.reason));
+    if (!approved)
+        query = value_with(a->arena, query, "result", denial(a, value_utf8(a->arena, operation)));
+    return admin_audit_end(a, admin_act(a, &decide_approval, query));
+}
+
+struct admin_reply admin_lift_approval(struct admin *a, struct span tool)
+{
+    if (!admin_audit_begin(a, a->actor, "liftApproval",
+                           value_with_text(a->arena, NULL, "name", tool)))
+        return a->failure;
+    return admin_audit_end(
+        a, admin_act(a, &lift_approval, value_with_text(a->arena, NULL, "tool", tool)));
+}

@@ -1,0 +1,79 @@
+import { action } from "../actions.js";
+import { getExact, path, post, seesPayloads } from "../api.js";
+import { block, code, empty, facts, link, notice, operationUrl, pager, taskLink, time } from "../components.js";
+import { h } from "../dom.js";
+import { filterForm, listQuery, textFilter } from "../filters.js";
+
+/**
+ * The whole request, never truncated. Invisible and direction-changing characters are escaped, because they could make it
+ * read differently from what is sent.
+ * @param {unknown} request
+ */
+function requestText(request) {
+  const escape = (/** @type {string} */ unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return block(JSON.stringify(request, null, 2).replace(/[\p{Cf}\p{Zl}\p{Zp}\x7f-\x9f]/gu, (c) => c.split("").map(escape).join("")));
+}
+
+/** Each dialog repeats the request that it decides, because a refresh can move the page behind it. @param {Approval} approval */
+export function approvalActions({ operation_id, request_digest, request, tool_name, task_id }) {
+  /** @param {string} verb @param {string} done @returns {import("../actions.js").Dialog["run"]} */
+  const decide = (verb, done) => (values) =>
+    post(path`/operations/${operation_id}/${verb}`, { ...values, request_digest }).then(() => `${done} the call to ${tool_name}.`);
+  const dialog = () => ({ fields: requestText(request), focusReason: true });
+  return [
+    action("Deny", () => ({
+      ...dialog(),
+      title: `Deny the call to ${tool_name}`,
+      text: `The call fails without being sent. Task ${task_id} receives your reason.`,
+      confirm: "Deny",
+      danger: true,
+      run: decide("deny", "Denied"),
+    })),
+    action(
+      "Approve",
+      () => ({
+        ...dialog(),
+        title: `Approve the call to ${tool_name}`,
+        text: `This request of task ${task_id} is sent at once.`,
+        confirm: "Approve",
+        run: decide("approve", "Approved"),
+      }),
+      { class: "primary" },
+    ),
+  ];
+}
+
+/** @param {Approval} approval */
+const approvalCard = (approval) =>
+  h(
+    "article.card.approval",
+    {},
+    h("header", {}, h("h2", {}, approval.tool_name), h("div.buttons", {}, approvalActions(approval))),
+    facts({
+      Task: taskLink(approval),
+      Tenant: approval.tenant_id !== "default" && approval.tenant_id,
+      Step: link(operationUrl(approval), approval.step_id),
+      Requested: time(approval.requested_at ?? null),
+      "Times out": time(approval.expires_at ?? null),
+      Digest: code(approval.request_digest),
+    }),
+    approval.may_have_been_sent && notice("warn", "This call may have been approved and sent before a failover."),
+    seesPayloads() ? requestText(approval.request) : h("p.note", {}, "The request is hidden from viewers."),
+  );
+
+/** @param {Route} route @returns {Promise<View>} */
+export async function approvalsPage(route) {
+  /** @type {Page<Approval>} */
+  const page = await getExact("/approvals", listQuery(route));
+  const filters = filterForm(route, [
+    textFilter(route, "Tool", "tool", { maxlength: 200, placeholder: "Any tool" }),
+    textFilter(route, "Task", "task", { maxlength: 200, placeholder: "Any task" }),
+    textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
+  ]);
+  const nothing = !page.items.length && empty("Nothing to approve", "A call appears here if its tool has approval = required.");
+  return {
+    title: "Approvals",
+    subtitle: "Tool calls that are sent only if you approve them, oldest first.",
+    body: [h("div.card", {}, filters, nothing), page.items.map(approvalCard), pager(route, page)],
+  };
+}

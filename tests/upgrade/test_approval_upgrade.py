@@ -1,0 +1,51 @@
+"""Pods of 0.2.0, which know nothing of approval, cannot send a call past it."""
+
+import json
+
+from release import released_binary
+from rollout import NEW, Rollout, installation
+from world import always
+
+
+def test_a_released_pod_waits_for_approval(services, tmp_path):
+    old = released_binary("0.2.0")
+    with installation(services, "approval", tmp_path, old) as world:
+        rollout = Rollout(world, old, NEW)
+
+        def decide(verb, task, step):
+            query = "SELECT FROM holdfast.pending_approvals WHERE task_id = %s AND operation_id LIKE %s"
+            rollout.wait(f"the approval of {step}", lambda: rollout.sql(query, task, f"%/{step}/1"))
+            item = json.loads(rollout.cli(NEW, "approval", "list", "--task", task, "--json").stdout)
+            assert rollout.bank.executions(item["operation_id"]) == 0
+            rollout.cli(
+                NEW, "approval", verb, item["operation_id"], "--digest", item["request_digest"], "--reason", "checked"
+            )
+            return item["operation_id"]
+
+        rollout.start("first", old, "dispatch.enabled=false")
+        rollout.submit("queued")
+        rollout.wait("the queued call", lambda: rollout.sql("SELECT FROM holdfast.tool_operations"))
+        rollout.cli(NEW, "migrate", dsn=world.dsn)
+        rollout.start(
+            "new",
+            NEW,
+            "tool.pay.approval=required",
+            "pool.enabled=false",
+            "ingest.enabled=false",
+            "sweep.enabled=false",
+        )
+        rollout.stop("new")
+        rollout.start("second", old)
+        rollout.submit("later")
+        steps = [
+            ("approve", "queued", "first"),
+            ("approve", "queued", "second"),
+            ("deny", "later", "first"),
+            ("approve", "later", "second"),
+        ]
+        operations = [decide(*step) for step in steps]
+        for task in ("queued", "later"):
+            rollout.await_run(task)
+        assert [rollout.bank.executions(operation) for operation in operations] == [1, 1, 0, 1]
+        rollout.await_published()
+        always(world)
