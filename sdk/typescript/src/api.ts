@@ -55,6 +55,28 @@ export interface RunFilter {
   limit?: number;
 }
 
+/** A tool call that waits for approval. */
+export interface Approval {
+  operationId: string;
+  taskId: string;
+  runId: string;
+  stepId: string;
+  toolName: string;
+  /** Masked, and null for a viewer's token. */
+  request: unknown;
+  requestDigest: string;
+  requestedAt: Date;
+  expiresAt?: Date;
+}
+
+export interface ApprovalFilter {
+  /** Includes its child tasks. */
+  taskId?: string;
+  tool?: string;
+  /** Default 100. */
+  limit?: number;
+}
+
 export interface ScheduleOptions {
   timeZone?: string;
   missed?: "latest" | "all" | "skip";
@@ -182,24 +204,41 @@ export class Api {
     return answer;
   }
 
-  async runs({ limit = 100, ...filter }: RunFilter & { task?: string }): Promise<RunInfo[]> {
-    const runs: RunInfo[] = [];
+  private async items(path: string, query: Query, limit = 100): Promise<ReturnType<typeof parse>[]> {
+    const items = [];
     let cursor: string | undefined;
     do {
-      const page = await this.request(["runs"], { query: { ...filter, limit: Math.min(limit, 1000), cursor } });
-      for (const item of page.items)
-        runs.push({
-          taskId: item.task_id,
-          runId: item.run_id,
-          handler: item.handler,
-          status: item.status,
-          labels: item.labels ?? {},
-          createdAt: new Date(item.created_at),
-          endedAt: item.ended_at ? new Date(item.ended_at) : undefined,
-        });
+      const page = await this.request([path], { query: { ...query, limit: Math.min(limit, 1000), cursor } });
+      items.push(...page.items);
       cursor = page.next_cursor;
-    } while (cursor && runs.length < limit);
-    return runs.slice(0, limit);
+    } while (cursor && items.length < limit);
+    return items.slice(0, limit);
+  }
+
+  async runs({ limit, ...filter }: RunFilter & { task?: string }): Promise<RunInfo[]> {
+    return (await this.items("runs", filter, limit)).map((item) => ({
+      taskId: item.task_id,
+      runId: item.run_id,
+      handler: item.handler,
+      status: item.status,
+      labels: item.labels ?? {},
+      createdAt: new Date(item.created_at),
+      endedAt: item.ended_at ? new Date(item.ended_at) : undefined,
+    }));
+  }
+
+  async approvals({ taskId, tool, limit }: ApprovalFilter): Promise<Approval[]> {
+    return (await this.items("approvals", { task: taskId, tool }, limit)).map((item) => ({
+      operationId: item.operation_id,
+      taskId: item.task_id,
+      runId: item.run_id,
+      stepId: item.step_id,
+      toolName: item.tool_name,
+      request: item.request,
+      requestDigest: item.request_digest,
+      requestedAt: new Date(item.requested_at),
+      expiresAt: item.expires_at ? new Date(item.expires_at) : undefined,
+    }));
   }
 
   /** Throws TaskNotFound with the server's explanation. */

@@ -52,6 +52,9 @@ export interface ToolOptions<In> {
   /** How long the remote system remembers `op.key`. */
   retention?: Duration;
   timeout?: Duration;
+  /** "required": each call waits until it is approved. It fails if denied, or after `approvalTimeout`. */
+  approval?: "none" | "required";
+  approvalTimeout?: Duration;
   /** A JSON Schema, or a schema with `toJSONSchema()` such as Zod's. A result that an operator supplies must match it. */
   resultSchema?: object;
   /** Undoes a call in a rollback, or if it succeeds after its run was cancelled. */
@@ -171,7 +174,7 @@ export class App {
   tool<In, Out>(name: string, run: Tool<In, Out>["run"]): Tool<In, Out>;
   tool<In, Out>(name: string, options: ToolOptions<NoInfer<In>>, run: Tool<In, Out>["run"]): Tool<In, Out>;
   tool(name: string, ...args: [Tool["run"]] | [ToolOptions<never>, Tool["run"]]): Tool {
-    const [{ retention, timeout, compensate, input, lookup, ...options }, run] =
+    const [{ retention, timeout, approvalTimeout, compensate, input, lookup, ...options }, run] =
       args.length === 2 ? args : [{} as ToolOptions<never>, args[0]];
     if (lookup) {
       if (!["query", "deterministic_id", "idempotency_key"].includes(options.capability ?? "none"))
@@ -192,7 +195,13 @@ export class App {
       input,
       lookup,
       middleware: this.wrappers,
-      options: snakeCase({ retentionMs: optionalMs(retention), timeoutMs: optionalMs(timeout), ...undo, ...options }),
+      options: snakeCase({
+        retentionMs: optionalMs(retention),
+        timeoutMs: optionalMs(timeout),
+        approvalTimeoutMs: optionalMs(approvalTimeout),
+        ...undo,
+        ...options,
+      }),
     });
   }
 

@@ -6,6 +6,8 @@ import {
   Api,
   ApiError,
   ResultGone,
+  type Approval,
+  type ApprovalFilter,
   type RunFilter,
   type RunInfo,
   type Schedule,
@@ -269,6 +271,23 @@ export class Client {
       ...snakeCase(fields),
     });
     await this.track(() => this.connection.send(record));
+  }
+
+  /** Returns the tenant's calls that wait for approval, oldest first. Throws ApiError. */
+  async approvals(filter: ApprovalFilter = {}): Promise<Approval[]> {
+    return this.needApi().approvals(filter);
+  }
+
+  /** Lets the call with this request be sent. Safe to repeat. Throws ApiError, with status 409 if it is refused. */
+  async approve(operationId: string, requestDigest: string, { reason = REASON } = {}): Promise<void> {
+    const body = { request_digest: requestDigest, reason };
+    await this.needApi().request(["operations", operationId, "approve"], { body });
+  }
+
+  /** Fails the call without sending it. The task receives `reason`. Otherwise like approve(). */
+  async deny(operationId: string, requestDigest: string, options: { reason: string }): Promise<void> {
+    const body = { request_digest: requestDigest, reason: options?.reason };
+    await this.needApi().request(["operations", operationId, "deny"], { body });
   }
 
   /** Ends the task's active run at once. */

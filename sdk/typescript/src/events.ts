@@ -17,10 +17,12 @@ interface OperationState {
   operation_id: string;
   step_id: string;
   tool_name: string;
+  request_digest: string;
   status: string;
   attempts: number;
   remote_id?: string;
   result?: unknown;
+  detail?: unknown;
 }
 
 /** Narrow it by `type`. An event from ctx.emit() has the type "emitted", and its own type in `name`. */
@@ -35,6 +37,7 @@ export type ResultEvent = Envelope &
         type: `operation.${"succeeded" | "failed" | "unknown" | "cancelled" | "contradiction" | "corrected"}`;
         operation: OperationState;
       }
+    | { type: "operation.approval_requested" | "operation.approved"; operation: OperationState }
     | { type: "submission.rolled_back"; rollback: { total: number; undone: number; kept: number; calls: unknown[] } }
     | { type: "emitted"; name: string; data: unknown }
   );

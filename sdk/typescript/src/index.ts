@@ -1,5 +1,5 @@
 export { ApiError, ResultGone, TaskNotFound } from "./api.js";
-export type { RunFilter, RunInfo, RunStatus, Schedule, ScheduleOptions } from "./api.js";
+export type { Approval, ApprovalFilter, RunFilter, RunInfo, RunStatus, Schedule, ScheduleOptions } from "./api.js";
 export { App } from "./app.js";
 export type { Operation, Schema, Task, TaskOptions, Tool, ToolOptions } from "./app.js";
 export { Client } from "./client.js";

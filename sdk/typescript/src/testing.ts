@@ -44,7 +44,7 @@ export class Diverged extends HoldfastError {
   }
 }
 
-/** The run cannot finish until the test sends a signal or event, or resolves an unknown outcome. */
+/** The run cannot finish until the test sends a signal or event, decides an approval or resolves an unknown outcome. */
 export class Blocked extends HoldfastError {}
 
 /** A tool call or child task in the simulated ledger. */
@@ -61,6 +61,8 @@ export interface Call {
   /** From Accepted. */
   remoteId?: string;
   child?: TestRun;
+  /** Undefined if the tool needs none. */
+  approval?: "pending" | "approved" | "denied" | "expired" | "withdrawn";
 }
 
 export interface RunnerOptions {
@@ -68,11 +70,17 @@ export interface RunnerOptions {
   tools?: Record<string, Tool["run"]>;
   /** Replaces lookup functions by the tool's name. A replaced tool has only the lookup that is given here. */
   lookups?: Record<string, NonNullable<Tool["lookup"]>>;
+  /** Names configured tools that have approval = required. */
+  requireApproval?: string[];
   /** Simulates one crash; see eachCrash(). */
   crashAt?: number;
 }
 
 const isOpen = (call: Call) => ["prepared", "dispatching", "unknown"].includes(call.status);
+
+function refuse(call: Call, approval: Call["approval"], reason: string, detail: string): void {
+  Object.assign(call, { approval, status: "failed_final", result: inStoredOrder({ reason, detail }) });
+}
 
 /** Its clock moves only when the runner's does. */
 class Execution extends Run {
@@ -127,7 +135,7 @@ export class TestRun<Out = unknown> {
       if (await this.runner.skip(Infinity)) continue;
       const waits = [
         ...this.awaitedSignals.map((name) => `signal "${name}"`),
-        ...this.awaitedCalls.map((call) => `"${call.name}" (${call.status})`),
+        ...this.awaitedCalls.map((call) => `"${call.name}" (${call.approval === "pending" ? "needs approval" : call.status})`),
       ];
       throw new Blocked(`${this.taskId} waits for ${waits.join(", ")}`);
     }
@@ -173,6 +181,24 @@ export class TestRun<Out = unknown> {
     await this.runner.settle();
   }
 
+  /** Lets a call that waits for approval be sent. */
+  async approve(name: string): Promise<void> {
+    this.pending(name).approval = "approved";
+    await this.runner.settle();
+  }
+
+  /** Fails a call that waits for approval. */
+  async deny(name: string, reason: string): Promise<void> {
+    refuse(this.pending(name), "denied", "approval_denied", reason);
+    await this.runner.settle();
+  }
+
+  private pending(name: string): Call {
+    const call = this.calls.get(operationName("a call name", name));
+    if (call?.approval !== "pending") throw new RangeError(`call "${name}" is not waiting for approval`);
+    return call;
+  }
+
   async cancel(): Promise<void> {
     this.end("cancelled", { reason: "cancelled" });
     await this.runner.settle();
@@ -203,6 +229,7 @@ export class TestRun<Out = unknown> {
     this.outcome = inStoredOrder(outcome);
     this.signals = [];
     for (const call of this.calls.values()) {
+      if (call.approval === "pending") call.approval = "withdrawn";
       if (call.status === "prepared") call.status = "cancelled";
       else if (isOpen(call) && status !== "succeeded") call.child?.end("cancelled", { reason: "cancelled" });
     }
@@ -230,6 +257,7 @@ export class TestRun<Out = unknown> {
       lookups: 0,
     };
     this.calls.set(name, call);
+    if (call.status === "prepared") this.runner.requestApproval(call);
     if (intent.handler && !call.child) {
       call.child = this.runner.create(intent.handler, intent.input, `${this.taskId}:${name}`, intent.max_attempts);
       call.status = intent.detached ? "succeeded" : "dispatching";
@@ -369,7 +397,9 @@ export class TestRun<Out = unknown> {
   /** @internal Does what is possible without time passing. Returns whether there was anything. */
   async progress(): Promise<boolean> {
     for (const call of this.calls.values()) {
-      if (call.status === "prepared") await this.runner.dispatch(this, call);
+      if (call.approval === "pending" && this.runner.approvalEnds.get(call)! <= this.runner.nowMs)
+        refuse(call, "expired", "approval_timeout", "the call was not approved in time");
+      if (call.status === "prepared" && call.approval !== "pending") await this.runner.dispatch(this, call);
       if (call.status === "unknown" && (await this.runner.lookUp(this, call)) && this.status === "cancelled")
         this.compensate(call);
       if (call.child && isOpen(call) && call.child.status !== "running") {
@@ -395,6 +425,8 @@ export class Runner {
   nowMs = Date.now();
   /** @internal When each expires, and the signal that it becomes. */
   readonly keptEvents: [expiresMs: number, event: Signal][] = [];
+  /** @internal When each approval times out. */
+  readonly approvalEnds = new Map<Call, number>();
   private points = 0;
   private settled: Promise<void> = Promise.resolve();
   private readonly runs: TestRun[] = [];
@@ -468,6 +500,14 @@ export class Runner {
   }
 
   /** @internal */
+  requestApproval(call: Call): void {
+    const options = this.app.tools.get(call.tool)?.options;
+    if (options?.approval !== "required" && !this.options.requireApproval?.includes(call.tool)) return;
+    call.approval = "pending";
+    this.approvalEnds.set(call, this.nowMs + (Number(options?.approval_timeout_ms) || Infinity));
+  }
+
+  /** @internal */
   crashes(): boolean {
     const crashes = this.points++ === this.options.crashAt;
     this.crashed ||= crashes;
@@ -478,6 +518,7 @@ export class Runner {
   async skip(beforeMs: number): Promise<boolean> {
     const wakeMs = Math.min(
       ...this.runs.filter((run) => run.status === "running").map((run) => run.wakeMs),
+      ...[...this.approvalEnds].filter(([call]) => call.approval === "pending").map(([, atMs]) => atMs),
       ...[...this.due].filter(([call, { left }]) => call.status === "unknown" && left > 0).map(([, { atMs }]) => atMs),
     );
     if (wakeMs >= beforeMs) return false;

@@ -8,7 +8,7 @@ from ._logs import log_context
 from ._replay import Handle
 from ._tools import Accepted
 from ._values import Duration
-from .api import ApiError, ResultGone, RunInfo, TaskNotFound
+from .api import ApiError, Approval, ResultGone, RunInfo, TaskNotFound
 from .app import App, Operation, Task, Tool
 from .client import AsyncClient, Client, Submission
 from .context import Context, SyncContext
@@ -35,6 +35,7 @@ __all__ = [
     "ActionFailed",
     "ApiError",
     "App",
+    "Approval",
     "AsyncClient",
     "CallFailed",
     "ChildFailed",

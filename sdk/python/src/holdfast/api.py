@@ -46,6 +46,21 @@ class RunInfo:
     ended_at: datetime | None
 
 
+@dataclass(frozen=True)
+class Approval:
+    """A tool call that waits for approval. `request` is masked, and None for a viewer's token."""
+
+    operation_id: str
+    task_id: str
+    run_id: str
+    step_id: str
+    tool_name: str
+    request: Any
+    request_digest: str
+    requested_at: datetime
+    expires_at: datetime | None
+
+
 class RunFilter(TypedDict, total=False):
     status: Status
     handler: str
@@ -103,17 +118,24 @@ class Api:
         finally:
             connection.close()
 
-    def runs(self, query: Object) -> Iterator[RunInfo]:
+    def _items(self, path: str, query: Object, kind: type[Any]) -> Iterator[Object]:
+        """Yield the fields of the dataclass `kind` for each item of a paged list."""
         while True:
-            page = self.request("runs", query=query)
+            page = self.request(path, query=query)
             for item in page["items"]:
-                times = {name: item[name] and datetime.fromisoformat(item[name]) for name in ("created_at", "ended_at")}
-                values: Object = {f.name: item[f.name] for f in fields(RunInfo)}
-                values.update(times, labels=item["labels"] or {})
-                yield RunInfo(**values)
+                values = {f.name: item[f.name] for f in fields(kind)}
+                yield values | {k: datetime.fromisoformat(v) for k, v in values.items() if v and k.endswith("_at")}
             if page["next_cursor"] is None:
                 return
             query = query | {"cursor": page["next_cursor"]}
+
+    def runs(self, query: Object) -> Iterator[RunInfo]:
+        for values in self._items("runs", query, RunInfo):
+            values["labels"] = values["labels"] or {}
+            yield RunInfo(**values)
+
+    def approvals(self, query: Object) -> Iterator[Approval]:
+        return (Approval(**values) for values in self._items("approvals", query, Approval))
 
     def latest(self, task_id: str) -> RunInfo:
         """Raises TaskNotFound with the server's explanation."""

@@ -194,6 +194,7 @@ class App:
         retention: Duration | None = None,
         timeout: Duration | None = None,
         compensate: Tool[..., Any] | None = None,
+        approval_timeout: Duration | None = None,
         **options: Unpack[ToolOptions],
     ) -> _ToolDecorator: ...
     def tool(
@@ -205,16 +206,21 @@ class App:
         retention: Duration | None = None,
         timeout: Duration | None = None,
         compensate: Tool[..., Any] | None = None,
+        approval_timeout: Duration | None = None,
         **options: Unpack[ToolOptions],
     ) -> Any:
         """Register `function(op, ...)` as a tool, by default under its own name.
 
         `capability` says what makes a second attempt safe, and `retention` how long the remote system remembers `op.key`.
         `compensate(op, request, result)` undoes a call in a rollback, or if it succeeds after its run was cancelled.
+        With `approval="required"`, each call waits until it is approved. It fails if denied, or after `approval_timeout`.
         `options` are those of [tool.NAME].
         """
         declared = without_none(
-            capability=capability, retention_ms=_optional_ms(retention), timeout_ms=_optional_ms(timeout)
+            capability=capability,
+            retention_ms=_optional_ms(retention),
+            timeout_ms=_optional_ms(timeout),
+            approval_timeout_ms=_optional_ms(approval_timeout),
         )
         if compensate is not None and not isinstance(compensate, Tool):
             raise TypeError("compensate must be a function decorated with @app.tool, not its name")

@@ -33,7 +33,7 @@ from ._values import (
     plain_payload,
     without_none,
 )
-from .api import Api, ApiError, ResultGone, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
+from .api import Api, ApiError, Approval, ResultGone, RunFilter, RunInfo, ScheduleOptions, TaskNotFound
 from .app import Task
 from .errors import HoldfastError, TaskFailed
 from .events import Event
@@ -274,6 +274,23 @@ class Client:
         """Return the tenant's schedules, with the fields of `holdfast schedule list --json`. Raises ApiError."""
         return list(self._need_api().request("schedules")["items"])
 
+    def approvals(
+        self, *, task_id: str | None = None, tool: str | None = None, limit: int = 100
+    ) -> builtins.list[Approval]:
+        """Return the tenant's calls that wait for approval, oldest first. `task_id` includes its child tasks."""
+        query = without_none(task=task_id, tool=tool, limit=min(limit, 1000))
+        return list(itertools.islice(self._need_api().approvals(query), limit))
+
+    def approve(self, operation_id: str, request_digest: str, *, reason: str = "SDK client") -> None:
+        """Let the call with this request be sent. Safe to repeat. Raises ApiError, with status 409 if it is refused."""
+        body = {"request_digest": request_digest, "reason": reason}
+        self._need_api().request("operations", operation_id, "approve", body=body)
+
+    def deny(self, operation_id: str, request_digest: str, *, reason: str) -> None:
+        """Fail the call without sending it. The task receives `reason`. Otherwise like approve()."""
+        body = {"request_digest": request_digest, "reason": reason}
+        self._need_api().request("operations", operation_id, "deny", body=body)
+
     def signal(
         self,
         task_id: str,
@@ -470,6 +487,17 @@ class AsyncClient:
 
     async def schedules(self) -> builtins.list[Object]:
         return await self._call(self._client.schedules)
+
+    async def approvals(
+        self, *, task_id: str | None = None, tool: str | None = None, limit: int = 100
+    ) -> builtins.list[Approval]:
+        return await self._call(lambda: self._client.approvals(task_id=task_id, tool=tool, limit=limit))
+
+    async def approve(self, operation_id: str, request_digest: str, *, reason: str = "SDK client") -> None:
+        await self._call(lambda: self._client.approve(operation_id, request_digest, reason=reason))
+
+    async def deny(self, operation_id: str, request_digest: str, *, reason: str) -> None:
+        await self._call(lambda: self._client.deny(operation_id, request_digest, reason=reason))
 
     async def signal(
         self,

@@ -59,7 +59,7 @@ class RolledBack(Event):
 
 @dataclass(frozen=True)
 class OperationChanged(Event):
-    """A tool call succeeded, failed, was cancelled or became unknown; see `type`."""
+    """A tool call succeeded, failed, was cancelled, became unknown, needs approval or was approved; see `type`."""
 
     operation: Object
 

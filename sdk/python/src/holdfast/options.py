@@ -57,3 +57,5 @@ class ToolOptions(TypedDict, total=False):
     remote_cancel_tool: str
     remote_cancel_request: str
     result_schema: str
+    approval: Literal["none", "required"]
+    approval_timeout_ms: int

@@ -13,7 +13,7 @@ import math
 import os
 import time
 import uuid
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -40,7 +40,7 @@ _STALL_MS = 5000  # added to a task's timeout, so that a busy machine does not f
 
 
 class Blocked(HoldfastError):
-    """The run cannot finish until the test sends a signal or event, or resolves an unknown outcome."""
+    """The run cannot finish until the test sends a signal or event, decides an approval or resolves an unknown outcome."""
 
 
 class Diverged(HoldfastError):
@@ -67,9 +67,20 @@ class Call:
     """How often the tool's lookup function was called."""
     remote_id: str | None = None
     """From Accepted."""
+    approval: str | None = None
+    """None if the tool needs none; otherwise "pending", "approved", "denied", "expired" or "withdrawn"."""
+    _approval_ms: float = math.inf  # when a pending approval times out
     _lookup_ms: float = math.inf
     _lookups_left: int = _MAX_IDLE_WAKES  # before a run counts as blocked
     _settled: tuple[int, int] | None = None  # the time, and a sequence number
+
+
+def _state(call: Call) -> str:
+    return "needs approval" if call.approval == "pending" else call.status
+
+
+def _refuse(call: Call, approval: str, reason: str, detail: str) -> None:
+    call.approval, call.status, call.result = approval, "failed_final", stored({"reason": reason, "detail": detail})
 
 
 def _timestamp(ms: int) -> str:
@@ -114,7 +125,7 @@ class Run(Generic[Out]):
         while self.status == "running":
             if not self._runner._skip(math.inf):
                 waits = [f'signal "{name}"' for name in self._awaited_signals]
-                waits += [f'"{name}" ({self.calls[name].status})' for name in self._awaited_calls]
+                waits += [f'"{name}" ({_state(self.calls[name])})' for name in self._awaited_calls]
                 raise Blocked(f"{self.task_id} waits for {', '.join(waits)}")
         if self.status != "succeeded":
             raise TaskFailed(self.task_id, self.status, self._outcome)
@@ -158,6 +169,22 @@ class Run(Generic[Out]):
             self._compensate(call)
         self._runner._settle()
 
+    def approve(self, name: str) -> None:
+        """Let a call that waits for approval be sent."""
+        self._pending(name).approval = "approved"
+        self._runner._settle()
+
+    def deny(self, name: str, reason: str) -> None:
+        """Fail a call that waits for approval."""
+        _refuse(self._pending(name), "denied", "approval_denied", reason)
+        self._runner._settle()
+
+    def _pending(self, name: str) -> Call:
+        call = self.calls.get(operation_name("a call name", name))
+        if call is None or call.approval != "pending":
+            raise ValueError(f'call "{name}" is not waiting for approval')
+        return call
+
     def cancel(self) -> None:
         self._end("cancelled", {"reason": "cancelled"})
         self._runner._settle()
@@ -180,7 +207,7 @@ class Run(Generic[Out]):
         self.status, self._outcome, self._signals = status, stored(outcome), []
         for call in self.calls.values():
             if call.status == "prepared":
-                call.status = "cancelled"
+                call.status, call.approval = "cancelled", call.approval and "withdrawn"
             elif call.child and call.status in _OPEN and status != "succeeded":
                 call.child._end("cancelled", {"reason": "cancelled"})
 
@@ -201,6 +228,10 @@ class Run(Generic[Out]):
         if name in self._adoptable and not call.key.endswith("/1") and self._adoptable[name].request != call.request:
             del self._adoptable[name]
         self.calls[name] = self._adoptable.get(name, call)
+        options = tool.options if (tool := self._runner._tools.get(call.tool)) else {}
+        if options.get("approval") == "required" or call.tool in self._runner._require_approval:
+            call.approval = "pending"
+            call._approval_ms = self._runner._now_ms + (options.get("approval_timeout_ms") or math.inf)
         if "handler" in intent and name not in self._adoptable:
             call.child = self._runner._create(
                 intent["handler"], call.request, f"{self.task_id}:{name}", intent.get("max_attempts", 3)
@@ -339,7 +370,10 @@ class Run(Generic[Out]):
         """Do what is possible without time passing. Return whether there was anything."""
         before = [call.status for call in self.calls.values()]
         for call in list(self.calls.values()):
-            if call.status == "prepared":
+            if call.approval == "pending":
+                if call._approval_ms <= self._runner._now_ms:
+                    _refuse(call, "expired", "approval_timeout", "the call was not approved in time")
+            elif call.status == "prepared":
                 await self._runner._dispatch(self, call)
             elif call.status == "unknown" and call._lookup_ms <= self._runner._now_ms:
                 if await self._runner._look_up(self, call) and self.status == "cancelled":
@@ -371,6 +405,7 @@ class Runner:
 
     `tools` replaces tool functions by name and supplies configured tools: each is `function(op, **request)`.
     `lookups` replaces lookup functions by the tool's name. A replaced tool has only the lookup that is given there.
+    `require_approval` names configured tools that have approval = required.
     `crash_at` simulates one crash; see each_crash().
     """
 
@@ -380,12 +415,13 @@ class Runner:
         *,
         tools: Mapping[str, Callable[..., Any]] | None = None,
         lookups: Mapping[str, Callable[..., Any]] | None = None,
+        require_approval: Collection[str] = (),
         crash_at: int | None = None,
     ) -> None:
         self.crashed = False
         self._app, self._crash_at, self._points = app, crash_at, itertools.count()
         app.hooks.finish_registration()
-        self._tools = dict(app.tools)
+        self._tools, self._require_approval = dict(app.tools), require_approval
         for name, function in (tools or {}).items():
             self._tools[name] = Tool(name, function, app.tools[name].options if name in app.tools else {})
         for name, function in (lookups or {}).items():
@@ -455,6 +491,8 @@ class Runner:
     def _skip(self, before_ms: float) -> bool:
         wake_ms = min((run._wake_ms for run in self._runs if run.status == "running"), default=math.inf)
         wake_ms = min([wake_ms, *(call._lookup_ms for call in self._unknown_calls() if call._lookups_left > 0)])
+        pending = [call for run in self._runs for call in run.calls.values() if call.approval == "pending"]
+        wake_ms = min([wake_ms, *(call._approval_ms for call in pending)])
         if wake_ms >= before_ms:
             return False
         self._now_ms = max(self._now_ms, int(wake_ms))
@@ -540,13 +578,14 @@ def each_crash(
     *,
     tools: Mapping[str, Callable[..., Any]] | None = None,
     lookups: Mapping[str, Callable[..., Any]] | None = None,
+    require_approval: Collection[str] = (),
 ) -> Iterator[Runner]:
     """Yield a runner for each point at which the loop's body can crash, and last one that does not crash.
 
     The points are before and after each commit, and after each execution of a tool that may be resent.
     """
     for point in itertools.count():
-        runner = Runner(app, tools=tools, lookups=lookups, crash_at=point)
+        runner = Runner(app, tools=tools, lookups=lookups, require_approval=require_approval, crash_at=point)
         yield runner
         if not runner.crashed:
             return
