@@ -71,6 +71,9 @@ QUERIES = {
         "  and n.attempts > n.attempts_not_sent and r.created_at > e.updated_at",
     "an undoing that nobody began": "select operation_id, undo, undo_state from holdfast.tool_operations where undo_state = 'due'"
         " and ((undo = 'compensate' and status = 'succeeded') or (undo = 'remote_cancel' and status in ('dispatching', 'unknown')))",
+    "a call was claimed before its approval":
+        "select o.operation_id from holdfast.tool_operations o join holdfast.operation_evidence e using (operation_id)"
+        " where o.tool_name = 'gated' and e.kind = 'claimed' and (o.approved_at <= e.at) is not true",
     "an undoing that failed": "select operation_id from holdfast.failed_undos where state <> 'accepted'",
 }
 # What must have been seen: (name, SQL that counts it).
@@ -89,6 +92,7 @@ SEEN = {
     "retry refused for a doubt": "select count(*) from holdfast.requests where verb = 'retry' and outcome = 'unsettled_operations'",
     "retry in spite of a doubt": "select count(*) from holdfast.requests where verb = 'retry' and outcome = 'created'"
                                  " and request_key like 'r:yu-%'",
+    "approved and executed": "select count(*) from holdfast.tool_operations where approval = 'approved' and status = 'succeeded'",
     "effect adopted": "select count(*) from holdfast.tool_operations where adopted_from is not null",
     "compensated": "select count(*) from holdfast.tool_operations where step_id like '%.compensate' and status = 'succeeded'",
     "asked to cancel": "select count(*) from holdfast.tool_operations where step_id like '%.remote_cancel' and status = 'succeeded'",

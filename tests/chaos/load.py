@@ -13,12 +13,14 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("sdk", 2), ("family", 0.7), ("abandon", 0.7), ("batch", 1.5), ("batch_family", 0.5), ("changed", 1.5),
        ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
-       ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5))
+       ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
+       ("gated", 1.5), ("gated_later", 1.5))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
-         "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied"}
-# Two that a person may have to decide about, if the machine is slow.
-ALONE = [row for row in MIX if row[0] not in ("told_no", "refused")]
+         "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
+         "gated": "gated"}
+# Those that a person may have to decide about, if the machine is slow.
+ALONE = [row for row in MIX if row[0] not in ("told_no", "refused", "gated", "gated_later")]
 MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
 
 
@@ -263,6 +265,10 @@ class Load:
                 {"task_id": task, "request_id": f"x-{n}", "handler": "plan", "input": {"steps": []}, "on_active": "cancel_previous"}))
 
     closed = queued = absent = unsent
+
+    def gated_later(self, kind):
+        """The call stays unsent, and meanwhile its tool may begin to need approval."""
+        self.plan(f"{kind}-{self.sent}", {"id": "one", "tool": kind, "request": {}}, deadline=self.stamp(10)[1])
 
     def drop(self, _):
         """It fails without waiting for its call; or its pod does, which it has no second attempt for."""

@@ -2,6 +2,7 @@
 and a clone: a pod restored from an image, which knows what another one knows and writes what it may not."""
 import json
 import threading
+import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -31,7 +32,7 @@ class Others:
 
     def _run(self):
         acts = [self.remotes_speak, self.person_decides, self.remotes_speak, self.person_takes_back, self.remotes_speak,
-                self.clone_writes, self.remotes_speak, self.clone_speaks]
+                self.clone_writes, self.person_approves, self.remotes_speak, self.clone_speaks]
         turn = 0
         while not self.stopping.wait(EVERY_S):
             turn += 1
@@ -102,6 +103,18 @@ class Others:
         for status in ("prepared", "unknown"):
             self.decide("cancel_operation", self.some(f"o.status = '{status}' and o.attempts = o.attempts_not_sent"
                                                       " and tool_name in ('shut', 'closed', 'narrow', 'paused')", 1))
+
+    def person_approves(self):
+        """Approves one call and denies one of each kind; the others time out. One tool needs approval only half of the time."""
+        for status, decision in (("prepared", "approved"), ("prepared", "denied"), ("unknown", "denied")):
+            for operation in self.some(f"o.status = '{status}' and o.approval = 'pending'", 1):
+                self.db.call("admin_decide_approval", p_query=(Jsonb({
+                    "operation": operation.operation_id, "digest": operation.request_digest, "decision": decision,
+                    "by": "chaos", "reason": "chaos"}), "jsonb"))
+        if time.monotonic() % 8 < 4:
+            self.db.call("require_approval", p_query=(Jsonb({"gated_later": {"approval": "required", "approval_timeout_ms": 2000}}), "jsonb"))
+        else:
+            self.db.call("admin_lift_approval", p_query=(Jsonb({"tool": "gated_later"}), "jsonb"))
 
     # ---- what is wrong ----
 

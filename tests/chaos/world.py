@@ -215,6 +215,8 @@ class World:
             "tool.closed": {**tool, **KEY, "url": "http://127.0.0.1:1/closed"},
             "tool.shut": {**tool, **KEY, "url": f"http://127.0.0.1:{self.shut.port}/shut", "connect_timeout_ms": "600"},
             "tool.narrow": {**tool, **KEY, "url": f"{remote_at}/narrow", "rate_per_s": "1", "rate_burst": "1"},
+            "tool.gated": {**tool, **KEY, "url": f"{remote_at}/gated"},
+            "tool.gated_later": {**tool, **KEY, "url": "http://127.0.0.1:1/closed"},
             "tool.paused": {**tool, **KEY, "url": f"{remote_at}/paused"},
             "tool.asked": {**tool, "url": f"http://127.0.0.1:{port['http']}/asked?fault=close_before", "capability": "query",
                            "query_url": f"http://127.0.0.1:{port['http']}/effects/{{operation_id}}",
@@ -270,6 +272,8 @@ class World:
         await self.sql(f"update holdfast.control set token_keep_ms = 86400000, control_grace_ms = {CONTROL_GRACE_S * 1000}")
         # Its calls stay prepared however long their runs wait for a slot.
         await self.sql("insert into holdfast.tool_pauses (tool_name, paused) values ('paused', true)")
+        # No pod's configuration has this requirement, as during a rolling deploy.
+        await self.sql("insert into holdfast.approval_rules (tool_name, timeout_ms) values ('gated', 3000)")
         self.pods = [ChaosPod(self, f"p{n + 1}", front=n < PODS - 1) for n in range(PODS)]
         for pod in self.pods:
             await pod.start()
