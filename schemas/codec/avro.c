@@ -227,7 +227,7 @@ static bool decode_unchecked(struct reader *r, const struct avro_type *type, int
 {
     const struct avro_member *member = NULL;
     struct span byte;
-    switch (type->kind) {
+    switch ((int)type->kind) { /* the enum's members differ between libavro versions */
     case AVRO_NULL:
         text_add_str(&r->out, "null");
         return true;
@@ -262,7 +262,7 @@ static bool decode_unchecked(struct reader *r, const struct avro_type *type, int
             return fail(r, REJECT_TOO_DEEP, "it is nested more than 64 levels deep");
         return type->kind == AVRO_RECORD ? decode_record(r, type, depth + 1)
                                          : decode_blocks(r, type, depth + 1);
-    case AVRO_LINK:
+    default:
         break;
     }
     return fail(r, REJECT_NOT_AVRO, "the schema has an unresolved name");
