@@ -2,12 +2,15 @@
 
 import json
 import re
+from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 MAX_PAYLOAD_BYTES = 800_000
 MAX_DEPTH = 60  # the pod accepts 64 levels, and its messages use some
 MAX_INTEGER = 10**400
 ESCAPED = "\ufdd0"  # starts a string that the pod has escaped; see "Tool calls" in docs/internals/worker-protocol.md
+_FLOAT_DIGITS = 15  # always survive the conversion to a float
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _UNSTORABLE = re.compile(f"[\0\ud800-\udfff]|^{ESCAPED}")
 
@@ -20,6 +23,43 @@ class Unstorable(ValueError):
     def __init__(self, path: Path, problem: str) -> None:
         place = "".join(f"[{part}]" if isinstance(part, int) else f".{ascii(part)[1:-1]}" for part in path)
         super().__init__(f"{place.removeprefix('.') or 'the value'} {problem}")
+
+
+class LongFloat(float):
+    """A JSON number with more digits than a float holds. Pydantic makes a Decimal from str(), which keeps them all."""
+
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
+
+
+def _parse_float(text: str) -> float:
+    number = float(text)
+    if len(text) <= _FLOAT_DIGITS or Decimal(repr(number)) == Decimal(text):
+        return number
+    long = LongFloat(text)
+    long.text = text
+    return long
+
+
+parse = json.JSONDecoder(parse_float=_parse_float).decode
+"""Decodes JSON text that another language may have written."""
+
+
+def has_long_float(value: Any) -> bool:
+    if isinstance(value, dict | list):
+        return any(map(has_long_float, value.values() if isinstance(value, dict) else value))
+    return type(value) is LongFloat
+
+
+def exact_text(value: Any, dumps: Callable[[Any], str]) -> str:
+    """Return what `dumps` does, but with all digits of each LongFloat."""
+    if not has_long_float(value):
+        return dumps(value)
+    if isinstance(value, dict):
+        return "{" + ",".join(f"{dumps(key)}:{exact_text(item, dumps)}" for key, item in value.items()) + "}"
+    return "[" + ",".join(exact_text(item, dumps) for item in value) + "]" if isinstance(value, list) else str(value)
 
 
 def escape_surrogates(text: str) -> str:
@@ -42,7 +82,7 @@ def is_plain(value: Any, depth: int = 0) -> bool:
         return all(type(key) is str and is_plain(key) and is_plain(item, depth + 1) for key, item in value.items())
     if kind is list and depth < MAX_DEPTH:
         return all(is_plain(item, depth + 1) for item in value)
-    return value is None or kind is bool or (kind is float and value - value == 0)
+    return value is None or kind is bool or (kind in (float, LongFloat) and value - value == 0)
 
 
 def check_storable(value: Any, path: Path = (), *, any_text: bool = False) -> None:

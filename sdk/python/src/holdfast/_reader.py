@@ -2,7 +2,6 @@
 
 import contextlib
 import itertools
-import json
 import threading
 import time
 from collections.abc import Callable
@@ -12,7 +11,7 @@ from dataclasses import dataclass, field, replace
 import msgpack  # type: ignore[import-untyped]
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from . import events
+from . import _json, events
 from ._topics import Partition, ResultTopics
 from .api import ResultGone, TaskNotFound
 from .errors import HoldfastError
@@ -33,7 +32,7 @@ def decode(message: Message) -> Event:
         raise KafkaException(message.error())
     value = message.value() or b""
     try:
-        return events.parse(json.loads(value) if value.startswith(b"{") else msgpack.unpackb(value))
+        return events.parse(_json.parse(value.decode()) if value.startswith(b"{") else msgpack.unpackb(value))
     except (ValueError, TypeError, KeyError) as error:
         raise HoldfastError(f"the record at {message.partition()}:{message.offset()} is not a result event") from error
 

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
 from typing import Any, Generic, Self, TypeVar, cast
 
-from . import _arguments, _inputs, _loop, errors
+from . import _arguments, _inputs, _json, _loop, errors
 from ._actions import Action, Retry, Step
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -471,7 +471,7 @@ class Run:
         if "error" in entry:
             action.error = _ERRORS[action.kind](action.name, json.loads(entry["error"]))
         elif action.payload:
-            _inputs.receive(action, json.loads(entry["value"]))
+            _inputs.receive(action, _json.parse(entry["value"]))
         else:
             if action.intent:
                 value = self.journal.ordered(self._operations[action.name]["result"])
@@ -578,7 +578,7 @@ class Run:
                 self._signals.remove(signal)
                 self._consumed.add(signal["signal_id"])
                 payload = _inputs.completed_payload(action, self.journal.ordered(signal["payload"]))
-                result, along = {"value": dumps(payload)}, {"consume": signal["signal_id"]}
+                result, along = {"value": _json.exact_text(payload, dumps)}, {"consume": signal["signal_id"]}
                 if action.as_request:
                     result["signal_id"] = signal["signal_id"]
         entry = {"type": "done", "name": action.name, "kind": action.kind, "at": order[0], **result}

@@ -102,7 +102,8 @@ def decode(declared: Declared | None, value: Any, *, escaped: bool = False, own_
     if own_type and _forms.UNSET in text:
         value = _forms.unmarked(value, omit=declared is not None)
         text = _encode(value)
-    if (escaped and _json.ESCAPED in text) or _forms.TAG in text or _json.escape_surrogates(text) != text:
+    special = (escaped and _json.ESCAPED in text) or _forms.TAG in text or _json.escape_surrogates(text) != text
+    if special or (declared is not None and _json.has_long_float(value)):
         value = _forms.revive(_json.unescape(value) if escaped else value)
         return value if declared is None else declared.adapter.validate_python(value, strict=False)
     return value if declared is None else declared.adapter.validate_json(text)

@@ -3,7 +3,6 @@
 import asyncio
 import functools
 import inspect
-import json
 import math
 import os
 import time
@@ -11,7 +10,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-from . import _inputs, _logs, _loop, _replay_check, _result_schema, _tools
+from . import _inputs, _json, _logs, _loop, _replay_check, _result_schema, _tools
 from ._build import build_id
 from ._replay import Run, current_run
 from ._values import Object, dumps, plain_output
@@ -138,6 +137,6 @@ async def serve(app: App) -> None:
     try:
         while (line := await reader.readline()).endswith(b"\n"):
             call_id, verb, body = line.split(b" ", 2)
-            worker.receive(int(call_id), verb.decode(), json.loads(body))
+            worker.receive(int(call_id), verb.decode(), _json.parse(body.decode()))
     finally:
         worker.close()

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any, Literal, TypedDict
 from urllib.parse import quote, urlencode, urlsplit
 
+from . import _json
 from ._values import Object, encode
 from .errors import HoldfastError
 
@@ -89,7 +90,7 @@ class Api:
 
     def request(self, *path: str, body: Object | None = None, query: Object | None = None) -> Any:
         with self.open(*path, body=body, query=query) as response:
-            return json.loads(response.read())
+            return _json.parse(response.read().decode())
 
     @contextlib.contextmanager
     def open(
