@@ -31,13 +31,14 @@ _WRITTEN = re.compile(rb'"ns":(\d+)\}\}')
 def read(connections: list[socket.socket]) -> list[tuple[int, int]]:
     """Returns when each chunk was written and received, in nanoseconds."""
     times: list[tuple[int, int]] = []
+    deadline = time.monotonic() + SECONDS + 60
     with selectors.DefaultSelector() as selector:
         for connection in connections:
             selector.register(connection, selectors.EVENT_READ, (connection, bytearray()))
         while selector.get_map():
-            if not (ready := selector.select(60)):
-                raise RuntimeError("the streams are silent")
-            for key, _ in ready:
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"{len(selector.get_map())} streams did not end")
+            for key, _ in selector.select(1):
                 connection, pending = key.data
                 received = connection.recv(1 << 16)
                 now = time.monotonic_ns()
@@ -76,7 +77,7 @@ def one_round(stack: Any, secrets: dict[str, str]) -> dict[str, float]:
             if b" 200 " not in connection.recv(64):
                 raise RuntimeError("the API refused a stream")
         with system.measured() as used:
-            submit(type="signal", name="go", signal_id="go")
+            submit(type="signal", name="go")
             times = read(connections)
     if len(times) != RUNS * RATE * SECONDS:
         raise RuntimeError(f"{len(times)} of {RUNS * RATE * SECONDS} chunks arrived")
