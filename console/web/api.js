@@ -94,7 +94,7 @@ export async function* events(url, parameters, signal) {
   const token = sessionStorage.getItem(TOKEN);
   const headers = { ...(token && { Authorization: `Bearer ${token}` }) };
   const response = await fetch(`api/v1${withQuery(url, parameters)}`, { headers, redirect: "manual", signal });
-  if (!response.ok || !response.body) return;
+  if (!response.ok || !response.body) throw new Problem(response.status, "The stream is not available.");
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = "", part; !(part = await reader.read()).done; ) {
     const blocks = (rest + part.value).split("\n\n");

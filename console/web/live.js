@@ -1,5 +1,5 @@
 // A run's state, chunks and log lines, which follow its stream between the refreshes of the page.
-import { events, path, seesPayloads } from "./api.js";
+import { Problem, events, path, seesPayloads } from "./api.js";
 import { card, json } from "./components.js";
 import { h, patch } from "./dom.js";
 import { clock } from "./format.js";
@@ -26,9 +26,10 @@ class Follower {
   drawing = false;
   hash = location.hash;
 
-  /** @param {string} runId */
-  constructor(runId) {
-    this.runId = runId;
+  /** @param {Run} run */
+  constructor(run) {
+    this.runId = run.run_id;
+    this.wasOpen = ["pending", "running"].includes(run.status);
   }
 
   /** @param {string} type @param {StreamData} event */
@@ -36,7 +37,7 @@ class Follower {
     if (type === "state") this.state = { state: event.state };
     else if (type === "reset") this.steps.delete(event.step);
     else if (type === "gap") this.gaps[event.of] = event.detail;
-    else if (type === "end") this.ended = true;
+    else if (type === "end") this.end();
     else if (type === "log" && this.logs.push(event) > MAX_LOG_LINES) this.logs.shift();
     else if (type === "chunk") {
       const before = (event.index > 0 && this.steps.get(event.step)) || "";
@@ -44,6 +45,11 @@ class Follower {
       this.steps.set(event.step, text.length > MAX_STEP_CHARACTERS ? `…${text.slice(-MAX_STEP_CHARACTERS / 2)}` : text);
       if (this.steps.size > MAX_STEPS) this.steps.delete([...this.steps.keys()][0]);
     }
+  }
+
+  end() {
+    this.ended = true;
+    if (this.wasOpen && live) dispatchEvent(new Event("refresh"));
   }
 
   isShown() {
@@ -56,7 +62,12 @@ class Follower {
       const wanted = () => this.isShown() && (live || !this.position) && !document.hidden;
       const connection = new AbortController();
       const check = setInterval(() => wanted() || connection.abort(), CHECK_MS);
-      if (wanted()) await this.read(connection.signal).catch(() => undefined); // the page reports outages
+      try {
+        if (wanted()) await this.read(connection.signal);
+      } catch (error) {
+        // The page itself reports outages. A purged or erased run has no stream.
+        this.ended = error instanceof Problem && [404, 409].includes(error.status);
+      }
       clearInterval(check);
       if (!this.ended) await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
@@ -113,7 +124,7 @@ function logLine({ at, level, step, text, traceback }) {
 /** The cards, which are empty for a run that shows nothing. @param {Run} run */
 export function liveCards(run) {
   if (seesPayloads() && (current?.runId !== run.run_id || current.hash !== location.hash)) {
-    current = new Follower(run.run_id);
+    current = new Follower(run);
     void current.follow();
   }
   return h("div.stack", { id: "live" }, seesPayloads() && current?.cards());
