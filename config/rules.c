@@ -98,7 +98,8 @@ static void check_handler(struct loading *l, const struct config_handler *h)
         config_error(l, section,
                      "the handler plan is built in: it must have kind = plan, and no other handler can");
     if (h->kind == HANDLER_EXEC && h->command[0] == '\0')
-        config_error(l, section, "kind = exec needs a command");
+        config_error(l, section, "kind = exec needs a command%s",
+                     l->cfg->n_workers > 0 ? "; for a task of an SDK, set kind = worker" : "");
     if (h->kind == HANDLER_PLAN && h->command[0] != '\0')
         config_error(l, section, "kind = plan does not accept a command");
     if (h->retry_ms > h->retry_max_ms)
