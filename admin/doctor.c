@@ -422,7 +422,7 @@ static void check_postgres(struct doctor *d)
 static void check_redis(struct doctor *d)
 {
     if (*d->cfg->redis.url == '\0') {
-        found(d, VERDICT_OK, "redis", NULL, "not configured: acquisitions are not pre-filtered");
+        found(d, VERDICT_OK, "redis", NULL, "not configured: no streams, and no pre-filter");
         return;
     }
     struct prefilter *p;

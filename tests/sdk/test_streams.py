@@ -11,6 +11,7 @@ import pytest
 
 import holdfast
 from tests.lib import stack
+from tests.lib.certificates import certificates  # noqa: F401
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, node_tests, python_worker, replace_worker
 from tests.sdk.streaming import ACME, OPERATOR, Site, outline, until
@@ -286,6 +287,31 @@ def test_memory_is_bounded(own):
     assert (events[0].type, events[-2].index) == ("gap", 299) and 50 < len(events) < 100
     assert outline(own.client.stream(floods[0])) == ["gap", "end"]
     assert len(own.redis_cli("KEYS", "*chunks:*:meta").split()) == 2
+
+
+def test_a_run_finishes_while_its_reader_reads_nothing(site):
+    task = site.begin("flood", wait=True, count=150, size=200_000)  # far more than the sockets buffer
+    stream = site.client.stream(task)
+    assert next(stream).data == "ready"
+    site.client.signal(task, "go")
+    site.client.task(task).result(PATIENCE)
+    expected = 0
+    for event in stream:
+        if event.type == "chunk":
+            assert expected in (event.index, None) and int(event.data[-3:]) == event.index
+        expected = event.index + 1 if event.type == "chunk" else None if event.type == "gap" else expected
+    assert expected in (150, None)
+
+
+@pytest.mark.full
+def test_redis_with_tls_and_a_password(own, certificates):  # noqa: F811
+    both, port = str(certificates / "good.both"), stack.free_port()
+    tls = ["tls-cert-file", both, "tls-key-file", both, "tls-auth-clients", "no", "tls-port", str(port)]
+    assert own.redis_cli("CONFIG", "SET", *tls, "requirepass", "secret") == "OK\n"
+    own.settings |= {"redis.url": f"rediss://:secret@127.0.0.1:{port}/2", "redis.ca_file": certificates / "ca.pem"}
+    own.start()
+    own.serve()
+    assert [event.type for event in own.client.stream(own.begin("values"))] == ["chunk"] * 14 + ["end"]
 
 
 @pytest.mark.full

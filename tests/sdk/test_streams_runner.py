@@ -2,12 +2,13 @@
 
 import contextvars
 import dataclasses
+import re
 
 import pytest
 
 import holdfast
-from holdfast.testing import Blocked, each_crash
-from tests.sdk.cluster import node_tests
+from holdfast.testing import Blocked, Runner, each_crash
+from tests.sdk.cluster import ROOT, node_tests
 from tests.sdk.single_task import app_of, start
 
 
@@ -100,6 +101,27 @@ def test_misuse_and_oversized_values_are_refused():
     run = start(task)
     run.result()
     assert (run.chunks, run.state) == ([], None)
+
+
+def test_the_chunk_of_a_tool_does_not_make_its_outcome_unknown(caplog):
+    async def task(ctx):
+        await ctx.call("pay", "pay")
+        with pytest.raises(holdfast.Fail):
+            holdfast.write_chunk(1)
+
+    run = Runner(app_of(task), tools={"pay": lambda _: [holdfast.write_chunk(object()) for _ in range(2)]}).start(
+        "task"
+    )
+    run.result()
+    assert (run.chunks, caplog.text.count("tool pay called write_chunk()")) == ([], 1)
+
+
+def test_the_example_of_the_guide():
+    names = {"__name__": "chat"}
+    exec(re.search(r"```python\n(.*?)```", (ROOT / "docs/guides/streams.md").read_text(), re.S)[1], names)
+    run = Runner(names["app"]).start("chat")
+    assert run.request("ask", "why") == "You asked: why"
+    assert (run.chunks[-1], run.state) == (("answer:0", "why "), {"turn": 1, "phase": "listening"})
 
 
 def test_typescript(node_project):

@@ -1,5 +1,5 @@
 // Chunks, states and replies: the values that a run shows while it is going on.
-import { Fail } from "./errors.js";
+import { Fail, warn } from "./errors.js";
 import { parse, parseChecked, stringify } from "./json.js";
 import { scope } from "./scope.js";
 import { encode } from "./values.js";
@@ -27,10 +27,20 @@ export const plainState = (value: unknown): unknown => parse(encodeLive("the sta
 /**
  * Sends a value, such as a model's token, to the readers of the run's stream. It never waits for them. Call it in a
  * step. If the step is retried, readers are told to discard its chunks. Throws a TypeError if the value has no JSON
- * form, a RangeError above 250,000 bytes, and Fail outside a step.
+ * form, a RangeError above 250,000 bytes, and Fail outside a step. In a tool it only logs a warning.
  */
 export function writeChunk(value: unknown): void {
   const write = scope.getStore()?.writeChunk;
   if (!write) throw new Fail("writeChunk() can be used only inside a step", { reason: "invalid_use" });
-  write(encodeLive("the chunk", value, true));
+  write(value);
+}
+
+/** Drops the chunks of a tool. An error would make the outcome of its call unknown. */
+export function inTool<T>(name: string, work: () => T): T {
+  let warned = false;
+  const drop = () => {
+    if (!warned) warn(`tool ${name} called writeChunk(); only a step's chunks reach the stream`);
+    warned = true;
+  };
+  return scope.run({ ...scope.getStore(), writeChunk: drop }, work);
 }

@@ -5,13 +5,13 @@ import type { Origin } from "./logs.js";
 import type { Run } from "./replay.js";
 import type { Strands } from "./strands.js";
 
-/** A step has only `origin` and `writeChunk`, and a tool only `origin`. */
+/** A step or tool has only `origin` and `writeChunk`. */
 export interface Scope {
   run?: Run;
   foreign?: Foreign;
   strands?: Strands;
   origin?: Origin;
-  writeChunk?: (text: string) => void;
+  writeChunk?: (value: unknown) => void;
 }
 
 export const scope = new AsyncLocalStorage<Scope>();

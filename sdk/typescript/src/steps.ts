@@ -3,6 +3,7 @@ import type { AsyncResource } from "node:async_hooks";
 import type { Action } from "./action.js";
 import { describe, Fail, RetryAfter, unwrap, warn } from "./errors.js";
 import { stringify } from "./json.js";
+import { encodeLive } from "./live.js";
 import { originOf } from "./logs.js";
 import type { AttemptEntry, Result } from "./protocol.js";
 import type { Run } from "./replay.js";
@@ -76,7 +77,7 @@ export class Steps {
     return failures ? { ms, failures } : { ms };
   }
 
-  private inside<T>(step: Step, work: () => T, writeChunk?: (text: string) => void): T {
+  private inside<T>(step: Step, work: () => T, writeChunk?: (value: unknown) => void): T {
     return scope.run({ origin: originOf(this.run.context, step.action.name), writeChunk }, work);
   }
 
@@ -90,7 +91,8 @@ export class Steps {
     try {
       const execute = async () => await step.execute(signal);
       // The function may leave work behind that outlives its attempt.
-      const write = (text: string) => {
+      const write = (value: unknown) => {
+        const text = encodeLive("the chunk", value, true);
         if (this.running.get(step)?.controller === controller) this.run.sendChunk(step.action.name, text);
       };
       const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write)));

@@ -4,6 +4,7 @@ import { deferOnce, droppedField } from "./dropped.js";
 import { describe, HoldfastError, NotSent, Rejected } from "./errors.js";
 import { around } from "./hooks.js";
 import { unescape } from "./json.js";
+import { inTool } from "./live.js";
 import type { Invocation } from "./protocol.js";
 import { type Duration, plain, toolDelayMs } from "./values.js";
 
@@ -71,7 +72,7 @@ function operation(call: Call): Operation {
 }
 
 async function execute(tool: Tool, kind: "tool" | "lookup", op: Operation, enter: () => unknown): Promise<unknown> {
-  const result = await around(tool.middleware, { kind, name: tool.name, operation: op }, op, enter);
+  const result = await inTool(tool.name, () => around(tool.middleware, { kind, name: tool.name, operation: op }, op, enter));
   if (result instanceof Accepted) throw result;
   return plain(`the result of ${tool.name}`, result, true);
 }

@@ -56,6 +56,9 @@ async def flood(ctx, options):
         for n in range(options["count"]):
             holdfast.write_chunk(f"{n:0{options['size']}}")
 
+    if options.get("wait"):
+        ctx.set_state("ready")
+        await ctx.signal("go")
     await ctx.step("flood", write)
 
 

@@ -63,6 +63,12 @@ test("runner: misuse and oversized values are refused", async () => {
   assert.deepEqual([run.chunks, run.state], [[], null]);
 });
 
+test("runner: the chunk of a tool does not make its outcome unknown", async () => {
+  const tools = { pay: () => (writeChunk(NaN), "paid") };
+  const run = await start((ctx) => ctx.call("pay", "pay"), (app) => new Runner(app, { tools }));
+  assert.deepEqual([await run.result(), run.chunks], ["paid", []]);
+});
+
 test("client: stream, state and request", async (t) => {
   const client = new Client();
   t.after(() => client.close());

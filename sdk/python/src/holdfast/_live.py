@@ -1,9 +1,11 @@
 """Chunks, states and replies: the values that a run shows while it is going on."""
 
 import asyncio
+import contextlib
 import contextvars
+import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
@@ -12,6 +14,7 @@ from ._values import dumps, encode
 from .errors import Fail
 
 T_co = TypeVar("T_co", covariant=True)
+log = logging.getLogger("holdfast")
 REPLY = "$reply:"
 _MAX_BYTES = 250_000
 _MAX_QUEUED_CHUNKS = 64  # from the threads of one attempt to the event loop
@@ -47,7 +50,8 @@ class ChunkWriter:
         self._loop, self._thread = asyncio.get_running_loop(), threading.get_ident()
         self._slots: threading.Semaphore | None = None
 
-    def write(self, text: str) -> None:
+    def __call__(self, value: object) -> None:
+        text = encode_message("the chunk", value)
         if threading.get_ident() == self._thread:
             self._send(text)
             return
@@ -60,19 +64,37 @@ class ChunkWriter:
         self._send(text)
 
 
-writer: contextvars.ContextVar[ChunkWriter | None] = contextvars.ContextVar("holdfast_chunk_writer", default=None)
+writer: contextvars.ContextVar[Callable[[object], None] | None] = contextvars.ContextVar("holdfast_chunks", default=None)
+
+
+@contextlib.contextmanager
+def in_tool(name: str) -> Iterator[None]:
+    """Drop the chunks of a tool. An exception would make the outcome of its call unknown."""
+    warned = False
+
+    def drop(_: object) -> None:
+        nonlocal warned
+        if not warned:
+            log.warning("tool %s called write_chunk(); only a step's chunks reach the stream", name)
+        warned = True
+
+    token = writer.set(drop)
+    try:
+        yield
+    finally:
+        writer.reset(token)
 
 
 def write_chunk(value: object) -> None:
     """Send a value, such as a model's token, to the readers of the run's stream. It never waits for them.
 
     Call it in a step. If the step is retried, readers are told to discard its chunks. Raises ValueError if the value
-    has no JSON form or exceeds 250,000 bytes, and Fail outside a step.
+    has no JSON form or exceeds 250,000 bytes, and Fail outside a step. In a tool it only logs a warning.
     """
     current = writer.get()
     if current is None:
         raise Fail("write_chunk() can be used only inside a step", reason="invalid_use")
-    current.write(encode_message("the chunk", value))
+    current(value)
 
 
 @dataclass(frozen=True)

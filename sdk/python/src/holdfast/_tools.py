@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
-from . import _annotations, _dropped, _forms, _loop, errors
+from . import _annotations, _dropped, _forms, _live, _loop, errors
 from ._values import Duration, Object, decode, plain_reply, problems, tool_delay_ms
 from .app import Operation, Tool
 from .hooks import Invocation
@@ -88,11 +88,12 @@ async def _execute(
     def proceed() -> Awaitable[Any]:
         return enter() if is_async else _loop.invoke(enter)
 
-    if tool.hooks.middleware:
-        invocation = Invocation(kind, tool.name, op.tenant_id, op.task_id, op.run_id, op.traceparent, op)
-        result = await tool.hooks.around(invocation, proceed)
-    else:
-        result = await proceed()
+    with _live.in_tool(tool.name):
+        if tool.hooks.middleware:
+            invocation = Invocation(kind, tool.name, op.tenant_id, op.task_id, op.run_id, op.traceparent, op)
+            result = await tool.hooks.around(invocation, proceed)
+        else:
+            result = await proceed()
     if isinstance(result, Accepted):
         raise result
     return result
