@@ -113,12 +113,27 @@ static void stack_sets(struct up *up, const char *login)
     }
 }
 
+// The file has no handlers or tools, so their masks go into privacy.mask, which hides no less.
+static void keep_masks(struct up *up)
+{
+    struct text masks CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t i = 0; i < up->cfg->n_handlers; i++)
+        if (up->cfg->handlers[i].masks.n > 0)
+            text_addf(&masks, ", %s", up->cfg->handlers[i].mask);
+    for (size_t i = 0; i < up->cfg->n_tools; i++)
+        if (up->cfg->tools[i].masks.n > 0)
+            text_addf(&masks, ", %s", up->cfg->tools[i].mask);
+    if (masks.n > 0)
+        keep_set(arena_printf(up->arena, "privacy.mask=%s%s", up->cfg->privacy.mask, masks.p), up);
+}
+
 // DIR/holdfast.conf: with it every other command reaches this stack. (What needs a tool takes
 // the file that the pods have.)
 static bool write_config(struct up *up, char *path, size_t size)
 {
     size_t before = up->set_n;
     stack_sets(up, "holdfast_person");
+    keep_masks(up);
     struct config *cfg CLEANUP(config_drop) = session_config_with(up->inv, 0, up->sets, up->set_n);
     up->set_n = before;
     if (cfg == NULL)

@@ -261,7 +261,8 @@ static void incomplete_tools_are_refused(void **state)
             "FILE:3: tool.t.final_statuses: \"4xx\" is not a list of statuses such as 400-404,410\n");
     refused("[tool.a b]\nurl = http://x\n",
             "FILE:2: [tool.a b]: the name must be 1 to 40 letters, digits, - and _\n");
-    refused("[worker.w]\ncommand = app\n[handler.h]\nmask = /token\n", "set kind = worker\n");
+    refused("[worker.w]\ncommand = app\n[handler.h]\nmask = /token\n",
+            "handler.h: kind = exec needs a command; for a task of an SDK, set kind = worker\n");
     refused("[handler.h]\nprocesses = 2\n", "handler.h: kind = exec needs a command\n");
     refused("[handler.h]\nkind = plan\n",
             "handler.h: the handler plan is built in: it must have kind = plan, and no other handler can\n");

@@ -16,6 +16,7 @@ SETTINGS = [
     f"api.proxy_secret={SECRET}",
     "api.operator_groups=sre, Acme Admins[acme]",
     "api.viewer_groups=staff",
+    "handler.job.mask=/pin",
     "tool.lost.kind=exec",
     "tool.lost.command=exit 1",
 ]
@@ -119,6 +120,15 @@ def test_a_viewer_gets_no_state_or_stream(console, other):
     for name in ("getRunState", "getTaskState", "streamRun", "streamTask"):
         key, _, query = request_for(name, other)
         assert "payloads" in console.call(name, key, expect=403, token=VIEWER, **query)["detail"]
+
+
+def test_the_commands_of_up_apply_a_handlers_mask_to_the_state(console):
+    console.submit(
+        "state", {"decide": {"decision": "succeed", "checkpoint": {"$state": {"pin": 1, "card": 2, "n": 3}}}}
+    )
+    console.await_run("state", "succeeded")
+    masked = {"pin": "[masked]", "card": "[masked]", "n": 3}
+    assert console.call("getTaskState", "state")["state"] == json.loads(console.cli("state", "state").stdout) == masked
 
 
 def test_groups_of_the_proxy(console, other):
