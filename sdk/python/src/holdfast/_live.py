@@ -64,7 +64,9 @@ class ChunkWriter:
         self._send(text)
 
 
-writer: contextvars.ContextVar[Callable[[object], None] | None] = contextvars.ContextVar("holdfast_chunks", default=None)
+writer: contextvars.ContextVar[Callable[[object], None] | None] = contextvars.ContextVar(
+    "holdfast_chunks", default=None
+)
 
 
 @contextlib.contextmanager
