@@ -49,7 +49,7 @@ def go_worker() -> str:
 
 def java_worker() -> str:
     classes, libraries = ROOT / "build/effects_java", Path(servers.DEPS, "java/libs/*")
-    sources = ["-sourcepath", ROOT / "sdk/java/src/main/java", ROOT / "bench/sdk/EffectsApp.java"]
+    sources = ["-sourcepath", f"{ROOT}/sdk/java/src/main/java", f"{ROOT}/bench/sdk/EffectsApp.java"]
     shutil.rmtree(classes, ignore_errors=True)
     subprocess.run(["javac", "-d", classes, "-cp", libraries, *sources], check=True)
     return f"exec java -cp '{classes}:{libraries}' EffectsApp"
@@ -57,7 +57,12 @@ def java_worker() -> str:
 
 # Each builds its application and returns the worker's command. The system "holdfast" is the Python SDK.
 WORKERS = {"holdfast": python_worker, "go": go_worker, "java": java_worker}
-TITLES = {"holdfast": "holdfast, Python", "go": "holdfast, Go", "java": "holdfast, Java", "restate": f"Restate {restate.VERSION}"}
+TITLES = {
+    "holdfast": "holdfast, Python",
+    "go": "holdfast, Go",
+    "java": "holdfast, Java",
+    "restate": f"Restate {restate.VERSION}",
+}
 
 
 class Side:

@@ -101,8 +101,9 @@ class Orders:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("language", 
-    ["python", pytest.param("go", marks=pytest.mark.go), pytest.param("java", marks=pytest.mark.java)])
+@pytest.mark.parametrize(
+    "language", ["python", pytest.param("go", marks=pytest.mark.go), pytest.param("java", marks=pytest.mark.java)]
+)
 def test_one_shipped_event_for_each_order(request, language, build, postgres, kafka, tmp_path):
     random.seed(27)
     shop = runpy.run_path(EXAMPLE / "shop.py")["Handler"]

@@ -19,7 +19,7 @@ from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, run
 from tests.sdk.java.fixtures import QUICK, pack
 
-pytestmark = [pytest.mark.java, pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.java, pytest.mark.timeout(1800)]
 IGNORED = shutil.ignore_patterns("target", ".holdfast")
 
 
@@ -67,9 +67,8 @@ def up(build, *flags, **environment):
         assert process.wait(PATIENCE) == 0, process.tail()
 
 
-def test_the_first_example_runs_and_reloads_and_the_client_works_on_the_embedded_broker(
-    build, maven, project, java_app
-):
+@pytest.mark.full
+def test_the_first_example_runs_and_reloads(build, maven, project, java_app):
     source = re.search(r"```java\n(.*?)```", (ROOT / "docs/guides/java.md").read_text(), re.DOTALL)[1]
     assert source in (ROOT / "sdk/java/README.md").read_text()
     (project / "src/main/java").mkdir(parents=True)
@@ -85,6 +84,7 @@ def test_the_first_example_runs_and_reloads_and_the_client_works_on_the_embedded
         java_app.test("--include-tag=pod", environment={"D": str(project)})
 
 
+@pytest.mark.full
 def test_spring_injects_beans_into_a_tool(build, maven, project):
     shutil.copytree(ROOT / "examples/spring", project, ignore=IGNORED, dirs_exist_ok=True)
     maven(project, "package")
@@ -103,3 +103,10 @@ def test_spring_injects_beans_into_a_tool(build, maven, project):
         finally:
             server.shutdown()
     assert shop.shop.effects == ["/charges"]
+
+
+def test_the_client_works_on_the_embedded_broker(build, project, java_app):
+    (project / "target").mkdir()
+    pack(project / "target/app.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)
+    with up(build, JDK_JAVA_OPTIONS=" ".join(QUICK)):
+        java_app.test("--include-methodname=.*(valuesArriveExactly|aSecondSubmission.*)")

@@ -12,9 +12,11 @@ import pytest
 from confluent_kafka.admin import NewTopic
 
 import holdfast
+from tests.lib import stack
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run
-from tests.sdk.java.fixtures import pack
+from tests.sdk.java.fixtures import QUICK, class_path, pack
+from tests.sdk.streaming import OPERATOR, Site
 
 pytestmark = [pytest.mark.java, pytest.mark.timeout(900)]
 CARD = "4242-0000-1111"
@@ -44,39 +46,51 @@ def jar(java_app, tmp_path_factory):
 
 
 @pytest.mark.full
-def test_the_build_id_follows_the_contents_of_the_jar(java_app, jar, tmp_path):
-    def build_id(path):
-        environment = {"HOLDFAST_WORKER_PROTOCOL": "1", "HOLDFAST_WORKER_PROTOCOL_MAX": "2", "D": str(tmp_path)}
-        hello = run("sh", "-c", 'java -jar "$0" 3<&0 4>&1 >&2', path, input="", env=os.environ | environment)
+def test_the_build_id_follows_the_contents_of_the_class_path(java_app, jar, tmp_path):
+    def build_id(*places):
+        environment = os.environ | {"HOLDFAST_WORKER_PROTOCOL": "1", "HOLDFAST_WORKER_PROTOCOL_MAX": "2"}
+        command = "java", *QUICK, "-cp", class_path(*places), "apps.Shop"
+        hello = run("sh", "-c", '"$@" 3<&0 4>&1 >&2', "sh", *command, input="", env=environment)
         return json.loads(hello.split(" ", 2)[2])["build"]
 
     rebuilt = pack(tmp_path / "other.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)
-    assert build_id(rebuilt) == build_id(jar)
+    (folder := tmp_path / "resources").mkdir()
+    ids = [build_id(jar, folder), build_id(rebuilt, folder)]
+    (folder / "application.properties").write_text("changed")
     with zipfile.ZipFile(rebuilt, "a") as archive:
         archive.writestr("rules.txt", "changed")
-    assert build_id(rebuilt) != build_id(jar)
+    assert ids[0] == ids[1] and len({ids[0], build_id(jar, folder), build_id(rebuilt, folder)}) == 3
 
 
 @pytest.fixture(scope="module")
-def cluster(build, postgres, kafka, java_app, tmp_path_factory):
+def redis():
+    with stack.Redis() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def cluster(build, postgres, kafka, redis, java_app, tmp_path_factory):
     folder = tmp_path_factory.mktemp("shop")
-    made = Cluster(build, postgres, kafka, folder, "exec " + shlex.join(java_app("shop")))
-    (folder / "key").write_text(os.urandom(32).hex())
-    made.settings |= {"key.k.file": folder / "key", "encryption.write_key": "k", "encryption.program_output": "false"}
-    made.settings |= {"results.encoding": "msgpack", "results.handler_topics": "echo", "privacy.mask": "/key"}
+    made = Site(build, postgres, kafka, folder, "exec " + shlex.join(java_app("shop")), redis)
+    made.settings |= {
+        "results.encoding": "msgpack",
+        "results.handler_topics": "echo",
+        "encryption.program_output": "false",
+    }
     made.settings |= {"publish.topics": made.topic("mended"), "topics.replication_factor": 1, "topics.partitions": 2}
     made.settings["worker.app.command"] = f"TOPIC={made.topic('mended')} {made.settings['worker.app.command']}"
     try:
         made.admin.create_topics([NewTopic(made.topic("mended"), 1, 1)])[made.topic("mended")].result(PATIENCE)
         run(*made.command("topics", "apply"))
         made.start().await_events("pod.running", PATIENCE)
+        made.serve()
         yield made
     finally:
         made.finish()
 
 
 def paid_order(cluster, task_id):
-    submission = cluster.client.submit("order", {"key": CARD}, task_id=task_id)
+    submission = cluster.client.submit("order", {"card": CARD}, task_id=task_id)
     waiting = "SELECT count(*) FROM @schema@.agent_runs WHERE task_id = %s AND wait_signal = 'answer'"
     wait_until(lambda: cluster.db.one(waiting, task_id), PATIENCE, "the payment")
     return submission
@@ -104,12 +118,8 @@ def test_logs_survive_a_replay_once_and_a_failure_is_rolled_back(cluster):
     assert [(line["text"], line.get("step")) for line in lines()] == expected
     assert (lines()[2]["level"], lines()[2]["logger"]) == ("error", "shop") and "caught" in lines()[2]["traceback"]
     assert "a banner on stdout" in [line["text"] for line in pod.events("worker.output")]
-    [step] = json.loads(run(*cluster.command("steps", "logged", "--json", settings=operator(cluster))))["items"]
+    [step] = json.loads(run(*cluster.command("steps", "logged", "--json", settings=cluster.operator)))["items"]
     assert step["duration_ms"] >= 0
-
-
-def operator(cluster):
-    return {"postgres.dsn": cluster.pod_dsn.replace("pod@", "postgres@")}
 
 
 def test_an_operators_result_must_fit_the_result_type(cluster):
@@ -120,7 +130,7 @@ def test_an_operators_result_must_fit_the_result_type(cluster):
         flags = f"--succeeded --evidence statement --reason checked --revision {cluster.db.operation(unknown.operation_id).revision}"
         words = "op", "resolve", unknown.operation_id, "--result", json.dumps(result), *flags.split()
         return subprocess.run(
-            cluster.command(*words, settings=operator(cluster)), capture_output=True, text=True, check=False
+            cluster.command(*words, settings=cluster.operator), capture_output=True, text=True, check=False
         )
 
     assert "result.cents is required" in resolve({"id": "r9"}).stderr
@@ -148,12 +158,19 @@ def test_replay_checks_a_jar_against_encrypted_runs(cluster, jar, tmp_path, code
     assert order.result(PATIENCE) == CARD
 
 
+@pytest.mark.full
 def test_the_client_with_routed_messagepack_results(cluster, java_app):
     kafka = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": cluster.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": cluster.prefix}
     java_app.test("--include-tag=pod", "--exclude-tag=api", environment=kafka | {"D": str(cluster.folder)})
     first, tombstone = cluster.read("mended", 2, settle=True)
     assert (json.loads(first.value()), first.headers()[0]) == ({"a": 1, "b": 2, "c": 3, "d": 4}, ("raw", b"\xff\0"))
     assert (tombstone.key(), tombstone.value()) == (b"fix", None)
+
+
+def test_the_client_with_the_http_api(cluster, java_app):
+    kafka = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": cluster.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": cluster.prefix}
+    api = {"HOLDFAST_CLIENT_API": f"http://{cluster.address}", "HOLDFAST_CLIENT_TOKEN": OPERATOR}
+    java_app.test("--include-tag=api", environment=kafka | api)
 
 
 def newer_java():

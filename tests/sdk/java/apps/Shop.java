@@ -3,6 +3,7 @@ package apps;
 import holdfast.App;
 import holdfast.Context;
 import holdfast.FailException;
+import holdfast.SignalRequest;
 import holdfast.StepOptions;
 import holdfast.Task;
 import holdfast.Tool;
@@ -16,6 +17,7 @@ import java.nio.file.StandardOpenOption;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.OffsetDateTime;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.logging.Level;
@@ -32,11 +34,20 @@ public final class Shop {
 
     record Charge(int cents, Set<String> tags) {}
 
+    record Order(String card) {}
+
     record Receipt(String id, long cents) {}
 
     public static final Task<Exact, Exact> ECHO = Task.of("echo", Exact.class, Exact.class);
     public static final Task<Key, String> ASK = Task.of("ask", Key.class, String.class);
     public static final Task<Key, String> MEND = Task.of("mend", Key.class, String.class);
+
+    public static final Task<Void, Void> CHAT = Task.of("chat", Void.class, Void.class);
+
+    public static final Task<Key, Key> GUARDED = Task.of("guarded", Key.class, Key.class);
+    public static final Tool<Key, Key> WIRE = Tool.of("wire", Key.class, Key.class)
+            .requireApproval(Duration.ofHours(1))
+            .timeout(Duration.ofMinutes(1));
 
     private static final String CODE = System.getenv().getOrDefault("CODE", "");
     private static final String TOPIC = System.getenv().getOrDefault("TOPIC", "mended");
@@ -69,6 +80,15 @@ public final class Shop {
             return ctx.call("reflect", REFLECT, ctx.step("keep", Exact.class, () -> input));
         });
         app.task(ASK, (ctx, input) -> input.key() + " " + ctx.signal("answer", String.class));
+        app.task(CHAT, (ctx, none) -> {
+            ctx.step("write", () -> List.of("a", "\u2028b\n").forEach(ctx::writeChunk));
+            ctx.setState(new Key("asking"));
+            SignalRequest<Long> request = ctx.request("negate", Long.class);
+            request.reply(-request.payload());
+            return ctx.signal("end", Void.class);
+        });
+        app.tool(WIRE, (op, key) -> key);
+        app.task(GUARDED, (ctx, key) -> ctx.call("wire", WIRE, key));
         app.task(MEND, (ctx, input) -> {
             ctx.publish(TOPIC, input.key(), Map.of("a", 1, "b", 2, "c", 3, "d", 4), Map.of("raw", new byte[] {-1, 0}));
             ctx.step(
@@ -90,7 +110,7 @@ public final class Shop {
                             + call.result().id());
                     return null;
                 });
-        app.task(Task.of("order", Key.class, String.class).rollbackOn(Task.Rollback.FAILURE), Shop::order);
+        app.task(Task.of("order", Order.class, String.class).rollbackOn(Task.Rollback.FAILURE), Shop::order);
         app.task(
                 Task.of("doubt", Void.class, Receipt.class),
                 (ctx, none) -> ctx.call("pay", CHARGE, new Charge(-1, Set.of())));
@@ -105,7 +125,7 @@ public final class Shop {
         }
     }
 
-    private static String order(Context ctx, Key input) {
+    private static String order(Context ctx, Order input) {
         System.out.println("before");
         ctx.step(CODE.equals("step") ? "estimate" : "quote", () -> System.out.println("in the step"));
         ctx.call("pay", CHARGE, new Charge(CODE.equals("cents") ? 6 : 5, Set.of("a", "b", "c", "d", "e", "f")));
@@ -115,6 +135,6 @@ public final class Shop {
         if (answer.equals("no")) {
             throw new FailException("refused");
         }
-        return input.key();
+        return input.card();
     }
 }

@@ -7,14 +7,18 @@ import static unit.Tasks.assertContains;
 
 import apps.Shop;
 import holdfast.HoldfastException;
+import holdfast.NoReplyException;
 import holdfast.TaskFailedException;
 import holdfast.client.ApiException;
+import holdfast.client.Approval;
 import holdfast.client.Client;
 import holdfast.client.Event;
 import holdfast.client.Events;
 import holdfast.client.RunFilter;
 import holdfast.client.RunInfo;
+import holdfast.client.RunStream;
 import holdfast.client.ScheduleOptions;
+import holdfast.client.StreamEvent;
 import holdfast.client.Submission;
 import holdfast.client.SubmitOptions;
 import holdfast.client.TaskNotFoundException;
@@ -30,6 +34,7 @@ import java.util.ArrayList;
 import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
@@ -188,5 +193,76 @@ class ClientTest {
                 404,
                 assertThrows(ApiException.class, () -> CLIENT.resumeSchedule("yearly"))
                         .status());
+    }
+
+    @Test
+    @Tag("api")
+    void streamsStatesAndRepliesReachTheClient() throws Exception {
+        String id = CLIENT.submit(Shop.CHAT, null).taskId();
+        StreamEvent first;
+        try (RunStream stream = CLIENT.stream(id)) {
+            first = stream.stream()
+                    .filter(event -> event.type() == StreamEvent.Type.CHUNK)
+                    .findFirst()
+                    .orElseThrow();
+        }
+        assertEquals(List.of("write", 0L, "a"), List.of(first.step(), first.index(), first.data(String.class)));
+        for (int i = 0; i < 2; i++) {
+            assertEquals(-Long.MAX_VALUE, CLIENT.request(id, "negate", Long.MAX_VALUE, Long.class, PATIENCE, "once"));
+        }
+        assertEquals(Optional.of(new Shop.Key("asking")), CLIENT.state(id, Shop.Key.class));
+        assertThrows(
+                TimeoutException.class, () -> CLIENT.request(id, "unheard", null, Object.class, Duration.ofMillis(50)));
+        assertThrows(NoReplyException.class, () -> CLIENT.request(id, "end", null, Object.class, PATIENCE));
+
+        List<StreamEvent> rest =
+                CLIENT.stream(id, first.position(), false).stream().toList();
+        assertEquals(
+                List.of("\u2028b\n"),
+                rest.stream()
+                        .filter(event -> event.type() == StreamEvent.Type.CHUNK)
+                        .map(event -> event.data(String.class))
+                        .toList());
+        StreamEvent end = rest.get(rest.size() - 1);
+        assertEquals("succeeded", end.data().get("status").asText());
+        assertEquals(0, CLIENT.stream(id, end.position(), false).stream().count());
+        assertEquals(
+                400,
+                assertThrows(ApiException.class, () -> CLIENT.stream(id, "nonsense", false)
+                                .iterator()
+                                .next())
+                        .status());
+    }
+
+    private static Approval approvalOf(Submission<?> submission) {
+        try (Events events = CLIENT.events()) {
+            events.stream()
+                    .filter(event -> event.taskId().equals(submission.taskId()))
+                    .anyMatch(event -> event.type().equals("operation.approval_requested"));
+        }
+        return CLIENT.approvals(submission.taskId(), Shop.WIRE, 10).get(0);
+    }
+
+    @Test
+    @Tag("api")
+    void callsAreApprovedAndDenied() throws Exception {
+        Submission<Shop.Key> good = CLIENT.submit(Shop.GUARDED, new Shop.Key("good"));
+        Submission<Shop.Key> bad = CLIENT.submit(Shop.GUARDED, new Shop.Key("bad"));
+        Approval first = approvalOf(good);
+        Approval second = approvalOf(bad);
+        assertEquals("good", first.request().get("key").asText());
+        assertEquals(
+                409,
+                assertThrows(
+                                ApiException.class,
+                                () -> CLIENT.approve(first.operationId(), second.requestDigest(), "mixed up"))
+                        .status());
+        CLIENT.approve(first.operationId(), first.requestDigest(), "checked");
+        CLIENT.deny(second.operationId(), second.requestDigest(), "too much");
+        assertEquals(new Shop.Key("good"), good.result(PATIENCE));
+        assertContains(
+                assertThrows(TaskFailedException.class, () -> bad.result(PATIENCE))
+                        .getMessage(),
+                "too much");
     }
 }

@@ -16,8 +16,12 @@ import static unit.Tasks.start;
 import com.fasterxml.jackson.databind.JsonNode;
 import holdfast.AcceptedException;
 import holdfast.App;
+import holdfast.FailException;
 import holdfast.Handle;
+import holdfast.NoReplyException;
+import holdfast.RejectedException;
 import holdfast.RetryAfterException;
+import holdfast.SignalRequest;
 import holdfast.Task;
 import holdfast.Tool;
 import holdfast.internal.Json;
@@ -35,6 +39,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
@@ -185,6 +190,78 @@ class RunnerTest {
     @Test
     void aRetryDelayIsLimited() {
         assertThrows(IllegalArgumentException.class, () -> new RetryAfterException(Duration.ofDays(367), "later"));
+    }
+
+    @Test
+    void chunksStatesAndRepliesSurviveEveryCrash() throws Exception {
+        var attempts = new AtomicInteger();
+        App app = app(ctx -> {
+            assertEquals(
+                    "invalid_use",
+                    assertThrows(FailException.class, () -> ctx.writeChunk("x")).reason());
+            assertThrows(IllegalArgumentException.class, () -> ctx.setState("x".repeat(250_000)));
+            ctx.setState("writing");
+            ctx.step("write", () -> {
+                ctx.writeChunk("a");
+                if (attempts.getAndIncrement() == 0) {
+                    throw new IOException("broken");
+                }
+                var writer = ctx.chunkWriter();
+                CompletableFuture.runAsync(() -> writer.accept("b")).join();
+            });
+            ctx.setState("asking");
+            SignalRequest<Integer> request = ctx.request("double", Integer.class);
+            ctx.sleep(HOUR);
+            request.reply(2 * request.payload());
+            return ctx.request("ignored", Void.class).payload();
+        });
+        Runner.eachCrash(app, runner -> {
+            attempts.set(0);
+            var run = runner.start(TASK, null);
+            assertEquals(42, run.request("double", 21, Integer.class));
+            assertEquals("asking", run.state().asText());
+            assertEquals(
+                    List.of("a", "b"),
+                    run.chunks().stream().map(chunk -> chunk.data().asText()).toList());
+            assertThrows(NoReplyException.class, () -> run.request("ignored", null, Object.class));
+        });
+    }
+
+    @Test
+    void aCallIsSentOnlyIfItIsApprovedInTime() {
+        var pay = Tool.of("pay", Void.class, String.class).requireApproval(HOUR);
+        var runner = new Runner(app(ctx -> ctx.call("pay", pay, null))).tool(pay, (op, none) -> "paid");
+        var runs = Stream.generate(() -> runner.start(TASK, null)).limit(3).toList();
+        runs.get(0).approve("pay");
+        runs.get(1).deny("pay", "too much");
+        assertEquals("paid", runs.get(0).result());
+        assertFails(runs.get(1), "call_failed", "too much");
+        assertEquals(
+                "approval_timeout", failure(runs.get(2)).at("/cause/reason").asText());
+        assertEquals(
+                List.of(1, 0, 0),
+                runs.stream().map(run -> run.calls().get("pay").executions()).toList());
+    }
+
+    @Test
+    void aRejectionInsideAFutureLeavesTheOutcomeUnknown() {
+        var runner = new Runner(app(ctx -> ctx.call("pay", ECHO, "x")));
+        runner.tool(ECHO, (op, text) -> CompletableFuture.<String>failedFuture(new RejectedException("one part"))
+                .join());
+        assertEquals("unknown", runner.start(TASK, null).calls().get("pay").status());
+    }
+
+    @Test
+    void aRefusedInputShowsTheConstructorThatRefusedIt() {
+        record Positive(int n) {
+            Positive {
+                throw new IllegalArgumentException("not positive");
+            }
+        }
+        var app = new App().task(Task.of("positive", Positive.class, Void.class), (ctx, input) -> null);
+        var run = new Runner(app).start(Task.of("positive", Map.class, Void.class), Map.of("n", -1));
+        assertFails(run, "invalid_input", "not positive");
+        assertContains(failure(run).get("traceback").asText(), "Positive.<init>");
     }
 
     @Test

@@ -10,9 +10,13 @@ import static unit.Tasks.start;
 
 import holdfast.FailException;
 import holdfast.Handle;
+import java.util.Arrays;
+import java.util.List;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
@@ -132,5 +136,48 @@ class ThreadsTest {
                 .toList()));
         assertFails(run, "invalid_use", "on a lock, latch or future");
         assertFalse(lock.isLocked());
+    }
+
+    @Test
+    void aCallThatALosersFinallyBlockSkipsIsReportedOnce() {
+        List<String> warnings = new CopyOnWriteArrayList<>();
+        var logger = java.util.logging.Logger.getLogger("holdfast");
+        logger.setFilter(record -> !warnings.add(record.getMessage()));
+        try {
+            var run = start(ctx -> {
+                Handle<Object> work = ctx.start().branch(() -> {
+                    try {
+                        return ctx.signal("never", Object.class);
+                    } finally {
+                        ctx.call("unlock", ECHO, "");
+                    }
+                });
+                ctx.race(work, ctx.start().sleep(HOUR));
+                ctx.sleep(HOUR);
+                return null;
+            });
+            run.result();
+            assertEquals(Set.of(), run.calls().keySet());
+        } finally {
+            logger.setFilter(null);
+        }
+        assertEquals(
+                1,
+                warnings.stream().filter(text -> text.contains("lost a race")).count());
+    }
+
+    @Test
+    void threadLocalValuesReachNoOtherStepOrRun() {
+        var local = new InheritableThreadLocal<String>();
+        Callable<String> swap = () -> {
+            String before = local.get();
+            local.set("taken");
+            return before;
+        };
+        for (int i = 0; i < 5; i++) {
+            var run = start(ctx ->
+                    Arrays.asList(swap.call(), ctx.step("a", String.class, swap), ctx.step("b", String.class, swap)));
+            assertEquals(Arrays.asList(null, null, null), run.result());
+        }
     }
 }

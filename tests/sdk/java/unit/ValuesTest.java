@@ -10,6 +10,7 @@ import static unit.Tasks.assertContains;
 import static unit.Tasks.assertFails;
 import static unit.Tasks.start;
 
+import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.core.type.TypeReference;
@@ -202,6 +203,29 @@ class ValuesTest {
     }
 
     @Test
+    void aResultTypeThatCannotBeReadIsRefusedBeforeAnyEffect() {
+        record Tree(
+                List<Shape> shapes, Shape[] more, Map<String, Optional<Shape>> named, Shape one, List<Tree> below) {}
+        var app = new App();
+        app.tool(Tool.of("readable", Void.class, Tree.class), (op, none) -> null);
+        var tool = Tool.of("unreadable", Void.class, new TypeReference<Box<List<Runnable>>>() {});
+        assertContains(
+                assertThrows(IllegalArgumentException.class, () -> app.tool(tool, (op, none) -> null))
+                        .getMessage(),
+                "java.lang.Runnable is abstract");
+    }
+
+    @Test
+    void aDecimalCanBeSentAsAString() {
+        record Money(
+                @JsonFormat(shape = JsonFormat.Shape.STRING) BigDecimal total) {}
+        assertEquals(
+                Map.of("total", "12345678901234567890.10"),
+                start(ctx -> new Money(new BigDecimal("12345678901234567890.10")))
+                        .result());
+    }
+
+    @Test
     void aMissingPrimitiveIsNotZero() {
         var app = new App().task(Task.of("circle", Circle.class, Void.class), (ctx, circle) -> null);
         assertFails(
@@ -212,7 +236,7 @@ class ValuesTest {
 
     @Test
     void whatPostgresqlCannotStoreIsRefusedBeforeItIsRecorded() {
-        assertFails(start(ctx -> Map.of("a", List.of("\0"))), "invalid_result", "a.0 contains U+0000");
+        assertFails(start(ctx -> Map.of("a", List.of("\0"))), "invalid_result", "a[0] contains U+0000");
         assertFails(start(ctx -> new BigDecimal("1e999999999")), "invalid_result", "more than 400 digits");
         var run = start(ctx -> {
             assertThrows(IllegalArgumentException.class, () -> ctx.call("call", ECHO, "\ud83d"));

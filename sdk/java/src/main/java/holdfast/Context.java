@@ -9,12 +9,13 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.Callable;
+import java.util.function.Consumer;
 
 /**
  * The durable operations of a task function. The methods block; {@link #start} has the same ones without blocking.
  *
  * <p>Only the task function and its branches may use the context. In a step or on another thread, every method except
- * the IDs and {@link #isStopped} fails with the reason {@code invalid_use}.
+ * the IDs, {@link #isStopped} and the chunk methods fails with the reason {@code invalid_use}.
  *
  * <p>Any method may throw {@link Stopped}. Values pass through JSON, also on the first execution. One that would
  * arrive changed is refused with an {@code IllegalArgumentException} that names its field.
@@ -157,6 +158,30 @@ public interface Context {
     default <T> T event(String name, Object key, TypeReference<T> type, Duration timeout) {
         return start().event(name, key, type, timeout).get();
     }
+
+    /** Like {@link #signal}, for a signal whose sender waits for a reply. {@code timeout} may be null. */
+    default <T> SignalRequest<T> request(String name, Class<T> type, Duration timeout) {
+        return start().request(name, type, timeout).get();
+    }
+
+    default <T> SignalRequest<T> request(String name, Class<T> type) {
+        return start().request(name, type, null).get();
+    }
+
+    default <T> SignalRequest<T> request(String name, TypeReference<T> type, Duration timeout) {
+        return start().request(name, type, timeout).get();
+    }
+
+    /** Replaces the state that clients can read, with at most 250,000 bytes of JSON. It is saved before the next step. */
+    void setState(Object value);
+
+    /** In a step, sends at most 250,000 bytes of JSON to the readers of the run's stream. Nothing is recorded. */
+    default void writeChunk(Object value) {
+        chunkWriter().accept(value);
+    }
+
+    /** In a step, returns {@link #writeChunk} for callbacks on any thread. It drops chunks once the attempt has ended. */
+    Consumer<Object> chunkWriter();
 
     /** Waits until every handle has finished, then returns the results in order or throws the first failure. */
     <T> List<T> all(Collection<? extends Handle<? extends T>> handles);

@@ -64,6 +64,10 @@ public interface Starter {
         return signal(name, type, null);
     }
 
+    <T> Handle<SignalRequest<T>> request(String name, Class<T> type, Duration timeout);
+
+    <T> Handle<SignalRequest<T>> request(String name, TypeReference<T> type, Duration timeout);
+
     <T> Handle<T> event(String name, Object key, Class<T> type, Duration timeout);
 
     <T> Handle<T> event(String name, Object key, TypeReference<T> type, Duration timeout);

@@ -81,6 +81,24 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("absent_is_final_after_ms", Names.millis(time));
     }
 
+    /**
+     * Holds each call until an operator approves it. A denied call fails with the reason {@code approval_denied}. The
+     * database keeps the requirement, by the tool's name, until an operator lifts it.
+     */
+    public Tool<I, O> requireApproval() {
+        return with("approval", "required");
+    }
+
+    /** Also fails a call with the reason {@code approval_timeout} if it is not approved in this time. */
+    public Tool<I, O> requireApproval(Duration timeout) {
+        return requireApproval()
+                .with(
+                        "approval_timeout_ms",
+                        Names.millis(timeout),
+                        1,
+                        Duration.ofDays(365).toMillis());
+    }
+
     /** Defines a tool that undoes this one, for {@link App.RegisteredTool#compensate}. It has its own options. */
     public Tool<Compensation<I, O>, Void> compensation(String name) {
         Type request =

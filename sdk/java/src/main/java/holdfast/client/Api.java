@@ -59,7 +59,7 @@ final class Api {
                 TIMEOUT);
     }
 
-    private HttpRequest.Builder request(Map<String, ?> query, String... path) {
+    HttpRequest.Builder request(Map<String, ?> query, String... path) {
         var target = new StringBuilder(url + "/api/v1");
         Arrays.stream(path).forEach(part -> target.append('/').append(encode(part)));
         if (!path[0].equals("session")) {
@@ -75,7 +75,7 @@ final class Api {
         return URLEncoder.encode(value.toString(), UTF_8).replace("+", "%20");
     }
 
-    private synchronized HttpClient http() {
+    synchronized HttpClient http() {
         if (http == null) {
             http = HttpClient.newBuilder()
                     .version(HttpClient.Version.HTTP_1_1)
@@ -104,7 +104,8 @@ final class Api {
         }
     }
 
-    private JsonNode parse(int status, String body) {
+    /** Returns the answer, or throws the refusal. */
+    JsonNode parse(int status, String body) {
         JsonNode answer;
         try {
             answer = Json.parse(body);
@@ -112,16 +113,21 @@ final class Api {
             throw unusable(status, e);
         }
         if (status >= 300) {
-            throw new ApiException(answer.path("detail").asText("HTTP status " + status), status, null);
+            throw new ApiException(
+                    answer.path("detail").asText("HTTP status " + status),
+                    status,
+                    answer.path("code").asText(),
+                    null);
         }
         return answer;
     }
 
-    private ApiException unusable(int status, Throwable cause) {
+    ApiException unusable(int status, Throwable cause) {
         return new ApiException(
                 "no usable answer from the API at " + url.getHost() + (url.getPort() < 0 ? "" : ":" + url.getPort())
                         + ": " + cause,
                 status,
+                "",
                 cause);
     }
 
@@ -165,6 +171,8 @@ final class Api {
                 .filter(run -> WITHHELD.stream().noneMatch(run.path(field).toString()::contains))
                 .filter(run -> get(Map.of(), "session").path("role").asText().equals("operator"))
                 .findFirst()
-                .map(run -> Event.of(Json.object("type", "run." + status, "time", run.get("updated_at"), "run_id", runId).set(field, run.get(field))));
+                .map(run ->
+                        Event.of(Json.object("type", "run." + status, "time", run.get("updated_at"), "run_id", runId)
+                                .set(field, run.get(field))));
     }
 }

@@ -4,9 +4,12 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import holdfast.Context;
 import holdfast.HoldfastException;
+import holdfast.NoReplyException;
 import holdfast.Options;
 import holdfast.Task;
+import holdfast.Tool;
 import holdfast.internal.Json;
 import holdfast.internal.Names;
 import holdfast.internal.Values;
@@ -20,7 +23,10 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
+import java.util.TreeMap;
 import java.util.UUID;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Collectors;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -240,7 +246,69 @@ public final class Client implements AutoCloseable {
 
     private static ObjectNode signalRecord(String type, String name, Object payload, String signalId) {
         String id = signalId == null ? UUID.randomUUID().toString() : Names.id("signal ID", signalId);
-        return Json.object("type", type, "name", Names.identifier("signal name", name), "signal_id", id).set("payload", Values.plain("the payload", payload));
+        return Json.object("type", type, "name", Names.identifier("signal name", name), "signal_id", id)
+                .set("payload", Values.plain("the payload", payload));
+    }
+
+    /**
+     * Sends a signal, and returns the reply of {@link Context#request}. Needs the API.
+     *
+     * @throws NoReplyException if the run ends without a reply
+     * @throws TimeoutException if the time is up; the task may still receive the signal
+     */
+    public <T> T request(String taskId, String name, Object payload, Class<T> replyType, Duration timeout)
+            throws TimeoutException {
+        return request(taskId, name, payload, replyType, timeout, null);
+    }
+
+    /** With the same {@code signalId}, a request is delivered once and returns the same reply. */
+    public <T> T request(
+            String taskId, String name, Object payload, Class<T> replyType, Duration timeout, String signalId)
+            throws TimeoutException {
+        ObjectNode body = signalRecord(null, name, payload, signalId).put("reason", REASON);
+        Instant deadline = Instant.now().plusMillis(Names.millis(timeout));
+        Instant grace = Instant.now().plus(STATUS_GRACE);
+        do {
+            body.put("timeout_ms", Math.min(Names.millis(Duration.between(Instant.now(), deadline)), 10_000));
+            try {
+                JsonNode answer = api().post(body, "tasks", Names.id("task ID", taskId), "request");
+                if (answer.has("reply")) {
+                    return Values.decode(answer.get("reply"), Values.type(replyType));
+                }
+            } catch (ApiException e) {
+                if (e.status() == 409 && e.code().equals("terminal")) {
+                    throw new NoReplyException(e.getMessage());
+                } else if (e.status() != 404 || e.getMessage().startsWith("there is no route")) {
+                    throw e;
+                } else if (Instant.now().isAfter(grace)) { // until then, the submission may still be in Kafka
+                    throw new TaskNotFoundException(e.getMessage());
+                }
+                LockSupport.parkNanos(100_000_000);
+            }
+        } while (Instant.now().isBefore(deadline));
+        throw new TimeoutException("task \"" + taskId + "\" has not replied to \"" + name + '"');
+    }
+
+    /** Returns what the task's latest run last passed to {@link Context#setState}. Needs the API. */
+    public <T> Optional<T> state(String taskId, Class<T> type) {
+        status(taskId); // waits for a submission that is still in Kafka
+        JsonNode state = api().get(Map.of(), "tasks", taskId, "state").path("state");
+        return state.isNull() ? Optional.empty() : Optional.of(Values.decode(state, Values.type(type)));
+    }
+
+    /** Reads the chunks and states of the task's latest run from the beginning, until it ends. Needs the API. */
+    public RunStream stream(String taskId) {
+        return stream(taskId, null, false);
+    }
+
+    /**
+     * Reads a stream with options.
+     *
+     * @param after the position of the last event that was handled, or null
+     * @param logs whether to include the run's log lines
+     */
+    public RunStream stream(String taskId, String after, boolean logs) {
+        return new RunStream(api(), Names.id("task ID", taskId), after, logs);
     }
 
     /** Ends the task's active run at once. {@code reason} may be null, and has at most 1,000 bytes on one line. */
@@ -318,6 +386,35 @@ public final class Client implements AutoCloseable {
         return api().items("runs", filter.options(), limit).stream()
                 .map(RunInfo::of)
                 .toList();
+    }
+
+    /**
+     * Returns at most {@code limit} calls that wait for approval, oldest first. Needs the API.
+     *
+     * @param taskId selects a task and its children; null for all
+     * @param tool null for all
+     */
+    public List<Approval> approvals(String taskId, Tool<?, ?> tool, int limit) {
+        Map<String, String> filter = new TreeMap<>();
+        filter.compute("task", (name, none) -> taskId);
+        filter.compute("tool", (name, none) -> tool == null ? null : tool.name());
+        return api().items("approvals", filter, limit).stream()
+                .map(Approval::of)
+                .toList();
+    }
+
+    /** Lets a call be sent, if its request has this digest. Needs the API. */
+    public void approve(String operationId, String requestDigest, String reason) {
+        api().post(
+                        Json.object("request_digest", requestDigest, "reason", reason),
+                        "operations",
+                        operationId,
+                        "approve");
+    }
+
+    /** Fails a call without sending it. The task receives the reason. Needs the API. */
+    public void deny(String operationId, String requestDigest, String reason) {
+        api().post(Json.object("request_digest", requestDigest, "reason", reason), "operations", operationId, "deny");
     }
 
     /** Creates or replaces a schedule. Needs the API. */

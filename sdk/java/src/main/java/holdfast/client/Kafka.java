@@ -80,16 +80,10 @@ final class Kafka {
     KafkaConsumer<byte[], byte[]> consumer(String group) {
         checkOpen();
         Map<String, Object> properties = new HashMap<>(Map.of(
-                "auto.offset.reset",
-                "earliest",
-                "allow.auto.create.topics",
-                false,
-                "fetch.max.wait.ms",
-                100,
-                "metadata.max.age.ms",
-                REFRESH.toMillis(),
-                "max.poll.interval.ms",
-                86_400_000)); // the reader of events works between polls
+                "auto.offset.reset", "earliest", "fetch.max.wait.ms", 100, "metadata.max.age.ms", REFRESH.toMillis()));
+        if (group != null) { // the reader of events works between polls
+            properties.putAll(Map.of("max.poll.interval.ms", 86_400_000, "connections.max.idle.ms", 86_400_001));
+        }
         properties.putAll(settings);
         properties.putAll(Map.of("enable.auto.commit", false, "isolation.level", "read_committed"));
         properties.compute("group.id", (name, ignored) -> group);
@@ -105,11 +99,12 @@ final class Kafka {
                             || name.equals(tenantResults)
                             || name.startsWith(results + ".handler."))
                     .toList();
-            if (names.isEmpty() && consumer.partitionsFor(results, timeout).isEmpty()) {
+            // Naming an unlisted topic could create it, and the embedded broker refuses allow.auto.create.topics=false.
+            if (names.isEmpty()) {
                 throw new HoldfastException(
-                        "topic " + results + " does not exist; check the topic prefix and the ACLs");
+                        "topic " + results + " does not exist or is not visible; check the topic prefix and the ACLs");
             }
-            known = new Snapshot<>(Instant.now(), names.isEmpty() ? List.of(results) : names);
+            known = new Snapshot<>(Instant.now(), names);
             topics = known;
         }
         return known.value.stream()

@@ -8,6 +8,7 @@ import holdfast.ChildFailedException;
 import holdfast.InvalidSignalException;
 import holdfast.SignalTimeoutException;
 import holdfast.StepFailedException;
+import java.util.function.Function;
 
 /** Something that the function started: a step, call, child, sleep, signal wait, event or recorded value. */
 final class Action<T> extends Pending<T> {
@@ -17,6 +18,8 @@ final class Action<T> extends Pending<T> {
     JavaType type;
     ObjectNode intent;
     String signal;
+    String signalId; // of the signal that it has consumed
+    Function<String, T> request; // for a request: converts the payload and adds the way to reply
     Long until; // Unix milliseconds
     boolean recorded; // its start was found in the journal
     boolean abandoned; // the function has stopped waiting for it
@@ -54,7 +57,7 @@ final class Action<T> extends Pending<T> {
             return value;
         }
         try {
-            value = Values.decode(json, type);
+            value = request == null ? Values.decode(json, type) : request.apply(json);
         } catch (IllegalArgumentException e) {
             if (signal == null) {
                 // The work is done, so this must not look like its failure. Another build may have the right type.

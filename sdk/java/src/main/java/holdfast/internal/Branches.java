@@ -164,7 +164,13 @@ final class Branches {
 
     /** Returns the error that unwinds a stopped branch. Does not return to one that keeps catching it. */
     Stopped refuse(Branch<?> branch) {
-        if (++branch.refusals > MAX_REFUSALS) {
+        if (++branch.refusals == 2 && run.replay.ending == null && !run.isClosed() && !run.replay.isRepeating()) {
+            Logs.warn(
+                    "task " + run.taskId()
+                            + ": a branch that lost a race used ctx in finally or catch, and that work is not done;"
+                            + " move it after the race",
+                    new Throwable("the skipped use of ctx"));
+        } else if (branch.refusals > MAX_REFUSALS) {
             Logs.warn(
                     "task " + run.taskId()
                             + " keeps catching holdfast.Stopped, so its thread is suspended for good; catch Exception,"

@@ -58,9 +58,13 @@ final class BuildId {
         List<String> digests = new ArrayList<>();
         if (Files.isDirectory(place)) {
             try (Stream<Path> files = Files.walk(place)) {
-                for (Path file :
-                        files.filter(file -> file.toString().endsWith(".class")).toList()) {
-                    digests.add(Json.sha256(Files.readAllBytes(file)));
+                // The working directory also has logs and data, which change by themselves.
+                boolean resources = !Path.of("").toAbsolutePath().startsWith(place);
+                for (Path file : files.filter(
+                                file -> resources || file.toString().endsWith(".class"))
+                        .filter(Files::isRegularFile)
+                        .toList()) {
+                    digests.add(place.relativize(file) + " " + Json.sha256(Files.readAllBytes(file)));
                 }
             }
         } else if (place.toString().endsWith(".java")) {

@@ -28,6 +28,14 @@ public final class Failures {
         return new FailException(detail, "invalid_use", null);
     }
 
+    /** Returns a final failure for a value that was refused, with the stack trace of the code that refused it. */
+    static FailException refused(String reason, IllegalArgumentException refusal) {
+        var failure = new FailException(refusal.getMessage(), reason, null);
+        List<Throwable> causes = causes(refusal);
+        failure.setStackTrace(causes.get(causes.size() - 1).getStackTrace());
+        return failure;
+    }
+
     public static String summary(JsonNode failure) {
         JsonNode part = failure.hasNonNull("detail") ? failure.get("detail") : failure.path("reason");
         return part.isTextual() ? part.textValue() : failure.toString();
@@ -102,7 +110,8 @@ public final class Failures {
     private static String traceback(Throwable error) {
         var text = new StringBuilder(error.getClass().getName() + ": " + clip(message(error), 500) + "\n");
         List<String> frames = Arrays.stream(error.getStackTrace())
-                .filter(frame -> !frame.getClassName().startsWith("holdfast.internal."))
+                .filter(frame ->
+                        !frame.getClassName().matches("holdfast\\.internal\\..*|java\\.util\\.concurrent\\.FutureTask"))
                 .map(frame -> "\tat " + frame + "\n")
                 .toList();
         String all = String.join("", frames);

@@ -153,6 +153,12 @@ final class Journal {
         unsaved.add(new Unsaved(Json.bytes(fields).length + SMALL_ITEM_BYTES, fields));
     }
 
+    /** Queues the run's state in place of one that is still unsaved. */
+    void setState(JsonNode state) {
+        unsaved.removeIf(work -> work.items.has("checkpoint"));
+        add("checkpoint", Json.object("$state", state));
+    }
+
     /** Removes and returns as much unsaved work as one commit accepts. */
     ObjectNode take() {
         ObjectNode batch = Json.object("consume", List.of());
@@ -167,6 +173,9 @@ final class Journal {
                         .size();
                 full |= count == MAX_ITEMS.getOrDefault(item.getKey(), 0);
             }
+        }
+        if (batch.has("checkpoint")) {
+            batch.set("checkpoint", batch.get("checkpoint").get(0)); // the only field that is not a list
         }
         if (batch.get("journal") instanceof ArrayNode entries) {
             if (empty) {

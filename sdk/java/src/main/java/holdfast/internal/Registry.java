@@ -94,6 +94,8 @@ public final class Registry {
     }
 
     public void add(ToolEntry<?, ?> entry) {
+        // Otherwise this would show only after the effect.
+        Values.checkReadable("the result of tool " + entry.tool, entry.tool.outputType());
         put(tools, entry.tool.name(), entry);
     }
 

@@ -404,6 +404,9 @@ final class Replay {
             signalId = first.signal.get("signal_id").asText();
             signals.remove((int) first.order.sequence());
             consumed.add(signalId);
+            if (first.action.request != null) {
+                entry.put("signal_id", signalId);
+            }
             entry.put("value", Json.text(Json.stored(first.signal.path("payload"))));
         }
         journal.add("journal", entry, "consume", signalId);
@@ -413,6 +416,7 @@ final class Replay {
 
     private void give(Action<?> action, JsonNode entry) {
         action.position = run.actions.size();
+        action.signalId = entry.path("signal_id").asText();
         calls.remove(action.name);
         unregistered.remove(action.name);
         waits.remove(action.name);

@@ -68,7 +68,10 @@ final class RoundTrip {
                             + received.getClass().getName());
         } else if (sent.getClass().getModule() == Object.class.getModule()
                 || FIELDS.get(sent.getClass()).isEmpty() && !sent.getClass().isRecord()) {
-            return sent.toString().equals(received.toString()) ? null : problem("would arrive changed");
+            return sent.toString().equals(received.toString())
+                    ? null
+                    : problem("would arrive changed, because its JSON does not keep all of this "
+                            + sent.getClass().getName());
         }
         return fields(sent, received);
     }

@@ -100,14 +100,14 @@ public final class Run {
             input = Values.decode(Json.stored(json), task.inputType());
         } catch (IllegalArgumentException e) {
             asBranch(branch -> replay.inputRejected = true);
-            throw new FailException(e.getMessage(), "invalid_input", null);
+            throw Failures.refused("invalid_input", e);
         }
         Object output =
                 around(Invocation.Kind.TASK, task.name(), () -> entry.function().run(new TaskContext(this), input));
         try {
             return Values.encode("the task's output", output, task.outputType());
         } catch (IllegalArgumentException e) { // another attempt would repeat a plain job for nothing
-            throw new FailException(e.getMessage(), "invalid_result", null);
+            throw Failures.refused("invalid_result", e);
         }
     }
 
@@ -340,7 +340,7 @@ public final class Run {
     private void setTimers(long wakeMs) {
         if (wakeMs != Long.MAX_VALUE && wakeMs != timerMs) {
             timerMs = wakeMs;
-            pod.accept(new Message("timer", Json.object("at", wakeMs)));
+            send("timer", Json.object("at", wakeMs));
         }
         if (keepalive == null) {
             // An empty save restarts the pod's timeout, so that a step's timeout and attempts apply.
@@ -425,13 +425,18 @@ public final class Run {
                     batch.has("intents")
                             ? Json.object("decision", "plan", "wait", "none")
                             : Json.object("decision", "continue"));
-            pod.accept(new Message("save", batch));
+            send("save", batch);
             return;
         }
         if (!decision.has("keep")) {
             batch.remove("consume"); // the default consumes leftover signals, which must not reach the task's next run
         }
         decide(batch.setAll(decision));
+    }
+
+    /** Needs an open invocation, which a running step implies. */
+    void send(String verb, JsonNode body) {
+        pod.accept(new Message(verb, body));
     }
 
     void decide(ObjectNode decision) {

@@ -16,9 +16,12 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.Consumer;
 
 /** Executes the steps of one run, with their timeouts and retries. Its methods need the run's lock. */
 final class Steps {
+    private static final ThreadLocal<Consumer<Object>> CHUNKS = new ThreadLocal<>();
+
     private final Run run;
     final Map<String, Step> queued = new LinkedHashMap<>();
     private final Set<Attempt> running = new HashSet<>();
@@ -45,6 +48,25 @@ final class Steps {
     static boolean isTaskTimeout(JsonNode failure) {
         return failure.path("reason").asText().equals("timeout")
                 && failure.path("type").asText().equals("TimeoutError");
+    }
+
+    /** Returns the writer of the attempt that the calling thread executes. Needs no lock. */
+    static Consumer<Object> chunkWriter() {
+        if (CHUNKS.get() == null) {
+            throw Failures.invalidUse(
+                    "chunks can be written only inside a step; for another thread, take ctx.chunkWriter() in the step");
+        }
+        return CHUNKS.get();
+    }
+
+    private void writeChunk(Attempt attempt, Object value) {
+        JsonNode chunk =
+                Json.object("step", attempt.step.action.name, "data", Json.text(Values.live("the chunk", value)));
+        run.update(() -> {
+            if (running.contains(attempt)) {
+                run.send("chunk", chunk);
+            }
+        });
     }
 
     boolean anyRunning() {
@@ -105,6 +127,7 @@ final class Steps {
     private void execute(Attempt attempt) {
         Action<?> action = attempt.step.action;
         var origin = new Logs.Origin(run.identity, action.name, () -> false);
+        CHUNKS.set(value -> writeChunk(attempt, value));
         try {
             String json =
                     encode(run.around(Invocation.Kind.STEP, action.name, attempt.step.function::call), action.type);
@@ -121,6 +144,7 @@ final class Steps {
                 }
             });
         } finally {
+            CHUNKS.remove();
             origin.close();
         }
     }
@@ -133,7 +157,7 @@ final class Steps {
             }
             return json;
         } catch (IllegalArgumentException e) {
-            throw new FailException(e.getMessage(), "invalid_result", null);
+            throw Failures.refused("invalid_result", e);
         }
     }
 
@@ -163,14 +187,9 @@ final class Steps {
                         : backOffMs(step.options, failures));
         String summary =
                 Json.text(Json.object("reason", failure.get("reason"), "detail", detail)); // the log has the rest
-        ObjectNode entry = Json.object(
-                "type",
-                "attempt",
-                "name",
-                name,
-                "failures",
-                failures,
-                "until", until).put("error", summary).set("ms", measured.get("ms"));
+        ObjectNode entry = Json.object("type", "attempt", "name", name, "failures", failures, "until", until)
+                .put("error", summary)
+                .set("ms", measured.get("ms"));
         run.journal.attempts.put(name, entry);
         run.journal.add("journal", entry);
         queued.put(name, step);

@@ -10,6 +10,7 @@ import com.fasterxml.jackson.databind.BeanProperty;
 import com.fasterxml.jackson.databind.DeserializationConfig;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.JsonMappingException;
 import com.fasterxml.jackson.databind.JsonSerializer;
@@ -20,7 +21,11 @@ import com.fasterxml.jackson.databind.SerializerProvider;
 import com.fasterxml.jackson.databind.cfg.CoercionAction;
 import com.fasterxml.jackson.databind.cfg.CoercionInputShape;
 import com.fasterxml.jackson.databind.cfg.JsonNodeFeature;
+import com.fasterxml.jackson.databind.deser.AbstractDeserializer;
+import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
 import com.fasterxml.jackson.databind.deser.BeanDeserializerModifier;
+import com.fasterxml.jackson.databind.deser.DefaultDeserializationContext;
+import com.fasterxml.jackson.databind.deser.std.ContainerDeserializerBase;
 import com.fasterxml.jackson.databind.deser.std.DelegatingDeserializer;
 import com.fasterxml.jackson.databind.json.JsonMapper;
 import com.fasterxml.jackson.databind.jsontype.TypeSerializer;
@@ -35,13 +40,17 @@ import java.io.IOException;
 import java.math.BigDecimal;
 import java.time.temporal.Temporal;
 import java.time.temporal.TemporalAmount;
+import java.util.ArrayList;
 import java.util.Calendar;
 import java.util.Comparator;
 import java.util.Date;
 import java.util.EnumSet;
+import java.util.HashSet;
 import java.util.IdentityHashMap;
 import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.SortedSet;
 import java.util.stream.Collectors;
@@ -79,6 +88,40 @@ final class StrictJackson {
                         .setCoercion(CoercionInputShape.Float, CoercionAction.Fail)
                         .setCoercion(CoercionInputShape.Boolean, CoercionAction.Fail))
                 .build();
+    }
+
+    /** Names a part of the type that Jackson can never construct, or returns null. */
+    static String unreadable(ObjectMapper mapper, JavaType type) {
+        var context = ((DefaultDeserializationContext) mapper.getDeserializationContext())
+                .createDummyInstance(mapper.getDeserializationConfig());
+        try {
+            return unreadable(context.findRootValueDeserializer(type), new HashSet<>());
+        } catch (JsonMappingException e) {
+            return e.getOriginalMessage();
+        }
+    }
+
+    private static String unreadable(JsonDeserializer<?> reader, Set<JsonDeserializer<?>> seen) {
+        List<JsonDeserializer<?>> parts = new ArrayList<>();
+        if (reader instanceof AbstractDeserializer) {
+            return reader.handledType().getName() + " is abstract and has no @JsonTypeInfo";
+        } else if (reader instanceof BeanDeserializerBase bean && seen.add(bean)) {
+            if (!bean.getValueInstantiator().canInstantiate()) {
+                return reader.handledType().getName()
+                        + " is not a record, and has no default constructor or @JsonCreator";
+            }
+            bean.properties()
+                    .forEachRemaining(
+                            field -> parts.add(field.hasValueTypeDeserializer() ? null : field.getValueDeserializer()));
+        } else if (reader instanceof ContainerDeserializerBase<?> items
+                && items.getContentType().getTypeHandler() == null) {
+            parts.add(items.getContentDeserializer());
+        }
+        return parts.stream()
+                .map(part -> unreadable(part, seen))
+                .filter(Objects::nonNull)
+                .findFirst()
+                .orElse(null);
     }
 
     /** Refuses NaN and infinities, which Jackson writes as strings. */

@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
@@ -199,6 +200,20 @@ final class TaskContext implements Context {
                     ? run.replay.start(action, null)
                     : run.replay.start(action, message.digest(), "publish", message.item());
         });
+    }
+
+    @Override
+    public void setState(Object value) {
+        JsonNode state = Values.live("the state", value);
+        run.asBranch(branch -> {
+            run.journal.setState(state);
+            return null;
+        });
+    }
+
+    @Override
+    public Consumer<Object> chunkWriter() {
+        return Steps.chunkWriter();
     }
 
     @Override

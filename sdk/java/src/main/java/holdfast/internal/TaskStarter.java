@@ -6,6 +6,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.ChildOptions;
 import holdfast.Handle;
+import holdfast.SignalRequest;
 import holdfast.Starter;
 import holdfast.StepOptions;
 import holdfast.Task;
@@ -133,7 +134,31 @@ final class TaskStarter implements Starter {
         return addSignal(Names.eventSignal(name, key), type.getType(), timeout);
     }
 
-    private <T> Handle<T> addSignal(String name, Type type, Duration timeout) {
+    @Override
+    public <T> Handle<SignalRequest<T>> request(String name, Class<T> type, Duration timeout) {
+        return addRequest(name, type, timeout);
+    }
+
+    @Override
+    public <T> Handle<SignalRequest<T>> request(String name, TypeReference<T> type, Duration timeout) {
+        return addRequest(name, type.getType(), timeout);
+    }
+
+    private <T> Handle<SignalRequest<T>> addRequest(String name, Type type, Duration timeout) {
+        Action<SignalRequest<T>> wait = addSignal(Names.identifier("signal name", name), type, timeout);
+        wait.request = json -> new Received<>(run, wait.signalId, Values.decode(json, wait.type));
+        return wait;
+    }
+
+    private record Received<T>(Run run, String signalId, T payload) implements SignalRequest<T> {
+        @Override
+        public void reply(Object value) {
+            String json = Json.text(Values.live("the reply", value));
+            run.asBranch(branch -> run.replay.start(run.replay.create(branch, "value", "$reply:" + signalId), json));
+        }
+    }
+
+    private <T> Action<T> addSignal(String name, Type type, Duration timeout) {
         JavaType payloadType = Values.type(type);
         return run.asBranch(branch -> {
             Action<T> wait = run.replay.create(branch, "signal", "$signal:" + name);

@@ -1,8 +1,7 @@
 package holdfast.internal;
 
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.TimeUnit;
@@ -12,9 +11,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 final class Threads {
     static final ScheduledThreadPoolExecutor TIMERS = new ScheduledThreadPoolExecutor(1, daemons("holdfast-timer"));
     private static final ClassLoader LOADER = Thread.currentThread().getContextClassLoader();
-    private static final ExecutorService VIRTUAL = virtualThreads();
-    private static final ExecutorService POOL =
-            VIRTUAL == null ? Executors.newCachedThreadPool(daemons("holdfast")) : VIRTUAL;
+    private static final ThreadFactory FACTORY = areVirtual() ? virtualThreads() : daemons("holdfast");
 
     static {
         TIMERS.setRemoveOnCancelPolicy(true);
@@ -23,15 +20,16 @@ final class Threads {
     private Threads() {}
 
     static boolean areVirtual() {
-        return VIRTUAL != null;
+        return Runtime.version().feature() >= 21 && !"false".equals(System.getProperty("holdfast.virtualThreads"));
     }
 
-    /** Runs the job at once on a thread of its own. */
+    /** Runs the job on a new thread. A pool would pass thread-local values from one tenant's run to another's. */
     static Future<?> start(Runnable job) {
-        return POOL.submit(() -> {
-            Thread.currentThread().setContextClassLoader(LOADER);
-            guarded(job).run();
-        });
+        var future = new FutureTask<Void>(guarded(job), null);
+        Thread thread = FACTORY.newThread(future);
+        thread.setContextClassLoader(LOADER);
+        thread.start();
+        return future;
     }
 
     static Future<?> after(long ms, Runnable job) {
@@ -42,7 +40,7 @@ final class Threads {
         return System.nanoTime() / 1_000_000;
     }
 
-    /** An executor would keep the exception in a future that nobody reads. */
+    /** Otherwise the exception would stay in a future that nobody reads. */
     static Runnable guarded(Runnable job) {
         return () -> {
             try {
@@ -53,13 +51,12 @@ final class Threads {
         };
     }
 
-    private static ExecutorService virtualThreads() {
-        if (Runtime.version().feature() < 21 || "false".equals(System.getProperty("holdfast.virtualThreads"))) {
-            return null;
-        }
+    private static ThreadFactory virtualThreads() {
         try {
-            return (ExecutorService)
-                    Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+            Class<?> type = Class.forName("java.lang.Thread$Builder");
+            Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
+            type.getMethod("inheritInheritableThreadLocals", boolean.class).invoke(builder, false);
+            return (ThreadFactory) type.getMethod("factory").invoke(builder);
         } catch (ReflectiveOperationException e) {
             throw new IllegalStateException(e);
         }

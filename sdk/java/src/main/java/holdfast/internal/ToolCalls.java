@@ -79,8 +79,8 @@ public final class ToolCalls {
                 return entry.function.call(op, request);
             });
             return new Message("succeeded", Values.reply("the result of " + tool, result, tool.outputType()));
-        } catch (Throwable thrown) {
-            Throwable error = Failures.unwrap(thrown);
+        } catch (Throwable error) {
+            // Not unwrapped: a refusal inside a joined future says nothing about the effects of the others.
             if (error instanceof AcceptedException accepted) {
                 return accepted(accepted);
             } else if (error instanceof RejectedException rejected) {
@@ -108,8 +108,7 @@ public final class ToolCalls {
             return found.isEmpty()
                     ? new Message("absent", Json.object())
                     : new Message("found", Values.reply("the result of " + tool, found.get(), tool.outputType()));
-        } catch (Throwable thrown) {
-            Throwable error = Failures.unwrap(thrown);
+        } catch (Throwable error) {
             if (error instanceof AcceptedException accepted) {
                 return accepted(accepted);
             } else if (error instanceof RejectedException) {

@@ -27,6 +27,7 @@ import java.util.stream.Collectors;
 /** Converts the application's values to JSON and back. A refusal is an IllegalArgumentException. Thread-safe. */
 public final class Values {
     private static final int MAX_BYTES = 800_000;
+    private static final int MAX_LIVE_BYTES = 250_000;
     private static final int MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
     private static final int MAX_DIGITS = 400;
     private static final JavaType ANY = type(Object.class);
@@ -44,6 +45,13 @@ public final class Values {
 
     static boolean isVoid(JavaType type) {
         return type.hasRawClass(Void.class) || type.hasRawClass(void.class);
+    }
+
+    static void checkReadable(String what, JavaType type) {
+        String problem = isVoid(type) ? null : StrictJackson.unreadable(mapper, type);
+        if (problem != null) {
+            throw new IllegalArgumentException(what + " cannot be read from JSON: " + problem);
+        }
     }
 
     /** Returns JSON text from which {@code type} reads an equal value. It may contain any character. */
@@ -67,6 +75,15 @@ public final class Values {
     /** Encodes a value for a receiver whose type is not known. */
     public static JsonNode plain(String what, Object value) {
         return encode(what, value, ANY);
+    }
+
+    /** Encodes a chunk, a state or a reply. */
+    static JsonNode live(String what, Object value) {
+        JsonNode tree = plain(what, value);
+        if (Json.bytes(tree).length > MAX_LIVE_BYTES) {
+            throw new IllegalArgumentException(what + " exceeds " + MAX_LIVE_BYTES + " bytes");
+        }
+        return tree;
     }
 
     /** Encodes a value that must be a JSON object. Null stands for an empty one. */
@@ -210,7 +227,7 @@ public final class Values {
             problem = "is nested more than " + MAX_DEPTH + " deep";
         } else if (value.isContainerNode()) {
             parts(value).forEach((key, item) -> {
-                path.addLast(key);
+                path.addLast(value.isArray() ? "[" + key + "]" : path.isEmpty() ? key : "." + key);
                 checkStorable(what, Json.node(key), path);
                 checkStorable(what, item, path);
                 path.removeLast();
@@ -218,7 +235,7 @@ public final class Values {
         }
         if (problem != null) {
             throw refusal(
-                    what, (path.isEmpty() ? "the value" : Failures.clip(String.join(".", path), 200)) + " " + problem);
+                    what, (path.isEmpty() ? "the value" : Failures.clip(String.join("", path), 200)) + " " + problem);
         }
     }
 

@@ -16,6 +16,8 @@ public final class Call {
     int executions;
     int lookups;
     TestRun<?> child;
+    String approval;
+    long expiresMs = Long.MAX_VALUE;
     String remoteId;
     long lookupMs = Long.MAX_VALUE;
     int lookupsLeft = Runner.MAX_IDLE_WAKES; // before a run counts as blocked
@@ -62,6 +64,15 @@ public final class Call {
         return child;
     }
 
+    /** Returns "pending", "approved", "denied" or "expired", or null if the tool needs no approval. */
+    public String approval() {
+        return approval;
+    }
+
+    boolean awaitsApproval() {
+        return status.equals("prepared") && "pending".equals(approval);
+    }
+
     boolean isOpen() {
         return List.of("prepared", "dispatching", "unknown").contains(status);
     }
@@ -73,6 +84,6 @@ public final class Call {
 
     @Override
     public String toString() {
-        return '"' + name + "\" (" + status + ")";
+        return '"' + name + "\" (" + (awaitsApproval() ? "needs approval" : status) + ")";
     }
 }

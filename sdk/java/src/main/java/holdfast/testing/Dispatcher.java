@@ -36,6 +36,9 @@ final class Dispatcher {
 
     void send(JsonNode identity, Call call) {
         var tool = tool(call.tool);
+        if (!isApproved(tool, call)) {
+            return;
+        }
         boolean safe = tool.options.get("capability").equals("safe_to_repeat");
         boolean repeatable = safe || tool.options.get("capability").equals("idempotency_key");
         boolean inDoubt = false;
@@ -75,6 +78,19 @@ final class Dispatcher {
         }
     }
 
+    private boolean isApproved(Registry.ToolEntry<?, ?> tool, Call call) {
+        if (call.approval == null && "required".equals(tool.options.get("approval"))) {
+            long timeoutMs = ((Number) tool.options.getOrDefault("approval_timeout_ms", 0)).longValue();
+            call.approval = "pending";
+            call.expiresMs = timeoutMs == 0 ? Long.MAX_VALUE : runner.nowMs + timeoutMs;
+        } else if (call.awaitsApproval() && call.expiresMs <= runner.nowMs) {
+            call.approval = "expired";
+            call.settle(
+                    false, Json.object("reason", "approval_timeout", "detail", "the call was not approved in time"));
+        }
+        return call.approval == null || call.approval.equals("approved");
+    }
+
     void lookUp(JsonNode identity, Call call) {
         call.lookups++;
         Message reply = functions.answer(tool(call.tool), "lookup", message(identity, call));
@@ -97,13 +113,10 @@ final class Dispatcher {
     }
 
     private static ObjectNode message(JsonNode identity, Call call) {
-        return Json.object(
-                        "operation_id",
-                        call.key,
-                        "key",
-                        call.key,
-                        "request",
-                        Json.canonical(call.request)).put("remote_id", call.remoteId).put("attempt", call.executions).put("start_before_ms", Long.MAX_VALUE)
+        return Json.object("operation_id", call.key, "key", call.key, "request", Json.canonical(call.request))
+                .put("remote_id", call.remoteId)
+                .put("attempt", call.executions)
+                .put("start_before_ms", Long.MAX_VALUE)
                 .setAll((ObjectNode) identity);
     }
 }

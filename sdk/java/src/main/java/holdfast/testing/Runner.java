@@ -174,10 +174,9 @@ public final class Runner {
     }
 
     ObjectNode signal(String name, Object payload) {
-        return Json.object(
-                "signal_id",
-                UUID.randomUUID().toString(),
-                "name", name).put("at", now().toString()).set("payload", Values.plain("the payload", payload));
+        return Json.object("signal_id", UUID.randomUUID().toString(), "name", name)
+                .put("at", now().toString())
+                .set("payload", Values.plain("the payload", payload));
     }
 
     <O> TestRun<O> create(String name, JsonNode input, String taskId, int maxAttempts) {

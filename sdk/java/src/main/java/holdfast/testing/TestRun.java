@@ -1,11 +1,14 @@
 package holdfast.testing;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.NullNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.Context;
 import holdfast.HoldfastException;
+import holdfast.NoReplyException;
 import holdfast.Task;
 import holdfast.TaskFailedException;
+import holdfast.Tool;
 import holdfast.internal.Json;
 import holdfast.internal.Message;
 import holdfast.internal.Names;
@@ -21,11 +24,13 @@ import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -43,6 +48,9 @@ public final class TestRun<O> {
     /** A message from {@link Context#publish}, as a consumer receives it. The key and the value may be null. */
     public record Published(String topic, byte[] key, byte[] value, Map<String, byte[]> headers) {}
 
+    /** A value from {@link Context#writeChunk}. */
+    public record Chunk(String step, JsonNode data) {}
+
     private final Runner runner;
     private final Task<?, ?> task;
     private final JsonNode input;
@@ -55,6 +63,8 @@ public final class TestRun<O> {
     private final List<Published> published = new ArrayList<>();
     private final Map<String, Call> calls = new LinkedHashMap<>();
     private final Map<String, Call> adoptable = new HashMap<>();
+    private final List<Chunk> chunks = new ArrayList<>();
+    private JsonNode state;
     private String runId;
     private String status;
     private JsonNode outcome;
@@ -79,6 +89,8 @@ public final class TestRun<O> {
         status = "running";
         decision = Json.object();
         calls.clear();
+        chunks.clear();
+        state = NullNode.instance;
         revision = 0;
         failures = 0;
         idleWakes = 0;
@@ -103,6 +115,16 @@ public final class TestRun<O> {
         return List.copyOf(emitted);
     }
 
+    /** Returns the chunks of the latest run, without those of attempts that were repeated. */
+    public List<Chunk> chunks() {
+        return List.copyOf(chunks);
+    }
+
+    /** Returns the value of {@link Context#setState}, or a null node. */
+    public JsonNode state() {
+        return state.deepCopy();
+    }
+
     public List<Published> published() {
         return List.copyOf(published);
     }
@@ -114,8 +136,16 @@ public final class TestRun<O> {
      * @throws BlockedException if it waits for something that time does not bring
      */
     public O result() {
+        skipWhile(this::isRunning);
+        if (!status.equals("succeeded")) {
+            throw new TaskFailedException(taskId, status, outcome);
+        }
+        return Values.decode(outcome, task.outputType());
+    }
+
+    private void skipWhile(BooleanSupplier waiting) {
         runner.renewLookups();
-        while (isRunning()) {
+        while (waiting.getAsBoolean()) {
             if (!runner.skip(Long.MAX_VALUE)) {
                 Stream<String> names = decision.path("signals").valueStream().map(name -> "signal " + name);
                 throw new BlockedException(taskId + " waits for "
@@ -123,14 +153,37 @@ public final class TestRun<O> {
                                 .collect(Collectors.joining(", ")));
             }
         }
-        if (!status.equals("succeeded")) {
-            throw new TaskFailedException(taskId, status, outcome);
-        }
-        return Values.decode(outcome, task.outputType());
+    }
+
+    /**
+     * Sends a signal, skips time until the task has replied, and returns the reply.
+     *
+     * @throws NoReplyException if the run ends first
+     */
+    public <T> T request(String name, Object payload, Class<T> replyType) {
+        JsonNode signal = runner.signal(Names.identifier("signal name", name), payload);
+        String reply = "$reply:" + signal.get("signal_id").asText();
+        send(signal);
+        skipWhile(() -> isRunning() && entry("start", reply).isEmpty());
+        JsonNode entry = entry("start", reply)
+                .orElseThrow(() -> new NoReplyException(taskId + " has " + status + " without a reply"));
+        return Values.decode(Json.parse(entry.get("value").asText()), Values.type(replyType));
+    }
+
+    private Optional<JsonNode> entry(String type, String name) {
+        return journal.stream()
+                .filter(row -> row.get("run_id").asText().equals(runId))
+                .flatMap(row -> row.get("entries").valueStream())
+                .filter(entry -> entry.get("type").asText().equals(type)
+                        && entry.path("name").asText().equals(name))
+                .findFirst();
     }
 
     public void signal(String name, Object payload) {
-        JsonNode signal = runner.signal(Names.identifier("signal name", name), payload);
+        send(runner.signal(Names.identifier("signal name", name), payload));
+    }
+
+    private void send(JsonNode signal) {
         if (isRunning()) {
             signals.add(signal);
             runner.settle();
@@ -158,6 +211,27 @@ public final class TestRun<O> {
         runner.settle();
     }
 
+    /** Approves a call of a tool with {@link Tool#requireApproval}. */
+    public void approve(String callName) {
+        pending(callName).approval = "approved";
+        runner.settle();
+    }
+
+    public void deny(String callName, String reason) {
+        Call call = pending(callName);
+        call.approval = "denied";
+        call.settle(false, Json.object("reason", "approval_denied", "detail", reason));
+        runner.settle();
+    }
+
+    private Call pending(String name) {
+        Call call = calls.get(Names.operation(name));
+        if (call == null || !call.awaitsApproval()) {
+            throw new IllegalStateException("call \"" + name + "\" does not wait for approval");
+        }
+        return call;
+    }
+
     public void cancel() {
         end("cancelled", Json.object("reason", "cancelled"));
         runner.settle();
@@ -178,7 +252,11 @@ public final class TestRun<O> {
 
     /** Returns what the run has recorded, for {@link Runner#replay}. */
     public ObjectNode history() {
-        ObjectNode context = Json.object("handler", task.name(), "input", input, "journal", journal).put("epoch", 1).put("revision", revision).put("failures", failures).put("now", runner.now().toString());
+        ObjectNode context = Json.object("handler", task.name(), "input", input, "journal", journal)
+                .put("epoch", 1)
+                .put("revision", revision)
+                .put("failures", failures)
+                .put("now", runner.now().toString());
         context.setAll(identity());
         context.setAll(news());
         return context.deepCopy();
@@ -192,20 +270,15 @@ public final class TestRun<O> {
         stamp();
         List<ObjectNode> operations = calls.values().stream()
                 .sorted(Comparator.comparingLong(call -> call.settledSequence))
-                .map(call -> Json.object(
-                        "step_id",
-                        call.name,
-                        "status",
-                        call.status,
-                        "result", call.result).put("settled_at", call.isOpen()
-                                ? null
-                                : Instant.ofEpochMilli(call.settledMs).toString()))
+                .map(call -> Json.object("step_id", call.name, "status", call.status, "result", call.result)
+                        .put(
+                                "settled_at",
+                                call.isOpen()
+                                        ? null
+                                        : Instant.ofEpochMilli(call.settledMs).toString()))
                 .toList();
-        return Json.object(
-                "operations",
-                operations,
-                "signals", signals).put("as_of",
-                runner.now().toString());
+        return Json.object("operations", operations, "signals", signals)
+                .put("as_of", runner.now().toString());
     }
 
     private void stamp() {
@@ -276,12 +349,7 @@ public final class TestRun<O> {
     private void apply(JsonNode next) {
         decision = next;
         Object entries = next.has("journal") ? next.get("journal") : List.of();
-        journal.add(Json.object(
-                "run_id",
-                runId,
-                "revision",
-                ++revision,
-                "entries", entries));
+        journal.add(Json.object("run_id", runId, "revision", ++revision, "entries", entries));
         next.path("events")
                 .forEach(event -> emitted.add(new Emitted(event.get("type").asText(), event.get("body"))));
         for (JsonNode message : next.path("publish")) {
@@ -292,6 +360,12 @@ public final class TestRun<O> {
                     bytes(message.get("key_base64")),
                     bytes(message.get("value_base64")),
                     headers));
+        }
+        state = next.has("checkpoint") ? next.get("checkpoint").get("$state") : state;
+        for (JsonNode entry : next.path("journal")) {
+            if (entry.get("type").asText().equals("attempt")) {
+                chunks.removeIf(chunk -> chunk.step.equals(entry.get("name").asText()));
+            }
         }
         next.path("consume").forEach(consumed::add);
         signals.removeIf(signal -> consumed.contains(signal.get("signal_id")));
@@ -344,12 +418,12 @@ public final class TestRun<O> {
     }
 
     long nextWakeMs() {
-        long lookupMs = calls.values().stream()
-                .filter(call -> call.status.equals("unknown") && call.lookupsLeft > 0)
-                .mapToLong(call -> call.lookupMs)
+        long callsMs = calls.values().stream()
+                .filter(call -> call.awaitsApproval() || call.status.equals("unknown") && call.lookupsLeft > 0)
+                .mapToLong(call -> call.awaitsApproval() ? call.expiresMs : call.lookupMs)
                 .min()
                 .orElse(Long.MAX_VALUE);
-        return isRunning() ? Math.min(wakeMs, lookupMs) : lookupMs;
+        return isRunning() ? Math.min(wakeMs, callsMs) : callsMs;
     }
 
     /** Does what is possible without time passing, and returns whether there was anything. */
@@ -391,6 +465,7 @@ public final class TestRun<O> {
     /** Replays the function and serves one invocation of it. */
     private void execute() throws InterruptedException {
         BlockingQueue<Message> messages = new LinkedBlockingQueue<>();
+        chunks.removeIf(chunk -> entry("done", chunk.step).isEmpty()); // a crash has interrupted those steps
         ObjectNode context = history();
         var run = new Run(runner.registry, context, Run.Mode.TEST);
         long timeoutMs = option("timeout_ms", TIMEOUT_MS);
@@ -416,6 +491,10 @@ public final class TestRun<O> {
                     String detail = "the task recorded nothing within its timeout";
                     apply(Json.object("failure", Json.object("reason", "timeout", "detail", detail), "retry", true));
                     return;
+                } else if (message.verb().equals("chunk")) {
+                    chunks.add(new Chunk(
+                            message.body().get("step").asText(),
+                            Json.parse(message.body().get("data").asText())));
                 } else if (message.verb().equals("timer")) {
                     timerMs = message.body().get("at").asLong();
                     timerNanos = System.nanoTime();
