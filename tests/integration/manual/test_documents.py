@@ -31,7 +31,8 @@ def test_links_and_named_files_exist(page):
     with open(os.path.join(ROOT, page), encoding="utf-8") as file:
         text = file.read()
     here = os.path.dirname(os.path.join(ROOT, page))
-    missing = [link for link in re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", text)
+    prose = re.sub(r"(?s)```.*?```|`[^`\n]*`", "", text)  # Go's f[T](x) is not a link
+    missing = [link for link in re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", prose)
                if not os.path.exists(os.path.join(here, link))]
     named = re.findall(r"`((?:base|broker|cli|config|console|docs|examples|fence|net|outbox|pool|schemas|scripts|tests)"
                        r"/[\w./-]+)`", text)
