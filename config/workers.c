@@ -23,7 +23,10 @@ static const char *owner(struct loading *l, const char *section, bool is_worker_
     if (worker[0] != '\0' && !is_worker_kind)
         config_error(l, section, "worker %s declares this name too; rename one of them", worker);
     if (worker[0] == '\0' && is_worker_kind && (l->workers_known || l->cfg->n_workers == 0))
-        config_error(l, section, "kind = worker, but no [worker.NAME] declares it");
+        config_error(l, section, "kind = worker, but no [worker.NAME] declares it%s",
+                     strncmp(section, "tool.", 5) == 0
+                         ? "; an agent's read-only tools are steps and cannot be configured"
+                         : "");
     if (is_worker_kind && (config_setting(l->cfg, section, "command") != NULL ||
                            config_setting(l->cfg, section, "url") != NULL))
         config_error(l, section, "a worker's task or tool takes no command or url");

@@ -124,6 +124,7 @@ def hello(**fields):
         (hello(tasks={"a": {}}), {"worker.b.command": hello(tasks={"a": {}})}, "workers app and b both declare"),
         (hello(tasks={"a": {}}), {"handler.a.command": "true"}, "takes no command"),
         (hello(), {"handler.a.kind": "worker"}, "no [worker.NAME] declares it"),
+        (hello(), {"tool.a.kind": "worker"}, "read-only tools are steps"),
     ],
 )
 def test_a_pod_refuses_a_broken_worker(cluster, command, settings, message):

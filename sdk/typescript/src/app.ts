@@ -176,6 +176,8 @@ export class App {
   tool(name: string, ...args: [Tool["run"]] | [ToolOptions<never>, Tool["run"]]): Tool {
     const [{ retention, timeout, approvalTimeout, compensate, input, lookup, ...options }, run] =
       args.length === 2 ? args : [{} as ToolOptions<never>, args[0]];
+    if (![undefined, "none", "required"].includes(options.approval))
+      throw new RangeError(`the approval of tool ${name} must be "required" or "none"`);
     if (lookup) {
       if (!["query", "deterministic_id", "idempotency_key"].includes(options.capability ?? "none"))
         throw new RangeError(`tool ${name} would never be looked up; set capability: "query"`);

@@ -29,6 +29,11 @@ test("runner: a call times out, blocks or is withdrawn", async () => {
   assert.equal(await run.result(), 0);
 });
 
+test("runner: a misspelled requirement is refused", () => {
+  for (const approval of [true, "requird", null])
+    assert.throws(() => app.tool("typo", { approval }, () => 0), /must be "required"/);
+});
+
 test("client: decides the approvals that its events announce", async (t) => {
   const client = new Client({ tenantId: "js" });
   t.after(() => client.close());

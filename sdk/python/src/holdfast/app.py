@@ -222,6 +222,8 @@ class App:
             timeout_ms=_optional_ms(timeout),
             approval_timeout_ms=_optional_ms(approval_timeout),
         )
+        if options.get("approval", "none") not in ("none", "required"):
+            raise ValueError(f'approval must be "required" or "none", not {options["approval"]!r}')
         if compensate is not None and not isinstance(compensate, Tool):
             raise TypeError("compensate must be a function decorated with @app.tool, not its name")
         if compensate is not None:

@@ -41,6 +41,12 @@ def test_in_the_runner_a_call_times_out_blocks_or_is_withdrawn():
     assert run.result() == 0
 
 
+@pytest.mark.parametrize("value", [True, "requird", None])
+def test_a_misspelled_requirement_is_refused(value):
+    with pytest.raises(ValueError, match='approval must be "required"'):
+        holdfast.App().tool(approval=value)
+
+
 def test_the_typescript_runner(node_project):
     node_tests(node_project, "runner:", file="approval.test.mjs")
 
