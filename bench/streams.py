@@ -80,7 +80,7 @@ def one_round(stack: Any, secrets: dict[str, str]) -> dict[str, float]:
             submit(type="signal", name="go")
             times = read(connections)
     if len(times) != RUNS * RATE * SECONDS:
-        raise RuntimeError(f"{len(times)} of {RUNS * RATE * SECONDS} chunks arrived")
+        raise RuntimeError(f"{len(times)} of {RUNS * RATE * SECONDS} chunks arrived; is the machine busy?")
     if (seconds := (max(times)[0] - min(times)[0]) / 1e9) > SECONDS * 1.1:
         raise RuntimeError(f"the steps needed {seconds:.1f} s instead of {SECONDS} s to write their chunks")
     percentiles = statistics.quantiles(((received - written) / 1e6 for written, received in times), n=100)

@@ -17,11 +17,14 @@
 
 enum {
     QUEUE_BYTES = 32 << 20,
-    // The script blocks Redis, which the pre-filter also uses.
-    BATCH_RECORDS = 128,
+    // Redis serves every reader between two batches, so small ones would starve the writer. Much
+    // larger ones would block Redis for too long; the pre-filter also uses it.
+    BATCH_RECORDS = 1024,
     RECORD_ARGUMENTS = 8,
     HEAD_ARGUMENTS = 7,
-    LINGER_MS = 4,
+    SHORTEST_LINGER_MS = 4,
+    LONGEST_LINGER_MS = 25,
+    RECORDS_PER_LINGER_MS = 8,
     RETRY_MS = 250,
 };
 
@@ -182,8 +185,10 @@ static void *run(void *unused)
         }
         for (size_t i = 0; i < n; i++)
             release(batch[i], outcome != NULL ? outcome : "dropped");
-        if (n < BATCH_RECORDS) // larger batches cost Redis and the readers less
-            poll(NULL, 0, LINGER_MS);
+        // The busier the pod, the more chunks a reader gets for one request.
+        size_t linger_ms = SHORTEST_LINGER_MS + n / RECORDS_PER_LINGER_MS;
+        if (n < BATCH_RECORDS)
+            poll(NULL, 0, linger_ms < LONGEST_LINGER_MS ? (int)linger_ms : LONGEST_LINGER_MS);
     }
     return NULL;
 }
