@@ -43,6 +43,8 @@ type node struct {
 	intent   *wire.Intent // of a call or child
 	recorded bool         // its start was found in the journal
 	signal   string
+	replies  bool // to its signal
+	signalID string
 	until    int64 // the deadline of a sleep or signal wait in Unix milliseconds, or 0
 	branch   *branch
 

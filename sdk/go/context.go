@@ -120,7 +120,7 @@ func Signal[T any](ctx *Context, name string, timeout ...Timeout) (T, error) {
 
 // StartSignal is [Signal] without waiting. It consumes a signal only while something waits for the future.
 func StartSignal[T any](ctx *Context, name string, timeout ...Timeout) *Future[T] {
-	return startWait[T](ctx, name, timeout, names.Identifier("signal name", name))
+	return startWait[T](ctx, name, false, timeout, names.Identifier("signal name", name))
 }
 
 // Event is like [Signal], for the next event from a source with this name and key. Write an integer key in decimal.
@@ -131,14 +131,14 @@ func Event[T any](ctx *Context, name, key string, timeout ...Timeout) (T, error)
 // StartEvent is [Event] without waiting.
 func StartEvent[T any](ctx *Context, name, key string, timeout ...Timeout) *Future[T] {
 	signal, err := names.Keyed(name, key)
-	return startWait[T](ctx, signal, timeout, err)
+	return startWait[T](ctx, signal, false, timeout, err)
 }
 
-func startWait[T any](ctx *Context, signal string, timeout []Timeout, err error) *Future[T] {
+func startWait[T any](ctx *Context, signal string, replies bool, timeout []Timeout, err error) *Future[T] {
 	limit := milliseconds(time.Duration(only(timeout)))
 	return begin[T](ctx, err, func(r *run, b *branch) (*node, error) {
 		action := r.create(b, "signal", "$signal:"+signal)
-		action.signal = signal
+		action.signal, action.replies = signal, replies
 		if until := r.nowMS() + limit; len(timeout) > 0 {
 			r.addWait(action, &until)
 		} else {

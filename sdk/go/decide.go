@@ -247,7 +247,7 @@ func (r *run) fail(v verdict) {
 	}
 	r.cancelSteps()
 	if r.journal.replaying() {
-		r.journal.unsaved = nil
+		r.journal.discard()
 		return
 	}
 	// A retry repeats the action that failed, unless the function responded with an effect such as a refund.
@@ -280,7 +280,8 @@ func (r *run) diverge(entry *wire.Entry, problem string, cause *Failure) {
 	if cause != nil {
 		failure.Cause = jsonvalue.Must(cause)
 	}
-	r.journal.unsaved, r.divergence = nil, jsonvalue.Must(failure)
+	r.journal.discard()
+	r.divergence = jsonvalue.Must(failure)
 	r.ending = &wire.Decision{Decision: "fail", Failure: r.divergence, Retry: true}
 	r.cancelSteps()
 }

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime"
@@ -14,6 +15,7 @@ import (
 type Future[T any] struct {
 	run     *run
 	node    *node
+	decode  func(json.RawMessage) (T, error) // if the node's kind does not say how
 	decoded bool
 	value   T
 }
@@ -77,6 +79,8 @@ func (f *Future[T]) result() error {
 	var err error
 	switch {
 	case f.decoded || n.err != nil || n.branch != nil:
+	case f.decode != nil:
+		f.value, err = f.decode([]byte(n.value))
 	case n.kind == "signal":
 		f.value, err = jsonvalue.Accept[T]([]byte(n.value))
 	default:

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"bytes"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -47,6 +48,7 @@ type journal struct {
 	listening map[string]bool // event waits that the pod has been told about in this run
 	published map[any]int     // by earlier runs
 	unsaved   []work
+	state     json.RawMessage // unsaved
 
 	loaded   int
 	begun    bool
@@ -171,6 +173,8 @@ func (j *journal) add(w work) {
 	j.unsaved = append(j.unsaved, w)
 }
 
+func (j *journal) discard() { j.unsaved, j.state = nil, nil }
+
 // take removes as much unsaved work as one commit accepts.
 func (j *journal) take() wire.Batch {
 	batch, total := wire.Batch{Consume: []string{}}, 0
@@ -194,6 +198,9 @@ func (j *journal) take() wire.Batch {
 		if w.consume != "" {
 			batch.Consume = append(batch.Consume, w.consume)
 		}
+	}
+	if j.state != nil && len(j.unsaved) == 0 { // a state must not precede the results that led to it
+		batch.Checkpoint, j.state = &wire.Checkpoint{State: j.state}, nil
 	}
 	if len(batch.Journal) > 0 && !j.begun {
 		j.begun, batch.Journal[0].Format = true, journalFormat

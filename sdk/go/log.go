@@ -20,9 +20,10 @@ const maxLogCharacters = 80_000 // of a text or traceback; with escapes, both fi
 type origin struct {
 	invocation *Invocation
 	step       string
-	run        *run    // of a task or step
-	branch     *branch // of a task's goroutine
-	own        bool    // the SDK is logging, perhaps with the run's lock held
+	run        *run     // of a task or step
+	branch     *branch  // of a task's goroutine
+	attempt    *attempt // of a step
+	own        bool     // the SDK is logging, perhaps with the run's lock held
 }
 
 type originKey struct{}

@@ -24,8 +24,9 @@ type run struct {
 	cancel     context.CancelFunc
 	gone       chan struct{} // closed once the function's goroutines have ended
 	unwound    func()
-	virtual    bool          // the clock moves only with as_of
-	checking   *wire.Context // for `holdfast replay`: stop where a real run would start work
+	throttle   func(context.Context) // waits while the pod is slow to read; may be nil
+	virtual    bool                  // the clock moves only with as_of
+	checking   *wire.Context         // for `holdfast replay`: stop where a real run would start work
 
 	mu      sync.Mutex
 	journal *journal

@@ -121,8 +121,8 @@ func (r *run) startSteps(due []*step) {
 func (r *run) startAttempt(s *step) {
 	invocation := r.invocation
 	invocation.Kind, invocation.Name = "step", s.name
-	from := &origin{invocation: &invocation, step: s.action.name, run: r}
 	a := &attempt{step: s, began: time.Now()}
+	from := &origin{invocation: &invocation, step: s.action.name, run: r, attempt: a}
 	if r.steps.running == nil {
 		r.steps.running = map[*attempt]bool{}
 	}

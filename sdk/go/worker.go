@@ -26,6 +26,7 @@ const (
 	protocol          = 2
 	inputFD, outputFD = 3, 4
 	maxKeptRuns       = 1000
+	maxQueuedBytes    = 1 << 20
 	maxKeptTime       = 10 * time.Minute
 	stopTime          = time.Second
 )
@@ -158,6 +159,19 @@ func (w *worker) send(id, verb string, body any) {
 	}
 }
 
+// throttle keeps steps from writing chunks faster than the pod reads them.
+func (w *worker) throttle(ctx context.Context) {
+	for ctx.Err() == nil {
+		w.mu.Lock()
+		queued := len(w.output)
+		w.mu.Unlock()
+		if queued < maxQueuedBytes {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
 // write has its own goroutine, so that reading never waits for the pod to read.
 func (w *worker) write(output io.Writer) {
 	for {
@@ -267,6 +281,7 @@ func (w *worker) start(id string, start *wire.Context, timeout, age time.Duratio
 		return nil
 	} else if r == nil {
 		r = newRun(w.app, task, start)
+		r.throttle = w.throttle
 	}
 	w.mu.Lock()
 	w.active[id] = r

@@ -42,6 +42,9 @@ type task struct {
 	outcome                              json.RawMessage
 	calls                                []*Call
 	named                                map[string]*Call
+	state                                json.RawMessage
+	chunks                               []Chunk
+	finishedSteps                        map[string]bool
 	revision                             int64
 	failures, idleWakes                  int
 	wakeMS                               int64
@@ -50,6 +53,7 @@ type task struct {
 
 func (t *task) begin() {
 	t.runID, t.status, t.outcome = names.UUID(), running, nil
+	t.state, t.chunks, t.finishedSteps = nil, nil, map[string]bool{}
 	t.calls, t.named = nil, map[string]*Call{}
 	t.revision, t.failures, t.idleWakes, t.wakeMS = 0, 0, 0, 0
 	t.awaitedCalls, t.awaitedSignals, t.listen = nil, nil, nil
@@ -72,6 +76,16 @@ func (t *task) end(status string, outcome json.RawMessage) {
 func (t *task) apply(d *wire.Decision) {
 	t.revision++
 	t.journal = append(t.journal, wire.Row{RunID: t.runID, Revision: t.revision, Entries: d.Journal})
+	for _, entry := range d.Journal {
+		if entry.Type == "done" {
+			t.finishedSteps[entry.Name] = true
+		} else if entry.Type == "attempt" {
+			t.discardChunks(func(step string) bool { return step == entry.Name })
+		}
+	}
+	if d.Checkpoint != nil {
+		t.state = jsonvalue.Ordered(d.Checkpoint.State)
+	}
 	for _, event := range d.Events {
 		t.events = append(t.events, Event{event.Type, event.Body})
 	}
@@ -221,6 +235,7 @@ func (in *inbox) receive(timeout time.Duration) message {
 func (t *task) execute() {
 	r, in := t.runner, &inbox{filled: make(chan struct{}, 1)}
 	timeoutMS := number(t.options, "timeout_ms", 300_000)
+	t.discardChunks(func(string) bool { return true })
 	execution := r.app.Start(t.context(), timeoutMS, in.send)
 	timer := time.NewTimer(never)
 	t.executing = true
@@ -238,6 +253,9 @@ func (t *task) execute() {
 			at := must(jsonvalue.Decode[wire.Timer](m.body))
 			timer.Stop()
 			timer = time.AfterFunc(time.UnixMilli(at.At).Sub(r.Now()), func() { in.send("expired", at) })
+		case "chunk":
+			chunk := must(jsonvalue.Decode[wire.Chunk](m.body))
+			t.chunks = append(t.chunks, Chunk{chunk.Step, json.RawMessage(chunk.Data)})
 		case "expired":
 			r.nowMS = max(r.nowMS, must(jsonvalue.Decode[wire.Timer](m.body)).At)
 			r.settle()

@@ -82,6 +82,7 @@ type Entry struct {
 	MS       *int64   `json:"ms,omitempty"`
 	Failures int      `json:"failures,omitempty"`
 	Until    int64    `json:"until,omitempty"`
+	SignalID string   `json:"signal_id,omitempty"`
 	Names    []string `json:"names,omitzero"`
 }
 
@@ -142,6 +143,19 @@ type Batch struct {
 	Publish []Message `json:"publish,omitempty"`
 	Consume []string  `json:"consume,omitzero"`
 	Listen  []string  `json:"listen,omitempty"`
+
+	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
+}
+
+// Checkpoint holds the state that clients can read.
+type Checkpoint struct {
+	State json.RawMessage `json:"$state"`
+}
+
+// Chunk is the body of chunk. Data is JSON text.
+type Chunk struct {
+	Step string `json:"step"`
+	Data string `json:"data"`
 }
 
 // Timer is the body of timer.

@@ -177,3 +177,32 @@ func TestAPIRunsAndSchedules(t *testing.T) {
 	var refusal *client.APIError
 	equal(t, errors.As(c.PauseSchedule(ctx, "yearly"), &refusal) && refusal.Status == http.StatusNotFound, true)
 }
+
+func TestAPIStreamStateAndReplies(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	id := must(client.Submit(ctx, c, hf.TaskNamed[none, any]("chat"), none{})).TaskID
+	equal(t, must(client.State[int64](ctx, c, id)), int64(0))
+	for range 2 {
+		reply := must(client.Request[int64](ctx, c, id, "ask", math.MaxInt64, client.RequestOpts{SignalID: id}))
+		equal(t, reply, int64(math.MaxInt64-1))
+	}
+	equal(t, must(client.State[int64](ctx, c, id)), int64(math.MaxInt64))
+	_, err := client.Request[any](ctx, c, id, "ask", nil)
+	equal(t, errors.Is(err, client.ErrNoReply), true)
+
+	var chunks []string
+	var opts client.StreamOpts
+	for ended := false; !ended; { // each chunk is read through a new connection
+		for event, err := range c.Stream(ctx, id, opts) {
+			opts.After, ended = must(event, err).Position, event.Type == "end"
+			if event.Type == "chunk" {
+				chunks = append(chunks, fmt.Sprintf("%s %d %s", event.Step, event.Index, event.Data))
+				break
+			}
+		}
+	}
+	equal(t, chunks, []string{`answer 0 "a\n"`, "answer 1 9223372036854775807"})
+	for event := range c.Stream(ctx, id, opts) {
+		t.Error("an event after the end:", event)
+	}
+}

@@ -46,5 +46,18 @@ func main() {
 		}
 		return len(receipt), err
 	}, hf.TaskOpts{RollbackOn: hf.OnCancel})
+	hf.NewTask(app, "chat", func(ctx *hf.Context, _ struct{}) (any, error) {
+		question, err := hf.Receive[int64](ctx, "ask")
+		if err != nil {
+			return nil, err
+		}
+		_, err = hf.Step(ctx, "answer", func(ctx context.Context) (any, error) {
+			return nil, errors.Join(hf.WriteChunk(ctx, "a\n"), hf.WriteChunk(ctx, question.Payload))
+		})
+		if err = errors.Join(err, ctx.SetState(question.Payload), question.Reply(question.Payload-1)); err != nil {
+			return nil, err
+		}
+		return hf.Signal[any](ctx, "ask")
+	})
 	app.Serve()
 }

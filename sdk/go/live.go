@@ -1,0 +1,89 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+const maxLiveBytes = 250_000
+
+func encodeLive(what string, value any, encode func(string, any) (json.RawMessage, error)) (json.RawMessage, error) {
+	text, err := encode(what, value)
+	if err == nil && len(text) > maxLiveBytes {
+		err = fmt.Errorf("%s exceeds %d bytes; store it elsewhere and pass a reference", what, maxLiveBytes)
+	}
+	return text, err
+}
+
+// WriteChunk sends a value of up to 250,000 bytes, such as a model's token, to the readers of the run's stream.
+// ctx is a step's context, and any goroutine may use it. It never waits for a reader.
+//
+// If the step is retried, readers are told to discard its chunks. Once the attempt has ended, chunks are dropped.
+func WriteChunk(ctx context.Context, value any) error {
+	from, _ := ctx.Value(originKey{}).(*origin)
+	if from == nil || from.attempt == nil {
+		return invalidUse(errors.New("WriteChunk needs the context of a step"))
+	}
+	text, err := encodeLive("the chunk", value, jsonvalue.EncodeResult)
+	if err != nil {
+		return invalidUse(err)
+	}
+	r := from.run
+	if r.throttle != nil {
+		r.throttle(ctx)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.steps.running[from.attempt] && r.send != nil {
+		r.send("chunk", wire.Chunk{Step: from.step, Data: string(text)})
+	}
+	return nil
+}
+
+// SetState shows a value of up to 250,000 bytes to clients, from the next commit on. It replaces the previous one.
+func (c *Context) SetState(value any) error {
+	text, err := encodeLive("the state", value, jsonvalue.Encode)
+	return c.record(err, func(r *run, _ *branch) {
+		if r.journal.state == nil {
+			r.journal.add(work{})
+		}
+		r.journal.state = text
+	})
+}
+
+// Request is a signal whose sender may be waiting for a reply.
+type Request[T any] struct {
+	Payload T
+
+	ctx      *Context
+	signalID string
+}
+
+// Reply answers the sender with a value of up to 250,000 bytes, at the next commit. Only the first reply counts.
+func (q *Request[T]) Reply(value any) error {
+	text, err := encodeLive("the reply", value, jsonvalue.EncodeResult)
+	return q.ctx.record(err, func(r *run, b *branch) {
+		start(r, r.create(b, "value", "$reply:"+q.signalID), string(text), work{})
+	})
+}
+
+// Receive is like [Signal], for a signal that the task replies to.
+func Receive[T any](ctx *Context, name string, timeout ...Timeout) (*Request[T], error) {
+	return StartReceive[T](ctx, name, timeout...).Wait()
+}
+
+// StartReceive is [Receive] without waiting.
+func StartReceive[T any](ctx *Context, name string, timeout ...Timeout) *Future[*Request[T]] {
+	future := startWait[*Request[T]](ctx, name, true, timeout, names.Identifier("signal name", name))
+	future.decode = func(text json.RawMessage) (*Request[T], error) {
+		payload, err := jsonvalue.Accept[T](text)
+		return &Request[T]{payload, ctx, future.node.signalID}, err
+	}
+	return future
+}
