@@ -21,6 +21,7 @@ var (
 
 	errInsideStep = invalidUse(errors.New(
 		"the task's Context and its futures cannot be used inside a step; move this to the task function"))
+	errPanicking      = errors.New("a deferred function used the task's Context during a panic, so nothing was started")
 	errWrongGoroutine = invalidUse(errors.New(
 		"the task's Context or one of its futures was used from another goroutine; start branches with holdfast.Go"))
 )
@@ -81,7 +82,7 @@ type branch struct {
 }
 
 // enter takes the lock and returns the calling branch. It ends the goroutine if the execution is over.
-// For any other goroutine it fails the step or the run, and returns without the lock.
+// For any other goroutine it fails the step or the run. It returns an error without the lock.
 func (r *run) enter() (*branch, error) {
 	from := goroutineOrigin()
 	if from != nil && from.run == r && from.branch == nil {
@@ -93,10 +94,16 @@ func (r *run) enter() (*branch, error) {
 		r.update(func() { r.fail(misuse) })
 		return nil, errWrongGoroutine
 	}
+	inPanic := panicking()
 	r.mu.Lock()
 	if r.closed || r.ending != nil {
 		r.mu.Unlock()
 		runtime.Goexit()
+	}
+	if inPanic { // the attempt will be replayed, and would not reach this work again
+		r.mu.Unlock()
+		warn(r.ctx, stack(), "%v", errPanicking)
+		return nil, errPanicking
 	}
 	return from.branch, nil
 }
@@ -104,10 +111,20 @@ func (r *run) enter() (*branch, error) {
 // mustEnter is enter for methods that cannot return an error. They must not return a false value either.
 func (r *run) mustEnter() *branch {
 	b, err := r.enter()
-	if err != nil {
+	if err == errPanicking {
+		panic(err)
+	} else if err != nil {
 		runtime.Goexit()
 	}
 	return b
+}
+
+// panicking reports whether a panic has called the caller's deferred function, also if that has recovered.
+func panicking() bool {
+	var callers [64]uintptr
+	return slices.ContainsFunc(callers[:runtime.Callers(3, callers[:])], func(pc uintptr) bool {
+		return runtime.FuncForPC(pc-1).Name() == "runtime.gopanic"
+	})
 }
 
 // update takes the lock, applies a change from outside the function, and acts on it.

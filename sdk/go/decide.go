@@ -19,6 +19,7 @@ const (
 	maxWaitedSignals    = 100
 	pollMS              = 5000 // for conditions that a decision cannot wait for
 	maxKeepalive        = 30 * time.Second
+	unfitResult         = "has a result that does not fit its type"
 )
 
 // advance applies the first replay rule that fits. It returns whether another may apply now.
@@ -275,8 +276,14 @@ func (r *run) diverge(entry *wire.Entry, problem string, cause *Failure) {
 	if isPatch {
 		what = "patch"
 	}
+	advice := "the code changed or is not deterministic"
+	if strings.HasPrefix(problem, unfitResult) {
+		advice = "change the type, then retry the task"
+	} else if r.failedBefore {
+		advice += ", or an earlier attempt started this in response to an error that was not final, such as in a deferred function"
+	}
 	failure := Failure{Reason: reasonDiverged, Step: entry.Name, Detail: storable(fmt.Sprintf(
-		"replay diverged: recorded %s %q %s; the code changed or is not deterministic", what, name, problem), 3000)}
+		"replay diverged: recorded %s %q %s; %s", what, name, problem, advice), 3000)}
 	if cause != nil {
 		failure.Cause = jsonvalue.Must(cause)
 	}

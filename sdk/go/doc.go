@@ -27,7 +27,9 @@
 //   - Use [Go], [All] and [Race] instead of the go statement, channels and select. Do not hold a lock across a wait.
 //   - Return values from a step instead of assigning outer variables: a recorded step does not execute on replay.
 //   - A run that leaves memory ends with [runtime.Goexit], so its deferred functions execute each time.
-//     They stop at their first use of the Context.
+//     They stop at their first use of the Context, and start nothing during a panic.
+//   - If you undo work in response to an error, also in a deferred function, return a final error such as [Fail].
+//     After any other error the function is replayed, and must reach that work again.
 //
 // A task that never uses its Context for these is a plain job, and may do anything.
 //

@@ -12,6 +12,8 @@ import (
 var (
 	// ErrStepFailed means that a step returned a [FailError] or used all its attempts.
 	ErrStepFailed = errors.New("step_failed")
+	// ErrStepTimeout is an ErrStepFailed whose last attempt reached the step's or the task's timeout.
+	ErrStepTimeout = errors.New("step_timeout")
 	// ErrCallFailed means that a call had no effect, or was [SafeToRepeat] and used all its attempts.
 	// An unknown outcome is never an error.
 	ErrCallFailed = errors.New("call_failed")
@@ -74,6 +76,11 @@ func (e *ActionError) Error() string { return fmt.Sprintf("%q: %s", e.Name, e.Fa
 
 // Unwrap returns the kind, such as [ErrCallFailed].
 func (e *ActionError) Unwrap() error { return e.kind }
+
+// Is matches [ErrStepTimeout].
+func (e *ActionError) Is(target error) bool {
+	return target == ErrStepTimeout && e.kind == ErrStepFailed && e.Failure.Type == timeoutType
+}
 
 // FailError ends a task or step without further attempts. Only Err is required.
 type FailError struct {

@@ -98,6 +98,9 @@ func causes(err error) (all []error) {
 // classify calls the application's error methods, so the caller must not hold the run's lock. It never panics.
 func classify(err error, function any) (v verdict) {
 	v.failure = Failure{Reason: "exception", Detail: storable(fmt.Sprint(err), 1000), Traceback: location(function)}
+	if value := reflect.ValueOf(err); value.Kind() == reflect.Pointer && value.IsNil() {
+		v.failure.Detail = fmt.Sprintf("a nil %T was returned as a non-nil error", err)
+	}
 	defer func() { _ = recover() }() // such as a nil pointer in an error; what is known so far is enough
 	decided := false                 // the outermost of the SDK's errors counts
 	for _, wrapped := range causes(err) {

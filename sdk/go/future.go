@@ -102,7 +102,7 @@ func (f *Future[T]) result() error {
 		r.ending = &wire.Decision{}
 		runtime.Goexit()
 	default: // the work is done, so an error would make the function handle a failure that did not happen
-		r.divergeHere(&wire.Entry{Name: n.name, Kind: n.kind}, fmt.Sprintf("has a result that does not fit its type (%s)", problem))
+		r.divergeHere(&wire.Entry{Name: n.name, Kind: n.kind}, fmt.Sprintf("%s (%s)", unfitResult, problem))
 	}
 	return n.err
 }

@@ -65,9 +65,10 @@ type run struct {
 	caughtUp   bool  // the function has passed the code that an earlier execution logged
 
 	// The ending.
-	output     json.RawMessage
-	ending     *wire.Decision
-	divergence json.RawMessage
+	failedBefore bool // an earlier attempt ended with an error
+	output       json.RawMessage
+	ending       *wire.Decision
+	divergence   json.RawMessage
 
 	// The invocation.
 	send         wire.Send // set while the pod holds the lease
@@ -105,6 +106,10 @@ func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 	r.ctx, r.cancel = context.WithCancel((&origin{invocation: &r.invocation, run: r}).attach(context.Background()))
 	// After its last recorded result, the function has already run until it was next idle, unless it failed there.
 	r.caughtUp = start.Failures > 0 || !slices.ContainsFunc(start.Journal, func(row wire.Row) bool { return row.RunID == start.RunID })
+	for _, row := range start.Journal {
+		ended := slices.ContainsFunc(row.Entries, func(e *wire.Entry) bool { return e != nil && e.Type == "reset" })
+		r.failedBefore = r.failedBefore || ended && row.RunID == start.RunID
+	}
 	input := start.Input
 	r.root = &branch{source: task.source, fn: func() (err error) {
 		r.output, err = task.execute(r.ctx, r, jsonvalue.Ordered(input))

@@ -106,7 +106,7 @@ func TestCrashesAreFailedAttempts(t *testing.T) {
 	for detail, crash := range map[string]func() (int, error){
 		"panic: kaput":   func() (int, error) { panic("kaput") },
 		"runtime.Goexit": func() (int, error) { runtime.Goexit(); return 0, nil },
-		"<nil>":          func() (int, error) { return 0, (*brokenError)(nil) },
+		"a nil *holdfast_test.brokenError was returned": func() (int, error) { return 0, (*brokenError)(nil) },
 	} {
 		t.Run(detail, func(t *testing.T) {
 			attempts := 0
@@ -228,7 +228,7 @@ func TestAResultOfAnotherTypeIsNotACallFailure(t *testing.T) {
 		}
 		return nil, nil
 	})
-	if wantFailure(t, run, "replay_diverged", "does not fit int"); len(run.Calls()) != 1 {
+	if wantFailure(t, run, "replay_diverged", "does not fit int); change the type"); len(run.Calls()) != 1 {
 		t.Error("the function paid again")
 	}
 }
@@ -423,13 +423,67 @@ func TestLogLinesHaveIDsAndAreNotRepeated(t *testing.T) {
 func TestAStepSeesItsDeadline(t *testing.T) {
 	seen := make(chan error, 1)
 	_, run := start(func(ctx *hf.Context) (any, error) {
-		return hf.Step(ctx, "s", func(ctx context.Context) (int, error) {
+		_, err := hf.Step(ctx, "s", func(ctx context.Context) (int, error) {
 			<-ctx.Done()
 			seen <- ctx.Err()
 			return 0, ctx.Err()
 		}, hf.StepOpts{Attempts: 1, Timeout: time.Millisecond})
+		if !errors.Is(err, hf.ErrStepTimeout) || !errors.Is(err, hf.ErrStepFailed) {
+			return "another error", nil
+		}
+		return nil, err
 	})
 	if wantFailure(t, run, "step_failed", "no result within 1ms"); <-seen != context.DeadlineExceeded {
 		t.Error("the step was cancelled instead")
 	}
+}
+
+func TestAPanicStartsNoDeferredWork(t *testing.T) {
+	attempts := 0
+	_, run := start(func(ctx *hf.Context) (any, error) {
+		defer hf.Call(ctx, "release", echo, 1)
+		defer ctx.Sleep(time.Second)
+		_, _ = hf.Step(ctx, "s", one)
+		if attempts++; attempts == 1 {
+			panic("transient")
+		}
+		return hf.Call(ctx, "work", echo, 2)
+	})
+	if len(run.Calls()) > 0 {
+		t.Fatal("a call was sent during the panic")
+	}
+	if wantOutput(t, run, "2"); run.Calls()[1].Name != "release" {
+		t.Error("the deferred call did not come last")
+	}
+}
+
+func TestADivergenceAfterAFailedAttemptNamesDeferredWork(t *testing.T) {
+	attempts := 0
+	_, run := start(func(ctx *hf.Context) (any, error) {
+		defer hf.Call(ctx, "release", echo, 1)
+		if attempts++; attempts <= 2 { // once more for the call's result
+			return nil, errors.New("transient")
+		}
+		return hf.Call(ctx, "work", echo, 2)
+	})
+	wantFailure(t, run, "replay_diverged", "such as in a deferred function")
+}
+
+func TestToolResultsThatCannotBeStored(t *testing.T) {
+	app, task := appOf(func(ctx *hf.Context) (any, error) {
+		return nil, hf.All(ctx, hf.StartCall(ctx, "nan", hf.ToolNamed[bool, any]("tool"), true),
+			hf.StartCall(ctx, "inexact", hf.ToolNamed[bool, any]("tool"), false))
+	})
+	hf.NewTool(app, "tool", func(_ context.Context, _ *hf.Operation, nan bool) (any, error) {
+		return map[bool]any{true: math.NaN(), false: "\xff"}[nan], nil
+	})
+	if run := holdfasttest.Start(newRunner(app), task, none{}); run.Call("nan").Status != "unknown" || run.Call("inexact").Status != "succeeded" {
+		t.Error(run.Call("nan").Status, run.Call("inexact").Status)
+	}
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.Contains(got, "Err has the type error") {
+			t.Error(got)
+		}
+	}()
+	hf.NewTool(app, "other", func(context.Context, *hf.Operation, int) ([]struct{ Err error }, error) { return nil, nil })
 }

@@ -103,12 +103,16 @@ func (*Tool[Req, Res]) requestType() reflect.Type { return reflect.TypeFor[Req](
 // ToolNamed refers to a configured HTTP, MCP or exec tool, or to one that is registered elsewhere.
 func ToolNamed[Req, Res any](name string) *Tool[Req, Res] { return &Tool[Req, Res]{name: name} }
 
-// NewTool registers fn as the tool name. It panics if the name is invalid or taken.
+// NewTool registers fn as the tool name. It panics if the name is invalid or taken, or if JSON cannot hold a Res.
 //
-// The call succeeds if fn returns no error. [Reject], [NotSent] and [Accepted] state what happened to the request;
+// The call succeeds if fn returns no error and a result that has a JSON form.
+// [Reject], [NotSent] and [Accepted] state what happened to the request;
 // they may be wrapped, but not joined with other errors. After any other error or a panic, the outcome is unknown.
 func NewTool[Req, Res any](app *App, name string, fn ToolFunc[Req, Res], opts ...ToolOpts) *Tool[Req, Res] {
 	chosen := only(opts)
+	if err := jsonvalue.Decodable(reflect.TypeFor[Res]()); err != nil { // otherwise this would show only after an effect
+		panic(fmt.Sprintf("holdfast: the result of tool %s cannot be stored: %v", name, err))
+	}
 	options := declare(chosen, chosen.Options)
 	if schema := jsonvalue.Schema(reflect.TypeFor[Res]()); schema != "" && options["result_schema"] == nil {
 		options["result_schema"] = schema

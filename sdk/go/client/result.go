@@ -67,6 +67,8 @@ func result[Out any](ctx context.Context, c *Client, w *wait) (output Out, err e
 	switch {
 	case event.Type != RunSucceeded && event.Omitted != nil:
 		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: holdfast.Failure{Raw: event.Omitted}}
+	case event.Type == SubmissionRejected && event.Failure.Reason == "missing":
+		return output, fmt.Errorf("%w: %w", ErrTaskNotFound, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: event.Failure})
 	case event.Type != RunSucceeded:
 		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: event.Failure}
 	case event.Omitted != nil:

@@ -116,7 +116,8 @@ type RetryOpts struct {
 }
 
 // Retry continues an ended task from its recorded steps. If holdfast refuses, the result is a [*holdfast.TaskError]
-// with the status "rejected". For an active task, the result is that of its current run.
+// with the status "rejected", and for an unknown task also [ErrTaskNotFound].
+// For an active task, the result is that of its current run.
 func Retry[Out any](ctx context.Context, c *Client, taskID string, opts ...RetryOpts) (*Submission[Out], error) {
 	return sendAndFollow[Out](ctx, c, record{Type: "retry", TaskID: taskID, RequestID: names.UUID(), Fresh: only(opts).Fresh}, 0)
 }

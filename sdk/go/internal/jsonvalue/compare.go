@@ -16,7 +16,11 @@ import (
 type problem struct{ path, text string }
 
 func (p *problem) Error() string {
-	return fmt.Sprintf("%.200s %s", cmp.Or(strings.TrimPrefix(p.path, "."), "the value"), p.text)
+	path := cmp.Or(strings.TrimPrefix(p.path, "."), "the value")
+	if len(path) > 100 {
+		path = fmt.Sprintf("%.40s...", path)
+	}
+	return path + " " + p.text
 }
 
 func (p *problem) under(format string, part any) *problem {
@@ -139,7 +143,8 @@ func (c comparison) sameFields(a, b reflect.Value, exportedOnly bool, depth int)
 		case field.IsExported() || field.Anonymous && indirect(field.Type).Kind() == reflect.Struct:
 			p = c.same(a.Field(i), decoded, depth)
 		case !exportedOnly && !a.Field(i).IsZero():
-			p = &problem{text: fmt.Sprintf("is an unexported field of %s; export it, or tag it `json:\"-\"`", a.Type())}
+			p = &problem{text: fmt.Sprintf(
+				"is an unexported field of %s; export it, tag it `json:\"-\"`, or store another type such as a string", a.Type())}
 		}
 		if p != nil {
 			return p.under(".%s", field.Name)

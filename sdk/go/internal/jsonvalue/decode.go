@@ -3,6 +3,7 @@ package jsonvalue
 import (
 	"bytes"
 	"cmp"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,7 +21,10 @@ func unmarshal(text []byte, into any) error {
 	decoder.UseNumber()
 	err := decoder.Decode(into)
 	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
-		kind, _, _ := strings.Cut(mismatch.Value, " ") // the rest is the value, which may be private
+		kind, number, _ := strings.Cut(mismatch.Value, " ") // the value may be private
+		if integer := reflect.Zero(mismatch.Type); strings.ContainsAny(number, ".eE") && (integer.CanInt() || integer.CanUint()) {
+			kind += " has a decimal point or exponent, so it"
+		}
 		return fmt.Errorf("%s: the JSON %s does not fit %s", cmp.Or(mismatch.Field, "value"), kind, mismatch.Type)
 	}
 	return err
@@ -86,6 +90,40 @@ func UnknownField[T any](text json.RawMessage) string {
 		}
 	}
 	return ""
+}
+
+// Decodable returns an error if a part of t can hold values that cannot be decoded into it again.
+func Decodable(t reflect.Type) error {
+	if p := undecodable(t, map[reflect.Type]bool{}); p != nil {
+		return p
+	}
+	return nil
+}
+
+func undecodable(t reflect.Type, seen map[reflect.Type]bool) *problem {
+	if pointer := reflect.PointerTo(t); seen[t] || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
+		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
+		return nil
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return undecodable(t.Elem(), seen)
+	case reflect.Struct:
+		for i := range t.NumField() {
+			field := t.Field(i)
+			if field.Tag.Get("json") != "-" && (field.IsExported() || field.Anonymous && indirect(field.Type).Kind() == reflect.Struct) {
+				if p := undecodable(field.Type, seen); p != nil {
+					return p.under(".%s", field.Name)
+				}
+			}
+		}
+	case reflect.Interface, reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128:
+		if t.Kind() != reflect.Interface || t.NumMethod() > 0 {
+			return &problem{text: fmt.Sprintf("has the type %s, which JSON cannot restore; use a concrete type", t)}
+		}
+	}
+	return nil
 }
 
 func nullable(t reflect.Type) bool {

@@ -55,10 +55,10 @@ func TestValuesThatWouldChangeAreRefusedByName(t *testing.T) {
 		"cannot be decoded again":       failure(struct{ Err error }{errors.New("x")}),
 		"cannot unmarshal \"{}\"":       failure(map[string]big.Int{"n": *big.NewInt(1)}),
 		"chan int, which JSON lacks":    failure(make(chan int)),
-		"cyclic":                        failure(cycle),
-		"nested more than 60":           failure(deep),
-		"half a surrogate pair":         failure(json.RawMessage(`"\ud800"`)),
-		"exceeds 800000 bytes":          failure(strings.Repeat("x", MaxBytes)),
+		"it cannot be stored as JSON: " + strings.Repeat("Next.", 8) + "... is cyclic": failure(cycle),
+		"nested more than 60":   failure(deep),
+		"half a surrogate pair": failure(json.RawMessage(`"\ud800"`)),
+		"exceeds 800000 bytes":  failure(strings.Repeat("x", MaxBytes)),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -117,13 +117,14 @@ func refusal[T any](text string) error {
 
 func TestDecodingRefusesToChangeAValue(t *testing.T) {
 	for want, err := range map[string]error{
-		"ID would be rounded":                    refusal[struct{ ID float64 }](`{"id":9007199254740993}`),
-		"[0] would be rounded":                   refusal[[]float32](`[16777217]`),
-		"has 3 items instead of 2":               refusal[[2]int](`[1,2,3]`),
-		"half a surrogate pair":                  refusal[string](`"\udc00"`),
-		"N: the JSON number does not fit int":    refusal[positive](`{"N":1.5}`),
-		"value: the JSON null does not fit bool": refusal[bool](`null`),
-		"N must be positive":                     refusal[*positive](`{"N":0}`),
+		"ID would be rounded":                      refusal[struct{ ID float64 }](`{"id":9007199254740993}`),
+		"[0] would be rounded":                     refusal[[]float32](`[16777217]`),
+		"has 3 items instead of 2":                 refusal[[2]int](`[1,2,3]`),
+		"half a surrogate pair":                    refusal[string](`"\udc00"`),
+		"N: the JSON number has a decimal point":   refusal[positive](`{"N":3.0}`),
+		"value: the JSON number does not fit int8": refusal[int8](`128`),
+		"value: the JSON null does not fit bool":   refusal[bool](`null`),
+		"N must be positive":                       refusal[*positive](`{"N":0}`),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -132,6 +133,16 @@ func TestDecodingRefusesToChangeAValue(t *testing.T) {
 	if err := errors.Join(refusal[struct{}](`null`), refusal[*positive](`null`), refusal[float64](`9007199254740992`),
 		refusal[string](`"\ud83d\ude00 \\ud800"`)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestNilCollectionsAreNull(t *testing.T) {
+	text, err := Encode("it", struct {
+		List    []int
+		Omitted []int `json:",omitzero"`
+	}{})
+	if err != nil || string(text) != `{"List":null}` {
+		t.Errorf("got %s, %v", text, err)
 	}
 }
 

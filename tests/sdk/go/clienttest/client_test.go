@@ -126,6 +126,13 @@ func TestRetry(t *testing.T) {
 	equal(t, failure(must(client.Retry[string](ctx, c, first.TaskID, client.RetryOpts{Fresh: true})).Result(ctx)).Status, "failed")
 }
 
+func TestRetryOfAnUnknownTask(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	_, err := must(client.Retry[any](ctx, c, rand.Text())).Result(ctx)
+	equal(t, errors.Is(err, client.ErrTaskNotFound), true)
+	equal(t, failure(0, err).Status, "rejected")
+}
+
 func TestCloseEndsWaits(t *testing.T) {
 	ctx, c := connect(t, client.Config{})
 	waiting := must(client.Submit(ctx, c, await, none{}))
