@@ -107,7 +107,7 @@ func invalidUse(err error) error { return &FailError{Reason: reasonInvalidUse, E
 // RetryAfterError uses one attempt of a task or step, and chooses the delay before the next.
 type RetryAfterError struct {
 	Err   error
-	Delay time.Duration // at most 365 days
+	Delay time.Duration // at most 366 days
 }
 
 // RetryAfter returns a [RetryAfterError].

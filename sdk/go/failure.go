@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"syscall"
+	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 )
@@ -16,6 +17,7 @@ import (
 const (
 	maxCauses = 100 // errors can form a cycle
 	maxWaitMS = 365 * 86_400_000
+	maxDelay  = 366 * 24 * time.Hour // before another attempt
 )
 
 // crashError is a panic or runtime.Goexit in the application's code.
@@ -124,8 +126,11 @@ func classify(err error, function any) (v verdict) {
 			}
 		case *RetryAfterError:
 			if !decided {
-				delay := min(milliseconds(e.Delay), maxWaitMS)
-				decided, v.delayMS = true, &delay
+				delay := milliseconds(e.Delay)
+				if decided, v.delayMS = true, &delay; e.Delay > maxDelay {
+					v.final, v.delayMS, v.failure.Reason = true, nil, reasonInvalidUse
+					v.failure.Detail += " (the delay of RetryAfter exceeds 366 days)"
+				}
 			}
 		case *crashError:
 			v.failure.Type, v.failure.Traceback = "panic", cmp.Or(storable(e.stack, 3400), v.failure.Traceback)

@@ -58,8 +58,8 @@ func StartStep[T any](ctx *Context, name string, fn func(context.Context) (T, er
 		return string(text), nil
 	}
 	err := names.Action(name)
-	if o := s.opts; o.Attempts < 0 || o.Delay < 0 || o.MaxDelay < 0 || o.Timeout < 0 {
-		err = fmt.Errorf("the options of step %q must not be negative", name)
+	if o := s.opts; o.Attempts < 0 || o.Delay < 0 || o.MaxDelay < 0 || o.Timeout < 0 || max(o.Delay, o.MaxDelay) > maxDelay {
+		err = fmt.Errorf("the options of step %q must not be negative, and its delays at most 366 days", name)
 	}
 	return begin[T](ctx, err, func(r *run, b *branch) (*node, error) {
 		s.action = r.create(b, "step", name)

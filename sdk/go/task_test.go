@@ -246,6 +246,8 @@ func TestInvalidValuesFailWithoutAnEffect(t *testing.T) {
 		{"invalid_use", "[x] is NaN", func(ctx *hf.Context) (any, error) { return hf.Call[any](ctx, "c", echo, nan) }},
 		{"invalid_use", "[x] is NaN", func(ctx *hf.Context) (any, error) { return nil, ctx.Publish("topic", "", nan) }},
 		{"failed", "[x] is NaN", func(*hf.Context) (any, error) { return nil, &hf.FailError{Data: nan} }},
+		{"invalid_use", "366 days", func(*hf.Context) (any, error) { return nil, hf.RetryAfter(math.MaxInt64, nil) }},
+		{"invalid_use", "366 days", func(ctx *hf.Context) (any, error) { return hf.Step(ctx, "s", one, hf.StepOpts{Delay: math.MaxInt64}) }},
 		{"invalid_use", "reserved", func(ctx *hf.Context) (any, error) { return nil, ctx.Emit("Run.done", nil) }},
 		{"invalid_use", "struct or map", func(ctx *hf.Context) (any, error) { return nil, ctx.Emit("done", 1) }},
 		{"invalid_use", "signal name", func(ctx *hf.Context) (any, error) { return hf.Signal[any](ctx, "a b") }},

@@ -20,12 +20,15 @@ import (
 
 const (
 	reconnectTime = time.Minute
+	retryPause    = 250 * time.Millisecond
 	maxEventBytes = 4 << 20
 	replyWait     = 10 * time.Second // of one request for a reply
 )
 
 // ErrNoReply means that the run ended without replying to a request.
 var ErrNoReply = errors.New("the run ended without a reply")
+
+var errInvalidEvent = errors.New("the stream has an invalid event")
 
 // StreamEvent is an item of a run's stream.
 type StreamEvent struct {
@@ -52,10 +55,11 @@ func (c *Client) Stream(ctx context.Context, taskID string, opts ...StreamOpts) 
 	return func(yield func(*StreamEvent, error) bool) {
 		ctx, release := c.bound(ctx)
 		defer release()
-		s := &stream{api: c.api, taskID: taskID, opts: chosen, yield: yield, heard: time.Now()}
+		s := &stream{api: c.api, taskID: taskID, opts: chosen, yield: yield}
 		err := c.needAPI(taskID)
-		for err == nil && !s.ended {
-			err = retryUntil(ctx, s.read(ctx), s.heard.Add(reconnectTime))
+		for began := time.Now(); err == nil && !s.ended; {
+			err = s.read(ctx)
+			err = retry(ctx, err, began, s.heard)
 		}
 		if err != nil && !s.ended {
 			yield(nil, notFound(err))
@@ -70,18 +74,22 @@ func (c *Client) needAPI(taskID string) error {
 	return names.ID("task ID", taskID)
 }
 
-// retryUntil returns nil, after a pause, if a request that failed with err should be repeated.
-func retryUntil(ctx context.Context, err error, deadline time.Time) error {
-	var refusal *APIError
+// retry returns nil, after a pause, if a request that failed with err should be repeated. heard is the time of the
+// API's last answer. An address that has never answered is more likely wrong than restarting.
+func retry(ctx context.Context, err error, began, heard time.Time) error {
+	transient := !heard.IsZero() && !errors.Is(err, errInvalidEvent) && !errors.Is(err, bufio.ErrTooLong)
+	if refusal := (*APIError)(nil); errors.As(err, &refusal) {
+		transient = refusal.Status >= http.StatusBadGateway && refusal.Status <= http.StatusGatewayTimeout
+	}
 	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.As(err, &refusal) && refusal.Status < http.StatusInternalServerError || time.Now().After(deadline):
+	case !transient || min(time.Since(began), time.Since(heard)) > reconnectTime:
 		return err
 	}
-	return sleep(ctx, 250*time.Millisecond)
+	return sleep(ctx, retryPause)
 }
 
 type stream struct {
@@ -143,7 +151,7 @@ func (s *stream) dispatch(event *StreamEvent) error {
 		Data, State json.RawMessage
 	}
 	if err := json.Unmarshal(event.Data, &body); err != nil {
-		return fmt.Errorf("the stream of task %q has an invalid event: %w", s.taskID, err)
+		return fmt.Errorf("task %q: %w: %w", s.taskID, errInvalidEvent, err)
 	}
 	s.opts.After, event.Step, event.Index = cmp.Or(event.Position, s.opts.After), body.Step, body.Index
 	switch event.Type {
@@ -189,7 +197,7 @@ func Request[T any](ctx context.Context, c *Client, taskID, name string, payload
 	body := map[string]any{
 		"name": name, "payload": signal.Payload, "signal_id": signal.SignalID, "reason": defaultReason, "timeout_ms": replyWait.Milliseconds(),
 	}
-	for began, heard := time.Now(), time.Now(); ; {
+	for began, heard := time.Now(), (time.Time{}); ; {
 		var answer struct {
 			Outcome string
 			Reply   json.RawMessage
@@ -200,12 +208,13 @@ func Request[T any](ctx context.Context, c *Client, taskID, name string, payload
 			return jsonvalue.Decode[T](answer.Reply)
 		case err == nil:
 			heard = time.Now()
+			_ = sleep(ctx, retryPause) // a server that is full answers at once
 		case errors.As(err, &refusal) && refusal.Code == "terminal":
 			return reply, fmt.Errorf("task %q: %w", taskID, ErrNoReply)
 		case refusal != nil && refusal.Status == http.StatusNotFound && time.Since(began) < notFoundTime:
 			_ = sleep(ctx, 100*time.Millisecond) // the submission may still be in Kafka
 		default:
-			if err = retryUntil(ctx, err, heard.Add(reconnectTime)); err != nil {
+			if err = retry(ctx, err, began, heard); err != nil {
 				return reply, notFound(err)
 			}
 		}

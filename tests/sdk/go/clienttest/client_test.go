@@ -188,6 +188,8 @@ func TestAPIRunsAndSchedules(t *testing.T) {
 func TestAPIStreamStateAndReplies(t *testing.T) {
 	ctx, c := connect(t, client.Config{})
 	id := must(client.Submit(ctx, c, hf.TaskNamed[none, any]("chat"), none{})).TaskID
+	for _, err := c.Status(ctx, id); errors.Is(err, client.ErrTaskNotFound); _, err = c.Status(ctx, id) {
+	}
 	equal(t, must(client.State[int64](ctx, c, id)), int64(0))
 	for range 2 {
 		reply := must(client.Request[int64](ctx, c, id, "ask", math.MaxInt64, client.RequestOpts{SignalID: id}))
