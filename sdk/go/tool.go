@@ -66,6 +66,10 @@ type ToolOpts struct {
 	EscalateAfter time.Duration `option:"escalate_after_ms"`
 	// AbsentIsFinalAfter is the time from which [ErrAbsent] lets the call be sent again. Default: never.
 	AbsentIsFinalAfter time.Duration `option:"absent_is_final_after_ms"`
+	// RequireApproval holds each call until an operator approves it. A call that is denied, or not approved within
+	// ApprovalTimeout if that is set, fails with the reason approval_denied or approval_timeout.
+	RequireApproval bool
+	ApprovalTimeout time.Duration `option:"approval_timeout_ms"`
 	// Compensate is a [Tool] whose request is this tool's [Compensation]. It undoes a call in a rollback, or if the
 	// call succeeds after its run was cancelled.
 	Compensate AnyTool
@@ -116,6 +120,9 @@ func NewTool[Req, Res any](app *App, name string, fn ToolFunc[Req, Res], opts ..
 	options := declare(chosen, chosen.Options)
 	if schema := jsonvalue.Schema(reflect.TypeFor[Res]()); schema != "" && options["result_schema"] == nil {
 		options["result_schema"] = schema
+	}
+	if chosen.RequireApproval {
+		options["approval"] = "required"
 	}
 	if undo := chosen.Compensate; undo != nil {
 		if want := reflect.TypeFor[Compensation[Req, Res]](); undo.requestType() != want {

@@ -27,10 +27,13 @@ type Call struct {
 	Executions int // of the tool function
 	Lookups    int
 	RemoteID   string
+	// Approval is "" if the tool needs none, or else "pending", "approved", "denied", "expired" or "withdrawn".
+	Approval string
 
 	child       *task
 	lookupMS    int64
 	lookupsLeft int
+	approvalMS  int64
 	settledAt   time.Time
 	sequence    int
 }
@@ -56,6 +59,7 @@ func (t *task) register(intent *wire.Intent) {
 	if intent.Handler != "" {
 		call.Tool, call.Request = "holdfast.task", jsonvalue.Ordered(intent.Input)
 	}
+	t.runner.requestApproval(call)
 	if old := t.adoptable[call.Name]; old != nil && (intent.EffectVersion <= 1 || bytes.Equal(old.Request, call.Request)) {
 		call = old
 	} else if intent.Handler != "" {
@@ -79,6 +83,10 @@ func (t *task) compensate(call *Call) {
 
 func (t *task) advance(call *Call) {
 	switch {
+	case call.Approval == "pending":
+		if call.approvalMS <= t.runner.nowMS {
+			call.refuse("expired", "approval_timeout", "the call was not approved in time")
+		}
 	case call.Status == "prepared":
 		t.dispatch(call)
 	case call.Status == "unknown" && call.lookupMS <= t.runner.nowMS:

@@ -60,7 +60,11 @@ func (t *task) blocked() error {
 		waits = append(waits, fmt.Sprintf("signal %q", name))
 	}
 	for _, name := range t.awaitedCalls {
-		waits = append(waits, fmt.Sprintf("%q (%s)", name, t.named[name].Status))
+		state := t.named[name].Status
+		if t.named[name].Approval == "pending" {
+			state = "needs approval"
+		}
+		waits = append(waits, fmt.Sprintf("%q (%s)", name, state))
 	}
 	return fmt.Errorf("%w: %s waits for %s", ErrBlocked, t.id, strings.Join(waits, ", "))
 }

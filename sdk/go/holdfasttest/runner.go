@@ -28,6 +28,7 @@ type Runner struct {
 	app     wire.Harness
 	tools   map[string]wire.Harness // replacements
 	lookups map[string]wire.Harness
+	guarded map[string]bool // configured tools that need approval
 	nowMS   int64
 	tasks   []*task
 	events  []keyedEvent
@@ -46,7 +47,7 @@ type keyedEvent struct {
 func NewRunner(app *holdfast.App) *Runner {
 	return &Runner{
 		app: wire.Open(app), tools: map[string]wire.Harness{}, lookups: map[string]wire.Harness{},
-		lose: map[string]bool{}, nowMS: time.Now().UnixMilli(), crashAt: -1,
+		guarded: map[string]bool{}, lose: map[string]bool{}, nowMS: time.Now().UnixMilli(), crashAt: -1,
 	}
 }
 
@@ -161,6 +162,8 @@ func (r *Runner) skip(limitMS int64) bool {
 		for _, call := range t.calls {
 			if call.Status == "unknown" && call.lookupsLeft > 0 {
 				wakeMS = min(wakeMS, call.lookupMS)
+			} else if call.Approval == "pending" {
+				wakeMS = min(wakeMS, call.approvalMS)
 			}
 		}
 	}

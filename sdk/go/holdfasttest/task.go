@@ -66,7 +66,9 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	t.status, t.outcome, t.signals = status, jsonvalue.Ordered(outcome), nil
 	for _, call := range t.calls {
 		if call.Status == "prepared" {
-			call.Status = "cancelled"
+			if call.Status = "cancelled"; call.Approval != "" {
+				call.Approval = "withdrawn"
+			}
 		} else if call.child != nil && call.open() && status != "succeeded" {
 			call.child.end("cancelled", cancelled)
 		}

@@ -215,3 +215,26 @@ func TestAPIStreamStateAndReplies(t *testing.T) {
 		t.Error("an event after the end:", event)
 	}
 }
+
+func TestAPIApprovals(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	pending := func() (*client.Submission[string], client.Approval) {
+		task := must(client.Submit(ctx, c, hf.TaskNamed[none, string]("guarded"), none{}))
+		for ; ; time.Sleep(50 * time.Millisecond) {
+			if found := must(c.Approvals(ctx, client.ApprovalsOpts{TaskID: task.TaskID})); len(found) > 0 {
+				return task, found[0]
+			}
+		}
+	}
+	task, approval := pending()
+	equal(t, approval.ExpiresAt.Sub(approval.RequestedAt).Round(time.Minute), time.Hour)
+	var refusal *client.APIError
+	errors.As(c.Approve(ctx, approval.OperationID, fmt.Sprintf("sha256:%064d", 0), ""), &refusal)
+	equal(t, refusal.Code, "digest_mismatch")
+	must(0, c.Approve(ctx, approval.OperationID, approval.RequestDigest, ""))
+	equal(t, must(task.Result(ctx)), "wired")
+
+	task, approval = pending()
+	must(0, c.Deny(ctx, approval.OperationID, approval.RequestDigest, "too much"))
+	equal(t, failure(task.Result(ctx)).Failure.Detail, `"c": too much`)
+}

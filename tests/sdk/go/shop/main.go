@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"time"
 
 	hf "holdfast.local/holdfast"
 )
@@ -59,5 +60,9 @@ func main() {
 		}
 		return hf.Signal[any](ctx, "ask")
 	})
+	wire := hf.NewTool(app, "wire", func(_ context.Context, _ *hf.Operation, order object) (string, error) {
+		return "wired", nil
+	}, hf.ToolOpts{RequireApproval: true, ApprovalTimeout: time.Hour})
+	hf.NewTask(app, "guarded", func(ctx *hf.Context, _ struct{}) (string, error) { return hf.Call(ctx, "c", wire, object{"cents": 5}) })
 	app.Serve()
 }
