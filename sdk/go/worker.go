@@ -227,8 +227,11 @@ func (w *worker) receive(id, verb string, body []byte) error {
 	case (verb == "start" || verb == "check") && message.Context == nil:
 		return errors.New("it has no context")
 	case verb == "start":
-		age := max(0, time.Since(time.UnixMilli(message.SentMS)))
-		return w.start(id, message.Context, time.Duration(message.TimeoutMS)*time.Millisecond, age)
+		age, timeout := time.Since(time.UnixMilli(message.SentMS)), time.Duration(message.TimeoutMS)*time.Millisecond
+		if age < 0 || age > timeout { // the host's clock has jumped
+			age = 0
+		}
+		return w.start(id, message.Context, timeout, age)
 	case verb == "check":
 		go func() { w.send(id, "checked", map[string]any{"failure": w.app.check(message.Context)}) }()
 	case r == nil:

@@ -150,3 +150,14 @@ func TestHooksRunInOrder(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAJumpOfTheHostsClockDoesNotMoveTheRuns(t *testing.T) {
+	app := NewApp()
+	NewTask(app, "task", func(ctx *Context, _ struct{}) (string, error) { return ctx.Now().Format("2006-01-02T15"), nil })
+	p := connect(t, app)
+	for _, jump := range []time.Duration{-48 * time.Hour, 48 * time.Hour} {
+		fmt.Fprintf(p.input, `1 start {"sent_ms":%d,"timeout_ms":300000,"context":{"handler":"task","now":"2030-01-01T00:00:00Z","input":{}}}`+"\n",
+			time.Now().Add(jump).UnixMilli())
+		p.expect(`"output":"2030-01-01T00"`)
+	}
+}
