@@ -93,8 +93,8 @@ struct app *app_open(const char *path, struct arena *arena)
         .path = path, .watched = folder_of(path, arena), .sources = "[!.]*.@(py|?(m|c)[jt]s)"};
     const char *program = NULL;
     if (access(path, R_OK) != 0) {
-        say_error("name the application's source file, Go package or jar", "%s: %s", path,
-                  strerror(errno));
+        say_error("name the application's source file, Go package, jar or executable", "%s: %s",
+                  path, strerror(errno));
     } else if (matches("*.go", path) || has_go_files(path)) {
         return open_go(app, arena);
     } else if (matches("*.py", path)) {
@@ -109,9 +109,17 @@ struct app *app_open(const char *path, struct arena *arena)
         program = "java -jar";
         app->watched = path;
         app->sources = "*";
+    } else if (!is_folder(path) && access(path, X_OK) == 0) {
+        app->watched = path;
+        app->sources = "*";
+        app->command = arena_printf(arena, "exec %s%s", strchr(path, '/') == NULL ? "./" : "",
+                                    shell_word(span_of(path), arena));
+        return app;
     } else {
         say_error("for other programs, use --set worker.app.command=COMMAND",
-                  "%s is not a Python, JavaScript or TypeScript file, a Go package or a jar", path);
+                  "%s is not a Python, JavaScript or TypeScript file, a Go package, a jar or an "
+                  "executable",
+                  path);
     }
     if (program == NULL)
         return NULL;

@@ -8,12 +8,13 @@
 struct app {
     const char *path;    /* as the user named it */
     const char *command; /* of its worker */
-    const char *watched; /* a folder, or the jar */
+    const char *watched; /* a folder, or the jar or executable */
     const char *sources; /* the pattern of the file names that are watched */
     const char *build_folder, *build_log, *binary; /* NULL unless it is a Go program */
 };
 
-/* A source file, Go package or jar, or NULL. The arena owns it and removes what was built. */
+/* A source file, Go package, jar or executable, or NULL. The arena owns it and removes what was
+ * built. */
 struct app *app_open(const char *path, struct arena *arena);
 /* Compiles a Go program. Other applications need no build. */
 MUST_CHECK bool app_build(const struct app *app);

@@ -3,12 +3,12 @@
 import pytest
 
 from tests.sdk.cluster import PATIENCE, Cluster
-from tests.sdk.languages import worker
+from tests.sdk.languages import LANGUAGES, worker
 
 pytestmark = pytest.mark.timeout(300)
 
 
-@pytest.fixture(params=["python", "typescript", pytest.param("java", marks=pytest.mark.java)])
+@pytest.fixture(params=LANGUAGES)
 def command(request):
     return worker(request, request.param, "ledger")
 

@@ -153,14 +153,16 @@ def paid_order(cluster, task_id):
     return submission
 
 
-def test_replay_checks_a_package_against_encrypted_runs(cluster):
+def test_replay_checks_a_package_against_encrypted_runs(cluster, go_app):
     order = paid_order(cluster, "replayed")
     stored = cluster.db.one("SELECT string_agg(entries::text, '') FROM @schema@.run_journal")
     assert CARD not in stored
-    for code, groups in (("quote", []), ("renamed", [("order", "quote", 1)])):
-        command = cluster.command("replay", str(MODULE / "shop"), "--json")
+    for app, code, groups in ((MODULE / "shop", "quote", []), ("shop", "renamed", [("order", "quote", 1)])):
+        command = cluster.command("replay", str(app), "--json")
         environment = os.environ | {"CODE": code, "GOFLAGS": "-buildvcs=false"}
-        done = subprocess.run(command, capture_output=True, text=True, env=environment, check=False)
+        done = subprocess.run(
+            command, capture_output=True, text=True, env=environment, cwd=go_app("shop")[0].parent, check=False
+        )
         assert done.returncode == len(groups), done.stderr
         assert [(g["handler"], g["step"], g["runs"]) for g in json.loads(done.stdout)["groups"]] == groups
     replace_worker(cluster.pods[-1])
@@ -184,7 +186,7 @@ def test_a_cancellation_rolls_back_and_logs_have_their_origin(cluster):
 
 
 @pytest.mark.parametrize(
-    ("path", "problem"), [("sdk/go/client", "requires exactly one main package"), ("docs", "a Go package or a jar")]
+    ("path", "problem"), [("sdk/go/client", "requires exactly one main package"), ("docs", "a jar or an executable")]
 )
 def test_replay_refuses_what_is_not_an_application(build, path, problem):
     done = subprocess.run(
