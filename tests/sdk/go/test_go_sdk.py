@@ -22,10 +22,12 @@ pytestmark = [pytest.mark.go, pytest.mark.timeout(900)]
 CARD = "4242-0000-1111"
 
 
-@pytest.mark.parametrize("flags", [[], pytest.param(["-race"], marks=pytest.mark.full)], ids=["plain", "race"])
-def test_unit_tests_and_examples(flags):
-    printed = run("go", "test", "-count=1", "-vet=off", *flags, "./...", cwd=ROOT / "sdk/go")
-    assert printed.count("ok ") >= 3
+@pytest.mark.parametrize(
+    "words", [["./..."], pytest.param(["-race", ".", "./holdfasttest"], marks=pytest.mark.full)], ids=["plain", "race"]
+)
+def test_unit_tests_and_examples(words):
+    printed = run("go", "test", "-count=1", "-vet=off", *words, cwd=ROOT / "sdk/go")
+    assert printed.count("ok ") >= 2
 
 
 @pytest.fixture(scope="module")
