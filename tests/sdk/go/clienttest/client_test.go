@@ -192,7 +192,7 @@ func TestAPIStreamStateAndReplies(t *testing.T) {
 	}
 	equal(t, must(client.State[int64](ctx, c, id)), int64(0))
 	for range 2 {
-		reply := must(client.Request[int64](ctx, c, id, "ask", math.MaxInt64, client.RequestOpts{SignalID: id}))
+		reply := must(client.Request[int64](ctx, c, id, "ask", math.MaxInt64, client.RequestOpts{SignalID: "ask:" + id}))
 		equal(t, reply, int64(math.MaxInt64-1))
 	}
 	equal(t, must(client.State[int64](ctx, c, id)), int64(math.MaxInt64))
