@@ -1,67 +1,72 @@
-"""A support agent. The model may ask to create tickets through an MCP server, and a person approves each one."""
+"""A Pydantic AI agent that pays invoices. Only the capability and the task at the end concern holdfast."""
 
-import json
 import os
-import urllib.request
 from dataclasses import dataclass
-from typing import Any
+
+import httpx2
+from pydantic_ai import Agent, RunContext, ToolAnnotations, ToolFailed
+from pydantic_ai.models.openai import OpenAIChatModel
 
 import holdfast
+from holdfast.pydantic_ai import HoldfastDurability
 
-MAX_TURNS = 20
-CREATE_TICKET = {
-    "name": "create_ticket",
-    "description": "Create a ticket for the engineering team.",
-    "parameters": {"type": "object", "properties": {"title": {"type": "string"}}, "required": ["title"]},
-}
+BANK_URL = os.environ.get("BANK_URL", "http://127.0.0.1:8702")
 app = holdfast.App()
 
 
 @dataclass
+class Customer:
+    account: str
+
+
+@dataclass
 class Question:
+    account: str
     text: str
 
 
-def ask_model(messages: list[dict[str, Any]]) -> Any:
-    body = {
-        "model": os.environ["OPENAI_MODEL"],
-        "messages": messages,
-        "tools": [{"type": "function", "function": CREATE_TICKET}],
-    }
-    headers = {"Content-Type": "application/json", "Authorization": f"Bearer {os.environ.get('OPENAI_API_KEY', '')}"}
-    request = urllib.request.Request(
-        os.environ["OPENAI_BASE_URL"] + "/chat/completions", json.dumps(body).encode(), headers
-    )
-    with urllib.request.urlopen(request, timeout=120) as response:
-        return json.load(response)["choices"][0]["message"]
+durability = HoldfastDurability[Customer](
+    app,
+    stream=True,
+    tools={
+        "pay_invoice": {
+            "capability": "idempotency_key",
+            "retention": "23h",
+            "approval": "required",
+            "approval_timeout": "1h",
+        }
+    },
+)
+agent = Agent(
+    OpenAIChatModel(os.environ["OPENAI_MODEL"]),
+    name="billing",
+    deps_type=Customer,
+    instructions="You help a customer with their invoices. Look them up before you pay one.",
+    capabilities=[durability],
+)
 
 
-async def use_tool(ctx: holdfast.Context, number: str, function: dict[str, str]) -> object:
-    if function["name"] != CREATE_TICKET["name"]:
-        return {"error": "no such tool"}
-    try:
-        title = str(json.loads(function["arguments"])["title"])
-    except (ValueError, KeyError, TypeError):
-        return {"error": "the arguments must be a JSON object with a title"}
-    # Each request has its own signal, so a late or repeated approval cannot approve a different ticket.
-    ctx.emit("approval.requested", {"signal": f"approve:{number}", "title": title})
-    try:
-        if await ctx.signal(f"approve:{number}", timeout="3d") is not True:
-            return {"error": "a person declined"}
-        return await ctx.call(f"ticket:{number}", "create_ticket", title=title)
-    except (holdfast.SignalTimeout, holdfast.CallFailed) as error:
-        return {"error": str(error)}
+@agent.tool(annotations=ToolAnnotations(read_only=True))
+async def list_invoices(ctx: RunContext[Customer]) -> object:
+    """List the customer's invoices."""
+    async with httpx2.AsyncClient(base_url=BANK_URL) as bank:
+        response = await bank.get("/invoices", params={"account": ctx.deps.account})
+    return response.raise_for_status().json()
+
+
+@agent.tool
+async def pay_invoice(ctx: RunContext[Customer], invoice: int, cents: int) -> object:
+    """Pay one invoice in full from the customer's account."""
+    payment = {"account": ctx.deps.account, "invoice": invoice, "cents": cents}
+    key = f"{ctx.run_id}-{invoice}-{cents}"
+    async with httpx2.AsyncClient(base_url=BANK_URL) as bank:
+        response = await bank.post("/payments", json=payment, headers={"Idempotency-Key": key})
+    if response.is_client_error:
+        raise ToolFailed(response.json()["error"])
+    return response.raise_for_status().json()
 
 
 @app.task(on_diverged="wait")
-async def support(ctx: holdfast.Context, question: Question) -> str:
-    messages: list[dict[str, Any]] = [{"role": "user", "content": question.text}]
-    for turn in range(MAX_TURNS):
-        reply = await ctx.step(f"model:{turn}", ask_model, messages, retry=holdfast.Retry(attempts=6))
-        messages.append(reply)
-        if not reply.get("tool_calls"):
-            return str(reply["content"])
-        for index, call in enumerate(reply["tool_calls"]):
-            result = await use_tool(ctx, f"{turn}.{index}", call["function"])
-            messages.append({"role": "tool", "tool_call_id": call["id"], "content": json.dumps(result)})
-    raise holdfast.Fail(f"no answer after {MAX_TURNS} turns")
+async def chat(ctx: holdfast.Context, question: Question) -> str:
+    result = await agent.run(question.text, deps=Customer(question.account))
+    return result.output

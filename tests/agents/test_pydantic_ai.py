@@ -185,15 +185,35 @@ async def times_out():
 
 
 @pytest.mark.parametrize("tool", [raises, hides_a_timeout, hides_a_server_error, cannot_parse_the_receipt, times_out])
-def test_an_unknown_outcome_never_reaches_the_model(app, make, model, tool):
+def test_an_unknown_outcome_never_reaches_the_model(app, make, model, tool, caplog):
     make().tool_plain(tool, name="pay", timeout=0.01 if tool is times_out else None)
     asked = model.script("go", {"calls": [["c1", "pay", {}]]})
     run = Runner(app).start("ask")
     with pytest.raises(Blocked, match=r'"c1" \(unknown\)'):
         run.result()
     assert asked == [0]
+    assert ("Timed out after 0.01 seconds. (caused by TimeoutError)" in caplog.text) == (tool is times_out)
     run.resolve("c1", {"detail": "the bank has no such payment"}, succeeded=False)
     assert "the bank has no such payment" in seen(run)[0]
+
+
+@pytest.mark.parametrize(
+    ("decide", "result"),
+    [
+        (lambda run: run.approve("c1"), "paid 5"),
+        (lambda run: run.deny("c1", "too much"), "denied and not executed: too much"),
+        (lambda run: None, "not approved in time"),
+    ],
+)
+def test_approval_also_overrides_a_read_only_annotation(app, make, model, decide, result):
+    agent, payments = make({"tools": {"pay": {"approval": "required", "approval_timeout": "1d"}}}), []
+    agent.tool_plain(lambda cents: payments.append(cents) or f"paid {cents}", name="pay", annotations=READ_ONLY)
+    model.script("go", PAY)
+    run = Runner(app).start("ask")
+    assert payments == []
+    decide(run)
+    assert result in seen(run)[0]
+    assert payments == ([5] if result == "paid 5" else [])
 
 
 def test_a_lookup_settles_an_unknown_outcome(app, make, model):
@@ -278,6 +298,49 @@ def test_structured_output_and_rich_results(app, make, model):
     final = {"calls": [["f", "final_result", {"cents": 5}]]}
     model.script("go", {"calls": [["s", "scan", {}], ["o", "odd", {}]]}, final)
     assert Runner(app).start(typed).result() == [2, 20, 2]
+
+
+class Order(BaseModel):
+    order_id: int = Field(alias="orderId")
+
+
+@pytest.mark.parametrize("read_only", [False, True])
+def test_results_keep_aliases_and_only_steps_stream(app, make, model, read_only):
+    @make({"tools": {"orders": {"read_only": read_only}}}).tool_plain
+    def orders() -> list[Order]:
+        holdfast.write_chunk("progress")
+        return [Order(orderId=1)]
+
+    model.script("go", {"calls": [["c1", "orders", {}]]})
+    run = Runner(app).start("ask")
+    assert seen(run) == ['[{"orderId":1}]']
+    assert run.chunks == ([("bot:orders", "progress")] if read_only else [])
+
+
+def test_the_model_is_told_of_a_read_that_is_too_large(app, make, model):
+    make().tool_plain(lambda: "x" * 900_000, name="read", annotations=READ_ONLY)
+    model.script("go", {"calls": [["c1", "read", {}]]})
+    assert "Ask for less" in seen(Runner(app).start("ask"))[0]
+
+
+def test_a_tool_is_retired_by_hiding_it_from_new_runs(llm, model):
+    def build(retired):
+        app = holdfast.App()
+        agent = Agent(llm, name="bot", deps_type=bool, capabilities=[HoldfastDurability(app)])
+        agent.tool_plain(lambda: "old", name="old", prepare=lambda ctx, tool: None if ctx.deps else tool)
+        if retired:
+            agent.tool_plain(lambda: "new", name="new")
+
+        @app.task
+        async def ask(ctx):
+            await agent.run("go", deps=retired and ctx.patched("without-old"), instructions=f"version {retired}")
+            await ctx.signal("end")
+
+        return app
+
+    model.script("go", {"calls": [["c1", "old", {}]]})
+    replay(build(True), Runner(build(False)).start("ask").history())
+    assert Runner(build(True)).start("ask").calls == {}
 
 
 class Connection:
@@ -475,6 +538,7 @@ def test_transient_provider_errors_are_retried(app, make, model):
     assert asked == [0]
     assert run.result() == "one two three four"
     assert asked == [0] * 4
+    assert run.chunks == [("bot:model", {"type": "text", "text": word}) for word in ("one ", "two ", "three ", "four")]
 
 
 @pytest.mark.parametrize(("status", "requests"), [(400, 1), (401, 1), (500, 2)])
@@ -602,6 +666,7 @@ def test_tools_that_would_not_be_durable_are_refused(app, make, model):
     [
         ({"pya": {}}, 'no tool or toolset "pya"; it has pay'),
         ({"pay": {"aproval": "required"}}, 'unknown setting "aproval"'),
+        ({"pay": {"approval": "required", "read_only": True}}, "must be a ledger call"),
     ],
 )
 def test_wrong_settings_stop_the_worker_from_starting(app, make, tools, problem):

@@ -16,10 +16,12 @@ import pytest
 from tests.lib.pod import Pod
 from tests.lib.stack import free_port, wait_until
 from tests.sdk import languages
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, run, worker_pid
+from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker, run, worker_pid
 
 pytestmark = pytest.mark.timeout(900)
 EXAMPLES = ROOT / "examples"
+# The agent is a model loop without a framework, as programs for release 0.2.0 have it.
+FOLDERS = {"agent": APPS / "agent_loop", "orders": EXAMPLES / "orders"}
 # "remote": the pod, while a service handles a request. "worker": only the worker process, at the same moment.
 POINTS = (
     "commit.before_write",
@@ -127,7 +129,7 @@ class World:
 def tickets(tmp_path_factory):
     folder, port = tmp_path_factory.mktemp("tickets"), free_port()
     server = Pod("tickets", folder / "log").launch(
-        [sys.executable, EXAMPLES / "agent/tickets.py", str(port)], cwd=folder
+        [sys.executable, FOLDERS["agent"] / "tickets.py", str(port)], cwd=folder
     )
     try:
         wait_until(lambda: "Uvicorn running" in server.tail(), PATIENCE, "the MCP server")
@@ -143,7 +145,7 @@ def world(request, example, point, how, build, postgres, kafka, tmp_path):
         if language := example.partition("-")[2]:
             worker = languages.worker(request, language, "orders")
         else:
-            worker = python_worker(request.getfixturevalue("python_site"), EXAMPLES / example / "app.py")
+            worker = python_worker(request.getfixturevalue("python_site"), FOLDERS[example] / "app.py")
         worker = f"SHOP_URL={url} OPENAI_BASE_URL={url} OPENAI_MODEL=test {worker}"
         cluster = Cluster(build, postgres, kafka, tmp_path, worker)
         cluster.settings |= SHORT_TIMES | {"ingest.enabled": "false", "relay.enabled": "false", "sweep.ttl_ms": 1000}
@@ -158,7 +160,7 @@ def world(request, example, point, how, build, postgres, kafka, tmp_path):
         for tool in ("charge", "ship", "refund") if example in ORDERS else ():
             cluster.settings |= {f"tool.{tool}.kind": "worker", f"tool.{tool}.timeout_ms": 2000}
         server.world = World(
-            cluster, point, how, ["--config", EXAMPLES / "agent/holdfast.conf"] if example == "agent" else []
+            cluster, point, how, ["--config", FOLDERS["agent"] / "holdfast.conf"] if example == "agent" else []
         )
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         yield server.world

@@ -6,7 +6,7 @@ import { createMCPClient } from "@ai-sdk/mcp";
 import { Experimental_StdioMCPTransport as StdioTransport } from "@ai-sdk/mcp/mcp-stdio";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { APICallError, generateText, Output, stepCountIs, streamText, tool, ToolLoopAgent } from "ai";
-import { App, Rejected } from "holdfast-sdk";
+import { App, Rejected, writeChunk } from "holdfast-sdk";
 import { currentOperation, durable } from "holdfast-sdk/ai";
 import { eachCrash, Runner } from "holdfast-sdk/testing";
 import { z } from "zod";
@@ -88,6 +88,22 @@ test("a crash at each point pays under one key", async () => {
   assert.ok(crashes >= 4);
 });
 
+test("a call waits for approval, and a denial or timeout is a refusal", async () => {
+  for (const [decide, result, count] of [
+    [(run) => run.approve("c1"), /paid 5/, 1],
+    [(run) => run.deny("c1", "too much"), /denied and not executed: too much/, 0],
+    [() => {}, /not approved in time/, 0],
+  ]) {
+    const { start, payments } = make({}, { tools: { pay: { approval: "required", approvalTimeout: "1d" } } });
+    await script("go", PAY);
+    const run = await start();
+    assert.deepEqual(payments, []);
+    await decide(run);
+    assert.match((await seen(run))[0], result);
+    assert.equal(payments.length, count);
+  }
+});
+
 test("refusals reach the model", async () => {
   const fails = (error) => simple(() => Promise.reject(error));
   const tools = { a: fails(new Rejected("declined")), b: fails(new RangeError("too much")), c: fails(new Error("not found")) };
@@ -120,6 +136,16 @@ test("input, context and messages arrive as without holdfast", async () => {
   assert.deepEqual(await seen(run), ['[2,200,"ada",1,"c1"]', "36", "go", "finished"]);
   assert.equal(calls(run, "request").filter(({ context }) => context.includes("messages")).length, 1);
   await assert.rejects((await make({ tools, toolsContext }).start()).result(), /context of tool transfer cannot be stored/);
+});
+
+test("results keep dates and bytes, and only a step's chunks are streamed", async () => {
+  const execute = () => (writeChunk("progress"), { at: new Date(0), data: Buffer.from("hi") });
+  const toModelOutput = ({ output }) => ({ type: "text", value: `${output.at.getUTCFullYear()} ${output.data}` });
+  const tools = { call: simple(execute, { toModelOutput }), read: simple(execute, { toModelOutput }) };
+  await script("go", { calls: Object.keys(tools).map((name) => [name, name, {}]) });
+  const run = await make({ tools }, { tools: { read: { readOnly: true } } }).start();
+  assert.deepEqual(await seen(run), ["1970 hi", "1970 hi"]);
+  assert.deepEqual(run.chunks, [{ step: "bot:read", data: "progress" }]);
 });
 
 test("settings for generateText and streamText, with structured output and usage", async () => {
@@ -180,6 +206,7 @@ test("transient provider errors are retried", async () => {
   assert.deepEqual(await asked(), [0]);
   assert.equal(await run.result(), "one two three four");
   assert.equal((await asked()).length, 5);
+  assert.deepEqual(run.chunks, ["one ", "two ", "three ", "four"].map((text) => ({ step: "bot:model", data: { type: "text", text } })));
 });
 
 test("a final provider error keeps its type", async () => {

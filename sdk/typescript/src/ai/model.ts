@@ -3,6 +3,7 @@ import { APICallError, gateway, wrapLanguageModel } from "ai";
 import type { App } from "../app.js";
 import type { StepOptions } from "../context.js";
 import { Fail, RetryAfter, StepFailed } from "../errors.js";
+import { writeChunk } from "../live.js";
 import { isObject } from "../values.js";
 import { append, expanded, fromJson, type Part, separateCallIds, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse } from "./task.js";
@@ -35,6 +36,8 @@ export interface ModelSettings extends StepOptions {
 const RETRY = { attempts: 6, delay: "2s" };
 const MAX_RETRY_AFTER_MS = 3_600_000;
 const MAX_BODY_CHARACTERS = 20_000;
+const CHUNK = /[^]{1,20000}/gu; // fits the limit of a chunk even if every character is escaped
+const CHUNK_TYPES: Record<string, string> = { "text-delta": "text", "reasoning-delta": "reasoning" };
 const durableModels = new WeakSet<object>();
 
 const generate: Request = async (model, params) => {
@@ -48,6 +51,8 @@ const stream: Request = async (model, params) => {
   const content: Part[] = [];
   for await (const part of stream) {
     if (part.type === "error") throw part.error;
+    const type = CHUNK_TYPES[part.type];
+    if (type) for (const text of part.delta?.match(CHUNK) ?? []) writeChunk({ type, text });
     append(content, part);
   }
   if (!content.some(({ type }) => type === "finish")) throw new Error("the model's stream ended before its response");

@@ -19,9 +19,11 @@ const DROPPED = /^(raw|ping|tool-input-.*)$/;
 export function toJson(value: unknown): unknown {
   if (value instanceof Date) return { [TAG]: "date", value: value.toJSON() };
   if (value instanceof URL) return { [TAG]: "url", value: value.href };
-  if (value instanceof Uint8Array) return { [TAG]: "bytes", value: Buffer.from(value).toString("base64") };
+  if (value instanceof Uint8Array)
+    return { [TAG]: Buffer.isBuffer(value) ? "buffer" : "bytes", value: Buffer.from(value).toString("base64") };
   if (Array.isArray(value)) return value.map(toJson);
   if (!isObject(value)) return typeof value === "number" && !Number.isFinite(value) ? null : value;
+  if (typeof value.toJSON === "function") return toJson(value.toJSON());
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, toJson(item)]));
 }
 
@@ -30,6 +32,7 @@ export function fromJson<T>(value: unknown): T {
   if (!isObject(value)) return value as T;
   if (value[TAG] === "date") return new Date(String(value.value)) as T;
   if (value[TAG] === "url") return new URL(String(value.value)) as T;
+  if (value[TAG] === "buffer") return Buffer.from(String(value.value), "base64") as T;
   if (value[TAG] === "bytes") return new Uint8Array(Buffer.from(String(value.value), "base64")) as T;
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, fromJson(item)])) as T;
 }

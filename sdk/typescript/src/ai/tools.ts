@@ -6,8 +6,9 @@ import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { asSchema } from "ai";
 import type { App, Operation, ToolOptions } from "../app.js";
-import { CallFailed, Fail, Rejected, StepFailed } from "../errors.js";
+import { CallFailed, Fail, Rejected, StepFailed, warn } from "../errors.js";
 import { operationName } from "../requests.js";
+import { scope } from "../scope.js";
 import { isObject, MAX_PAYLOAD_BYTES } from "../values.js";
 import { fromJson, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse } from "./task.js";
@@ -88,12 +89,12 @@ function readsMessages(execute: Execute): boolean {
   return name ? String(execute).includes(`${name}.messages`) : /\bmessages\b/.test(fields ?? "");
 }
 
-/** A generator's earlier values are preliminary results. */
+/** Returns the result to store. A generator's earlier values are preliminary results. */
 async function finalResult(result: unknown): Promise<unknown> {
-  if (!isObject(result) || !(Symbol.asyncIterator in result)) return result;
+  if (!isObject(result) || !(Symbol.asyncIterator in result)) return toJson(result);
   let last: unknown;
   for await (last of result as AsyncIterable<unknown>);
-  return last;
+  return toJson(last);
 }
 
 async function validated(tool: AgentTool, input: unknown): Promise<unknown> {
@@ -146,7 +147,7 @@ function refusal({ failure }: CallFailed | StepFailed): string {
 /** The AI SDK gives the message of a thrown error to the model. */
 async function outcome(task: AgentTask, handle: PromiseLike<unknown>): Promise<unknown> {
   try {
-    return await awaitAction(task, handle);
+    return fromJson(await awaitAction(task, handle));
   } catch (error) {
     if (!(error instanceof CallFailed || error instanceof StepFailed)) throw error;
     if (isObject(error.failure) && error.failure.reason === "invalid_use") return abort(task, error);
@@ -168,6 +169,15 @@ function asStep(app: App, name: string, execute: Execute, { timeout }: ToolSetti
       }
     };
     return outcome(task, task.ctx.step(name, attempt, { timeout }));
+  };
+}
+
+/** Only steps have a stream. An error would make the outcome unknown for the sake of a progress message. */
+function dropChunks(tool: string): () => void {
+  let warned = false;
+  return () => {
+    if (!warned) warn(`the chunks of tool ${tool} are dropped, because it is a ledger call and not a step`);
+    warned = true;
   };
 }
 
@@ -197,7 +207,8 @@ function declare({ app, agent, name, tool, settings, converter }: Declaration, e
     // A tool that passes `{ ...options }` on must not trip over the getter.
     Object.defineProperty(call, "messages", { enumerable: stored.messages !== undefined });
     try {
-      return await operations.run(op, async () => finalResult(await execute(input, call)));
+      const enter = () => operations.run(op, async () => finalResult(await execute(input, call)));
+      return await scope.run({ ...scope.getStore(), writeChunk: dropChunks(name) }, enter);
     } catch (error) {
       throw rejected?.(error) ? new Rejected(error instanceof Error ? error.message : String(error)) : error;
     }

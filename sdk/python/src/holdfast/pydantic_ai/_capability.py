@@ -6,12 +6,19 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
 
+from pydantic import TypeAdapter
 from pydantic_ai import (
     AbstractToolset,
     AgentRunResult,
     AgentStreamEvent,
     FunctionToolset,
+    PartDeltaEvent,
+    PartStartEvent,
     RunContext,
+    TextPart,
+    TextPartDelta,
+    ThinkingPart,
+    ThinkingPartDelta,
     ToolCallPart,
 )
 from pydantic_ai import durable_exec as durable
@@ -21,6 +28,7 @@ from pydantic_ai.tools import AgentDepsT
 
 from .. import _foreign
 from .._actions import Retry
+from .._live import write_chunk
 from .._replay import current_run
 from .._values import Duration
 from ..app import App
@@ -31,15 +39,44 @@ from ._settings import AGENT_TOOLSET, Route, Routes, ToolSettings
 from ._steps import separate_call_ids, step, task_run, tool_step
 
 _MODEL_RETRY = Retry(attempts=6, delay="2s")
+_CHUNK_CHARACTERS = 20_000  # fits the limit of a chunk even if every character is escaped
 _Operation = durable.DurableOperation[Any, Any, Any]
 
 # The agent loop waits for its own tasks through futures, which would otherwise keep the run from parking.
 _foreign.self_contained |= {"pydantic_ai": True, "pydantic_graph": True, "pydantic_ai.concurrency": False}
 
 
+def _write(event: AgentStreamEvent) -> None:
+    match event:
+        case PartStartEvent(part=TextPart(content=text)) | PartDeltaEvent(delta=TextPartDelta(content_delta=text)):
+            kind = "text"
+        case PartStartEvent(part=ThinkingPart(content=text)):
+            kind = "reasoning"
+        case PartDeltaEvent(delta=ThinkingPartDelta(content_delta=str() as text)):
+            kind = "reasoning"
+        case _:
+            return
+    for start in range(0, len(text), _CHUNK_CHARACTERS):
+        write_chunk({"type": kind, "text": text[start : start + _CHUNK_CHARACTERS]})
+
+
 def _own_name(tool: Any, name: str) -> str:
     """A `prepare` function may rename a tool. Its settings must still apply."""
     return getattr(tool, "original_name", None) or name
+
+
+class _Codec:
+    """JSON_CODEC drops the aliases of a tool's result, which the model would see without durability."""
+
+    _results: TypeAdapter[Any] = TypeAdapter(durable.CallToolResult)
+
+    def dump(self, tp: Any, value: Any) -> Any:
+        if tp is durable.CallToolResult:
+            return self._results.dump_python(value, mode="json", by_alias=True)
+        return durable.JSON_CODEC.dump(tp, value)
+
+    def load(self, tp: Any, payload: Any) -> Any:
+        return durable.JSON_CODEC.load(tp, payload)
 
 
 class _Unchanged:
@@ -142,7 +179,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         engine_name="holdfast",
         durable_unit_noun="step",
         durable_container_noun="task",
-        codec=durable.JSON_CODEC,
+        codec=_Codec(),
         serialization_failure=lambda error: Fail(str(error), reason="invalid_result"),
         toolset_lifecycles={"function": "enter-always", "mcp": "enter-outside-durable", "dynamic": "enter-never"},
     )
@@ -254,6 +291,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
     ) -> None:
         async def written() -> AsyncIterator[AgentStreamEvent]:
             async for event in events:
+                _write(event)
                 yield event
 
         stream = written()

@@ -12,7 +12,7 @@ import json
 import logging
 import math
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, cast
 
 import pydantic_core
 from opentelemetry import trace
@@ -20,6 +20,7 @@ from pydantic_ai import (
     CallDeferred,
     FunctionToolset,
     ModelMessagesTypeAdapter,
+    ModelRetry,
     RunContext,
     ToolCallPart,
     ToolDefinition,
@@ -38,7 +39,7 @@ from pydantic_ai.durable_exec import (
 )
 from pydantic_ai.models import Model
 
-from .. import _json
+from .. import _json, _live
 from .._forms import Form
 from .._replay import Run
 from .._requests import operation_name
@@ -76,6 +77,19 @@ class ToolContext(DurableRunContext[Any]):
     def unavailable_field_message(self, name: str) -> str:
         fix = '; give the tool the setting "messages": True' if name in ("messages", "prompt") else ""
         return f"ctx.{name} is not available in a tool that runs as a ledger call{fix}"
+
+
+@dataclasses.dataclass
+class _NoStream:
+    """Only steps have a stream. An error would make the outcome unknown for the sake of a progress message."""
+
+    tool: str
+    warned: bool = False
+
+    def write(self, text: str) -> None:
+        if not self.warned:
+            log.warning("the chunks of tool %s are dropped, because it is a ledger call and not a step", self.tool)
+        self.warned = True
 
 
 def _call_name(run: Run, call_id: str | None) -> str:
@@ -206,6 +220,7 @@ class Ledger:
 
     async def _execute(self, route: Route, op: Operation, name: str, arguments: Object, context: Object) -> Any:
         _operation.set(op)
+        _live.writer.set(cast(Any, _NoStream(route.ledger_name)))
         try:
             ctx = self._restore(context)
             usage, deps = copy.deepcopy(ctx.usage), self.deps.dump(ctx.deps)
@@ -237,7 +252,9 @@ class Ledger:
             result: Any = self._recorder.result_codec.dump(await self._recorder.handler(params))
         refused = failure is not None and (is_refusal(failure) if called else True)
         if failure is not None and not refused and not isinstance(failure, CallDeferred):
-            raise doubt_behind(failure) or failure
+            if isinstance(failure, ModelRetry | ToolFailed):
+                raise RuntimeError(f"{failure} (caused by {type(doubt_behind(failure)).__name__})") from failure
+            raise failure
         record = {"result": result} | added_usage(usage, ctx.usage)
         if (changed := self.deps.dump(ctx.deps)) != deps:
             record["deps"] = json.dumps(changed)

@@ -21,7 +21,7 @@ from pydantic_ai.durable_exec import (
 from .. import _loop
 from .._actions import Retry
 from .._replay import Run, current_run
-from .._values import Duration, Object
+from .._values import MAX_PAYLOAD_BYTES, Duration, Object
 from ..context import Context
 from ..errors import Fail, RetryAfter, StepFailed
 
@@ -140,6 +140,11 @@ async def tool_step(
         result = await operation.handler(dataclasses.replace(params, ctx=ctx))
         return {"result": operation.result_codec.dump(result)} | added_usage(before, ctx.usage)
 
-    record = await step(name, body, Retry(), timeout)
+    try:
+        record = await step(name, body, Retry(), timeout)
+    except StepFailed as failed:
+        if failed.failure.get("reason") == "invalid_result" and "the result exceeds" in str(failed):
+            raise exceptions.ToolFailed(f"The result exceeds {MAX_PAYLOAD_BYTES} bytes. Ask for less.") from None
+        raise
     add_usage(params.ctx, record)
     return operation.result_codec.load(record["result"])
