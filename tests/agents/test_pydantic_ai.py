@@ -314,6 +314,7 @@ def test_results_keep_aliases_and_only_steps_stream(app, make, model, read_only)
     model.script("go", {"calls": [["c1", "orders", {}]]})
     run = Runner(app).start("ask")
     assert seen(run) == ['[{"orderId":1}]']
+    assert [call.result for call in run.calls.values()] == ([] if read_only else [[{"orderId": 1}]])
     assert run.chunks == ([("bot:orders", "progress")] if read_only else [])
 
 
@@ -468,11 +469,14 @@ def test_a_durable_sub_agent_has_its_own_steps_and_calls(app, make, model, deleg
     assert [call.tool for call in run.calls.values()] == ["cashier-pay"]
 
 
-def test_dynamic_and_named_toolsets(app, make, model):
+def test_dynamic_and_named_toolsets(app, make, model, caplog):
     named = FunctionToolset(id="shop")
     named.add_function(lambda: "ordered", name="order")
     agent = make(
-        {"tools": {"mine.greet": {"max_attempts": 2}}}, lambda: "ada", deps_type=str, toolsets=[named.prefixed("x")]
+        {"tools": {"mine.greet": {"max_attempts": 2}, "mine.typo": {}}},
+        lambda: "ada",
+        deps_type=str,
+        toolsets=[named.prefixed("x")],
     )
 
     @agent.toolset(id="mine")
@@ -490,13 +494,23 @@ def test_dynamic_and_named_toolsets(app, make, model):
     run = Runner(app).start("ask")
     assert seen(run)[:4] == ["ordered", "hello ada", "2027-02-01", "read"]
     assert "valid date" in seen(run)[4]
+    assert caplog.text.count('"mine.typo" apply to none of the tools') == 1
     assert [call.tool for call in run.calls.values()] == ["bot-shop-order", "bot-mine-greet", "bot-mine", "bot-mine"]
 
 
 def test_mcp_tools(app, make, model, tmp_path):
     tickets = tmp_path / "tickets"
     server = StdioTransport(sys.executable, [str(Path(__file__).with_name("mcp_server.py")), str(tickets)])
-    make(toolsets=[MCPToolset(server, id="tickets", init_timeout=120)], retries=3)
+    toolset = MCPToolset(server, id="tickets", init_timeout=120)
+    make({"tools": {"tickets": {"errors_are_refusals": True}}}, toolsets=[toolset], retries=3)
+    wary = make(name="wary", toolsets=[toolset])
+
+    @app.task
+    async def by_default(ctx):
+        await wary.run("go")
+
+    asked = model.script("go", {"calls": [["c", "create_ticket", {"title": ""}]]})
+    assert (Runner(app).start(by_default).calls["c"].status, asked) == ("unknown", [0])
     calls = [["count_tickets", {}], *(["create_ticket", {"title": title}] for title in ("printer", "", "crash"))]
     asked = model.script("go", *({"calls": [[f"c{n}", *call]]} for n, call in enumerate(calls)))
     run = Runner(app).start("ask")
@@ -665,6 +679,7 @@ def test_tools_that_would_not_be_durable_are_refused(app, make, model):
     ("tools", "problem"),
     [
         ({"pya": {}}, 'no tool or toolset "pya"; it has pay'),
+        ({"pay": {"approval": True}}, 'must be "none" or "required"'),
         ({"pay": {"aproval": "required"}}, 'unknown setting "aproval"'),
         ({"pay": {"approval": "required", "read_only": True}}, "must be a ledger call"),
     ],

@@ -185,8 +185,13 @@ test("MCP tools", async () => {
   const [command, ...args] = JSON.parse(MCP_COMMAND);
   const client = await createMCPClient({ transport: new StdioTransport({ command, args }), protocolVersionDiscovery: false });
   try {
-    const { start } = make({ tools: await client.tools() });
+    const tools = await client.tools();
+    const { start } = make({ tools });
     const create = (title) => ({ calls: [[title, "create_ticket", { title }]] });
+    await script("go", create(""));
+    assert.deepEqual(calls(await start(), "status"), ["unknown"]);
+    const trusting = make({ tools }, { tools: { create_ticket: { errorsAreRefusals: true } } });
+    assert.match((await seen(await trusting.start()))[0], /needs a title/);
     await script("go", { calls: [["c", "count_tickets", {}]] }, create("printer"), create("crash"));
     const run = await start();
     assert.deepEqual([calls(run, "status"), await asked()], [["succeeded", "unknown"], [0, 1, 2]]);
@@ -270,6 +275,7 @@ test("an agent works only in a task function", async () => {
 });
 
 test("wrong settings are refused", () => {
+  assert.throws(() => make({}, { tools: { pay: { approval: true } } }), /must be "none" or "required"/);
   assert.throws(() => make({}, { tools: { pya: {} } }), /no tool "pya"; it has pay/);
   assert.throws(() => make({}, { tools: { pay: { approval: "required", readOnly: true } } }), /must be a ledger call/);
 });

@@ -6,9 +6,8 @@ import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { asSchema } from "ai";
 import type { App, Operation, ToolOptions } from "../app.js";
-import { CallFailed, Fail, Rejected, StepFailed, warn } from "../errors.js";
+import { CallFailed, Fail, Rejected, StepFailed } from "../errors.js";
 import { operationName } from "../requests.js";
-import { scope } from "../scope.js";
 import { isObject, MAX_PAYLOAD_BYTES } from "../values.js";
 import { fromJson, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse } from "./task.js";
@@ -19,7 +18,7 @@ export interface ToolRequest {
   context: string;
 }
 
-/** How to execute a tool. Besides the first four, these are the options of app.tool(). */
+/** How to execute a tool. Besides the first five, these are the options of app.tool(). */
 export interface ToolSettings extends ToolOptions<ToolRequest> {
   /** Execute it as a step. The default is `metadata.annotations.readOnlyHint`, which MCP servers set. */
   readOnly?: boolean;
@@ -27,6 +26,8 @@ export interface ToolSettings extends ToolOptions<ToolRequest> {
   delegates?: boolean;
   /** Store `messages` with each call. The default is whether the function's second parameter is seen to use them. */
   messages?: boolean;
+  /** An MCP result with isError means that the tool did nothing. By default its outcome is unknown. */
+  errorsAreRefusals?: boolean;
   /** Returns whether a thrown error means that the tool did nothing. The model then sees it. */
   rejected?: (error: unknown) => boolean;
 }
@@ -47,7 +48,7 @@ interface CallOptions {
 
 export interface AgentTool {
   inputSchema?: unknown;
-  metadata?: { annotations?: { readOnlyHint?: boolean } };
+  metadata?: { toolName?: string; annotations?: { readOnlyHint?: boolean } };
   execute?: Execute;
 }
 
@@ -172,15 +173,6 @@ function asStep(app: App, name: string, execute: Execute, { timeout }: ToolSetti
   };
 }
 
-/** Only steps have a stream. An error would make the outcome unknown for the sake of a progress message. */
-function dropChunks(tool: string): () => void {
-  let warned = false;
-  return () => {
-    if (!warned) warn(`the chunks of tool ${tool} are dropped, because it is a ledger call and not a step`);
-    warned = true;
-  };
-}
-
 interface Declaration {
   app: App;
   agent: string;
@@ -191,7 +183,7 @@ interface Declaration {
 }
 
 function declare({ app, agent, name, tool, settings, converter }: Declaration, execute: Execute): string {
-  const { rejected, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
+  const { rejected, errorsAreRefusals, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
   const defaults = { maxResponseBytes: 900_000, ...(!("timeoutMs" in options) && { timeout: "1m" }) };
   const run = async (op: Operation, request: ToolRequest) => {
     const stored = fromJson<Stored>(JSON.parse(request.context));
@@ -207,8 +199,11 @@ function declare({ app, agent, name, tool, settings, converter }: Declaration, e
     // A tool that passes `{ ...options }` on must not trip over the getter.
     Object.defineProperty(call, "messages", { enumerable: stored.messages !== undefined });
     try {
-      const enter = () => operations.run(op, async () => finalResult(await execute(input, call)));
-      return await scope.run({ ...scope.getStore(), writeChunk: dropChunks(name) }, enter);
+      const result = await operations.run(op, async () => finalResult(await execute(input, call)));
+      // An MCP server also reports an uncaught exception in this way.
+      if (tool.metadata?.toolName && isObject(result) && result.isError === true)
+        throw new (errorsAreRefusals ? Rejected : Error)(`the tool failed: ${JSON.stringify(result.content)}`);
+      return result;
     } catch (error) {
       throw rejected?.(error) ? new Rejected(error instanceof Error ? error.message : String(error)) : error;
     }
@@ -250,6 +245,8 @@ function asCall(declaration: Declaration, execute: Execute, withMessages: boolea
 export function durableTool(declaration: Declaration): AgentTool {
   const { app, agent, name, tool, settings } = declaration;
   const needsLedger = settings.approval === "required" || settings.compensate !== undefined;
+  if (![undefined, "none", "required"].includes(settings.approval))
+    throw new RangeError(`the approval of tool ${name} of agent ${agent} must be "none" or "required"`);
   if (needsLedger && (settings.readOnly || settings.delegates || isDurable(tool)))
     throw new RangeError(`tool ${name} of agent ${agent} needs approval or compensation, so it must be a ledger call`);
   if (!tool.execute || isDurable(tool)) return tool;

@@ -1,6 +1,7 @@
 """The capability that connects Pydantic AI's durable-execution interface to a task's context."""
 
 import functools
+import logging
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -38,6 +39,7 @@ from ._ledger import Ledger, model_call
 from ._settings import AGENT_TOOLSET, Route, Routes, ToolSettings
 from ._steps import separate_call_ids, step, task_run, tool_step
 
+log = logging.getLogger("holdfast")
 _MODEL_RETRY = Retry(attempts=6, delay="2s")
 _CHUNK_CHARACTERS = 20_000  # fits the limit of a chunk even if every character is escaped
 _Operation = durable.DurableOperation[Any, Any, Any]
@@ -112,6 +114,7 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
 
     def __init__(self, agent: str, retry: Retry, timeout: Duration | None) -> None:
         self._agent, self._retry, self._timeout = agent, retry, timeout
+        self._warned: set[str] = set()
 
     def bind(self, operation: _Operation) -> _Bound:
         if operation.operation_id == durable.ToolsetCallToolId("function", toolset_id=AGENT_TOOLSET):
@@ -150,6 +153,8 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
                 separate_call_ids(result)
             elif isinstance(id, durable.ToolsetGetToolsId) and id.toolset_kind == "mcp":
                 self._check_names(id.toolset_id, result)
+            elif isinstance(result, durable.DynamicToolsResult) and isinstance(id, durable.ToolsetGetToolsId):
+                self._warn_of_names(id.toolset_id, result.tools)
             return operation.result_codec.dump(result)
 
         if isinstance(id, durable.ModelRequestId):
@@ -157,6 +162,14 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
         else:
             name = durable.JournalOperationNamer(self._agent).operation_name(id)
         return operation.result_codec.load(await step(name, body, self._retry, self._timeout))
+
+    def _warn_of_names(self, toolset_id: str, tools: Mapping[str, object]) -> None:
+        """Unlike an MCP server, a dynamic toolset may leave out a tool on purpose."""
+        for name in sorted(self.routes.configured_tools(toolset_id) - tools.keys()):
+            if (key := f"{toolset_id}.{name}") not in self._warned:
+                self._warned.add(key)
+                message = 'agent %s: the settings for "%s" apply to none of the tools that the toolset lists now: %s'
+                log.warning(message, self._agent, key, ", ".join(tools))
 
     def _check_names(self, toolset_id: str, tools: Mapping[str, object]) -> None:
         """A misspelled name must not leave the intended tool without its approval."""

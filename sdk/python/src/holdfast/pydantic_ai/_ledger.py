@@ -12,7 +12,7 @@ import json
 import logging
 import math
 from collections.abc import Awaitable, Callable
-from typing import Any, cast
+from typing import Any
 
 import pydantic_core
 from opentelemetry import trace
@@ -39,7 +39,7 @@ from pydantic_ai.durable_exec import (
 )
 from pydantic_ai.models import Model
 
-from .. import _json, _live
+from .. import _json
 from .._forms import Form
 from .._replay import Run
 from .._requests import operation_name
@@ -79,19 +79,6 @@ class ToolContext(DurableRunContext[Any]):
         return f"ctx.{name} is not available in a tool that runs as a ledger call{fix}"
 
 
-@dataclasses.dataclass
-class _NoStream:
-    """Only steps have a stream. An error would make the outcome unknown for the sake of a progress message."""
-
-    tool: str
-    warned: bool = False
-
-    def write(self, text: str) -> None:
-        if not self.warned:
-            log.warning("the chunks of tool %s are dropped, because it is a ledger call and not a step", self.tool)
-        self.warned = True
-
-
 def _call_name(run: Run, call_id: str | None) -> str:
     """Some providers number the calls of each response from the start."""
     name = base = (call_id or "call")[:_MAX_CALL_ID]
@@ -124,6 +111,12 @@ def _as_validated(params: Any) -> Object:
         if tool is None or _validated(tool, arguments, params.ctx) == params.tool_args:
             return arguments
     raise Fail(f"the arguments of tool {params.name} would arrive changed in another process", reason="invalid_use")
+
+
+def _plain_record(value: Any) -> Object:
+    """Return the record of a tool that only returned this JSON value, with Pydantic AI's stored form of it."""
+    no_files: Object = {"content_file_digests": []} if isinstance(value, dict | list) else {}
+    return {"result": {"kind": "tool_return", "result": value} | no_files}
 
 
 def _refusal(failure: Any) -> ToolFailed:
@@ -168,7 +161,7 @@ class Ledger:
         run, ctx = task_run(), params.ctx
         deps = self.deps.dump(ctx.deps) if route.needs_context else None
         sent = _as_sent(params)
-        context = self._context(route, ctx) | {"deps": deps}
+        context = {"deps": deps} | self._context(route, ctx)  # an approver reads the start
         if sent is None:
             context["arguments"] = _as_validated(params)
         # Recorded, because trace IDs, timestamps and the list of tools may differ on replay, and the request must not.
@@ -190,7 +183,7 @@ class Ledger:
             if not (isinstance(result, dict) and _RECORD in result):
                 raise _refusal(failed.failure) from None
         is_record = isinstance(result, dict) and result.keys() == {_RECORD}
-        record: Object = result[_RECORD] if is_record else {"result": {"kind": "tool_return", "result": result}}
+        record: Object = result[_RECORD] if is_record else _plain_record(result)
         add_usage(ctx, record)
         if "deps" in record:
             self.deps.apply(ctx.deps, deps, json.loads(record["deps"]), tool)
@@ -220,7 +213,6 @@ class Ledger:
 
     async def _execute(self, route: Route, op: Operation, name: str, arguments: Object, context: Object) -> Any:
         _operation.set(op)
-        _live.writer.set(cast(Any, _NoStream(route.ledger_name)))
         try:
             ctx = self._restore(context)
             usage, deps = copy.deepcopy(ctx.usage), self.deps.dump(ctx.deps)
@@ -250,10 +242,12 @@ class Ledger:
         params = ToolsetCallToolParams(name, tool_args={}, ctx=ctx, tool=dataclasses.replace(stand_in, call_func=body))
         with durable_unit_scope():
             result: Any = self._recorder.result_codec.dump(await self._recorder.handler(params))
-        refused = failure is not None and (is_refusal(failure) if called else True)
+        trust = route.settings.get("errors_are_refusals", False)
+        refused = failure is not None and (not called or is_refusal(failure, trust_error_results=trust))
         if failure is not None and not refused and not isinstance(failure, CallDeferred):
             if isinstance(failure, ModelRetry | ToolFailed):
-                raise RuntimeError(f"{failure} (caused by {type(doubt_behind(failure)).__name__})") from failure
+                cause = type(doubt).__name__ if (doubt := doubt_behind(failure)) else "an MCP error result"
+                raise RuntimeError(f"{failure} (caused by {cause})") from failure
             raise failure
         record = {"result": result} | added_usage(usage, ctx.usage)
         if (changed := self.deps.dump(ctx.deps)) != deps:
@@ -261,7 +255,7 @@ class Ledger:
         if refused:
             raise Rejected(str(failure) or type(failure).__name__, data={_RECORD: record})
         value = result.get("result")
-        is_plain = record == {"result": {"kind": "tool_return", "result": value}}
+        is_plain = record == _plain_record(value)
         return value if is_plain and not (isinstance(value, dict) and _RECORD in value) else {_RECORD: record}
 
 

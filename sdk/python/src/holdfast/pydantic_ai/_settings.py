@@ -25,7 +25,7 @@ Mode = Literal["call", "step", "inline"]
 
 
 class ToolSettings(ToolOptions, total=False):
-    """How to execute a tool. Besides the first four, these are the arguments of @app.tool."""
+    """How to execute a tool. Besides the first five, these are the arguments of @app.tool."""
 
     read_only: bool
     """Execute it as a step. The default is the tool's own annotation."""
@@ -33,6 +33,8 @@ class ToolSettings(ToolOptions, total=False):
     """Execute it in the task function, because all it does is to run other durable agents."""
     messages: bool
     """Store ctx.messages and ctx.prompt with each call. The default is whether the tool's source mentions them."""
+    errors_are_refusals: bool
+    """An MCP result with isError means that the tool did nothing. By default its outcome is unknown."""
     lookup: Callable[..., Any]
     """`function(op, arguments)`; see Tool.lookup()."""
     capability: app.Capability
@@ -42,7 +44,7 @@ class ToolSettings(ToolOptions, total=False):
     compensate: app.Tool[..., Any]
 
 
-ADAPTER_SETTINGS = frozenset({"read_only", "delegates", "messages", "lookup"})
+ADAPTER_SETTINGS = frozenset({"read_only", "delegates", "messages", "errors_are_refusals", "lookup"})
 
 
 @dataclass(frozen=True)
@@ -131,6 +133,8 @@ class Routes:
         what = f'tool "{key}" of agent {self._agent}'
         if unknown := sorted(settings.keys() - ToolSettings.__annotations__.keys()):
             raise ValueError(f'{what} has the unknown setting "{unknown[0]}"')
+        if settings.get("approval", "none") not in ("none", "required"):
+            raise ValueError(f'the approval of {what} must be "none" or "required"')
         if route.needs_ledger and route.mode(None) != "call":
             raise ValueError(f"{what} needs approval or compensation, so it must be a ledger call")
         if settings.get("delegates") and not tool:
