@@ -25,8 +25,13 @@ func encodeLive(what string, value any, encode func(string, any) (json.RawMessag
 // ctx is a step's context, and any goroutine may use it. It never waits for a reader.
 //
 // If the step is retried, readers are told to discard its chunks. Once the attempt has ended, chunks are dropped.
+// In a tool, a chunk is dropped with a warning.
 func WriteChunk(ctx context.Context, value any) error {
 	from, _ := ctx.Value(originKey{}).(*origin)
+	if from != nil && from.invocation.Operation != nil { // an error would make the call's outcome unknown
+		warn(ctx, "", "a chunk was dropped, because only a step can write one")
+		return nil
+	}
 	if from == nil || from.attempt == nil {
 		return invalidUse(errors.New("WriteChunk needs the context of a step"))
 	}

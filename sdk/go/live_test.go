@@ -75,3 +75,13 @@ func ExampleReceive() {
 	// 5 <nil>
 	// the run ended without a reply
 }
+
+func TestAChunkInAToolIsDropped(t *testing.T) {
+	text := captureLog(t)
+	app, task := appOf(func(ctx *hf.Context) (any, error) { return hf.Call(ctx, "c", hf.ToolNamed[int, int]("tool"), 1) })
+	hf.NewTool(app, "tool", func(ctx context.Context, _ *hf.Operation, n int) (int, error) { return n, hf.WriteChunk(ctx, n) })
+	run := holdfasttest.Start(newRunner(app), task, none{})
+	if wantOutput(t, run, "1"); len(run.Chunks()) > 0 || !strings.Contains(text.String(), "chunk was dropped") {
+		t.Error(run.Chunks(), text)
+	}
+}
