@@ -52,7 +52,8 @@ def java_worker() -> str:
     sources = ["-sourcepath", f"{ROOT}/sdk/java/src/main/java", f"{ROOT}/bench/sdk/EffectsApp.java"]
     shutil.rmtree(classes, ignore_errors=True)
     subprocess.run(["javac", "-d", classes, "-cp", libraries, *sources], check=True)
-    return f"exec java -cp '{classes}:{libraries}' EffectsApp"
+    # In a run this short, the optimizing compiler costs more CPU than it saves.
+    return f"exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp '{classes}:{libraries}' EffectsApp"
 
 
 # Each builds its application and returns the worker's command. The system "holdfast" is the Python SDK.
