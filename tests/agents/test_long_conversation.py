@@ -40,7 +40,7 @@ def test_each_message_is_stored_once_and_no_turn_grows(build, python_site, ai_pr
             "SELECT length(request_body::text) FROM holdfast.tool_operations ORDER BY created_at",
         ):
             sizes = [size for (size,) in stack.db.execute(query)]
-            assert max(sizes[-10:]) < 1.05 * max(sizes[:10])
+            assert max(sizes[-10:]) < max(sizes[:10]) + 100  # counters gain digits
 
         stack.kill_workers()
         stack.client.signal(task.task_id, "end")
