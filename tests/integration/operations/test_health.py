@@ -224,7 +224,7 @@ def test_a_schedule_whose_key_is_missing_is_named(site, tmp_path):
     site.await_metric('holdfast_schedule_failing{tenant="default",schedule="s"} 1')
     assert '"k9"' in site.doctor()["schedule default/s"]["says"]
     assert 'cannot fire: a pod cannot decrypt the input, which needs the key "k9"' in schedule((), "list")
-    site.full_pod(site.configure(with_key))
+    site.full_pod(site.write_config(with_key))  # the first pod has the admin port
     fired = "SELECT last_run_id IS NOT NULL AND error IS NULL FROM @schema@.schedules"
     wait_until(lambda: site.db.one(fired), 60, "the pod with the key fires it")
 
@@ -260,7 +260,7 @@ def test_a_quoted_path_is_read_alike_before_and_after_the_program_is_installed(s
         (folder / name).chmod(0o755)
     assert cli("config", "print") == before
     assert f"{folder}/script found" in cli("tool", "check", "t")
-    config.write_text(config.read_text() + f'[worker.app]\ncommand = "{folder}/worker"\n')
+    Path(config).write_text(Path(config).read_text() + f'[worker.app]\ncommand = "{folder}/worker"\n')
     assert not [name for name in site.doctor() if name.endswith(".command")]
     site.full_pod(config)
     for handler in "script", "loop", "greet", "plan":

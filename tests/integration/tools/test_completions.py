@@ -280,6 +280,7 @@ def test_every_declared_option_is_stored_with_the_intent(house):
                   "compensate_request": '{"a": 1}', "remote_id": "/other", "remote_cancel_tool": "refund",
                   "remote_cancel_request": '{"b": 2}'} | asks,
         "read": {"capability": "safe_to_repeat", "max_attempts": 7},
+        "held": {"approval": "required", "approval_timeout_ms": 600000},
         "named": {"capability": "deterministic_id", "tag": "/tag", "owner": "/owner", "owner_is": "us", "spec": "/spec",
                   "spec_is": "/n", "key_field": "/name"} | asks,
     }
