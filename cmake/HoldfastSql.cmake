@@ -13,7 +13,8 @@ function(holdfast_embed_sql output)
         COMMAND "${CMAKE_COMMAND}" "-DSQL_DIR=${CMAKE_SOURCE_DIR}/schemas/sql" "-DOUTPUT=${output}"
             -P "${HOLDFAST_SQL_SCRIPT}"
         DEPENDS ${inputs} "${output}.inputs"
-            "${CMAKE_SOURCE_DIR}/schemas/sql/functions/ORDER" "${HOLDFAST_SQL_SCRIPT}"
+            "${CMAKE_SOURCE_DIR}/schemas/sql/functions/ORDER" "${CMAKE_SOURCE_DIR}/schemas/sql/planner.txt"
+            "${HOLDFAST_SQL_SCRIPT}"
         COMMENT "Embedding schemas/sql"
         VERBATIM)
     # The plain library and the one with stop points both compile it: one command makes it for both.
@@ -51,10 +52,17 @@ function(holdfast_write_sql)
     set(rows "")
     set(digests "")
     set(n 0)
+    file(STRINGS "${SQL_DIR}/planner.txt" blocks REGEX "^@")
+    list(REVERSE blocks) # a block may use earlier ones
     foreach(name IN LISTS files)
-        file(READ "${SQL_DIR}/${name}" hex HEX)
-        file(SHA256 "${SQL_DIR}/${name}" digest)
-        file(SIZE "${SQL_DIR}/${name}" size)
+        file(READ "${SQL_DIR}/${name}" sql)
+        foreach(block IN LISTS blocks)
+            string(REGEX MATCH "^([^ ]+) (.*)" block "${block}")
+            string(REPLACE "${CMAKE_MATCH_1}" "${CMAKE_MATCH_2}" sql "${sql}")
+        endforeach()
+        string(HEX "${sql}" hex)
+        string(SHA256 digest "${sql}")
+        string(LENGTH "${sql}" size)
         # 32 bytes a line, so that compilers and editors survive it
         string(REGEX REPLACE "(................................................................)" "\\1\n" hex "${hex}")
         string(REGEX REPLACE "([0-9a-f][0-9a-f])" "0x\\1," hex "${hex}")

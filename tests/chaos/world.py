@@ -21,6 +21,7 @@ from mutants import FUNCTIONS, MUTANTS
 from network import Network, Packets, Shut, before_others
 from others import Others
 from steps import WITNESS
+from tests.lib.install import expand
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
 from topics import read_all
@@ -247,7 +248,7 @@ class World:
                 raise CannotRun(f"{name} is broken: {file}")
             texts[file] = texts[file].replace(old, new)
         for text in texts.values():
-            await self.sql(text.replace("@schema@", "holdfast").replace("@iface@", "holdfast_v1"))
+            await self.sql(expand(text))
 
     async def set_up(self):
         self.remote = Remote(preexec_fn=before_others)

@@ -33,6 +33,18 @@ def number(path):
     return int(match.group(1)) if match and path.parent.name == "tables" else 0
 
 
+def expand_planner(text):
+    """Replaces the placeholders of planner.txt, as the build does before it computes a file's digest."""
+    for name, settings in reversed(re.findall(r"^(@\w+@) (.*)", (SQL / "planner.txt").read_text(), re.M)):
+        text = text.replace(name, settings)
+    return text
+
+
+def expand(text, schema="holdfast", role="holdfast_"):
+    """Replaces every placeholder in text from schemas/sql."""
+    return expand_planner(text).replace("@schema@", schema).replace("@iface@", schema + "_v1").replace("@role@", role)
+
+
 def sha256(data):
     return hashlib.sha256(data).hexdigest()
 
@@ -62,7 +74,7 @@ COMMENT ON SCHEMA @iface@ IS 'holdfast tables {version} sql {digest}';
 def script(schema="holdfast", role="holdfast_", shards=8, mode="async", wait=False):
     parts, digests, version = [], "", 0
     for path in files():
-        name, data = path.relative_to(SQL).as_posix(), path.read_bytes()
+        name, data = path.relative_to(SQL).as_posix(), expand_planner(path.read_text(encoding="utf-8")).encode()
         digests += f"{name} {sha256(data)}\n"
         text = f"-- {name}\n" + data.decode().rstrip("\n") + "\n"
         if number(path):
@@ -74,10 +86,7 @@ def script(schema="holdfast", role="holdfast_", shards=8, mode="async", wait=Fal
             parts.append(VERSIONS)
     parts.append(CONTROL.format(version=version, shards=shards, mode=mode, wait=str(wait).lower(),
                                 digest=sha256(digests.encode())))
-    text = "\n".join(parts)
-    for place, value in (("@schema@", schema), ("@iface@", schema + "_v1"), ("@role@", role)):
-        text = text.replace(place, value)
-    return text
+    return expand("\n".join(parts), schema, role)
 
 
 def main():

@@ -29,7 +29,7 @@ sys.path[:0] = [str(ROOT), str(ROOT / "tests" / "mutants")]
 
 from mutant import FUNCTIONS  # noqa: E402
 from mutants import GUARDS, MUTANTS, SCENES  # noqa: E402
-from tests.lib import stack  # noqa: E402
+from tests.lib import install, stack  # noqa: E402
 from tests.lib.options import Options  # noqa: E402
 
 # Two runs at one time need a folder each.
@@ -40,7 +40,6 @@ TAIL = 25
 BEGIN = time.monotonic()
 # What the tests of each kind need built.
 PROGRAMS = {"sql": [], "scene": ["holdfast-test"], "integration": ["outbox_probe"]}
-PLACES = {"@schema@": "holdfast", "@iface@": "holdfast_v1", "@role@": "holdfast_"}  # as tests/lib/install.py fills them in
 
 
 class CannotRun(Exception):
@@ -209,9 +208,7 @@ class Bench:
         """An installation with these functions changed."""
         name = f"without_{mutant.name}"
         self.admin(f"CREATE DATABASE {name} TEMPLATE unchanged")
-        text = "\n".join(edited(self.tree, mutant).values())
-        for place, value in PLACES.items():
-            text = text.replace(place, value)
+        text = install.expand("\n".join(edited(self.tree, mutant).values()))
         log = LOGS / f"{mutant.name}.sql"
         log.write_text(text, encoding="utf-8")
         if run(f"{mutant.name}-install", ["psql", "-Xqd", self.of(name), "-v", "ON_ERROR_STOP=1", "--single-transaction", "-f", log],

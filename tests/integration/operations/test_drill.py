@@ -12,6 +12,7 @@ import uuid
 import pytest
 
 from tests.lib.clock import Clock
+from tests.lib.install import expand
 from tests.lib.power import Power
 from tests.lib.replica import Pair
 from tests.lib.stack import HOST, ROOT, wait_until
@@ -81,9 +82,7 @@ class Drill:
         with open(os.path.join(FUNCTIONS, file), encoding="utf-8") as source:
             sql = source.read()
         assert sql.count(text) == 1, f"{file} has changed: this test's mutant is out of date"
-        sql = sql.replace(text, other)
-        for name, value in (("@schema@", self.prefix), ("@iface@", self.prefix + "_v1"), ("@role@", self.prefix + "_")):
-            sql = sql.replace(name, value)
+        sql = expand(sql.replace(text, other), self.prefix, self.prefix + "_")
         wait_until(lambda: self.sql(f"select count(*) from pg_roles where rolname = '{self.prefix}_pod'") == "1", 60,
                    "the drill's schema is made", every=0.02)
         self.sql(sql)

@@ -22,7 +22,7 @@ def app(server):
 
 def migrate_again(db, change=""):
     roles, *rest = (path.read_text() for path in install.files() if not install.number(path))
-    db.sql("\n".join([roles, change, *rest]).replace("@role@", "holdfast_"))
+    db.sql(install.expand("\n".join([roles, change, *rest])))
 
 
 def test_privileges_and_views_of_other_roles_survive(app):

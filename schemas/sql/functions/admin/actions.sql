@@ -9,8 +9,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 BEGIN
     PERFORM @schema@.read_committed('admin_record_action');
@@ -38,8 +37,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 DECLARE
     v_page record := @schema@.page_request(p_query, 'infinity');
@@ -62,8 +60,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 BEGIN
     PERFORM @schema@.read_committed('admin_replays');

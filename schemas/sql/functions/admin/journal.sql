@@ -10,9 +10,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+@plan_once@
 AS $$
 DECLARE
     v_run       uuid := p_query ->> 'run';

@@ -98,8 +98,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 SET plan_cache_mode = force_custom_plan -- the partial index on the history needs the status as a constant
 AS $$
 DECLARE

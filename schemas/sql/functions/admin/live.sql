@@ -9,9 +9,7 @@ RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+@plan_once@
 AS $$
 DECLARE
     v_run uuid := @schema@.as_uuid(p_query ->> 'run');
@@ -44,9 +42,7 @@ RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+@plan_once@
 AS $$
 DECLARE
     v_tenant text := coalesce(p_query ->> 'tenant', 'default');

@@ -9,9 +9,7 @@ CREATE OR REPLACE FUNCTION @iface@.operation_story(p_operation_id text)
 RETURNS TABLE (story jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+@plan_once@
 AS $$
 DECLARE
     t        timestamptz := clock_timestamp();

@@ -26,8 +26,7 @@ RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 DECLARE
     v_run  uuid := p_query ->> 'run';

@@ -13,9 +13,8 @@ CREATE OR REPLACE FUNCTION @iface@.sealed_values(p_part text, p_after text, p_li
 RETURNS TABLE (id text, place text, keys text[], mark text, value jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
+@plan_by_index@
 SET plan_cache_mode = force_custom_plan
-SET enable_seqscan = off
-SET jit = off
 AS $$
 #variable_conflict use_column
 DECLARE

@@ -23,8 +23,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 DECLARE
     v_operations record := @schema@.stats_of_operations(clock_timestamp());

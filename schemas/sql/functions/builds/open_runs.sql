@@ -9,8 +9,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 DECLARE
     v_handlers text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'handlers'));
@@ -45,9 +44,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+@plan_once@
 AS $$
 #variable_conflict use_column
 DECLARE

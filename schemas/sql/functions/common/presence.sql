@@ -108,9 +108,7 @@ RETURNS TABLE (dead text[], wait_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+@plan_once@
 AS $$
 DECLARE
     v_self    text := @schema@.process_of(p_token::text);

@@ -8,10 +8,7 @@ RETURNS TABLE (waiting boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET jit = off
+@plan_queue@
 AS $$
 DECLARE
     t timestamptz := clock_timestamp();

@@ -9,9 +9,8 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
 SET timezone = 'UTC'
+@plan_by_index@
 SET plan_cache_mode = force_custom_plan
-SET enable_seqscan = off
-SET jit = off
 AS $$
 DECLARE
     v_page record := @schema@.page_request(p_query, 'infinity');

@@ -13,8 +13,7 @@ CREATE OR REPLACE FUNCTION @iface@.audit_runs(p_run_ids uuid[], p_epochs bigint[
 RETURNS TABLE (item integer, verdict text, epoch bigint, revision bigint, status text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 #variable_conflict use_column
 BEGIN
@@ -47,8 +46,7 @@ CREATE OR REPLACE FUNCTION @iface@.audit_operations(p_operation_ids text[], p_at
 RETURNS TABLE (item integer, verdict text, status text, attempts integer)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 #variable_conflict use_column
 BEGIN

@@ -27,11 +27,7 @@ RETURNS TABLE (
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
+@plan_by_key@
 AS $$
 BEGIN
     RETURN QUERY SELECT * FROM @schema@.claim_dispatches('claim_unknown', 'again', p_owner, p_token, p_limit, p_ttl_ms, p_tools,

@@ -25,12 +25,7 @@ RETURNS TABLE (item integer, outcome text, operation_id text, run_id uuid, statu
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET enable_material = off
-SET jit = off
+@plan_batch@
 AS $$
 #variable_conflict use_column
 DECLARE
@@ -199,12 +194,7 @@ RETURNS TABLE (operation_id text, kind text, tool_name text, undo_tool text, run
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET enable_material = off
-SET jit = off
+@plan_batch@
 AS $$
 #variable_conflict use_column
 DECLARE

@@ -14,11 +14,7 @@ RETURNS TABLE (expired integer, doubtful text[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
+@plan_by_key@
 AS $$
 DECLARE
     t      timestamptz := clock_timestamp();

@@ -5,8 +5,7 @@ CREATE OR REPLACE FUNCTION @iface@.rate_limited_since(p_operation_id text, p_ms 
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
-SET enable_seqscan = off
-SET jit = off
+@plan_by_index@
 AS $$
 DECLARE
     v_since timestamptz := clock_timestamp() - p_ms * interval '1 millisecond';

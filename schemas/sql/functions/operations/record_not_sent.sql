@@ -18,11 +18,7 @@ RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigi
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
+@plan_by_key@
 AS $$
 BEGIN
     RETURN QUERY SELECT * FROM @schema@.record_open('record_not_sent', p_operation_ids, p_owners, p_revisions,

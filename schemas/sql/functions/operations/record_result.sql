@@ -35,11 +35,7 @@ RETURNS TABLE (item integer, outcome text, run_id uuid, woke boolean, epoch bigi
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
+@plan_by_key@
 AS $$
 #variable_conflict use_column
 DECLARE

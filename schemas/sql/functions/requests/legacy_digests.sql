@@ -13,9 +13,7 @@ RETURNS TABLE (item integer)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET jit = off
+@plan_once@
 AS $$
 DECLARE
     v_until timestamptz := (SELECT v.applied_at + interval '7 days' FROM @schema@.schema_version v

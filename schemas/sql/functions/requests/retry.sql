@@ -33,12 +33,7 @@ RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due 
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET enable_material = off
-SET jit = off
+@plan_batch@
 AS $$
 #variable_conflict use_column
 DECLARE

@@ -88,12 +88,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '500ms'
 SET timezone = 'UTC'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_bitmapscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET jit = off
+@plan_purge@
 AS $$
 DECLARE
     v_chains uuid[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'chains')::uuid);

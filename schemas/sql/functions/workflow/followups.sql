@@ -62,12 +62,7 @@ RETURNS TABLE (id bigint, run_id uuid, value jsonb, from_place text, to_place te
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET enable_material = off
-SET jit = off
+@plan_batch@
 AS $$
 #variable_conflict use_column
 DECLARE
@@ -186,12 +181,7 @@ RETURNS TABLE (applied integer, due uuid[])
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
-SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off
-SET enable_hashjoin = off
-SET enable_mergejoin = off
-SET enable_material = off
-SET jit = off
+@plan_batch@
 AS $$
 #variable_conflict use_column
 DECLARE
