@@ -105,14 +105,15 @@ class Others:
                                                       " and tool_name in ('shut', 'closed', 'narrow', 'paused')", 1))
 
     def person_approves(self):
-        """Approves one call and denies one of each kind; the others time out. One tool needs approval only half of the time."""
+        """Approves one call and denies one of each kind; half of the calls are left to time out.
+        One tool needs approval only half of the time."""
         for status, decision in (("prepared", "approved"), ("prepared", "denied"), ("unknown", "denied")):
-            for operation in self.some(f"o.status = '{status}' and o.approval = 'pending'", 1):
+            for operation in self.some(f"o.status = '{status}' and o.approval = 'pending' and hashtext(operation_id) % 2 = 0", 1):
                 self.db.call("admin_decide_approval", p_query=(Jsonb({
                     "operation": operation.operation_id, "digest": operation.request_digest, "decision": decision,
                     "by": "chaos", "reason": "chaos"}), "jsonb"))
         if time.monotonic() % 8 < 4:
-            self.db.call("require_approval", p_query=(Jsonb({"gated_later": {"approval": "required", "approval_timeout_ms": 2000}}), "jsonb"))
+            self.db.call("require_approval", p_query=(Jsonb({"gated_later": {"approval": "required", "approval_timeout_ms": 4000}}), "jsonb"))
         else:
             self.db.call("admin_lift_approval", p_query=(Jsonb({"tool": "gated_later"}), "jsonb"))
 
