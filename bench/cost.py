@@ -29,7 +29,7 @@ ROWS = {
     "step_p50_ms": "Its result p50, ms",
     "empty_cpu_ms": "CPU for an empty run at 20 runs/s, ms",
     "empty_p50_ms": "Its result p50, ms",
-    "noop_per_s": "No-op runs per second",
+    "noop_ratio": "No-op runs per second, relative to graphile-worker",
     "wal_kb": "WAL for a no-op run, kB",
     "idle_redis": f"Transactions/s of {PODS} idle pods with Redis",
     "idle_alone": "The same without Redis",
@@ -121,13 +121,13 @@ def sides(stack: Any, options: argparse.Namespace) -> dict[str, dict[str, Callab
 
 def targets(medians: dict[str, Figures]) -> dict[str, tuple[str, float]]:
     """The requirement and its margin, for each figure that can be judged."""
-    ours, old, peer = (medians.get(name, {}) for name in ("holdfast", RELEASE, "graphile"))
+    ours, old = (medians.get(name, {}) for name in ("holdfast", RELEASE))
     found = {}
     if "step_cpu_ms" in ours and "step_cpu_ms" in old:
         found["step_cpu_ms"] = f"≤ 0.6 × {RELEASE}", 0.6 * old["step_cpu_ms"] / ours["step_cpu_ms"]
         found |= {key: (f"≤ {RELEASE}", old[key] / ours[key]) for key in ("step_p50_ms", "empty_p50_ms")}
-    if "noop_per_s" in ours and peer:
-        found["noop_per_s"] = "≥ 0.45 × graphile-worker", ours["noop_per_s"] / peer["noop_per_s"] / 0.45
+    if "noop_ratio" in ours:
+        found["noop_ratio"] = "≥ 0.45", ours["noop_ratio"] / 0.45
     if "wal_kb" in ours:
         found["wal_kb"] = "≤ 2.7", 2.7 / ours["wal_kb"]
     for state in ("idle", "limited") if "idle_redis" in ours else ():
@@ -157,6 +157,9 @@ def measure(options: argparse.Namespace) -> int:
                 rounds[name].append(figures)
                 shown = ", ".join(f"{key} {report.number(value)}" for key, value in figures.items())
                 print(f"cost {repetition + 1}/{options.repetitions} {name}: {shown}", file=sys.stderr, flush=True)
+    for got in rounds.values() if "noop" in workloads else ():
+        for figures, peer in zip(got, rounds.get("graphile", []), strict=False):
+            figures["noop_ratio"] = figures["noop_per_s"] / peer["noop_per_s"]
     medians = {name: {key: statistics.median(r[key] for r in got) for key in got[0]} for name, got in rounds.items()}
     judged = targets(medians)
     rows = [

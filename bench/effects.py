@@ -28,7 +28,7 @@ ROWS = {
     "step_p50_ms": "Result p50 of one-step runs at 100/s, ms",
     "wal_kb": "WAL per call, kB",
     "step_ms": "Each further step in a sequence, ms",
-    "noop_per_s": "No-op runs per second",
+    "noop_per_s": "Runs of an empty function per second",
 }
 NOTE = (
     "Restate records an effect only afterwards, so ctx.run stands for both a call and a step. It has no Kafka on either "

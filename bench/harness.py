@@ -349,7 +349,7 @@ def main():
     parser.add_argument("--seconds", type=int, help="length of a timed side (default 10) or of the soak (default 1200)")
     group = parser.add_argument_group("peers, scale, capacity, effects and cost")
     group.add_argument("--workloads", metavar="A,B", help="peers: noop, checkpoints, latency, idle; "
-                       "scale: leases, sleeping, once, redis, history; effects: sequence, latency, throughput; "
+                       "scale: leases, sleeping, once, history; effects: sequence, latency, throughput; "
                        "cost: load, noop, fleet (default: all)")
     group.add_argument("--systems", metavar="A,B", help="peers: holdfast, graphile, river, dbos; "
                        "effects: holdfast, go, java, restate; cost: holdfast, 0.2.0, graphile (default: all)")

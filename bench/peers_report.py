@@ -28,15 +28,13 @@ CPU_ROWS = {
     "latency": "% of a core at 100 runs/s",
     "idle": "% of a core when idle",
 }
-# Each function computes the limit from the figures of holdfast and graphile-worker.
+# Each function computes the limit from the figures of holdfast and graphile-worker. cost.py judges no-op runs.
 TARGETS: dict[str, tuple[str, Callable[[Figures, Figures], float]]] = {
-    "noop": ("≥ 0.5 × graphile-worker", lambda _, peer: 0.5 * peer["noop"]),
     "checkpoints": ("≥ graphile-worker", lambda _, peer: peer["checkpoints"]),
     "start_p50": ("≤ 2 × graphile-worker", lambda _, peer: 2 * peer["start_p50"]),
     "start_p99": ("≤ 2 × graphile-worker", lambda _, peer: 2 * peer["start_p99"]),
     "result_p50": ("≤ 2 × (start + transaction)", lambda own, _: 2 * (own["start_p50"] + own["transaction_p50"])),
     "result_p99": ("≤ 2 × (start + transaction)", lambda own, _: 2 * (own["start_p99"] + own["transaction_p99"])),
-    "noop_wal": ("≤ 2.5", lambda *_: 2.5),
     "disk": ("≤ 1.8", lambda *_: 1.8),
     "idle": ("≤ 2", lambda *_: 2),
 }

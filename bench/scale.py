@@ -1,4 +1,4 @@
-"""holdfast with many ended runs, sleeping runs, leases and pods. docs/reference/benchmarks.md describes the method."""
+"""holdfast with many ended runs, sleeping runs and leases. docs/reference/benchmarks.md describes the method."""
 
 import argparse
 import shlex
@@ -14,7 +14,7 @@ import stack as servers
 import systems
 import usage
 
-WORKLOADS = ("leases", "sleeping", "once", "redis", "history")
+WORKLOADS = ("leases", "sleeping", "once", "history")
 WORKER = {"worker.app.command": "exec " + shlex.join([sys.executable, "-S", str(systems.DRIVERS / "lease_worker.py")])}
 HEARTBEAT_S = 5
 IDLE_S = 30
@@ -55,15 +55,6 @@ def doze(system: systems.System, count: int) -> dict[str, float]:
     return {"pod_ms": 1000 * idle["worker"], "postgres_ms": 1000 * idle["PostgreSQL"], "scrape_ms": 1000 * scrape}
 
 
-def acquisitions(system: systems.System) -> tuple[float, float, float]:
-    """Lease requests that Redis checked, that Redis stopped, and that PostgreSQL refused."""
-    return (
-        system.metric('holdfast_prefilter_total{outcome="(won|lost)"}'),
-        system.metric('holdfast_prefilter_total{outcome="lost"}'),
-        system.metric('lease_acquire_total{outcome="(?!acquired).*"}'),
-    )
-
-
 @dataclass
 class Workloads:
     """Each workload adds table rows and returns named figures."""
@@ -71,7 +62,6 @@ class Workloads:
     stack: Any
     options: argparse.Namespace
     rows: list[list[str]] = field(default_factory=list)
-    redis_rows: list[list[str]] = field(default_factory=list)
     margins: list[float] = field(default_factory=list)
 
     def scaled(self, count: int) -> int:
@@ -119,21 +109,6 @@ class Workloads:
         self.add("PostgreSQL CPU time of a no-op run with `max_attempts = 1`", result, "≤ 3", 3 * usual / once)
         return {"default_ms": usual, "once_ms": once}
 
-    def redis(self) -> dict[str, float]:
-        figures: dict[str, float] = {}
-        for pods, state in ((8, "on"), (8, "off"), (1, "on"), (1, "off")):
-            url = self.stack.redis.url if state == "on" else ""
-            with systems.holdfast(self.stack, WORKER | {"redis.url": url} | dict(self.options.set), pods) as system:
-                system.run("resume", 50)
-                system.run("resume", 300 if pods > 1 else 100, 50)  # outlasts the rebalancing of partitions
-                before = acquisitions(system)
-                used = system.run("resume", self.scaled(400), 50)
-                counts = [round(after - earlier) for earlier, after in zip(before, acquisitions(system), strict=True)]
-            cpu = [1000 * used.cpu[group] / used.count for group in ("PostgreSQL", "worker", "Redis")]
-            self.redis_rows.append([str(pods), state, *map(report.number, [*counts, *cpu])])
-            figures |= {f"{pods}_{state}_cpu_ms": sum(cpu), f"{pods}_{state}_stopped": counts[1]}
-        return figures
-
     def history(self) -> dict[str, float]:
         settings, count = dict(self.options.set), self.scaled(20_000)
         with systems.holdfast(self.stack, settings) as new, systems.holdfast(self.stack, settings) as full:
@@ -152,10 +127,7 @@ class Workloads:
         return {"new": before, "full": after}
 
     def tables(self) -> str:
-        redis = ["Pods", "Redis", "Requests checked", "Stopped by Redis", "Refused by PostgreSQL"]
-        redis += ["PostgreSQL CPU (ms/run)", "Pod CPU (ms/run)", "Redis CPU (ms/run)"]
-        parts = [(["Measurement", "Result", "Target"], self.rows), (redis, self.redis_rows)]
-        return "\n\n".join(report.table(header, rows) for header, rows in parts if rows)
+        return report.table(["Measurement", "Result", "Target"], self.rows)
 
 
 def measure(options: argparse.Namespace) -> int:

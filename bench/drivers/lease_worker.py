@@ -1,20 +1,14 @@
 """A minimal worker (docs/internals/worker-protocol.md) for scale.py.
 
-`hold` records one step and then keeps its lease. `resume` needs three leases: it continues, sleeps and succeeds.
-`doze` records one step and sleeps for a day.
+`hold` records one step and then keeps its lease. `doze` records one step and sleeps for a day.
 """
 
 import json
 
 SAVE = {"decision": "continue", "journal": [{"type": "done", "name": "work", "value": "x" * 100}]}
-DECISIONS: list[dict[str, object]] = [
-    {"decision": "continue", "checkpoint": {"next": 1}},
-    {"decision": "sleep", "ms": 100, "checkpoint": {"next": 2}},
-    {"decision": "succeed"},
-]
 
 with open(3, encoding="utf-8") as requests, open(4, "w", encoding="utf-8", buffering=1) as replies:
-    tasks = {"hold": {"max_in_flight": 100_000}, "resume": {}, "doze": {}}
+    tasks = {"hold": {"max_in_flight": 100_000}, "doze": {}}
     print("0 hello", json.dumps({"protocol": 1, "tasks": tasks, "tools": {}}), file=replies)
     for line in requests:
         call, verb, body = line.split(" ", 2)
@@ -24,7 +18,5 @@ with open(3, encoding="utf-8") as requests, open(4, "w", encoding="utf-8", buffe
             context = json.loads(body)["context"]
             if context["handler"] == "hold":
                 print(call, "save", json.dumps(SAVE), file=replies)
-            elif context["handler"] == "doze":
-                print(call, "decide", json.dumps(SAVE | {"decision": "sleep", "ms": 86_400_000}), file=replies)
             else:
-                print(call, "decide", json.dumps(DECISIONS[context["checkpoint"].get("next", 0)]), file=replies)
+                print(call, "decide", json.dumps(SAVE | {"decision": "sleep", "ms": 86_400_000}), file=replies)
