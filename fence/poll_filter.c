@@ -118,6 +118,9 @@ bool poll_admit(struct poll *poll, const char *name, int64_t interval_us)
         poll->key[0] = '\0';
         return false;
     }
+    /* The key may have lost its expiry, or come from a Redis whose clock was ahead. */
+    if (!won && !prefilter_replace(filter.redis, poll->key, interval_us / 2 / CLOCK_MS))
+        lose_connection();
     poll->skipped_since_us = 0;
     return true;
 }

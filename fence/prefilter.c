@@ -1,11 +1,13 @@
 /* prefilter: keys in Redis that spare redundant lease requests. */
 #include "fence/prefilter.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/text.h"
@@ -69,6 +71,9 @@ void prefilter_close(struct prefilter *p)
 
 /* ---- connection and breaker ---- */
 
+/* Of all connections: one that is rarely used must not keep reporting an outage that is over. */
+static atomic_bool failing;
+
 static void trip(struct prefilter *p)
 {
     redis_fail(&p->link);
@@ -77,12 +82,15 @@ static void trip(struct prefilter *p)
     p->closed_until_us = clock_deadline_us(p->breaker_us);
     p->breaker_us = p->breaker_us * 2 > BREAKER_LAST_US ? BREAKER_LAST_US : p->breaker_us * 2;
     metric_set(METRIC_PREFILTER_OPEN, NO_LABELS, 1);
+    atomic_store(&failing, true);
 }
 
 static void heal(struct prefilter *p)
 {
-    if (p->breaker_us != BREAKER_FIRST_US || p->closed_until_us != 0)
+    if (atomic_exchange(&failing, false)) {
         metric_set(METRIC_PREFILTER_OPEN, NO_LABELS, 0);
+        log_event(LOG_INFO, "redis.recovered", LOG_TEXT("host", p->link.host));
+    }
     p->breaker_us = BREAKER_FIRST_US;
     p->closed_until_us = 0;
 }
@@ -196,6 +204,13 @@ bool prefilter_set(struct prefilter *p, const char *name, int64_t ttl_ms, bool *
 {
     redis_append(&p->link, "SET %s%s 1 NX PX %lld", p->prefix, name, (long long)(ttl_ms > 0 ? ttl_ms : 1));
     return exchange(p, ret_won);
+}
+
+bool prefilter_replace(struct prefilter *p, const char *name, int64_t ttl_ms)
+{
+    bool answered;
+    redis_append(&p->link, "SET %s%s 1 PX %lld", p->prefix, name, (long long)(ttl_ms > 0 ? ttl_ms : 1));
+    return exchange(p, &answered);
 }
 
 bool prefilter_delete(struct prefilter *p, const char *name)

@@ -52,6 +52,7 @@ void prefilter_extend(struct prefilter *p, const struct prefilter_key *keys, siz
  * False: Redis failed, and there is no connection. `name` follows redis.prefix in the key. */
 MUST_CHECK bool prefilter_connect(struct prefilter *p);
 MUST_CHECK bool prefilter_set(struct prefilter *p, const char *name, int64_t ttl_ms, bool *ret_won);
+MUST_CHECK bool prefilter_replace(struct prefilter *p, const char *name, int64_t ttl_ms);
 MUST_CHECK bool prefilter_delete(struct prefilter *p, const char *name);
 
 /* For the drill: sends one command (a NULL-terminated argv) on a new connection, with a 2 s

@@ -2,6 +2,7 @@
 #include "fence/redis_link_int.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -98,6 +99,8 @@ static void log_failure(struct redis_link *p, const char *error)
         error = "Redis Cluster is not supported; use a single server or unset redis.url";
     else if (strncmp(error, "ERR unknown command", 19) == 0)
         error = "ERR unknown command"; /* the rest may quote the password */
+    else if (strcmp(error, strerror(EAGAIN)) == 0)
+        error = "Redis did not respond in time; see redis.timeout_ms";
     log_event(LOG_WARN, "redis.failed", LOG_TEXT("detail", error));
 }
 

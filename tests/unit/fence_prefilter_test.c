@@ -228,6 +228,23 @@ static void without_redis_the_configured_answer_stands(void **state)
     config_free(none);
 }
 
+static void a_response_on_any_connection_ends_the_outage(void **state)
+{
+    (void)state;
+    struct config *down = load("unix:///nonexistent/redis.sock", "bypass"), *up = load(url, "bypass");
+    struct prefilter *idle = open_filter(down), *busy = open_filter(up);
+    bool won;
+    assert_true(prefilter_connect(busy));
+    assert_false(prefilter_connect(idle));
+    assert_int_equal((int)metric_read(METRIC_PREFILTER_OPEN, NO_LABELS), 1);
+    assert_true(prefilter_set(busy, "outage", 1, &won));
+    assert_int_equal((int)metric_read(METRIC_PREFILTER_OPEN, NO_LABELS), 0);
+    prefilter_close(idle);
+    prefilter_close(busy);
+    config_free(down);
+    config_free(up);
+}
+
 static void an_address_that_is_none_is_refused(void **state)
 {
     (void)state;
@@ -283,9 +300,15 @@ static void a_key_that_stays_cannot_stop_a_poll(void **state)
     struct poll first = {0}, second = {0};
     poll_filter_start(cfg);
     hold_poll(&first, "stuck");
+    int64_t deadline_us = clock_deadline_us(LIMIT_US);
     assert_false(poll_admit(&second, "stuck", CLOCK_SECOND));
     second.skipped_since_us -= POLL_SKIP_MAX_US;
-    assert_true(poll_admit(&second, "stuck", CLOCK_SECOND));
+    assert_true(poll_admit(&second, "stuck", 2 * CLOCK_MS));
+    /* The key now has this poll's lifetime. */
+    do
+        first.skipped_since_us = 0;
+    while (!poll_admit(&first, "stuck", CLOCK_SECOND) && clock_mono_us() < deadline_us);
+    assert_true(first.key[0] != '\0');
     poll_filter_stop();
     config_free(cfg);
 }
@@ -317,6 +340,7 @@ int main(void)
         cmocka_unit_test(a_poll_is_left_to_the_pod_that_has_just_made_it),
         cmocka_unit_test(a_key_that_stays_cannot_stop_a_poll),
         cmocka_unit_test(without_redis_every_poll_is_made),
+        cmocka_unit_test(a_response_on_any_connection_ends_the_outage),
         cmocka_unit_test(an_address_that_is_none_is_refused),
     };
     return cmocka_run_group_tests(tests, start_server, stop_server);
