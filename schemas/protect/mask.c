@@ -2,6 +2,7 @@
 #include "schemas/protect/mask.h"
 
 #include "schemas/messages/intent.h"
+#include "schemas/protect/mask_agent.h"
 
 #include "base/text.h"
 
@@ -74,6 +75,41 @@ static const struct json_value *hide_tools(const struct config *cfg, const struc
     return v;
 }
 
+static bool begins_with(const char *pointer, const char *segment)
+{
+    struct span first = {pointer + 1, strcspn(pointer + 1, "/")};
+    return segment == NULL || span_eq_text(first, segment) || span_eq_text(first, "*");
+}
+
+// The masks of a tool, and after the last tool those of [privacy].
+static const struct config_masks *masks_at(const struct config *cfg, size_t index)
+{
+    return index < cfg->n_tools ? &cfg->tools[index].masks : &cfg->privacy.masks;
+}
+
+bool mask_has_segment(const struct config *cfg, const char *first)
+{
+    for (size_t t = 0; t <= cfg->n_tools; t++)
+        for (size_t i = 0; i < masks_at(cfg, t)->n; i++)
+            if (begins_with(masks_at(cfg, t)->pointers[i], first))
+                return true;
+    return false;
+}
+
+const struct json_value *mask_by_segment(const struct config *cfg, const char *first,
+                                         const struct json_value *v, struct arena *arena)
+{
+    for (size_t t = 0; t <= cfg->n_tools; t++)
+        for (size_t i = 0; i < masks_at(cfg, t)->n; i++) {
+            const char *pointer = masks_at(cfg, t)->pointers[i];
+            if (begins_with(pointer, first)) {
+                struct json_builder *b = json_builder_new(arena);
+                v = json_seal(b, hide(b, v, pointer, arena));
+            }
+        }
+    return v;
+}
+
 bool mask_is_on(const struct config *cfg, const struct config_tool *tool)
 {
     size_t n = cfg->privacy.masks.n;
@@ -86,6 +122,8 @@ bool mask_is_on(const struct config *cfg, const struct config_tool *tool)
 const struct json_value *mask_tool_value(const struct config *cfg, const struct config_tool *tool,
                                          const struct json_value *v, struct arena *arena)
 {
+    if (mask_is_on(cfg, NULL))
+        v = mask_agent_value(cfg, v, arena);
     /* a refusal has the remote's answer one deeper: {"status":…,"body":…} */
     v = hide_tools(cfg, tool, "", v, arena);
     return json_is(json_get(v, "body"), JSON_OBJECT) ? hide_tools(cfg, tool, "/body", v, arena) : v;

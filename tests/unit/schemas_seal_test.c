@@ -327,6 +327,34 @@ static void masks_hide_what_they_name(void **state)
              "{\"steps\":{\"a\":{\"result\":{\"card\":{\"number\":\"[masked]\"}}}}}");
 }
 
+static void masks_reach_into_the_values_of_agents(void **state)
+{
+    (void)state;
+    const char *pointers[] = {"/arguments/card", "/deps/key", "/token"};
+    const struct config_tool pair[] = {{.name = "pay", .masks = {pointers, COUNT_OF(pointers)}},
+                                       {.name = "other"}};
+    const struct config cfg = {.tools = pair, .n_tools = COUNT_OF(pair)}, bare = {0};
+    static const char *const values[] = {
+        "{\"parts\":[{\"part_kind\":\"tool-call\",\"args\":\"{\\\"card\\\": \\\"SECRET\"}]}",
+        "{\"response\":{\"parts\":[{\"part_kind\":\"tool-call\",\"args\":{\"Card\":\"SECRET\"}}]}}",
+        "{\"content\":[{\"type\":\"tool-call\",\"input\":\"SECRET\"}]}",
+        "{\"type\":\"tool-input-delta\",\"delta\":\"SECRET\"}",
+        "{\"delta\":{\"part_delta_kind\":\"tool_call\",\"args_delta\":\"SECRET\"}}",
+        "{\"result\":{\"kind\":\"validation_error\",\"errors\":[{\"input\":\"SECRET\"}]}}",
+        "{\"result\":{\"kind\":\"tool_return\",\"result\":{\"token\":\"SECRET\"}}}",
+        "{\"kind\":\"tool_return\",\"result\":{\"return_value\":{\"token\":\"SECRET\"}}}",
+        "{\"deps\":{\"key\":\"SECRET\"},\"$agent_context\":{\"history\":\"SECRET\"}}",
+        "{\"data\":{\"$agent\":{\"deps\":\"SECRET\"}}}",
+    };
+    for (size_t i = 0; i < COUNT_OF(values); i++) {
+        const struct json_value *v = value(values[i]);
+        assert_null(strstr(json_write(mask_tool_value(&cfg, &pair[1], v, arena), arena).p, "SECRET"));
+        is_shown(mask_tool_value(&bare, NULL, v, arena), values[i]);
+    }
+    // No mask of this configuration selects an argument.
+    is_shown(mask_tool_value(&masked, NULL, value(values[2]), arena), values[2]);
+}
+
 static void evidence_is_masked_or_withheld(void **state)
 {
     (void)state;
@@ -402,6 +430,7 @@ int main(void)
         cmocka_unit_test(what_users_wrote_is_not_taken_for_sealed),
         cmocka_unit_test(an_undoing_request_has_the_place_that_sql_gives_it),
         cmocka_unit_test(masks_hide_what_they_name),
+        cmocka_unit_test(masks_reach_into_the_values_of_agents),
         cmocka_unit_test(evidence_is_masked_or_withheld),
         cmocka_unit_test(a_story_is_masked),
     };
