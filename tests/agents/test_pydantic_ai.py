@@ -21,6 +21,7 @@ from pydantic_ai import (
     ModelHTTPError,
     ModelRetry,
     RunContext,
+    Tool,
     ToolAnnotations,
     ToolFailed,
     ToolReturn,
@@ -324,24 +325,146 @@ def test_the_model_is_told_of_a_read_that_is_too_large(app, make, model):
     assert "Ask for less" in seen(Runner(app).start("ask"))[0]
 
 
-def test_a_tool_is_retired_by_hiding_it_from_new_runs(llm, model):
-    def build(retired):
-        app = holdfast.App()
-        agent = Agent(llm, name="bot", deps_type=bool, capabilities=[HoldfastDurability(app)])
-        agent.tool_plain(lambda: "old", name="old", prepare=lambda ctx, tool: None if ctx.deps else tool)
-        if retired:
-            agent.tool_plain(lambda: "new", name="new")
+class Dollars(BaseModel):
+    amount: Annotated[int, AfterValidator(lambda dollars: dollars * 100)]
+    memo: str | None = None
 
-        @app.task
-        async def ask(ctx):
-            await agent.run("go", deps=retired and ctx.patched("without-old"), instructions=f"version {retired}")
-            await ctx.signal("end")
 
-        return app
+def deploy(runner, run, app):
+    """Lets another build continue the run."""
+    app.hooks.finish_registration()
+    runner._app, runner._tools, run._task = app, dict(app.tools), app.tasks["ask"]
 
-    model.script("go", {"calls": [["c1", "old", {}]]})
-    replay(build(True), Runner(build(False)).start("ask").history())
-    assert Runner(build(True)).start("ask").calls == {}
+
+def build(llm, tools=(), settings=None, **options):
+    """The task "ask" has one conversation before the signal "next", and one after it."""
+    app = holdfast.App()
+    agent = Agent(llm, name="bot", tools=tools, capabilities=[HoldfastDurability(app, tools=settings)], **options)
+
+    @app.task
+    async def ask(ctx):
+        first = await agent.run("go")
+        await ctx.signal("next")
+        return [json.loads(first.output), first.usage.tool_calls, (await agent.run("again")).output]
+
+    return app
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+@pytest.mark.parametrize("change", ["default", "validator", "bound"])
+def test_what_is_approved_is_what_runs(llm, model, dynamic, change):
+    def version(currency, factor, most):
+        def pay(d: Dollars, fee: Annotated[int, Field(le=most), AfterValidator(lambda n: n * factor)], unit=currency):
+            return f"{d.model_dump(exclude_unset=True)} {fee} {unit}"
+
+        if not dynamic:
+            return build(llm, [pay], {"pay": {"approval": "required"}})
+        toolsets = [DynamicToolset(lambda ctx: FunctionToolset([pay]), id="bank")]
+        return build(llm, [], {"bank.pay": {"approval": "required"}}, toolsets=toolsets)
+
+    model.script("go", {"calls": [["c1", "pay", {"d": {"amount": 5}, "fee": "1_000"}]]})
+    model.script("again", {"text": "done"})
+    runner = Runner(version("EUR", 2, 5000))
+    run = runner.start("ask")
+    assert run.calls["c1"].request["arguments"] == {"d": {"amount": 500, "memo": None}, "fee": 2000, "unit": "EUR"}
+    deploy(runner, run, version("USD", 3 if change == "validator" else 2, 10 if change == "bound" else 5000))
+    run.approve("c1")
+    run.signal("next")
+    [result] = run.result()[0]
+    assert ("{'amount': 500} 2000 EUR" if change == "default" else "would now get other arguments") in result
+
+
+@pytest.mark.parametrize("prefix", ["", "x"])
+def test_an_approval_setting_that_matches_no_dynamic_tool_fails_the_run(app, make, model, prefix):
+    wired = []
+    tools = FunctionToolset([Tool(lambda: wired.append(1), name="wire")])
+    toolset = DynamicToolset(lambda ctx: tools.prefixed(prefix) if prefix else tools, id="bank")
+    make({"tools": {"bank.wire" if prefix else "bank.wier": {"approval": "required"}}}, toolsets=[toolset])
+    asked = model.script("go", {"calls": [["c1", "x_wire" if prefix else "wire", {}]]})
+    assert "but the toolset lists only" in failure(Runner(app).start("ask"))["detail"]
+    assert (asked, wired) == ([], [])
+
+
+def test_a_dynamic_call_is_refused_if_its_tool_has_since_come_to_need_approval(llm, model):
+    def version(settings):
+        tools = FunctionToolset([Tool(lambda: "wired", name="wire")])
+        return build(llm, [], settings, toolsets=[DynamicToolset(lambda ctx: tools, id="bank")])
+
+    model.script("go", {"calls": [["c1", "wire", {}]]})
+    model.script("again", {"text": "done"})
+    runner = Runner(version({"bank": {"approval": "required"}}))
+    run = runner.start("ask")
+    deploy(runner, run, version({"bank.wire": {"approval": "required"}}))
+    run.approve("c1")
+    run.signal("next")
+    assert "may need approval now" in run.result()[0][0]
+
+
+@pytest.mark.parametrize("change", ["removed", "swapped", "schema"])
+def test_recorded_calls_replay_after_their_tools_change(llm, model, change):
+    def tools(read_only, kind):
+        def read(n: kind) -> str:
+            if not n:
+                raise ModelRetry("not zero")
+            return f"read {n}"
+
+        def write(n: kind) -> str:
+            return f"wrote {n}"
+
+        return [
+            Tool(read, annotations=ToolAnnotations(read_only=read_only), max_retries=3),
+            Tool(write, annotations=ToolAnnotations(read_only=not read_only)),
+        ]
+
+    extra = FunctionToolset([Tool(lambda: "extra", name="extra")])
+    toolsets = [DynamicToolset(lambda ctx: extra, id="more"), FunctionToolset(id="checked").prefixed("x")]
+    toolsets[1].wrapped.add_function(lambda: "checked", name="one", args_validator=lambda ctx: None)
+    turns = [[["read", {"n": 0}]], [["read", {"n": 0}], ["write", {"n": "many"}]]]
+    turns += [[["read", {"n": 1}], ["write", {"n": 2}], ["extra", {}], ["x_one", {}]]]
+    model.script("go", *({"calls": [[f"c{n}", *call] for n, call in enumerate(turn)]} for turn in turns))
+    model.script("again", {"calls": [["c1", "write", {"n": 3}]]})
+    runner = Runner(build(llm, tools(True, int), toolsets=toolsets))
+    run = runner.start("ask")
+    later = {"removed": [], "swapped": tools(False, int), "schema": tools(True, list[int])}[change]
+    deploy(runner, run, build(llm, later))
+    run.signal("next")
+    results, count, again = run.result()
+    assert (results[3:], count) == (["read 1", "wrote 2", "extra", "checked"], 4)
+    assert {"removed": "Unknown tool name", "swapped": "wrote 3", "schema": "valid array"}[change] in again
+
+
+def test_a_journal_of_the_first_format_replays(llm):
+    def pay(cents: int) -> str:
+        raise AssertionError
+
+    history = json.loads(Path(__file__).with_name("first_format.json").read_text())["python"]
+    replay(build(llm, [pay, Tool(lambda: 1, name="read", annotations=READ_ONLY)]), history)
+
+
+RANKED = [{"zebra": 1, "ox": {"long": 2, "a": [{"bb": 1, "c": 2}]}}, {"$holdfast_order": "mine", "b": 1}]
+
+
+@pytest.mark.parametrize("value", [RANKED, *RANKED])
+@pytest.mark.parametrize("wrapped", [False, True])
+def test_keys_keep_their_order(app, make, model, value, wrapped):
+    @make(deps=lambda: RANKED[0], deps_type=dict).tool
+    def rank(ctx: RunContext[dict], given: dict, tag: str = "") -> object:
+        assert json.dumps([given, ctx.deps]) == json.dumps([RANKED[0]] * 2)
+        return ToolReturn(value, metadata=1) if wrapped else value
+
+    model.script("go", {"calls": [["c1", "rank", {"given": RANKED[0]}]]})
+    assert seen(Runner(app).start("ask")) == [json.dumps(value, separators=(",", ":"))]
+
+
+def test_the_frameworks_own_timeout_is_refused(app, make, model):
+    agent, asked = make(), model.script("go")
+
+    @app.task
+    async def hurried(ctx):
+        await agent.run("go", timeout=600)
+
+    assert "would count waits for approval" in failure(Runner(app).start(hurried))["detail"]
+    assert asked == []
 
 
 class Connection:
@@ -386,7 +509,10 @@ def test_the_run_context_of_a_ledger_call(app, make, model):
     model.script("go", {"calls": [["c1", "describe", {}]]}, {"calls": [["c2", "history", {}]]})
     run = Runner(app).start("ask")
     assert list(map(json.loads, seen(run))) == [["ada", "db1", "c1", 1, 1, "scripted"], ["go", 4]]
-    assert ["messages" in json.loads(call.request["context"]) for call in run.calls.values()] == [False, True]
+    shown = run.calls["c1"].request
+    assert (shown["arguments"], shown["deps"]["user"]) == ({}, "ada")
+    assert "\\" not in json.dumps(shown)
+    assert ["history" in call.request["$agent_context"] for call in run.calls.values()] == [False, True]
 
 
 def test_changes_to_deps_come_back(app, make, model):
@@ -495,7 +621,7 @@ def test_dynamic_and_named_toolsets(app, make, model, caplog):
     assert seen(run)[:4] == ["ordered", "hello ada", "2027-02-01", "read"]
     assert "valid date" in seen(run)[4]
     assert caplog.text.count('"mine.typo" apply to none of the tools') == 1
-    assert [call.tool for call in run.calls.values()] == ["bot-shop-order", "bot-mine-greet", "bot-mine", "bot-mine"]
+    assert [call.tool for call in run.calls.values()] == ["bot-shop-order", "bot-mine-greet", "bot-mine"]
 
 
 def test_mcp_tools(app, make, model, tmp_path):

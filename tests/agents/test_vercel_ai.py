@@ -14,7 +14,9 @@ pytestmark = pytest.mark.timeout(600)
 
 def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
     server = [sys.executable, str(Path(__file__).with_name("mcp_server.py")), str(tmp_path / "tickets")]
-    node_tests(ai_project, "", {"MODEL_URL": model.url, "MCP_COMMAND": json.dumps(server)}, file="vercel.test.mjs")
+    history = Path(__file__).with_name("first_format.json")
+    environment = {"MODEL_URL": model.url, "MCP_COMMAND": json.dumps(server), "FIRST_FORMAT": str(history)}
+    node_tests(ai_project, "", environment, file="vercel.test.mjs")
 
 
 @pytest.mark.full

@@ -248,6 +248,11 @@ export class Run {
     this.send?.("chunk", { step, data });
   }
 
+  /** Returns the name that the next step or value called `base` will get. */
+  nextName(base: string): string {
+    return this.actions.has(base) ? `${base}#${(this.names.get(base) ?? 1) + 1}` : base;
+  }
+
   create<T>(kind: string, base: string): Action<T> {
     this.checkCaller(kind);
     let name = base;

@@ -4,9 +4,10 @@ import { deferOnce, droppedField } from "./dropped.js";
 import { describe, HoldfastError, NotSent, Rejected } from "./errors.js";
 import { around } from "./hooks.js";
 import { unescape } from "./json.js";
+import { unmarked } from "./key-order.js";
 import { inTool } from "./live.js";
 import type { Invocation } from "./protocol.js";
-import { type Duration, plain, toolDelayMs } from "./values.js";
+import { type Duration, isObject, plain, toolDelayMs } from "./values.js";
 
 export const TOOL_VERBS = ["invoke", "lookup"];
 
@@ -50,6 +51,7 @@ function refuse(error: InvalidArguments): Reply {
 function requestOf(tool: Tool, call: Call): never {
   try {
     const request = unescape(call.request, false);
+    if (isObject(request) && "result" in request) request.result = unmarked(request.result); // of a call to compensate
     return (tool.input ? tool.input.parse(request) : request) as never;
   } catch (error) {
     throw new InvalidArguments(`invalid request: ${error}`);

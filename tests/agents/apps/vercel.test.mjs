@@ -8,10 +8,10 @@ import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { APICallError, generateText, Output, stepCountIs, streamText, tool, ToolLoopAgent } from "ai";
 import { App, Rejected, writeChunk } from "holdfast-sdk";
 import { currentOperation, durable } from "holdfast-sdk/ai";
-import { eachCrash, Runner } from "holdfast-sdk/testing";
+import { eachCrash, replay, Runner } from "holdfast-sdk/testing";
 import { z } from "zod";
 
-const { MODEL_URL, MCP_COMMAND } = process.env;
+const { MODEL_URL, MCP_COMMAND, FIRST_FORMAT } = process.env;
 const provider = createOpenAICompatible({ name: "local", baseURL: MODEL_URL, supportsStructuredOutputs: true });
 const model = provider("scripted");
 const PAY = { calls: [["c1", "pay", { cents: 5 }]] };
@@ -134,7 +134,8 @@ test("input, context and messages arrive as without holdfast", async () => {
   await script("go", { calls: [first, ...["note", "history", "progress"].map((name) => [name, name, {}])] });
   const run = await make({ tools, toolsContext }, { context }).start();
   assert.deepEqual(await seen(run), ['[2,200,"ada",1,"c1"]', "36", "go", "finished"]);
-  assert.equal(calls(run, "request").filter(({ context }) => context.includes("messages")).length, 1);
+  assert.equal(calls(run, "request").filter(({ $agent_context }) => $agent_context.history).length, 1);
+  assert.equal(run.calls.get("c1").request.deps, "ada");
   await assert.rejects((await make({ tools, toolsContext }).start()).result(), /context of tool transfer cannot be stored/);
 });
 
@@ -274,7 +275,109 @@ test("an agent works only in a task function", async () => {
   assert.deepEqual(await asked(), []);
 });
 
+/** The task "ask" has one conversation before the signal "next", and one after it. */
+function build(settings, options, how = "generate") {
+  const app = new App();
+  const given = { model, stopWhen: stepCountIs(9), ...settings };
+  const agent = durable(app, "bot", how === "settings" ? given : new ToolLoopAgent(given), options);
+  const ask = async (prompt) => (await (how === "settings" ? generateText({ ...agent, prompt }) : agent[how]({ prompt }))).text;
+  app.task("ask", async (ctx) => {
+    const first = await ask("go");
+    await ctx.signal("next");
+    return [JSON.parse(first), await ask("again")];
+  });
+  return app;
+}
+
+/** Lets another build continue a run of the application. */
+function deploy(app, later) {
+  Object.assign(app.tasks.get("ask"), later.tasks.get("ask"));
+  app.tools.clear();
+  for (const [name, value] of later.tools) app.tools.set(name, value);
+}
+
+test("what is approved is what runs", async () => {
+  class Money {
+    constructor(cents) {
+      this.cents = cents;
+    }
+  }
+  for (const [wrap, factor, approved, result] of [
+    [Number, 1000, 500, /^\{"amount":500,"unit":"EUR","added":1\}$/],
+    [(cents) => new Money(cents), 1000, { cents: 500 }, /would now get other arguments/],
+  ]) {
+    const version = (unit, times, more) => {
+      const inputSchema = z.object({ amount: z.coerce.number().transform((n) => wrap(n * times)), unit: z.string().default(unit), ...more });
+      return build({ tools: { pay: tool({ inputSchema, execute: (input) => input }) } }, { tools: { pay: { approval: "required" } } });
+    };
+    await script("go", { calls: [["c1", "pay", { amount: "5" }]] });
+    await script("again", { text: "done" });
+    const app = version("EUR", 100);
+    const runner = new Runner(app);
+    const [run, unchanged] = [await runner.start("ask"), await runner.start("ask")];
+    assert.deepEqual(run.calls.get("c1").request.arguments, { amount: approved, unit: "EUR" });
+    const finish = async (one) => (await one.approve("c1"), await one.signal("next"), (await one.result())[0][0]);
+    assert.deepEqual(JSON.parse(await finish(unchanged)), { amount: approved, unit: "EUR" });
+    deploy(app, version("USD", factor, { added: z.number().default(1) }));
+    assert.match(await finish(run), result);
+  }
+});
+
+for (const how of ["generate", "stream", "settings"])
+  test(`recorded calls replay after their tools change (${how})`, async () => {
+    const tools = (n) => Object.fromEntries(["read", "write"].map((name) => [name, tool({ inputSchema: z.object({ n }), execute: (input) => `${name} ${input.n}` })]));
+    const offered = [];
+    const spy = createOpenAICompatible({ name: "local", baseURL: MODEL_URL, fetch: (url, init) => (offered.push(JSON.parse(init.body).tools), fetch(url, init)) });
+    for (const [settings, options, again] of [
+      [{ model: spy("scripted") }, {}, /does not exist/],
+      [{ tools: { other: simple(() => 1) }, activeTools: ["other"] }, {}, /does not exist/],
+      [{ model: spy("scripted"), tools: tools(z.number()), prepareCall: (call) => (call.prompt === "go" ? call : { ...call, tools: {} }) }, {}, how === "settings" ? /write 3/ : /unavailable/],
+      [{ tools: tools(z.number()) }, { tools: { write: { readOnly: true } } }, /write 3/],
+      [{ tools: tools(z.boolean()) }, { tools: { read: { readOnly: true } } }, /Invalid input/],
+    ]) {
+      await script("go", { calls: [["c1", "write", { n: "many" }]] }, { calls: [["c0", "read", { n: 1 }], ["c1", "write", { n: 2 }]] });
+      await script("again", { calls: [["c1", "write", { n: 3 }]] });
+      const app = build({ tools: tools(z.number()) }, { tools: { read: { readOnly: true } } }, how);
+      const run = await new Runner(app).start("ask");
+      deploy(app, build(settings, options, how));
+      await run.signal("next");
+      const [first, second] = await run.result();
+      assert.deepEqual(first.slice(1), ["read 1", "write 2"]);
+      assert.match(second, again);
+    }
+    assert.deepEqual(offered.filter(Boolean).length, how === "settings" ? 2 : 0, "the model is offered no stand-in");
+  });
+
+test("a journal of the first format replays", async () => {
+  const tools = { pay: tool({ inputSchema: z.object({ cents: z.number() }), execute: assert.fail }), read: simple(assert.fail) };
+  await replay(build({ tools }, { tools: { read: { readOnly: true } } }), JSON.parse(readFileSync(FIRST_FORMAT, "utf8")).typescript);
+});
+
+test("keys keep their order", async () => {
+  const ranked = [{ zebra: 1, ox: { long: 2, a: [{ bb: 1, c: 2 }] }, 7: 0 }, { $holdfast_order: "mine", b: 1 }];
+  for (const value of [ranked, ...ranked]) {
+    const rank = tool({ inputSchema: z.object({ given: z.any() }), execute: ({ given }) => given });
+    await script("go", { calls: [["c1", "rank", { given: value }]] });
+    assert.deepEqual(await seen(await make({ tools: { rank } }).start()), [JSON.stringify(value)]);
+  }
+});
+
+test("the AI SDK's timeouts and signals are refused before they matter", async () => {
+  assert.throws(() => make({ timeout: 15_000 }), /would count waits for approval/);
+  const given = [{ timeout: 600_000 }, { timeout: { stepMs: 500 } }, { abortSignal: new AbortController().signal }, { timeout: { toolMs: 600_000 } }];
+  for (const how of ["generate", "stream"])
+    for (const options of given) {
+      const { app, agent } = make();
+      app.task("hurried", async () => (await agent[how]({ prompt: "go", ...options })).text);
+      await script("go", PAY);
+      const run = await new Runner(app).start("hurried");
+      await assert.rejects(run.result(), /would count waits for approval/);
+      assert.deepEqual([await asked(), run.calls.size], [options.timeout?.toolMs ? [0] : [], 0]);
+    }
+});
+
 test("wrong settings are refused", () => {
+  assert.throws(() => make({}, { tools: { pay: { readOnly: true, aproval: "required" } } }), /no setting "aproval"/);
   assert.throws(() => make({}, { tools: { pay: { approval: true } } }), /must be "none" or "required"/);
   assert.throws(() => make({}, { tools: { pya: {} } }), /no tool "pya"; it has pay/);
   assert.throws(() => make({}, { tools: { pay: { approval: "required", readOnly: true } } }), /must be a ledger call/);

@@ -195,6 +195,10 @@ class Run:
             raise asyncio.CancelledError
         return scope
 
+    def next_name(self, base: str) -> str:
+        """Return the name that the next step or value called `base` will get."""
+        return f"{base}#{self._names[base] + 2}" if base in self.actions else base
+
     def create(self, kind: str, name: str) -> Action:
         scope = self._check_caller()
         if kind not in ("call", "child"):  # numbering an effect would hide a repeated one

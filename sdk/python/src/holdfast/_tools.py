@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
-from . import _annotations, _dropped, _forms, _live, _loop, errors
+from . import _annotations, _dropped, _forms, _key_order, _live, _loop, errors
 from ._values import Duration, Object, decode, plain_reply, problems, tool_delay_ms
 from .app import Operation, Tool
 from .hooks import Invocation
@@ -52,9 +52,12 @@ def _arguments(function: Callable[..., Any], signature: inspect.Signature, reque
     name = None
     try:
         signature.bind(**request)
+        if getattr(function, "takes_json", False):  # an agent adapter decodes the request itself
+            return dict(request)
         arguments = {}
         for name, value in request.items():
-            given = _forms.unmarked(value, omit=False) if name == "result" else value  # of a call to compensate
+            # "result" is that of a call to compensate.
+            given = _forms.unmarked(_key_order.unmarked(value), omit=False) if name == "result" else value
             arguments[name] = decode(_annotations.of_argument(function, signature, name), given, escaped=True)
         return arguments
     except (TypeError, ValueError) as error:

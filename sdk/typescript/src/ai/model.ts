@@ -5,12 +5,14 @@ import type { StepOptions } from "../context.js";
 import { Fail, RetryAfter, StepFailed } from "../errors.js";
 import { writeChunk } from "../live.js";
 import { isObject } from "../values.js";
+import { entryName } from "./records.js";
 import { append, expanded, fromJson, type Part, separateCallIds, toJson } from "./response.js";
-import { abort, type AgentTask, awaitAction, currentTask, misuse } from "./task.js";
+import { abort, type AgentTask, awaitAction, currentTask, misuse, timeoutMisuse } from "./task.js";
 
 interface Params {
   abortSignal?: AbortSignal;
   tools?: { type: string; name: string }[];
+  toolChoice?: unknown;
 }
 
 interface Response {
@@ -31,6 +33,8 @@ export interface ModelSettings extends StepOptions {
   agent: string;
   /** Returns whether the adapter has seen a tool of this name. */
   knows: (tool: string) => boolean;
+  /** Returns the names of the current run's stand-ins for removed tools. */
+  removed: () => string[];
 }
 
 const RETRY = { attempts: 6, delay: "2s" };
@@ -88,26 +92,38 @@ function restored(error: unknown): unknown {
   return Object.assign(error, new APICallError({ ...JSON.parse(error.failure.data), isRetryable: false }));
 }
 
-async function recorded(task: AgentTask, settings: ModelSettings, request: Request, model: Model, params: Params) {
+function withoutTools(params: Params, names: string[]): Params {
+  if (!names.length) return params;
+  const tools = params.tools?.filter(({ name }) => !names.includes(name));
+  return tools?.length ? { ...params, tools } : { ...params, tools: undefined, toolChoice: undefined };
+}
+
+async function recorded(task: AgentTask, settings: ModelSettings, request: Request, model: Model, given: Params) {
+  if (given.abortSignal) return abort(task, timeoutMisuse());
+  const params = withoutTools(given, settings.removed());
   const unknown = params.tools?.find(({ type, name }) => type === "function" && !settings.knows(name));
   if (unknown) return abort(task, misuse(`tool ${unknown.name} would not be durable; pass it to durable()`));
   const retry = { ...RETRY, ...settings.retry };
-  const attempt = async (signal: AbortSignal) => {
-    const abortSignal = params.abortSignal ? AbortSignal.any([signal, params.abortSignal]) : signal;
+  const attempt = async (abortSignal: AbortSignal) => {
     try {
       const response = await request(model, { ...params, abortSignal });
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {
       const failures = task.run.journal.attempts.get(name)?.failures ?? 0;
-      throw classified(error, failures + 1 >= retry.attempts || params.abortSignal?.aborted === true);
+      throw classified(error, failures + 1 >= retry.attempts);
     }
   };
   const handle = task.ctx.step(`${settings.agent}:model`, attempt, { retry, timeout: settings.timeout });
   const { name } = handle as unknown as { name: string };
   try {
     const response = fromJson<Response>(await awaitAction(task, handle));
-    for (const { type, toolCallId, input } of response.content) if (type === "tool-call") task.inputs.set(toolCallId!, input!);
+    for (const part of response.content) {
+      if (part.type !== "tool-call" || part.providerExecuted) continue;
+      if (task.run.context.masked && part.input === "[masked]") part.input = "{}"; // in an exported history
+      const id = part.toolCallId!;
+      task.pending.push({ entry: entryName(name, id), agent: settings.agent, id, tool: part.toolName!, input: part.input! });
+    }
     return response;
   } catch (error) {
     throw restored(error);

@@ -2,8 +2,10 @@
 declare module "ai" {
   export const gateway: { languageModel(id: string): unknown };
   export function asSchema(schema: unknown): {
+    jsonSchema: unknown;
     validate?: (value: unknown) => Validation | PromiseLike<Validation>;
   };
+  export function jsonSchema(schema: unknown, options?: { validate: (value: unknown) => PromiseLike<Validation> }): object;
   export function wrapLanguageModel(options: { model: unknown; middleware: object }): object;
   export class APICallError extends Error {
     constructor(fields: object);

@@ -5,18 +5,26 @@ import { stepMiddleware } from "../hooks.js";
 import type { App } from "../app.js";
 import type { Run } from "../replay.js";
 import { scope } from "../scope.js";
+import type { ModelCall } from "./records.js";
 
 export interface AgentTask {
   run: Run;
   ctx: Context;
-  /** The input of each tool call that has yet to be executed, as the model sent it. */
-  inputs: Map<string, string>;
+  /** The tool calls that have yet to be executed, the latest last. */
+  pending: ModelCall[];
 }
 
 const tasks = new WeakMap<Run, AgentTask>();
 
 export function misuse(detail: string): Fail {
   return new Fail(detail, { reason: "invalid_use" });
+}
+
+export function timeoutMisuse(): Fail {
+  return misuse(
+    "the AI SDK's timeout, abortSignal and steering would count waits for approval and behave differently on replay;" +
+      " use the timeout of durable() for each model request, that of a tool's settings, or ctx.race() for the whole agent",
+  );
 }
 
 /** Throws Fail anywhere but in a task function. */
@@ -29,7 +37,7 @@ export function currentTask(app: App): AgentTask {
     );
   let task = tasks.get(run);
   if (!task) {
-    tasks.set(run, (task = { run, ctx: new Context(run), inputs: new Map() }));
+    tasks.set(run, (task = { run, ctx: new Context(run), pending: [] }));
     const middleware = app.tasks.get(run.context.handler)?.middleware;
     if (middleware?.length) stepMiddleware.set(task.ctx, middleware);
   }

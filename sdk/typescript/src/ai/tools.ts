@@ -1,21 +1,27 @@
 // An agent's tools as steps and ledger calls.
 //
-// A request has the tool's `arguments`, and in `context` the JSON text of what else its function receives.
+// A request has the tool's validated `arguments`, its context in `deps`, and the rest in `$agent_context`. The server's
+// masks know that name (schemas/protect/mask_agent.c).
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createHash } from "node:crypto";
-import { isDeepStrictEqual } from "node:util";
-import { asSchema } from "ai";
+import { jsonSchema } from "ai";
 import type { App, Operation, ToolOptions } from "../app.js";
 import { CallFailed, Fail, Rejected, StepFailed } from "../errors.js";
+import { stringify } from "../json.js";
+import { inOrder, marked, orderOf, unmarked } from "../key-order.js";
 import { operationName } from "../requests.js";
-import { isObject, MAX_PAYLOAD_BYTES } from "../values.js";
+import { isObject, MAX_PAYLOAD_BYTES, plain } from "../values.js";
+import { difference, type Difference, parsed, patched, restoredInput, storable, storedInput, validated } from "./arguments.js";
+import { type CallRecord, findRecord, MAX_CALL_ID, type ModelCall, record, takeCall, UNNAMED } from "./records.js";
 import { fromJson, toJson } from "./response.js";
-import { abort, type AgentTask, awaitAction, currentTask, misuse } from "./task.js";
+import { abort, type AgentTask, awaitAction, currentTask, misuse, timeoutMisuse } from "./task.js";
 
 /** The request of a ledger call, as `lookup` and `compensate` receive it. */
 export interface ToolRequest {
+  /** The validated input. */
   arguments: unknown;
-  context: string;
+  /** The tool's `context`, in its stored form. */
+  deps?: unknown;
 }
 
 /** How to execute a tool. Besides the first five, these are the options of app.tool(). */
@@ -54,16 +60,20 @@ export interface AgentTool {
 
 type Execute = (input: unknown, options: CallOptions) => unknown;
 
-/** `input` is set if the arguments have been validated already. */
 interface Stored {
   toolCallId: string;
-  context?: unknown;
-  messages?: unknown;
-  input?: unknown;
+  /** JSON text, because messages may contain characters that PostgreSQL refuses. */
+  history?: string;
+  sent?: Difference;
+  order?: string;
 }
 
+/** `context` is JSON text in the first form of the request, whose arguments are not validated. */
+type FullRequest = ToolRequest & { $agent_context?: Stored; context?: string };
+
 const MAX_NAME = 40;
-const MAX_CALL_ID = 900;
+const GONE = "The call was not executed, because the tool was changed or removed.";
+const ADAPTER_SETTINGS = ["readOnly", "delegates", "messages", "errorsAreRefusals", "rejected", "timeout", "approval"];
 const operations = new AsyncLocalStorage<Operation>();
 const durableFunctions = new WeakSet<Execute>();
 
@@ -98,38 +108,6 @@ async function finalResult(result: unknown): Promise<unknown> {
   return toJson(last);
 }
 
-async function validated(tool: AgentTool, input: unknown): Promise<unknown> {
-  const result = (await asSchema(tool.inputSchema).validate?.(input)) ?? { success: true, value: input };
-  if (!result.success) throw new Rejected(`invalid input: ${result.error.message}`);
-  return result.value;
-}
-
-/** Returns the value as the JSON that fromJson() restores, or throws Fail. */
-function storable(what: string, value: unknown): unknown {
-  const withoutUndefined = (item: unknown): unknown => {
-    if (Array.isArray(item)) return item.map(withoutUndefined);
-    if (!isObject(item) || ![Object.prototype, null].includes(Object.getPrototypeOf(item))) return item;
-    return Object.fromEntries(Object.entries(item).flatMap(([k, v]) => (v === undefined ? [] : [[k, withoutUndefined(v)]])));
-  };
-  try {
-    const json = JSON.parse(JSON.stringify(toJson({ value }))).value;
-    if (isDeepStrictEqual(fromJson(json), withoutUndefined(value))) return json;
-  } catch {
-    // a cycle or a bigint
-  }
-  throw misuse(`${what} cannot be stored for a call in another process`);
-}
-
-/** Returns the model's input, unless a hook or a generated default has made the validated one differ. */
-async function asSent(tool: AgentTool, text: string | undefined, input: unknown): Promise<unknown> {
-  try {
-    const sent: unknown = JSON.parse(text ?? "");
-    return isDeepStrictEqual(await validated(tool, sent), input) ? sent : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
 /** Some providers number the calls of each response from the start. */
 function callName({ run }: AgentTask, id: string): string {
   const base = (id || "call").slice(0, MAX_CALL_ID);
@@ -146,9 +124,9 @@ function refusal({ failure }: CallFailed | StepFailed): string {
 }
 
 /** The AI SDK gives the message of a thrown error to the model. */
-async function outcome(task: AgentTask, handle: PromiseLike<unknown>): Promise<unknown> {
+async function outcome(task: AgentTask, handle: PromiseLike<unknown>, restore = (result: unknown) => result): Promise<unknown> {
   try {
-    return fromJson(await awaitAction(task, handle));
+    return fromJson(restore(await awaitAction(task, handle)));
   } catch (error) {
     if (!(error instanceof CallFailed || error instanceof StepFailed)) throw error;
     if (isObject(error.failure) && error.failure.reason === "invalid_use") return abort(task, error);
@@ -156,12 +134,32 @@ async function outcome(task: AgentTask, handle: PromiseLike<unknown>): Promise<u
   }
 }
 
-function asStep(app: App, name: string, execute: Execute, { timeout }: ToolSettings): Execute {
+/** Starts the step or the call that an entry describes, and records the entry if it is new. */
+function perform(task: AgentTask, call: ModelCall | undefined, id: string, entry: CallRecord, step?: Step): Promise<unknown> {
+  if (call || entry.call) record(task, call?.entry ?? UNNAMED, entry);
+  if (entry.step) {
+    const gone = () => Promise.reject(new Fail(GONE, { reason: "exception" }));
+    return outcome(task, task.ctx.step(entry.step, step?.attempt ?? gone, { timeout: step?.timeout }));
+  }
+  // In a masked history it is a string.
+  const { changes = {}, rest } = (isObject(entry.$agent) ? entry.$agent : {}) as { changes?: Difference; rest?: object };
+  return send(task, id, entry.call!, { arguments: patched(parsed(call?.input), changes), ...rest });
+}
+
+function send(task: AgentTask, id: string, ledgerTool: string, request: FullRequest): Promise<unknown> {
+  return outcome(task, task.ctx.call(callName(task, id), ledgerTool, request), unmarked);
+}
+
+interface Step {
+  attempt: (signal: AbortSignal) => Promise<unknown>;
+  timeout: ToolSettings["timeout"];
+}
+
+function asStep({ app, agent, name, settings }: Declaration, execute: Execute): Execute {
   return (input, options) => {
     const task = currentTask(app);
-    task.inputs.delete(options.toolCallId);
-    const attempt = async (signal: AbortSignal) => {
-      const abortSignal = options.abortSignal ? AbortSignal.any([signal, options.abortSignal]) : signal;
+    if (options.abortSignal) return abort(task, timeoutMisuse());
+    const attempt = async (abortSignal: AbortSignal) => {
       try {
         return await finalResult(await execute(input, { ...options, abortSignal }));
       } catch (error) {
@@ -169,8 +167,25 @@ function asStep(app: App, name: string, execute: Execute, { timeout }: ToolSetti
         throw new Fail(error instanceof Error ? error.message : String(error), { reason: "exception", cause: error });
       }
     };
-    return outcome(task, task.ctx.step(name, attempt, { timeout }));
+    const call = takeCall(task, agent, options.toolCallId, input);
+    const recorded = call && findRecord(task, call.entry);
+    const entry = recorded ?? { agent, tool: name, step: `${agent}:${name}`, repaired: call?.refused };
+    const step = call?.refused && !entry.repaired ? undefined : { attempt, timeout: settings.timeout };
+    return perform(task, call, options.toolCallId, entry, step);
   };
+}
+
+/** Returns a tool that only replays the recorded calls of a removed one. */
+export function standIn(app: App, agent: string, name: string): AgentTool {
+  const execute: Execute = (input, { toolCallId }) => {
+    const task = currentTask(app);
+    const call = takeCall(task, agent, toolCallId, input);
+    const entry = call && findRecord(task, call.entry);
+    if (!entry) throw new Error(`The tool ${name} does not exist any more.`);
+    return perform(task, call, toolCallId, entry);
+  };
+  durableFunctions.add(execute);
+  return { inputSchema: jsonSchema({ type: "object" }), execute };
 }
 
 interface Declaration {
@@ -182,12 +197,33 @@ interface Declaration {
   converter?: ContextConverter;
 }
 
+/** Returns what the tool's function receives. */
+async function restored(tool: AgentTool, request: FullRequest) {
+  if (request.context !== undefined) {
+    const old = fromJson<{ toolCallId: string; context?: unknown; messages?: unknown; input?: unknown }>(JSON.parse(request.context));
+    return { ...old, input: "input" in old ? old.input : await validated(tool.inputSchema, request.arguments) };
+  }
+  const { toolCallId, history, order = "", ...stored } = request.$agent_context!;
+  const [json, deps, sent] = inOrder([request.arguments, request.deps, stored.sent] as const, order);
+  const input = await restoredInput(tool.inputSchema, json, sent);
+  return { toolCallId, input, context: fromJson(deps), messages: history && fromJson(JSON.parse(history)) };
+}
+
+/** The effect has happened, so the order of keys must not make the result too large or break its schema. */
+function withKeyOrder(settings: ToolSettings, result: unknown): unknown {
+  const json = settings.resultSchema ? undefined : plain("the result", result, true);
+  const copy = marked(json);
+  if (copy === json) return result;
+  if (Buffer.byteLength(stringify(copy)) <= MAX_PAYLOAD_BYTES) return copy;
+  console.warn("a tool's result is too large to keep the order of its keys");
+  return result;
+}
+
 function declare({ app, agent, name, tool, settings, converter }: Declaration, execute: Execute): string {
   const { rejected, errorsAreRefusals, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
   const defaults = { maxResponseBytes: 900_000, ...(!("timeoutMs" in options) && { timeout: "1m" }) };
   const run = async (op: Operation, request: ToolRequest) => {
-    const stored = fromJson<Stored>(JSON.parse(request.context));
-    const input = "input" in stored ? stored.input : await validated(tool, request.arguments);
+    const { input, ...stored } = await restored(tool, request);
     const call = {
       toolCallId: stored.toolCallId,
       context: converter ? await converter.restore(stored.context as never, name) : stored.context,
@@ -198,52 +234,60 @@ function declare({ app, agent, name, tool, settings, converter }: Declaration, e
     };
     // A tool that passes `{ ...options }` on must not trip over the getter.
     Object.defineProperty(call, "messages", { enumerable: stored.messages !== undefined });
+    let result: unknown;
     try {
-      const result = await operations.run(op, async () => finalResult(await execute(input, call)));
+      result = await operations.run(op, async () => finalResult(await execute(input, call)));
       // An MCP server also reports an uncaught exception in this way.
       if (tool.metadata?.toolName && isObject(result) && result.isError === true)
         throw new (errorsAreRefusals ? Rejected : Error)(`the tool failed: ${JSON.stringify(result.content)}`);
-      return result;
     } catch (error) {
       throw rejected?.(error) ? new Rejected(error instanceof Error ? error.message : String(error)) : error;
     }
+    return withKeyOrder(settings, result);
   };
   return app.tool<ToolRequest, unknown>(ledgerName(`${agent}-${name}`), { ...defaults, ...options }, run).name;
 }
 
 function asCall(declaration: Declaration, execute: Execute, withMessages: boolean): Execute {
-  const { app, name, tool, converter } = declaration;
+  const { app, agent, name, tool, converter } = declaration;
   const ledgerTool = declare(declaration, execute);
 
-  async function request(task: AgentTask, input: unknown, options: CallOptions): Promise<ToolRequest> {
+  /** The request is recorded, because defaults and generated values may differ on replay, and it must not. */
+  async function newEntry(call: ModelCall | undefined, input: unknown, options: CallOptions): Promise<CallRecord> {
     const { toolCallId, context } = options;
     if (options.experimental_sandbox) throw misuse(`a sandbox cannot be passed to tool ${name} in another process`);
-    const sent = await asSent(tool, task.inputs.get(toolCallId), input);
-    task.inputs.delete(toolCallId);
-    const stored: Stored = {
-      toolCallId,
-      context: storable(`the context of tool ${name}`, converter ? converter.store(context as never, name) : context),
-      messages: withMessages ? toJson(options.messages) : undefined,
-      input: sent === undefined ? storable(`the input of tool ${name}`, input) : undefined,
-    };
-    const text = JSON.stringify(stored);
-    if (Buffer.byteLength(text) > MAX_PAYLOAD_BYTES / 2)
+    const deps = storable(`the context of tool ${name}`, converter ? converter.store(context as never, name) : context);
+    const history = withMessages ? JSON.stringify(toJson(options.messages)) : undefined;
+    if (Buffer.byteLength(JSON.stringify([deps, history])) > MAX_PAYLOAD_BYTES / 2)
       throw misuse(`the context and messages for tool ${name} exceed ${MAX_PAYLOAD_BYTES / 2} bytes`);
-    // Recorded, because generated values may differ on replay, and the request must not.
-    const first = task.run.start(task.run.create("value", "$agent"), text);
-    return { arguments: JSON.parse(first).input ?? sent ?? stored.input, context: first };
+    plain(`the context of tool ${name}`, deps); // throws for text that PostgreSQL refuses
+    const original = parsed(call?.input);
+    const { json, sent } = await storedInput(name, tool.inputSchema, input, original);
+    const stored: Stored = { toolCallId, history, sent, order: orderOf([json, deps, sent]) || undefined };
+    const $agent = { changes: difference(original, json), rest: { deps, $agent_context: stored } };
+    return JSON.parse(JSON.stringify({ agent, tool: name, call: ledgerTool, repaired: call?.refused, $agent }));
   }
 
   return async (input, options) => {
     const task = currentTask(app);
-    const body = await request(task, input, options).catch((error: unknown) => abort(task, error));
-    return outcome(task, task.ctx.call(callName(task, options.toolCallId), ledgerTool, body));
+    if (options.abortSignal) return abort(task, timeoutMisuse());
+    const id = options.toolCallId;
+    const call = takeCall(task, agent, id, input);
+    const recorded = call && findRecord(task, call.entry);
+    if (recorded) return perform(task, call, id, recorded);
+    const unnamed = findRecord(task, UNNAMED);
+    if (unnamed && !unnamed.call) {
+      const context = record(task, UNNAMED, unnamed); // from before entries had names
+      return send(task, id, ledgerTool, { arguments: JSON.parse(context).input ?? parsed(call?.input), context });
+    }
+    const entry = (!call && unnamed) || (await newEntry(call, input, options).catch((error: unknown) => abort(task, error)));
+    return perform(task, call, id, entry);
   };
 }
 
 /** Returns a copy of the tool whose function is durable. Registers a ledger tool if it needs one. */
 export function durableTool(declaration: Declaration): AgentTool {
-  const { app, agent, name, tool, settings } = declaration;
+  const { agent, name, tool, settings } = declaration;
   const needsLedger = settings.approval === "required" || settings.compensate !== undefined;
   if (![undefined, "none", "required"].includes(settings.approval))
     throw new RangeError(`the approval of tool ${name} of agent ${agent} must be "none" or "required"`);
@@ -251,10 +295,14 @@ export function durableTool(declaration: Declaration): AgentTool {
     throw new RangeError(`tool ${name} of agent ${agent} needs approval or compensation, so it must be a ledger call`);
   if (!tool.execute || isDurable(tool)) return tool;
   const own = tool.execute.bind(tool);
+  const readOnly = settings.readOnly ?? (tool.metadata?.annotations?.readOnlyHint === true && !needsLedger);
+  // The pod checks the options of a ledger tool. Here a misspelled "approval" would go unnoticed.
+  const unused = Object.keys(settings).find((key) => !ADAPTER_SETTINGS.includes(key));
+  if (unused && (readOnly || settings.delegates))
+    throw new RangeError(`tool ${name} of agent ${agent} is not a ledger call, so it has no setting "${unused}"`);
   let execute: Execute;
   if (settings.delegates) execute = own;
-  else if (settings.readOnly ?? (tool.metadata?.annotations?.readOnlyHint === true && !needsLedger))
-    execute = asStep(app, `${agent}:${name}`, own, settings);
+  else if (readOnly) execute = asStep(declaration, own);
   else execute = asCall(declaration, own, settings.messages ?? readsMessages(tool.execute));
   durableFunctions.add(execute);
   return { ...tool, execute };

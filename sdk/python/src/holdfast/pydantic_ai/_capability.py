@@ -1,9 +1,9 @@
 """The capability that connects Pydantic AI's durable-execution interface to a task's context."""
 
+import dataclasses
 import functools
 import logging
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal
 
@@ -12,6 +12,7 @@ from pydantic_ai import (
     AbstractToolset,
     AgentRunResult,
     AgentStreamEvent,
+    CallToolsNode,
     FunctionToolset,
     PartDeltaEvent,
     PartStartEvent,
@@ -21,6 +22,7 @@ from pydantic_ai import (
     ThinkingPart,
     ThinkingPartDelta,
     ToolCallPart,
+    ToolDefinition,
 )
 from pydantic_ai import durable_exec as durable
 from pydantic_ai.agent import AbstractAgent, EventStreamHandler
@@ -35,6 +37,7 @@ from .._values import Duration
 from ..app import App
 from ..context import Context
 from ..errors import Fail
+from . import _records, _removed
 from ._ledger import Ledger, model_call
 from ._settings import AGENT_TOOLSET, Route, Routes, ToolSettings
 from ._steps import separate_call_ids, step, task_run, tool_step
@@ -42,6 +45,7 @@ from ._steps import separate_call_ids, step, task_run, tool_step
 log = logging.getLogger("holdfast")
 _MODEL_RETRY = Retry(attempts=6, delay="2s")
 _CHUNK_CHARACTERS = 20_000  # fits the limit of a chunk even if every character is escaped
+_REFUSED = "$refused"  # marks recorded arguments that this build does not accept
 _Operation = durable.DurableOperation[Any, Any, Any]
 
 # The agent loop waits for its own tasks through futures, which would otherwise keep the run from parking.
@@ -95,7 +99,7 @@ class _Transports(durable.ParameterTransports):
         return _Unchanged()
 
 
-@dataclass(frozen=True)
+@dataclasses.dataclass(frozen=True)
 class _Bound:
     operation: _Operation
     dispatch: Callable[[_Operation, Any], Awaitable[Any]]
@@ -108,6 +112,7 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
     """Executes the operations of one agent."""
 
     parameter_transports = _Transports()
+    toolset_ids: set[str]
     routes: Routes
     ledger: Ledger
     recorder: _Operation
@@ -137,15 +142,28 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
             return route
         raise Fail(f"tool {name} was added to agent {self._agent} after the worker had started", reason="invalid_use")
 
+    async def _call_tool(self, operation: _Operation, toolset_id: str, params: Any) -> Any:
+        async def execute(ctx: RunContext[Any]) -> object:
+            return operation.result_codec.dump(await operation.handler(dataclasses.replace(params, ctx=ctx)))
+
+        ctx, tool = params.ctx, getattr(params, "tool", None)
+        name = _own_name(tool, params.name)
+        route = self._route(toolset_id, name)
+        is_call = route.mode(tool.tool_def if tool else params.tool_def) == "call"
+        entry = _records.find(ctx, ctx.tool_call_id, "run")
+        # The tool must not execute in a step that this build would not start.
+        if entry and ("call" in entry or is_call or params.tool_args.get(_REFUSED) is ...):
+            return await self.ledger.replay(ctx)
+        if is_call:
+            return await self.ledger.call(route, name, params)
+        entry = entry or {"step": f"{self._agent}:{name}"}
+        _records.record(ctx, "run", entry)
+        return self.ledger.load(await tool_step(entry["step"], ctx, execute, route.settings.get("timeout")))
+
     async def _dispatch(self, operation: _Operation, params: Any) -> Any:
         id = operation.operation_id
         if isinstance(id, durable.ToolsetCallToolId):
-            tool = getattr(params, "tool", None)
-            name = _own_name(tool, params.name)
-            route = self._route(id.toolset_id, name)
-            if route.mode(tool.tool_def if tool else params.tool_def) == "call":
-                return await self.ledger.call(route, name, params)
-            return await tool_step(f"{self._agent}:{name}", operation, params, route.settings.get("timeout"))
+            return await self._call_tool(operation, id.toolset_id, params)
 
         async def body() -> object:
             result = await operation.handler(params)
@@ -154,14 +172,24 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
             elif isinstance(id, durable.ToolsetGetToolsId) and id.toolset_kind == "mcp":
                 self._check_names(id.toolset_id, result)
             elif isinstance(result, durable.DynamicToolsResult) and isinstance(id, durable.ToolsetGetToolsId):
+                if problem := self.routes.unmatched_approval(id.toolset_id, result.tools):
+                    raise Fail(problem, reason="invalid_use")
                 self._warn_of_names(id.toolset_id, result.tools)
             return operation.result_codec.dump(result)
 
+        _removed.skip_listings(self._agent, self.toolset_ids)
         if isinstance(id, durable.ModelRequestId):
             name = f"{self._agent}:model"
         else:
             name = durable.JournalOperationNamer(self._agent).operation_name(id)
-        return operation.result_codec.load(await step(name, body, self._retry, self._timeout))
+        if isinstance(id, durable.ToolsetValidateToolArgumentsId):
+            _records.record(params.ctx, "check", {"step": name})
+        numbered = task_run().next_name(name)
+        result = operation.result_codec.load(await step(name, body, self._retry, self._timeout))
+        if isinstance(id, durable.ModelRequestId):
+            response: Any = getattr(result, "response", result)
+            _records.note_response(params.run_context, numbered, response)
+        return result
 
     def _warn_of_names(self, toolset_id: str, tools: Mapping[str, object]) -> None:
         """Unlike an MCP server, a dynamic toolset may leave out a tool on purpose."""
@@ -230,7 +258,8 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         super()._bind_to_agent(agent)
         backend = self._backend
         backend.routes = Routes(self.name, [t.wrapped for t in self._toolsets_by_id.values()], self._settings)
-        backend.ledger = Ledger(agent, self.name, self.engine_spec, backend.recorder)
+        backend.ledger = Ledger(agent, self.name, self.engine_spec, backend.recorder, backend.routes)
+        backend.toolset_ids = set(self._toolsets_by_id)
         for route in backend.routes:
             if route.function is None or route.mode(None) == "call":
                 backend.ledger.declare(self._app, route)
@@ -274,10 +303,29 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
     async def wrap_run(self, ctx: RunContext[AgentDepsT], *, handler: Any) -> AgentRunResult[Any]:
         run = task_run()
         self._app.hooks.finish_registration()  # a replay check has neither a worker nor a runner
+        if ctx.deadline is not None:
+            raise Fail(
+                "the timeout of an agent's run would count waits for approval and start again on replay; use"
+                " HoldfastDurability(timeout=...) for each model request, or ctx.race() for the whole run",
+                reason="invalid_use",
+            )
         if any(route.needs_context and route.mode(None) == "call" for route in self._backend.routes):
             self._backend.ledger.deps.dump(ctx.deps)  # fails now, not when the model first picks such a tool
         with durable.replay_scope(is_replaying=run.is_repeating):
             return await super().wrap_run(ctx, handler=handler)
+
+    async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
+        if isinstance(node, CallToolsNode) and ctx.tool_manager:
+            for call in node.model_response.tool_calls:
+                _removed.add_stand_in(self._backend.ledger, ctx.tool_manager, ctx, call)
+        return await super().before_node_run(ctx, node=node)
+
+    async def on_tool_validate_error(
+        self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: Any, error: Exception
+    ) -> dict[str, Any]:
+        if _records.was_accepted(ctx, call.tool_call_id):
+            return {_REFUSED: ...}
+        raise error
 
     async def wrap_tool_execute(self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, **more: Any) -> Any:
         token = model_call.set(call)

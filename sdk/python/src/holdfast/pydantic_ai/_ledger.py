@@ -1,7 +1,8 @@
 """An agent's tools as ledger calls: the request that the task makes, and its execution in any worker.
 
-A request has the tool's `arguments`, its name in `tool`, and in `context` the JSON text of its RunContext. A result is
-the tool's return value, or {"$agent": RECORD} if the task needs more than that.
+A request has the tool's name in `tool`, its validated `arguments`, the `deps` if the tool needs them, and the rest of
+its RunContext in "$agent_context". A result is the tool's return value, or {"$agent": RECORD} if the task needs more
+than that. The server's masks know both names (schemas/protect/mask_agent.c).
 """
 
 import contextlib
@@ -17,6 +18,7 @@ from typing import Any
 import pydantic_core
 from opentelemetry import trace
 from pydantic_ai import (
+    AbstractToolset,
     CallDeferred,
     FunctionToolset,
     ModelMessagesTypeAdapter,
@@ -38,25 +40,37 @@ from pydantic_ai.durable_exec import (
     durable_unit_scope,
 )
 from pydantic_ai.models import Model
+from pydantic_ai.toolsets import DynamicToolset
 
-from .. import _json
-from .._forms import Form
+from .. import _json, _key_order
+from .._actions import Retry
 from .._replay import Run
 from .._requests import operation_name
-from .._values import Object
+from .._values import Object, dumps
 from ..app import App, Operation
 from ..context import Context
 from ..errors import CallFailed, Fail, NotSent, Rejected
+from . import _arguments, _records
 from ._deps import Deps
 from ._outcome import doubt_behind, is_refusal
-from ._settings import ADAPTER_SETTINGS, Route, reads_messages
-from ._steps import add_usage, added_usage, task_run
+from ._settings import ADAPTER_SETTINGS, Route, Routes, reads_messages
+from ._steps import add_usage, added_usage, step, task_run, tool_step
 
 log = logging.getLogger("holdfast")
+GONE = "The call was not executed, because the tool was changed or removed."
 _RECORD = "$agent"
+_CONTEXT = "$agent_context"
+# Fields of a RunContext that are stored only if they have another value.
+_USUAL_FIELDS: Object = {
+    **dict.fromkeys(("metadata", "tool_call_metadata", "deadline", "capability_active", "_tool_capability_id")),
+    **dict.fromkeys(("tool_call_approved", "partial_output", "trace_include_content"), False),
+    **{name: [] for name in ("loaded_capability_ids", "discovered_tool_names", "_deferred_capability_ids")},
+    "retries": {},
+    "_tool_names_by_kind": {},
+    "retry": 0,
+}
 _DEFAULTS: Object = {"max_response_bytes": 900_000}
 _DEFAULT_TIMEOUT = "1m"
-_MAX_CALL_ID = 900
 _PROMPT = str | list[UserContent] | None
 _STAND_IN = FunctionToolset[Any]()
 _STAND_IN.add_function(lambda: None, name="stand_in")
@@ -81,7 +95,7 @@ class ToolContext(DurableRunContext[Any]):
 
 def _call_name(run: Run, call_id: str | None) -> str:
     """Some providers number the calls of each response from the start."""
-    name = base = (call_id or "call")[:_MAX_CALL_ID]
+    name = base = (call_id or "call")[: _records.MAX_CALL_ID]
     count = 1
     while operation_name("a tool call ID", name) in run.actions:
         count += 1
@@ -89,28 +103,25 @@ def _call_name(run: Run, call_id: str | None) -> str:
     return name
 
 
-def _validated(tool: ToolsetTool[Any], arguments: Object, ctx: RunContext[Any]) -> Object:
-    validated: Object = tool.args_validator.validate_json(json.dumps(arguments), context=ctx.validation_context)
-    return validated
+def _as_sent() -> Object:
+    with contextlib.suppress(LookupError, ValueError, AssertionError):
+        return model_call.get().args_as_dict()
+    return {}
 
 
-def _as_sent(params: Any) -> Object | None:
-    """Return the model's arguments, unless a hook or a generated default has made the validated ones differ."""
-    tool = getattr(params, "tool", None)
-    with contextlib.suppress(LookupError, ValueError, TypeError, AssertionError):
-        sent = model_call.get().args_as_dict()
-        if params.tool_args == (_validated(tool, sent, params.ctx) if tool else sent):
-            return sent
-    return None
+def _without_zeros(counters: Object) -> Object:
+    return {name: value for name, value in counters.items() if value}
 
 
-def _as_validated(params: Any) -> Object:
-    with contextlib.suppress(ValueError):
-        arguments: Object = Form("validation", tags=False)(params.tool_args)
-        tool = getattr(params, "tool", None)
-        if tool is None or _validated(tool, arguments, params.ctx) == params.tool_args:
-            return arguments
-    raise Fail(f"the arguments of tool {params.name} would arrive changed in another process", reason="invalid_use")
+def _with_key_order(route: Route, result: Any) -> Any:
+    """The effect has happened, so the order must not make the result too large or break its schema."""
+    marked = _key_order.marked(result)
+    if marked is result or "result_schema" in route.settings:
+        return result
+    if _json.size(dumps(marked)) <= _json.MAX_PAYLOAD_BYTES:
+        return marked
+    log.warning("the result of %s is too large to keep the order of its keys", route.ledger_name)
+    return result
 
 
 def _plain_record(value: Any) -> Object:
@@ -137,14 +148,23 @@ class Ledger:
         name: str,
         spec: DurabilityEngineSpec,
         recorder: DurableOperation[Any, Any, Any],
+        routes: Routes,
     ) -> None:
-        self._agent, self._spec, self._recorder = agent, spec, recorder
+        self._agent, self._name, self._spec, self._recorder, self._routes = agent, name, spec, recorder, routes
         self.deps = Deps(name, agent.deps_type)
 
     def declare(self, app: App, route: Route) -> None:
-        async def execute(op: Operation, tool: str, arguments: Any, context: str) -> Any:
-            return await self._execute(route, op, tool, arguments, json.loads(context))
+        async def execute(op: Operation, /, tool: str, arguments: Any, **rest: Any) -> Any:
+            if "context" in rest:  # the first form of the request, whose arguments are not validated
+                context = json.loads(rest["context"]) | {"sent": None}
+            else:
+                context = dict(rest[_CONTEXT])
+                parts = [arguments, rest.get("deps"), context.get("sent", {})]
+                arguments, context["deps"], context["sent"] = _key_order.in_order(parts, context.get("order", ""))
+                context |= json.loads(context.get("history", "{}"))
+            return await self._execute(route, op, tool, arguments, context)
 
+        execute.takes_json = True  # type: ignore[attr-defined]
         options: Object = _DEFAULTS | {
             key: value for key, value in route.settings.items() if key not in ADAPTER_SETTINGS
         }
@@ -156,53 +176,146 @@ class Ledger:
 
     # In the task function.
 
+    def load(self, result: Any) -> Any:
+        """Return the CallToolResult that has this JSON form."""
+        return self._recorder.result_codec.load(result)
+
     async def call(self, route: Route, tool: str, params: Any) -> Any:
         """Return the CallToolResult of a tool call. Waits while its outcome is unknown."""
-        run, ctx = task_run(), params.ctx
+        run, ctx, sent = task_run(), params.ctx, _as_sent()
+        unnamed = _records.find_unnamed()
+        if unnamed and "call" not in unnamed:  # recorded before entries had names
+            text = run.start(run.create("value", _records.UNNAMED))
+            request = {"arguments": unnamed.get("arguments", sent), "tool": tool, "context": text}
+            return await self._send(ctx, route.ledger_name, request)
+        if isinstance(route.toolset, DynamicToolset):
+            sent, checked = params.tool_args, await self._validate_dynamic(route, tool, params)
+            if "result" in checked:
+                return self.load(checked["result"])
+            arguments = _arguments.patched(sent, checked[_RECORD] if isinstance(checked[_RECORD], dict) else {})
+        elif route.function:
+            arguments = self._validate(params, sent)
+        else:  # only the MCP server knows its defaults
+            arguments = sent = params.tool_args
+        if unnamed and not _records.is_named(ctx):
+            return await self._record_and_send(ctx, unnamed)
+        entry = {"call": route.ledger_name, "tool": tool, _RECORD: self._stored(route, ctx, arguments, sent)}
+        return await self._record_and_send(ctx, entry)
+
+    async def replay(self, ctx: RunContext[Any]) -> Any:
+        """Return the CallToolResult of a call that the journal has, without its tool. Otherwise return None."""
+
+        async def gone(*_: object) -> Object:
+            return {"kind": "tool_failed", "message": GONE}
+
+        async def unfinished() -> Object:
+            return {"result": await gone()}
+
+        if entry := _records.find(ctx, ctx.tool_call_id, "arguments"):
+            _records.record(ctx, "arguments", entry)
+            if "result" in (checked := await step(entry["step"], unfinished, Retry())):
+                return self.load(checked["result"])
+        if (entry := _records.find(ctx, ctx.tool_call_id, "run")) is None:
+            return None
+        if "call" in entry:
+            return await self._record_and_send(ctx, entry)
+        _records.record(ctx, "run", entry)
+        return self.load(await tool_step(entry["step"], ctx, gone))
+
+    @staticmethod
+    def _validate(params: Any, sent: Object) -> Object:
+        arguments = _arguments.as_json(params.tool, params.tool_args, sent)
+        again = _arguments.restored(params.tool, arguments, sent, params.ctx)
+        if again is None or not (_arguments.has_json_form(params.tool_args) or again == params.tool_args):
+            problem = f"the arguments of tool {params.name} would arrive changed in another process"
+            raise Fail(problem, reason="invalid_use")
+        return arguments
+
+    async def _validate_dynamic(self, route: Route, name: str, params: Any) -> Object:
+        """The task function has only the schema of a dynamic tool, so a step validates its arguments."""
+        sent, checked = params.tool_args, {}
+
+        async def validate(ctx: RunContext[Any]) -> None:
+            async with contextlib.AsyncExitStack() as stack:
+                if (tool := (await _connect(stack, route, ctx))[1].get(name)) is None:
+                    raise ToolFailed(GONE)
+                arguments = _arguments.as_json(tool, _arguments.validated(tool, sent, ctx), sent)
+            checked[_RECORD] = _arguments.difference(sent, arguments)
+
+        async def body() -> Object:
+            result = await self._recorded(name, params.ctx, validate)
+            return checked or {"result": result}
+
+        step_name = f"{self._name}:{name}.arguments"
+        _records.record(params.ctx, "arguments", {"step": step_name})
+        result: Object = await step(step_name, body, Retry())
+        return result
+
+    def _stored(self, route: Route, ctx: RunContext[Any], arguments: Object, sent: Object) -> Object:
+        """Return the parts of the request that may differ on replay, as trace IDs, defaults and deps do."""
         deps = self.deps.dump(ctx.deps) if route.needs_context else None
-        sent = _as_sent(params)
-        context = {"deps": deps} | self._context(route, ctx)  # an approver reads the start
-        if sent is None:
-            context["arguments"] = _as_validated(params)
-        # Recorded, because trace IDs, timestamps and the list of tools may differ on replay, and the request must not.
-        text = json.dumps(context, separators=(",", ":"))
-        if len(text) > _json.MAX_PAYLOAD_BYTES // 2:
-            limit = _json.MAX_PAYLOAD_BYTES // 2
-            raise Fail(f"the deps and messages for tool {tool} exceed {limit} bytes", reason="invalid_use")
-        text = run.start(run.create("value", "$agent"), text)
-        arguments = json.loads(text).get("arguments", params.tool_args if sent is None else sent)
-        request = {"arguments": arguments, "tool": tool, "context": text}
+        if not _json.is_plain(deps):
+            raise Fail(f"the deps of agent {self._name} have text that cannot be stored", reason="invalid_use")
+        context, original = self._context(route, ctx), _arguments.difference(arguments, sent)
+        extras = {"sent": original, "order": _key_order.order_of([arguments, deps, original])}
+        stored = {_CONTEXT: context | _without_zeros(extras)} | ({} if deps is None else {"deps": deps})
+        if len(json.dumps([deps, context], separators=(",", ":"))) > (limit := _json.MAX_PAYLOAD_BYTES // 2):
+            raise Fail(f"the deps and messages for tool {ctx.tool_name} exceed {limit} bytes", reason="invalid_use")
+        return {"arguments": _arguments.difference(_as_sent(), arguments), "rest": stored}
+
+    async def _record_and_send(self, ctx: RunContext[Any], entry: Object) -> Any:
+        _records.record(ctx, "run", entry)
+        stored = entry[_RECORD] if isinstance(entry[_RECORD], dict) else {"arguments": {}, "rest": {}}  # masked
+        request = {"tool": entry["tool"], "arguments": _arguments.patched(_as_sent(), stored["arguments"])}
+        return await self._send(ctx, entry["call"], request | dict(sorted(stored["rest"].items(), reverse=True)))
+
+    async def _send(self, ctx: RunContext[Any], ledger_name: str, request: Object) -> Any:
+        run, deps = task_run(), None
+        if "deps" in request or "context" in request:
+            with contextlib.suppress(Fail):  # the deps of a later build may have no JSON form
+                deps = self.deps.dump(ctx.deps)
         try:
-            handle = Context(run).call(_call_name(run, ctx.tool_call_id), route.ledger_name, request)
+            handle = Context(run).call(_call_name(run, ctx.tool_call_id), ledger_name, request)
         except ValueError as error:  # the model chose arguments that the ledger cannot store
             raise ToolFailed(f"The call was not executed: {error}") from None
         try:
-            result = await handle
+            result = _key_order.unmarked(await handle)
         except CallFailed as failed:
             result = failed.failure.get("data") if isinstance(failed.failure, dict) else None
-            if not (isinstance(result, dict) and _RECORD in result):
+            if not (isinstance(result, dict) and isinstance(result.get(_RECORD), dict)):
                 raise _refusal(failed.failure) from None
-        is_record = isinstance(result, dict) and result.keys() == {_RECORD}
+        is_record = isinstance(result, dict) and result.keys() == {_RECORD} and isinstance(result[_RECORD], dict)
         record: Object = result[_RECORD] if is_record else _plain_record(result)
         add_usage(ctx, record)
         if "deps" in record:
-            self.deps.apply(ctx.deps, deps, json.loads(record["deps"]), tool)
-        return self._recorder.result_codec.load(record["result"])
+            self.deps.apply(ctx.deps, deps, json.loads(record["deps"]), request["tool"])
+        return self.load(record["result"])
 
     @staticmethod
     def _context(route: Route, ctx: RunContext[Any]) -> Object:
-        fields = ToolContext.serialize_run_context(ctx)
-        context = {"fields": pydantic_core.to_jsonable_python(fields, fallback=str)}
+        fields = pydantic_core.to_jsonable_python(ToolContext.serialize_run_context(ctx), fallback=str)
+        fields = {name: value for name, value in fields.items() if _USUAL_FIELDS.get(name, ...) != value}
+        context: Object = {"fields": fields | {"usage": _without_zeros(fields["usage"])}}
         function = route.function
         if route.settings.get("messages", function and function.takes_ctx and reads_messages(function.function)):
-            context["messages"] = ModelMessagesTypeAdapter.dump_python(ctx.messages, mode="json")
-            context["prompt"] = JSON_CODEC.dump(_PROMPT, ctx.prompt)
+            messages = ModelMessagesTypeAdapter.dump_python(ctx.messages, mode="json")
+            # As text, because messages may contain characters that PostgreSQL refuses.
+            context["history"] = json.dumps({"messages": messages, "prompt": JSON_CODEC.dump(_PROMPT, ctx.prompt)})
         return context
+
+    async def _recorded(
+        self, name: str, ctx: RunContext[Any], body: Callable[[RunContext[Any]], Awaitable[Any]]
+    ) -> Any:
+        """Return the JSON form that Pydantic AI gives to the outcome of `body`."""
+        stand_in = _STAND_IN.tool_for_tool_def(ToolDefinition(name="stand_in", timeout=math.inf), ctx=ctx)
+        tool = dataclasses.replace(stand_in, call_func=lambda _, ctx: body(ctx))
+        params = ToolsetCallToolParams(name, tool_args={}, ctx=ctx, tool=tool)
+        return self._recorder.result_codec.dump(await self._recorder.handler(params))
 
     # In the worker that the pod has chosen for the call.
 
     def _restore(self, context: Object) -> RunContext[Any]:
-        fields = context["fields"] | {"tracer": trace.get_tracer("pydantic-ai")}
+        fields = copy.deepcopy(_USUAL_FIELDS) | context["fields"] | {"tracer": trace.get_tracer("pydantic-ai")}
         if isinstance(self._agent.model, Model):
             fields["model"] = self._agent.model
         if "messages" in context:
@@ -221,11 +334,11 @@ class Ledger:
         called = False
         failure: Exception | None = None
 
-        async def body(_: object, ctx: RunContext[Any]) -> Any:
+        async def body(ctx: RunContext[Any]) -> Any:
             nonlocal called, failure
             stack = contextlib.AsyncExitStack()
             try:
-                call = await _prepare(stack, route, name, arguments, ctx)
+                call = await self._prepare(stack, route, name, arguments, context["sent"], ctx)
                 called = True
                 return await call()
             except Exception as error:
@@ -237,11 +350,8 @@ class Ledger:
                 except Exception:  # the outcome of the call stands
                     log.warning("closing the toolset of %s failed", route.ledger_name, exc_info=True)
 
-        # Pydantic AI turns the outcome into JSON, and in doing so hides what caused a ModelRetry.
-        stand_in = _STAND_IN.tool_for_tool_def(ToolDefinition(name="stand_in", timeout=math.inf), ctx=ctx)
-        params = ToolsetCallToolParams(name, tool_args={}, ctx=ctx, tool=dataclasses.replace(stand_in, call_func=body))
         with durable_unit_scope():
-            result: Any = self._recorder.result_codec.dump(await self._recorder.handler(params))
+            result = await self._recorded(name, ctx, body)  # this hides what caused a ModelRetry
         trust = route.settings.get("errors_are_refusals", False)
         refused = failure is not None and (not called or is_refusal(failure, trust_error_results=trust))
         if failure is not None and not refused and not isinstance(failure, CallDeferred):
@@ -256,26 +366,45 @@ class Ledger:
             raise Rejected(str(failure) or type(failure).__name__, data={_RECORD: record})
         value = result.get("result")
         is_plain = record == _plain_record(value)
-        return value if is_plain and not (isinstance(value, dict) and _RECORD in value) else {_RECORD: record}
+        is_plain &= not (isinstance(value, dict) and _RECORD in value)
+        return _with_key_order(route, value if is_plain else {_RECORD: record})
 
-
-async def _prepare(
-    stack: contextlib.AsyncExitStack, route: Route, name: str, arguments: Object, ctx: RunContext[Any]
-) -> Callable[[], Awaitable[Any]]:
-    """Connect to the toolset and validate the arguments. Nothing has had an effect if this raises."""
-    toolset = route.toolset
-    tool: ToolsetTool[Any] | None
-    if route.function and isinstance(toolset, FunctionToolset):
-        tool = toolset.tool_for_tool_def(route.function.tool_def, ctx=ctx)
-    else:
+    async def _prepare(
+        self,
+        stack: contextlib.AsyncExitStack,
+        route: Route,
+        name: str,
+        arguments: Object,
+        sent: Object | None,
+        ctx: RunContext[Any],
+    ) -> Callable[[], Awaitable[Any]]:
+        """Connect to the toolset and restore the arguments. Nothing has had an effect if this raises."""
         try:
-            toolset = await toolset.for_run(ctx)
-            await stack.enter_async_context(toolset)
-            toolset = await toolset.for_run_step(ctx)
-            tool = (await toolset.get_tools(ctx)).get(name)
+            toolset, tools = await _connect(stack, route, ctx)
         except Exception as error:
             raise NotSent(f"toolset {route.toolset.id} is not available: {error!r}") from error
-    if tool is None:
-        raise Rejected(f"The tool {name} does not exist any more.")
-    validated = _validated(tool, arguments, ctx)
-    return lambda: toolset.call_tool(name, validated, ctx, tool)
+        if (tool := tools.get(name)) is None:
+            raise Rejected(GONE)
+        if not route.function and not route.needs_approval:  # the settings may be newer than the request
+            own = self._routes.find(str(route.toolset.id), name)
+            if (own and own.needs_approval) or self._routes.unmatched_approval(str(route.toolset.id), tools):
+                raise Rejected("The call was not executed, because the tool may need approval now.")
+        if sent is None:
+            values = _arguments.validated(tool, arguments, ctx)
+        elif (restored := _arguments.restored(tool, arguments, _arguments.patched(arguments, sent), ctx)) is not None:
+            values = restored
+        else:
+            raise Rejected("The call was not executed, because the tool would now get other arguments.")
+        return lambda: toolset.call_tool(name, values, ctx, tool)
+
+
+async def _connect(
+    stack: contextlib.AsyncExitStack, route: Route, ctx: RunContext[Any]
+) -> tuple[AbstractToolset[Any], dict[str, ToolsetTool[Any]]]:
+    toolset = route.toolset
+    if route.function and isinstance(toolset, FunctionToolset):
+        return toolset, {route.function.name: toolset.tool_for_tool_def(route.function.tool_def, ctx=ctx)}
+    toolset = await toolset.for_run(ctx)
+    await stack.enter_async_context(toolset)
+    toolset = await toolset.for_run_step(ctx)
+    return toolset, await toolset.get_tools(ctx)

@@ -4,7 +4,7 @@ import contextlib
 import hashlib
 import inspect
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal, cast
 
@@ -58,8 +58,12 @@ class Route:
     function: Tool[Any] | None = None
 
     @property
+    def needs_approval(self) -> bool:
+        return self.settings.get("approval") == "required"
+
+    @property
     def needs_ledger(self) -> bool:
-        return self.settings.get("approval") == "required" or "compensate" in self.settings
+        return self.needs_approval or "compensate" in self.settings
 
     def mode(self, definition: ToolDefinition | None) -> Mode:
         """`definition` is that of an MCP or dynamic tool, once it is known."""
@@ -150,3 +154,20 @@ class Routes:
 
     def configured_tools(self, toolset_id: str) -> set[str]:
         return {name for id, name in self._routes if id == toolset_id and name is not None}
+
+    def unmatched_approval(self, toolset_id: str, tools: Collection[str]) -> str | None:
+        """Return an error if an approval setting names none of the listed tools, one of which it may be meant for."""
+        if all(self._needs_approval(toolset_id, name) for name in tools):
+            return None
+        for name in sorted(self.configured_tools(toolset_id) - set(tools)):
+            if self._settings[f"{toolset_id}.{name}"].get("approval") == "required":
+                return (
+                    f'agent {self._agent} requires approval for "{toolset_id}.{name}", but the toolset lists only'
+                    f' {", ".join(tools)}; correct the name, or require approval for "{toolset_id}" and give its other'
+                    ' tools the approval "none"'
+                )
+        return None
+
+    def _needs_approval(self, toolset_id: str, tool: str) -> bool:
+        route = self.find(toolset_id, tool)
+        return route is not None and route.needs_approval

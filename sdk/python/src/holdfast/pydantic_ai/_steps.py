@@ -12,7 +12,6 @@ import pydantic_core
 from pydantic_ai import ModelResponse, RunContext, RunUsage, ToolCallPart, exceptions
 from pydantic_ai.durable_exec import (
     JSON_CODEC,
-    DurableOperation,
     durable_unit_scope,
     is_non_retryable,
     model_error_retry_after,
@@ -132,13 +131,17 @@ def add_usage(ctx: RunContext[Any], record: Object) -> None:
 
 
 async def tool_step(
-    name: str, operation: DurableOperation[Any, Any, Any], params: Any, timeout: Duration | None
+    name: str,
+    ctx: RunContext[Any],
+    execute: Callable[[RunContext[Any]], Awaitable[Any]],
+    timeout: Duration | None = None,
 ) -> Any:
+    """Record the JSON of the CallToolResult that `execute` returns, and the usage that it adds."""
+
     async def body() -> Object:
-        before = copy.deepcopy(params.ctx.usage)
-        ctx = dataclasses.replace(params.ctx, usage=copy.deepcopy(before))
-        result = await operation.handler(dataclasses.replace(params, ctx=ctx))
-        return {"result": operation.result_codec.dump(result)} | added_usage(before, ctx.usage)
+        before = copy.deepcopy(ctx.usage)
+        own = dataclasses.replace(ctx, usage=copy.deepcopy(before))
+        return {"result": await execute(own)} | added_usage(before, own.usage)
 
     try:
         record = await step(name, body, Retry(), timeout)
@@ -146,5 +149,5 @@ async def tool_step(
         if failed.failure.get("reason") == "invalid_result" and "the result exceeds" in str(failed):
             raise exceptions.ToolFailed(f"The result exceeds {MAX_PAYLOAD_BYTES} bytes. Ask for less.") from None
         raise
-    add_usage(params.ctx, record)
-    return operation.result_codec.load(record["result"])
+    add_usage(ctx, record)
+    return record["result"]
