@@ -5,6 +5,7 @@
 #include "admin/query_int.h"
 #include "admin/retention.h"
 #include "fence/calls/retention.h"
+#include "fence/streams/erase.h"
 
 static const char *const reasons[] = {"active", "unsettled", "recent", "related"};
 
@@ -15,6 +16,7 @@ struct purge {
     struct text before; // the cutoff, fixed by the first batch
     struct text cursor; // empty before the first batch and after the last
     int64_t planned, deleted, kept[COUNT_OF(reasons)]; // runs
+    bool streams_remain; // Redis has failed; another try could delay each batch by its timeout
 };
 
 static int64_t count_of(const struct json_value *object, const char *key)
@@ -45,6 +47,8 @@ static bool apply(struct purge *p, const struct json_value *plan)
         return false;
     }
     p->deleted += count_of(reply.value, "runs");
+    if (!p->streams_remain)
+        p->streams_remain = !stream_erase(p->admin->cfg, json_get(reply.value, "run_ids"), false);
     return true;
 }
 
@@ -115,6 +119,9 @@ static const struct json_value *totals(const struct purge *p)
     json_put_text(b, root, "before", text_span(&p->before));
     json_put_integer(b, root, "runs", runs);
     json_put_node(b, root, "kept", kept);
+    if (!p->request.dry_run)
+        json_put_text(b, root, "streams",
+                      span_of(admin_streams_word(p->admin, !p->streams_remain)));
     return json_seal(b, root);
 }
 

@@ -2,6 +2,7 @@
 
 #include "admin/query_int.h"
 #include "fence/calls/retention.h"
+#include "fence/streams/erase.h"
 
 struct admin_reply admin_retention(struct admin *a)
 {
@@ -14,6 +15,11 @@ struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, 
     if (!admin_audit_begin(a, who, "setRetention", query))
         return a->failure;
     return admin_audit_end(a, admin_query(a, &retention_set, query));
+}
+
+const char *admin_streams_word(const struct admin *a, bool deleted)
+{
+    return a->cfg->redis.url[0] == '\0' ? "not_configured" : deleted ? "deleted" : "failed";
 }
 
 struct admin_reply admin_erase(struct admin *a, struct admin_actor who, const char *tenant,
@@ -30,5 +36,11 @@ struct admin_reply admin_erase(struct admin *a, struct admin_actor who, const ch
     if (reply.error == NULL &&
         !outcome_from_word(value_text(reply.value, "outcome"), &reply.outcome))
         reply.outcome = OUTCOME_CHECK_FAILED;
+    if (reply.error == NULL && reply.outcome == OUTCOME_OK) {
+        bool deleted = stream_erase(a->cfg, json_get(reply.value, "run_ids"), true);
+        reply = admin_value_reply(a, OUTCOME_OK,
+                                  value_with_text(a->arena, reply.value, "streams",
+                                                  span_of(admin_streams_word(a, deleted))));
+    }
     return admin_audit_end(a, reply);
 }

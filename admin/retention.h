@@ -7,6 +7,8 @@
 struct admin_reply admin_retention(struct admin *a);
 // `keep` is an age such as "30d", or "off".
 struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep);
+// The field "streams" in the replies of erase and purge: deleted, failed or not_configured.
+const char *admin_streams_word(const struct admin *a, bool deleted);
 // A NULL tenant is the default tenant.
 struct admin_reply admin_erase(struct admin *a, struct admin_actor who, const char *tenant,
                                const char *task);

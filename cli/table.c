@@ -525,8 +525,9 @@ const struct command command_table[] = {
          {"holdfast purge --older-than 7d --archive runs.jsonl", "archive, then delete"})},
     {"erase", "TASK", 1, 1, command_erase, "erase the payloads of a finished task (operator)",
      "Removes inputs, outputs, labels, checkpoints, signal payloads, and tool requests and\n"
-     "responses of the task and its children from PostgreSQL. IDs, statuses and times remain.\n"
-     "An erased task cannot be retried. Needs --reason. Exits with 1 if the task is in use.",
+     "responses of the task and its children from PostgreSQL, and their chunks and log lines\n"
+     "from Redis. IDs, statuses and times remain. An erased task cannot be retried. Needs\n"
+     "--reason. Exits with 1 if the task is in use, or if Redis cannot be reached.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast erase signup-17 --reason 'ticket 4711'", "remove personal data"})},
     {"rekey", "", 0, 0, command_rekey, "re-encrypt stored data with the current key (operator)",

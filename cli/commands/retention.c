@@ -69,6 +69,17 @@ static void print_purge(const struct admin_reply *reply)
     }
 }
 
+// Returns whether Redis failed to delete the streams of the runs in the reply.
+static bool report_streams(const struct admin_reply *reply, const char *fix)
+{
+    bool failed =
+        reply->error == NULL && strcmp(field_text(reply->value, "streams"), "failed") == 0;
+    if (failed)
+        say_error(fix, "Redis could not be reached or refused the request, so it may still hold "
+                       "the chunks and log lines of these runs; holdfast no longer serves them");
+    return failed;
+}
+
 int command_purge(struct invocation *inv)
 {
     int64_t progress_us = clock_deadline_us(PROGRESS_US);
@@ -80,7 +91,10 @@ int command_purge(struct invocation *inv)
     const struct purge_request request = {.older_than = invocation_value(inv, "older-than"),
                                           .archive = invocation_value(inv, "archive"),
                                           .dry_run = invocation_flag(inv, "dry-run")};
-    return session_finish(inv, admin_purge(&a, session_actor(inv), request), print_purge);
+    struct admin_reply reply = admin_purge(&a, session_actor(inv), request);
+    int status = session_finish(inv, reply, print_purge);
+    (void)report_streams(&reply, "check redis.url; they expire after stream.keep_ms");
+    return status;
 }
 
 static void print_erasure(const struct admin_reply *reply)
@@ -90,6 +104,10 @@ static void print_erasure(const struct admin_reply *reply)
                field_integer(reply->value, "runs"), field_integer(reply->value, "tasks"));
     else
         say_error(NULL, "not erased: %s", field_text(reply->value, "detail"));
+    if (strcmp(field_text(reply->value, "streams"), "not_configured") == 0)
+        fputs("redis.url is not set; if the pods use Redis, repeat the command with it to delete "
+              "the task's streams\n",
+              stderr);
 }
 
 int command_erase(struct invocation *inv)
@@ -99,5 +117,10 @@ int command_erase(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     struct admin_reply reply = admin_erase(&a, session_actor(inv), invocation_value(inv, "tenant"),
                                            invocation_argument(inv, 0));
-    return session_finish(inv, reply, print_erasure);
+    int status = session_finish(inv, reply, print_erasure);
+    return report_streams(
+               &reply,
+               "repeat the command when Redis is back; otherwise they expire after stream.keep_ms")
+               ? EXIT_HOLDS_NOT
+               : status;
 }

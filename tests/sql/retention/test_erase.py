@@ -18,7 +18,10 @@ def test_only_the_payloads_of_the_task_and_its_children_are_erased(db):
     eventful_task(db)
     runs = db.sql("SELECT * FROM @schema@.runs_view ORDER BY run_id")
     for _ in range(2):
-        assert call(db, "erase_task", task="t") == {"outcome": "ok", "tasks": 2, "runs": 3, "detail": None}
+        result = call(db, "erase_task", task="t")
+        erased = db.one("SELECT array_agg(run_id::text) FROM @schema@.run_data WHERE erased_at IS NOT NULL")
+        assert sorted(result.pop("run_ids")) == sorted(erased)
+        assert result == {"outcome": "ok", "tasks": 2, "runs": 3, "detail": None}
     assert secrets(db) == others
     assert db.sql("SELECT * FROM @schema@.runs_view ORDER BY run_id") == runs
     assert db.submit(task="t", dedup=True)[0].outcome == "duplicate"

@@ -157,12 +157,12 @@ def test_nothing_is_purged_while_the_gate_is_closed(db):
 
 def test_a_chain_that_changed_after_its_export_is_kept(db):
     changed = finish(db, start(db))
-    finish(db, start(db, "same"))
+    same = finish(db, start(db, "same"))
     planned = plan(db)
     digests = {row.chain: row.digest for row in export(db, planned["chains"])}
     db.commit({"run_id": changed.run_id, "owner": "stale", "epoch": 1, "revision": 1})  # records a refusal
-    assert call(db, "purge_apply", **planned, digests={})["runs"] == 0
-    assert call(db, "purge_apply", **planned, digests=digests)["runs"] == 1
+    assert call(db, "purge_apply", **planned, digests={}) == {"runs": 0, "run_ids": []}
+    assert call(db, "purge_apply", **planned, digests=digests) == {"runs": 1, "run_ids": [str(same.run_id)]}
     assert db.one("SELECT run_id FROM @schema@.agent_runs") == changed.run_id
 
 

@@ -38,7 +38,8 @@ END $$;
 
 -- erase_task(p_query) → document                                        interface; operator
 --
--- Erases the payloads of {tenant, task} and of its child tasks, all or nothing. Returns {outcome, tasks, runs, detail}.
+-- Erases the payloads of {tenant, task} and of its child tasks, all or nothing. Returns {outcome, tasks, runs, detail},
+-- and with ok also run_ids, whose streams the caller should delete from Redis.
 -- Outcomes: ok; missing; not_allowed (a child task that was not spawned); task_active; unsettled_operations; busy (unpublished events).
 -- Errors: 25001, 55P03. Locks: tasks, runs, operations, signals.
 CREATE OR REPLACE FUNCTION @iface@.erase_task(p_query jsonb)
@@ -106,5 +107,6 @@ BEGIN
      WHERE s.tenant_id = v_tenant AND s.task_id = ANY (v_tasks);
     UPDATE @schema@.requests q SET payload = NULL WHERE q.task_id = ANY (v_tasks) AND q.outcome <> 'created' AND q.tenant_id = v_tenant
        AND q.outcome = 'missing' AND q.payload IS NOT NULL;
-    RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'tasks', cardinality(v_tasks), 'runs', cardinality(v_runs), 'detail', NULL);
+    RETURN QUERY SELECT jsonb_build_object('outcome', 'ok', 'tasks', cardinality(v_tasks), 'runs', cardinality(v_runs), 'detail', NULL,
+                                           'run_ids', v_runs);
 END $$;

@@ -80,7 +80,7 @@ END $$;
 -- purge_apply(p_query) → document                                       interface; operator
 --
 -- Deletes the {chains} of a plan that still qualify for its {before}. With {digests}, a map from chain to the digest from
--- purge_export(), a chain is deleted only if it has not changed since. Returns {runs}, or {gate_closed: reason}.
+-- purge_export(), a chain is deleted only if it has not changed since. Returns {runs, run_ids}, or {gate_closed: reason}.
 -- Errors: 22023, 25001, 55P03. Locks: gate (shared); tasks, leases, runs, operations (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @iface@.purge_apply(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -92,6 +92,8 @@ SET timezone = 'UTC'
 AS $$
 DECLARE
     v_chains uuid[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'chains')::uuid);
+    v_runs   uuid[];
+    v_count  integer;
 BEGIN
     PERFORM @schema@.batch_check('purge_apply', ARRAY[cardinality(v_chains)]);
     IF p_query ->> 'before' IS NULL THEN
@@ -101,5 +103,8 @@ BEGIN
         RETURN QUERY SELECT jsonb_build_object('gate_closed', coalesce(@schema@.gate_reason(), 'closed'));
         RETURN;
     END IF;
-    RETURN QUERY SELECT jsonb_build_object('runs', @schema@.purge_chains(v_chains, (p_query ->> 'before')::timestamptz, p_query -> 'digests'));
+    v_runs := ARRAY(SELECT r.run_id FROM @schema@.runs_of_chains(v_chains) r);
+    v_count := @schema@.purge_chains(v_chains, (p_query ->> 'before')::timestamptz, p_query -> 'digests');
+    RETURN QUERY SELECT jsonb_build_object('runs', v_count, 'run_ids', ARRAY(
+        SELECT u.id FROM unnest(v_runs) AS u(id) WHERE NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = u.id OFFSET 0)));
 END $$;
