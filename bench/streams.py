@@ -93,6 +93,7 @@ def measure(repetitions: int) -> int:
         print("ab" * 32, file=key, flush=True)
         rounds = [one_round(stack, {"key.k1.file": key.name, "encryption.write_key": "k1"}) for _ in range(repetitions)]
     result = {name: round(statistics.median(one[name] for one in rounds), 2) for name in rounds[0]}
+    result |= {f"median {pick.__name__}": round(pick(one["median"] for one in rounds), 2) for pick in (min, max)}
     ratio = round(BAR_MS / result["median"], 2)
     print(json.dumps({"name": "streams", **result, "other": BAR_MS, "ratio": ratio, "bar": 1.0, "unit": "ms"}))
     return 0 if result["median"] <= BAR_MS else 1

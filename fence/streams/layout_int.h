@@ -2,7 +2,8 @@
 //
 // PREFIXchunks:RUN and PREFIXlogs:RUN are Redis streams, each with a hash KEY:meta. An entry has
 // the fields of enum entry_field, in that order. PREFIXcommits:RUN has one entry, which is replaced
-// after a commit that readers should look at.
+// after a commit that readers should look at. While PREFIXerased:RUN exists, the run gets no
+// stream.
 #ifndef HOLDFAST_FENCE_STREAMS_LAYOUT_INT_H
 #define HOLDFAST_FENCE_STREAMS_LAYOUT_INT_H
 
@@ -10,13 +11,14 @@
 
 enum entry_field {
     ENTRY_PREVIOUS, // the ID of the entry before, or "0-0"; a reader that lacks it has a gap
-    ENTRY_TYPE,     // chunk, reset, gap, done or log
+    ENTRY_TYPE,     // chunk, reset, gap, done, close or log
     ENTRY_EPOCH,
     ENTRY_FINISHED, // the streaming steps that the run had finished before
     ENTRY_STEP,
-    ENTRY_INDEX,
-    // Of a chunk or log line: "[VALUE]", possibly encrypted. The brackets keep user data from being
-    // taken for an encrypted value. Of done: "idle" if no other step is streaming.
+    ENTRY_INDEX, // of its first chunk
+    // Of chunks or a log line: "[VALUES]" with one value on each line, possibly encrypted. The
+    // brackets keep user data from being taken for an encrypted value. Of done and reset: "idle" if
+    // no other step is streaming.
     ENTRY_DATA,
     ENTRY_FIELDS
 };

@@ -9,9 +9,10 @@ char *stream_position_format(const struct stream_position *p, char ret[STREAM_PO
 {
     char run[UUID_TEXT_SIZE];
     (void)snprintf(ret, STREAM_POSITION_SIZE,
-                   "%s.%" PRId64 ".%" PRId64 ".%" PRId64 ".%" PRId64 ".%" PRId64 ".%" PRId64 ".%d",
+                   "%s.%" PRId64 ".%" PRId64 ".%" PRId64 ".%" PRId64 ".%" PRId64 ".%" PRId64
+                   ".%d.%" PRId64,
                    uuid_format(p->run_id, run), p->chunks.ms, p->chunks.sequence, p->logs.ms,
-                   p->logs.sequence, p->epoch, p->finished, (int)p->phase);
+                   p->logs.sequence, p->epoch, p->finished, (int)p->phase, p->unread);
     return ret;
 }
 
@@ -20,7 +21,7 @@ bool stream_position_parse(struct span text, struct stream_position *ret)
     int64_t phase = 0;
     int64_t *const numbers[] = {
         &ret->chunks.ms, &ret->chunks.sequence, &ret->logs.ms, &ret->logs.sequence,
-        &ret->epoch,     &ret->finished,        &phase};
+        &ret->epoch,     &ret->finished,        &phase,        &ret->unread};
     size_t at = UUID_TEXT_SIZE - 1;
     if (text.n < at || !uuid_parse((struct span){text.p, at}, &ret->run_id))
         return false;

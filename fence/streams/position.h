@@ -14,6 +14,7 @@ struct stream_id { // of an entry in Redis
 enum stream_phase {
     STREAM_IDLE, // no step is streaming, so the reader loses nothing if Redis forgets the stream
     STREAM_BUSY,
+    STREAM_CLOSED, // the pod has confirmed that `epoch` wrote nothing more
     STREAM_ENDED,
 };
 
@@ -24,6 +25,7 @@ struct stream_position {
     int64_t epoch;                 // the highest seen
     int64_t finished; // streaming steps that were read to their end or reported as lost
     enum stream_phase phase;
+    int64_t unread; // chunks at the end of the last entry that were not reported yet
 };
 
 // Returns `ret`.

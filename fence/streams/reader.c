@@ -100,20 +100,38 @@ static void report_gap(const struct stream_reader *r, bool of_logs, struct span 
     r->fn(r->opaque, &(struct stream_event){.type = "gap", .data = detail, .of_logs = of_logs});
 }
 
-static void report_value(const struct stream_reader *r, struct stream_event event)
+// Reports the last `wanted` values of an entry, or all if it has fewer.
+static void report_values(const struct stream_reader *r, struct stream_event event, int64_t wanted)
 {
-    struct span value = event.data, why = SPAN_LIT("an entry in Redis is damaged");
+    struct span values = event.data, why = SPAN_LIT("an entry in Redis is damaged");
     bool opened =
-        seal_has_none(value) ||
+        seal_has_none(values) ||
         seal_open(r->seal, event.data, seal_run_place(r->position->run_id, event.type, r->arena),
-                  r->arena, &value, &why) == SEAL_OPENED;
-    // A line break would end the event, and let the rest pose as other events.
-    if (!opened || value.n < 3 || value.p[0] != '[' || strcspn(value.p, "\r\n") < value.n) {
+                  r->arena, &values, &why) == SEAL_OPENED;
+    // A carriage return would end the event, and let the rest pose as other events.
+    if (!opened || values.n < 3 || values.p[0] != '[' || strcspn(values.p, "\r") < values.n) {
         report_gap(r, event.of_logs, why);
         return;
     }
-    event.data = (struct span){value.p + 1, value.n - 2};
-    r->fn(r->opaque, &event);
+    const char *at = values.p + 1, *end = values.p + values.n - 1;
+    int64_t left = 1;
+    for (const char *p = at; (p = memchr(p, '\n', (size_t)(end - p))) != NULL; p++)
+        left++;
+    for (; left > 0; left--, event.index++) {
+        const char *stop = left > 1 ? memchr(at, '\n', (size_t)(end - at)) : end;
+        event.data = (struct span){at, (size_t)(stop - at)};
+        at = stop + 1;
+        if (left > wanted)
+            continue;
+        if (!event.of_logs)
+            r->position->unread = left - 1;
+        r->fn(r->opaque, &event);
+    }
+}
+
+static bool same_id(struct stream_id a, struct stream_id b)
+{
+    return a.ms == b.ms && a.sequence == b.sequence;
 }
 
 // Moves `last` to the entry's predecessor, and returns whether that skipped anything.
@@ -121,7 +139,7 @@ static bool skips(struct stream_id *last, const redisReply *entry)
 {
     struct stream_id had = *last;
     *last = id_of(field(entry, ENTRY_PREVIOUS));
-    return had.ms != last->ms || had.sequence != last->sequence;
+    return !same_id(had, *last);
 }
 
 static void read_log(const struct stream_reader *r, const redisReply *entry)
@@ -129,33 +147,44 @@ static void read_log(const struct stream_reader *r, const redisReply *entry)
     if (skips(&r->position->logs, entry))
         report_gap(r, true, SPAN_LIT("log lines are no longer in Redis"));
     r->position->logs = id_of(text_of(item(entry, 0)));
-    report_value(
-        r, (struct stream_event){.type = "log", .data = field(entry, ENTRY_DATA), .of_logs = true});
+    report_values(
+        r, (struct stream_event){.type = "log", .data = field(entry, ENTRY_DATA), .of_logs = true},
+        INT64_MAX);
 }
 
 static void read_chunk(const struct stream_reader *r, const redisReply *entry)
 {
     struct stream_position *p = r->position;
     struct span type = field(entry, ENTRY_TYPE);
+    struct stream_event event = {.type = span_eq_text(type, "chunk") ? "chunk" : "reset",
+                                 .step = field(entry, ENTRY_STEP),
+                                 .index = number(entry, ENTRY_INDEX),
+                                 .data = field(entry, ENTRY_DATA)};
+    struct stream_id id = id_of(text_of(item(entry, 0)));
+    int64_t unread = p->unread;
+    p->unread = 0;
+    if (unread > 0 && same_id(id, p->chunks)) {
+        report_values(r, event, unread);
+        return;
+    }
     int64_t epoch = number(entry, ENTRY_EPOCH), finished = number(entry, ENTRY_FINISHED);
     bool skipped = skips(&p->chunks, entry) && (p->chunks.ms != 0 || p->phase != STREAM_IDLE);
+    skipped = skipped || unread > 0;
     // The script refuses a stale epoch too, but only until Redis loses the run's keys.
     bool stale = epoch < p->epoch, lost = skipped || (!stale && finished > p->finished);
     if (!stale && (epoch > p->epoch || finished > p->finished))
         p->finished = finished; // lower if the last epoch's commit failed
     if (lost)
         report_gap(r, false, SPAN_LIT("chunks are no longer in Redis, or never reached it"));
-    p->chunks = id_of(text_of(item(entry, 0)));
+    p->chunks = id;
     if (stale)
         return;
     p->epoch = epoch;
     p->phase = span_eq_text(field(entry, ENTRY_DATA), "idle") ? STREAM_IDLE : STREAM_BUSY;
-    struct stream_event event = {.type = span_eq_text(type, "chunk") ? "chunk" : "reset",
-                                 .step = field(entry, ENTRY_STEP),
-                                 .index = number(entry, ENTRY_INDEX),
-                                 .data = field(entry, ENTRY_DATA)};
     if (span_eq_text(type, "chunk"))
-        report_value(r, event);
+        report_values(r, event, INT64_MAX);
+    else if (span_eq_text(type, "close"))
+        p->phase = STREAM_CLOSED;
     else if (span_eq_text(type, "reset"))
         r->fn(r->opaque, &event);
     else if (span_eq_text(type, "done") && finished == p->finished)
@@ -169,11 +198,21 @@ static const char *id_text(const struct stream_reader *r, struct stream_id id)
     return arena_printf(r->arena, "%" PRId64 "-%" PRId64, id.ms, id.sequence);
 }
 
+// An entry with unread chunks must be read again.
+static struct stream_id chunks_after(const struct stream_position *p)
+{
+    struct stream_id id = p->chunks;
+    if (p->unread == 0 || id.ms == 0)
+        return id;
+    return id.sequence > 0 ? (struct stream_id){id.ms, id.sequence - 1}
+                           : (struct stream_id){id.ms - 1, INT64_MAX};
+}
+
 static redisReply *request_entries(struct stream_reader *r, int wait_ms)
 {
     if (r->link.redis == NULL && !redis_connect(&r->link))
         return NULL;
-    const struct stream_id after[KEYS] = {r->position->chunks, r->commit, r->position->logs};
+    const struct stream_id after[KEYS] = {chunks_after(r->position), r->commit, r->position->logs};
     const char *argv[6 + 2 * KEYS] = {"XREAD",
                                       "COUNT",
                                       arena_printf(r->arena, "%zu", r->count),

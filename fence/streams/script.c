@@ -1,11 +1,13 @@
 // The Lua script that appends a batch of records. It runs atomically, so its fence is exact.
 //
 // ARGV: prefix, keep_ms, run_bytes, total_bytes, then for each record its operation, run, epoch,
-// finished, step, attempt, index and data (struct stream_record).
+// finished, step, attempt, index, the index after its chunks, and data (struct stream_record).
 //
-// KEY:meta has the run's epoch, its last entry, its size, and for each step "ATTEMPT NEXT ORDINAL":
-// the index of its next chunk, and which streaming step of the run it was to finish (0: none yet).
-// A batch that is sent twice therefore changes nothing, and a dropped record leaves a gap entry.
+// KEY:meta has the field "run" (see load), and for each step "ATTEMPT NEXT ORDINAL": the index of
+// its next chunk, and which streaming step of the run it was to finish (0: none yet). A batch that
+// is sent twice therefore repeats no event, and a dropped record leaves a gap entry.
+//
+// Numbers stay strings where they can, because Lua formats them as floats, which is slow.
 #include "fence/streams/layout_int.h"
 
 // clang-format off
@@ -14,16 +16,32 @@ const char stream_script_functions[] =
     "local time = call('TIME')\n"
     "local now, open = time[1] * 1000 + math.floor(time[2] / 1000), {}\n"
 
-    "local function load(kind, run, create)\n"
+    // `chunks` counts those of this epoch that were written or reported as lost. `at` and `counted`
+    // are the time and size of the last account(). `steps` caches fields of the hash.
+    "local function load(kind, run, create, step)\n"
     "  local key = prefix .. kind .. ':' .. run\n"
     "  if open[key] then return open[key] end\n"
-    "  local m = call('HMGET', key .. ':meta', 'epoch', 'last', 'bytes', 'at', 'counted')\n"
-    "  if not m[1] and not create then return end\n"
-    "  if not m[1] then call('DEL', key) end\n"
-    "  open[key] = {key = key, meta = key .. ':meta', kind = kind, epoch = tonumber(m[1] or 0),\n"
-    "    last = m[2] or '0-0', bytes = tonumber(m[3] or 0), at = tonumber(m[4] or 0),\n"
-    "    counted = tonumber(m[5] or 0)}\n"
+    "  local meta = key .. ':meta'\n"
+    "  local m = call('HMGET', meta, 'run', ':' .. step)\n"
+    "  if not m[1] then\n"
+    "    if not create or call('EXISTS', prefix .. 'erased:' .. run) == 1 then return end\n"
+    "    call('DEL', key, meta)\n"
+    "  end\n"
+    "  local epoch, last, bytes, chunks, at, counted =\n"
+    "    string.match(m[1] or '0 0-0 0 0 0 0', '(%d+) (%S+) (%d+) (%d+) (%d+) (%d+)')\n"
+    "  open[key] = {key = key, meta = meta, kind = kind, epoch = epoch, last = last,\n"
+    "    bytes = tonumber(bytes), chunks = tonumber(chunks), at = tonumber(at),\n"
+    "    counted = tonumber(counted), steps = {[':' .. step] = m[1] and m[2] or nil}}\n"
     "  return open[key]\n"
+    "end\n"
+
+    "local function save(s)\n"
+    "  local field, value = next(s.steps)\n"
+    "  local run = string.format('%s %s %d %d %d %d', s.epoch, s.last, s.bytes, s.chunks, s.at,\n"
+    "    s.counted)\n"
+    "  if not field then return call('HSET', s.meta, 'run', run) end\n"
+    "  call('HSET', s.meta, 'run', run, field, value)\n"
+    "  for other, state in next, s.steps, field do call('HSET', s.meta, other, state) end\n"
     "end\n"
 
     // 64 bytes is about what Redis needs for an entry besides these two fields.
@@ -35,36 +53,48 @@ const char stream_script_functions[] =
 
     // A new epoch executes again each step whose end is not among the committed ones.
     "local function take_over(s, epoch, finished)\n"
-    "  s.epoch = epoch\n"
-    "  local fields = call('HGETALL', s.meta)\n"
+    "  save(s)\n"
+    "  s.epoch, s.chunks, s.steps = epoch, 0, {}\n"
+    "  local fields, again = call('HGETALL', s.meta), {}\n"
     "  for i = 1, #fields, 2 do\n"
     "    local sent, ordinal = string.match(fields[i + 1], '^%d+ (%d+) (%d+)$')\n"
     "    if sent then\n"
-    "      if sent ~= '0' and (ordinal == '0' or tonumber(ordinal) > finished) then\n"
-    "        add(s, 'reset', finished, string.sub(fields[i], 2), 0, '')\n"
+    "      if sent ~= '0' and (ordinal == '0' or tonumber(ordinal) > tonumber(finished)) then\n"
+    "        again[#again + 1] = string.sub(fields[i], 2)\n"
     "      end\n"
     "      call('HDEL', s.meta, fields[i])\n"
     "    end\n"
     "  end\n"
+    "  for i, step in ipairs(again) do\n"
+    "    add(s, 'reset', finished, step, '0', i == #again and 'idle' or '')\n"
+    "  end\n"
     "end\n"
 
-    "local function write(s, op, finished, step, attempt, index, data)\n"
-    "  local a, n, o = string.match(call('HGET', s.meta, ':' .. step) or '0 0 0',\n"
+    "local function write(s, op, finished, step, attempt, index, after, data)\n"
+    "  local field = ':' .. step\n"
+    "  local a, n, o = string.match(s.steps[field] or call('HGET', s.meta, field) or '0 0 0',\n"
     "    '(%d+) (%d+) (%d+)')\n"
     "  local known, sent = tonumber(a), tonumber(n)\n"
     "  if tonumber(attempt) < known then return end\n"
     "  if tonumber(attempt) > known then\n"
-    "    if sent > 0 then add(s, 'reset', finished, step, 0, '') end\n"
+    "    if sent > 0 then add(s, 'reset', finished, step, '0', op == 'reset' and data or '') end\n"
     "    sent = 0\n"
-    "  elseif index < sent or o ~= '0' then\n"
+    "  elseif tonumber(index) < sent or o ~= '0' then\n"
     "    return\n"
     "  end\n"
-    "  if index > sent then add(s, 'gap', finished, step, index, '') end\n"
+    "  if tonumber(index) > sent then add(s, 'gap', finished, step, index, '') end\n"
     "  if op ~= 'reset' then add(s, op, finished, step, index, data) end\n"
-    "  call('HSET', s.meta, ':' .. step, attempt .. ' ' .. (op == 'chunk' and index + 1 or index)\n"
-    "    .. ' ' .. (op == 'done' and finished + 1 or 0))\n"
+    "  s.chunks = s.chunks + after - sent\n"
+    "  s.steps[field] = attempt .. ' ' .. after .. ' ' .. (op == 'done' and finished + 1 or '0')\n"
     "end\n"
 
+    "local function close(s, finished, chunks)\n"
+    "  if s.chunks < chunks then add(s, 'gap', finished, '', '0', '') end\n"
+    "  add(s, 'close', finished, '', '0', '')\n"
+    "  s.chunks = chunks\n"
+    "end\n";
+
+const char stream_script_body[] =
     "local function trim(s, limit)\n"
     "  while s.bytes > limit do\n"
     "    local oldest, n = call('XRANGE', s.key, '-', '+', 'COUNT', 8), 0\n"
@@ -94,22 +124,22 @@ const char stream_script_functions[] =
     "    call('HDEL', sizes, key)\n"
     "    call('ZREM', index, key)\n"
     "  end\n"
-    "end\n";
+    "end\n"
 
-const char stream_script_body[] =
-    "for i = 5, #ARGV, 8 do\n"
-    "  local op, run = ARGV[i], ARGV[i + 1]\n"
-    "  local epoch, finished = tonumber(ARGV[i + 2]), tonumber(ARGV[i + 3])\n"
+    "for i = 5, #ARGV, 9 do\n"
+    "  local op, run, epoch, finished, step, attempt, index, after, data = unpack(ARGV, i, i + 8)\n"
     "  if op == 'commit' then\n"
-    "    call('XADD', prefix .. 'commits:' .. run, 'MAXLEN', 1, '*', 'c', '')\n"
-    "    call('PEXPIRE', prefix .. 'commits:' .. run, 2000)\n"
+    "    call('XADD', prefix .. 'commits:' .. run, 'MAXLEN', '1', '*', 'c', '')\n"
+    "    call('PEXPIRE', prefix .. 'commits:' .. run, '2000')\n"
     "  elseif op == 'log' then\n"
-    "    add(load('logs', run, true), op, 0, '', 0, ARGV[i + 7])\n"
+    "    local s = load('logs', run, true, step)\n"
+    "    if s then add(s, op, finished, step, index, data) end\n"
     "  else\n"
-    "    local s = load('chunks', run, op ~= 'resume')\n"
-    "    if s and epoch > s.epoch then take_over(s, epoch, finished) end\n"
+    "    local s = load('chunks', run, op ~= 'resume', step)\n"
+    "    if s and tonumber(epoch) > tonumber(s.epoch) then take_over(s, epoch, finished) end\n"
     "    if s and epoch == s.epoch and op ~= 'resume' and op ~= 'takeover' then\n"
-    "      write(s, op, finished, ARGV[i + 4], ARGV[i + 5], tonumber(ARGV[i + 6]), ARGV[i + 7])\n"
+    "      if op == 'close' then close(s, finished, tonumber(index))\n"
+    "      else write(s, op, finished, step, attempt, index, after, data) end\n"
     "    end\n"
     "  end\n"
     "end\n"
@@ -119,8 +149,7 @@ const char stream_script_body[] =
     "  trim(s, math.floor(ARGV[3] / (logs and 16 or 1)))\n"
     "  local due = now - s.at >= 1000 or s.bytes > s.counted * 1.125\n"
     "  if due then s.at, s.counted = now, s.bytes end\n"
-    "  call('HSET', s.meta, 'epoch', s.epoch, 'last', s.last, 'bytes', s.bytes, 'at', s.at,\n"
-    "    'counted', s.counted)\n"
+    "  save(s)\n"
     "  if due then account(s, ARGV[4] / (logs and 4 or 1)) end\n"
     "end\n"
     "return 1\n";

@@ -1,7 +1,6 @@
 // The queue of stream records, and the thread that sends them to Redis.
 #include "fence/streams/writer.h"
 
-#include <inttypes.h>
 #include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -17,21 +16,29 @@
 
 enum {
     QUEUE_BYTES = 32 << 20,
-    // Redis serves every reader between two batches, so small ones would starve the writer. Much
-    // larger ones would block Redis for too long; the pre-filter also uses it.
-    BATCH_RECORDS = 1024,
-    RECORD_ARGUMENTS = 8,
+    BATCH_RECORDS = 1024, // more would block Redis for too long; the pre-filter also uses it
+    RECORD_ARGUMENTS = 9,
     HEAD_ARGUMENTS = 7,
-    SHORTEST_LINGER_MS = 4,
-    LONGEST_LINGER_MS = 25,
-    RECORDS_PER_LINGER_MS = 8,
+    // Each tick sends the next lanes, until it has TICK_RECORDS. A quiet pod thus sends everything
+    // at once. A busy one sends each run every LANES ticks, so its chunks share an entry, and Redis
+    // and the readers work on one lane while the others fill.
+    LANES = 8,
+    TICK_MS = 5,
+    TICK_RECORDS = 8,
+    ENTRY_BYTES = 1024, // of chunks that share an entry
     RETRY_MS = 250,
 };
 
 struct queued {
     struct stream_record record;
-    size_t size;
+    struct queued *next; // in its lane
+    size_t size, order;  // `order` is its place in the batch
     char bytes[];
+};
+
+// The records of some of the runs, oldest first.
+struct lane {
+    struct queued *first, *last;
 };
 
 static struct {
@@ -43,12 +50,14 @@ static struct {
     struct redis_link link;
     struct seal *seal;
     char sha[41]; // empty until the script is loaded
+    struct lane lanes[LANES];
+    size_t turn, waiting; // the lane to send next, and the records in all lanes
 } writer;
 
 static const char *const op_words[] = {
     [STREAM_CHUNK] = "chunk",   [STREAM_DONE] = "done",         [STREAM_RESET] = "reset",
     [STREAM_RESUME] = "resume", [STREAM_TAKEOVER] = "takeover", [STREAM_COMMIT] = "commit",
-    [STREAM_LOG] = "log"};
+    [STREAM_LOG] = "log",       [STREAM_CLOSE] = "close"};
 
 static void count(enum stream_op op, const char *outcome)
 {
@@ -110,14 +119,38 @@ static void add(struct command *c, struct span part)
 
 static void add_number(struct command *c, int64_t number)
 {
-    add(c, span_of(arena_printf(c->arena, "%" PRId64, number)));
+    enum { DIGITS = 19 };
+    char *end = (char *)arena_alloc(c->arena, DIGITS) + DIGITS, *first = end;
+    do // much faster than printf; no number here is negative
+        *--first = (char)('0' + number % 10);
+    while ((number /= 10) > 0);
+    add(c, (struct span){first, (size_t)(end - first)});
 }
 
-static void add_record(struct command *c, const struct stream_record *r)
+static bool is_next_chunk(const struct stream_record *a, const struct stream_record *b)
 {
+    return a->op == STREAM_CHUNK && b->op == STREAM_CHUNK && uuid_eq(a->run_id, b->run_id) &&
+           a->epoch == b->epoch && a->finished == b->finished && a->attempt == b->attempt &&
+           a->index + 1 == b->index && span_eq(a->step, b->step);
+}
+
+// Adds the first record, with the chunks that can share its entry. Returns their number.
+static size_t add_records(struct command *c, struct queued *const *batch, size_t max)
+{
+    const struct stream_record *r = &batch[0]->record;
     struct span data = r->data;
+    size_t n = 1, bytes = data.n + 2;
+    while (n < max && is_next_chunk(&batch[n - 1]->record, &batch[n]->record) &&
+           bytes + batch[n]->record.data.n < ENTRY_BYTES)
+        bytes += batch[n++]->record.data.n + 1;
     if (r->op == STREAM_CHUNK || r->op == STREAM_LOG) {
-        data = span_of(arena_printf(c->arena, "[%.*s]", SPAN_ARG(data)));
+        char *to = arena_alloc(c->arena, bytes + 1);
+        data = (struct span){to, bytes};
+        for (size_t i = 0; i < n; i++) {
+            *to++ = i == 0 ? '[' : '\n';
+            to += copy(to, batch[i]->record.data).n;
+        }
+        *to = ']';
         if (seal_is_on(writer.seal))
             data = seal_value(writer.seal, data,
                               seal_run_place(r->run_id, op_words[r->op], c->arena), c->arena);
@@ -129,7 +162,9 @@ static void add_record(struct command *c, const struct stream_record *r)
     add(c, r->step);
     add_number(c, r->attempt);
     add_number(c, r->index);
+    add_number(c, r->index + (r->op == STREAM_CHUNK ? (int64_t)n : 0));
     add(c, data);
+    return n;
 }
 
 static bool load_script(void)
@@ -142,7 +177,7 @@ static bool load_script(void)
 }
 
 // Returns the outcome for the metric, or NULL if the batch should be sent again.
-static const char *send_batch(void *const *batch, size_t n)
+static const char *send_batch(struct queued *const *batch, size_t n)
 {
     if ((writer.link.redis == NULL && !redis_connect(&writer.link)) ||
         (writer.sha[0] == '\0' && !load_script()))
@@ -156,8 +191,8 @@ static const char *send_batch(void *const *batch, size_t n)
     add_number(&c, writer.cfg->stream.keep_ms);
     add_number(&c, writer.cfg->stream.run_bytes);
     add_number(&c, writer.cfg->stream.total_bytes);
-    for (size_t i = 0; i < n; i++)
-        add_record(&c, &((const struct queued *)batch[i])->record);
+    for (size_t i = 0; i < n;)
+        i += add_records(&c, batch + i, n - i);
     redis_append_argv(&writer.link, c.n, c.parts, c.sizes);
     redisReply *reply = redis_reply(&writer.link);
     // Other errors, such as OOM and WRONGTYPE, could block the queue for ever.
@@ -169,12 +204,56 @@ static const char *send_batch(void *const *batch, size_t n)
     return again ? NULL : ok ? "written" : "dropped";
 }
 
+// Moves the queue into the lanes. Waits if all are empty. False: the writer has stopped.
+static bool fill_lanes(void)
+{
+    void *items[BATCH_RECORDS];
+    size_t n;
+    do {
+        n = queue_pop_many(writer.queue, items, BATCH_RECORDS,
+                           writer.waiting > 0 ? 0 : CLOCK_FOREVER);
+        for (size_t i = 0; i < n; i++) {
+            struct queued *q = items[i];
+            struct lane *lane = &writer.lanes[q->record.run_id.b[15] % LANES];
+            *(lane->first == NULL ? &lane->first : &lane->last->next) = q;
+            lane->last = q;
+        }
+        writer.waiting += n;
+    } while (n == BATCH_RECORDS);
+    return writer.waiting > 0;
+}
+
+static int by_run(const void *left, const void *right)
+{
+    const struct queued *a = *(struct queued *const *)left, *b = *(struct queued *const *)right;
+    int runs = memcmp(&a->record.run_id, &b->record.run_id, sizeof a->record.run_id);
+    return runs != 0 ? runs : (a->order > b->order) - (a->order < b->order);
+}
+
+// In the batch, the records of a run are adjacent and keep their order.
+static size_t take_batch(struct queued *ret[BATCH_RECORDS])
+{
+    size_t n = 0;
+    while (n < TICK_RECORDS && n < writer.waiting) {
+        struct lane *lane = &writer.lanes[writer.turn++ % LANES];
+        for (; lane->first != NULL && n < BATCH_RECORDS; lane->first = lane->first->next) {
+            lane->first->order = n;
+            ret[n++] = lane->first;
+        }
+    }
+    writer.waiting -= n;
+    qsort((void *)ret, n, sizeof(struct queued *), by_run);
+    return n;
+}
+
 static void *run(void *unused)
 {
     (void)unused;
-    void *batch[BATCH_RECORDS];
+    struct queued *batch[BATCH_RECORDS];
     bool given_up = false;
-    for (size_t n; (n = queue_pop_many(writer.queue, batch, BATCH_RECORDS, CLOCK_FOREVER)) > 0;) {
+    while (fill_lanes()) {
+        int64_t tick_us = clock_deadline_us(TICK_MS * CLOCK_MS);
+        size_t n = take_batch(batch);
         const char *outcome = NULL;
         for (int failures = 0; !given_up && (outcome = send_batch(batch, n)) == NULL; failures++) {
             redis_fail(&writer.link);
@@ -185,10 +264,8 @@ static void *run(void *unused)
         }
         for (size_t i = 0; i < n; i++)
             release(batch[i], outcome != NULL ? outcome : "dropped");
-        // The busier the pod, the more chunks a reader gets for one request.
-        size_t linger_ms = SHORTEST_LINGER_MS + n / RECORDS_PER_LINGER_MS;
         if (n < BATCH_RECORDS)
-            poll(NULL, 0, linger_ms < LONGEST_LINGER_MS ? (int)linger_ms : LONGEST_LINGER_MS);
+            poll(NULL, 0, clock_poll_ms(tick_us));
     }
     return NULL;
 }

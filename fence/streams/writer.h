@@ -17,6 +17,7 @@ enum stream_op {
     STREAM_TAKEOVER, // the same, and fences the previous owner even if it has written nothing yet
     STREAM_COMMIT,   // the run's state or status has changed
     STREAM_LOG,
+    STREAM_CLOSE, // the epoch is over; its steps wrote `index` chunks in all
 };
 
 struct stream_record {
@@ -27,7 +28,8 @@ struct stream_record {
     struct span step;
     int64_t attempt; // rises within an epoch
     int64_t index;
-    struct span data; // JSON of a chunk or log line; of STREAM_DONE, "idle" or null
+    struct span
+        data; // JSON of a chunk or log line; of STREAM_DONE and STREAM_RESET, "idle" or null
 };
 
 // `cfg` must outlive the writer. False if Redis is not configured; records are then dropped.

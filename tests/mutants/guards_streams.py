@@ -13,7 +13,9 @@ STREAMS = (
     stream("reader_epoch", "a stale pod's chunks follow the reset once Redis has lost its data", "reader",
            "    if (stale)\n        return;\n", ""),
     stream("uncommitted", "the text of a step whose commit failed appears twice", "script",
-           " or tonumber(ordinal) > finished", ""),
-    stream("index", "a dropped chunk goes unnoticed", "script", "if index > sent then", "if false then"),
+           " or tonumber(ordinal) > tonumber(finished)", ""),
+    stream("index", "a dropped chunk goes unnoticed", "script", "if tonumber(index) > sent then", "if false then"),
+    stream("tail", "the last chunks of a stopped step are dropped unnoticed", "script", "if s.chunks < chunks then", "if false then"),
+    stream("erased", "a late record brings back an erased stream", "script", "'erased:' .. run) == 1", "'erased:' .. run) == 2"),
     stream("link", "trimmed chunks go unnoticed", "reader", "lost = skipped || ", "lost = (skipped && stale) || "),
 )  # fmt: skip

@@ -11,6 +11,7 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "fence/prefilter.h"
+#include "fence/streams/erase.h"
 #include "fence/streams/reader.h"
 #include "fence/streams/writer.h"
 #include "tests/lib/shell.h"
@@ -22,6 +23,8 @@ static struct child server = {0, 0, -1, -1, -1};
 static struct config *cfg;
 static struct stream_position position;
 static struct text seen;
+static struct stream_position positions[8]; // after each of the first events of news()
+static size_t n_events;
 
 static bool redis_does(const char *command)
 {
@@ -87,6 +90,8 @@ static void put(enum stream_op op, int epoch, int finished, const char *step, in
 static void note(void *opaque, const struct stream_event *e)
 {
     (void)opaque;
+    if (n_events < COUNT_OF(positions))
+        positions[n_events++] = position;
     bool is_chunk = strcmp(e->type, "chunk") == 0;
     text_addf(&seen, "%s%s%.*s%.*s", seen.n > 0 ? " " : "", is_chunk ? "" : e->type,
               SPAN_ARG(e->step), SPAN_ARG(is_chunk ? e->data : SPAN_NULL));
@@ -100,6 +105,7 @@ static const char *news(void)
     char text[STREAM_POSITION_SIZE];
     assert_true(stream_position_parse(span_of(stream_position_format(&position, text)), &position));
     text_reset(&seen);
+    n_events = 0;
     struct stream_reader *r = stream_reader_new(cfg, &position, false, note, NULL);
     for (int64_t deadline_us = clock_deadline_us(LIMIT_US); stream_read(r, 1) != STREAM_CAUGHT_UP;)
         assert_true(clock_mono_us() < deadline_us);
@@ -169,10 +175,11 @@ static void an_expired_stream_is_a_gap_only_for_a_reader_that_missed_something(v
 static void a_trimmed_stream_begins_with_a_gap(void **state)
 {
     (void)state;
-    for (int i = 0; i < 200; i++)
+    for (int i = 0; i < 2000; i++)
         put(STREAM_CHUNK, 1, 0, "A", 1, i);
     assert_memory_equal(news(), "gap A11", 7);
-    assert_in_range(seen.n, 50 * strlen(" A11199"), 62 * strlen(" A11199"));
+    assert_in_range(seen.n, 50 * strlen(" A111999"), 4096 * 8 / 7);
+    assert_string_equal(seen.p + seen.n - strlen("A111999"), "A111999");
 }
 
 // For each subset of the records of a retried step and its successor, the reader either has all of
@@ -207,7 +214,7 @@ static void no_dropped_record_goes_unnoticed(void **state)
 static void a_mutated_position_is_refused_or_means_what_it_says(void **state)
 {
     (void)state;
-    position = (struct stream_position){position.run_id, {1798000000000, 3}, {0, 0}, 12, 7, 1};
+    position = (struct stream_position){position.run_id, {1798000000000, 3}, {0, 0}, 12, 7, 1, 2};
     unsigned seed = 1, accepted = 0;
     for (int i = 0; i < 20000; i++) {
         char text[STREAM_POSITION_SIZE] = {0}, again[STREAM_POSITION_SIZE];
@@ -229,6 +236,91 @@ static void a_mutated_position_is_refused_or_means_what_it_says(void **state)
     assert_in_range(accepted, 1000, 10000);
 }
 
+static void a_reader_resumes_inside_an_entry(void **state)
+{
+    (void)state;
+    static const char all[] = "A110 A111 A112 A113";
+    struct stream_position inside = {0}, after[4];
+    for (int64_t deadline_us = clock_deadline_us(LIMIT_US); inside.unread == 0;) {
+        assert_true(clock_mono_us() < deadline_us);
+        position = (struct stream_position){.run_id = uuid_v7()};
+        for (int i = 0; i < 4;
+             i++) // they share an entry unless the writer is faster than this loop
+            put(STREAM_CHUNK, 1, 0, "A", 1, i);
+        assert_string_equal(news(), all);
+        inside = positions[2];
+    }
+    memcpy(after, positions, sizeof after);
+    for (size_t i = 0; i < COUNT_OF(after); i++) {
+        position = after[i];
+        assert_string_equal(news(), i < 3 ? all + (i + 1) * strlen("A110 ") : "");
+    }
+    position = inside;
+    assert_true(redis_does("FLUSHALL"));
+    put(STREAM_CHUNK, 1, 0, "B", 2, 0);
+    assert_string_equal(news(), "gap B120");
+}
+
+static void many_runs_keep_their_own_chunks_in_order(void **state)
+{
+    (void)state;
+    struct uuid runs[50];
+    struct text expected CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t k = 0; k < COUNT_OF(runs); k++)
+        runs[k] = uuid_v7();
+    for (int i = 0; i < 20; i++) {
+        text_addf(&expected, "%sA11%d B12%d", i > 0 ? " " : "", i, i);
+        for (size_t k = 0; k < 2 * COUNT_OF(runs); k++) {
+            position.run_id = runs[k / 2];
+            put(STREAM_CHUNK, 1, 0, k % 2 == 0 ? "A" : "B", 1 + (int)(k % 2), i);
+        }
+    }
+    for (size_t k = 0; k < COUNT_OF(runs); k++) {
+        position = (struct stream_position){.run_id = runs[k]};
+        assert_string_equal(news(), expected.p);
+    }
+}
+
+static void closing_an_epoch_reveals_the_loss_of_any_chunk(void **state)
+{
+    (void)state;
+    for (unsigned kept = 0; kept < 16; kept++) {
+        position = (struct stream_position){.run_id = uuid_v7()};
+        for (int i = 0; i < 4; i++)
+            if (kept >> i & 1U)
+                put(STREAM_CHUNK, 1, 0, i % 2 == 0 ? "A" : "B", 1 + i % 2, i / 2);
+        put(STREAM_CLOSE, 1, 0, "", 0, 4);
+        assert_int_equal(strstr(news(), "gap") != NULL, kept != 15);
+        assert_int_equal(position.phase, STREAM_CLOSED);
+    }
+}
+
+static void an_erased_run_leaves_nothing_and_takes_no_late_records(void **state)
+{
+    (void)state;
+    assert_true(redis_does("FLUSHALL"));
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *runs = json_new_array(b);
+    char text[UUID_TEXT_SIZE];
+    for (int i = 0; i < 600; i++) { // more than one batch
+        position = (struct stream_position){.run_id = uuid_v7()};
+        put(STREAM_CHUNK, 1, 0, "A", 1, 0);
+        json_push(b, runs,
+                  json_new_text(b, arena_dup(arena, span_of(uuid_format(position.run_id, text)))));
+    }
+    assert_string_equal(news(), "A110");
+    assert_true(stream_erase(cfg, json_seal(b, runs), true));
+    put(STREAM_CHUNK, 1, 0, "A", 1, 1);
+    position = (struct stream_position){.run_id = position.run_id};
+    assert_string_equal(news(), "");
+    const char *left = "return #redis.call('KEYS', '*chunks[:]*') .. ' ' .. redis.call('HGET', "
+                       "ARGV[1] .. 'chunks-sizes', '')";
+    assert_true(redis_ask(cfg, (const char *[]){"EVAL", left, "0", cfg->redis.prefix, NULL}, text,
+                          sizeof text));
+    assert_string_equal(text, "0 0");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -241,6 +333,10 @@ int main(void)
         TEST(an_expired_stream_is_a_gap_only_for_a_reader_that_missed_something),
         TEST(a_trimmed_stream_begins_with_a_gap),
         TEST(no_dropped_record_goes_unnoticed),
+        TEST(a_reader_resumes_inside_an_entry),
+        TEST(many_runs_keep_their_own_chunks_in_order),
+        TEST(closing_an_epoch_reveals_the_loss_of_any_chunk),
+        TEST(an_erased_run_leaves_nothing_and_takes_no_late_records),
         TEST(a_mutated_position_is_refused_or_means_what_it_says),
     };
     return cmocka_run_group_tests(tests, start_server, stop_server);
