@@ -13,6 +13,8 @@
 #define FASTEST_POLL_US (25 * CLOCK_MS)
 // How long after a commit its chunks may still be on their way to Redis.
 #define GRACE_US (2 * CLOCK_SECOND)
+// How long after the end of a run its pod may still be stopping a step.
+#define CLOSE_GRACE_US (5 * CLOCK_SECOND)
 enum { LAST_READ_MS = 50 };
 
 struct admin_follower {
@@ -28,6 +30,9 @@ struct admin_follower {
     int64_t polled_us, poll_us;
     // By `expected_us`, the reader should have seen this many streaming steps finish.
     int64_t committed, expected, expected_us;
+    int64_t unfinished; // the checkpoint's "$unfinished"
+    // By `closing_us`, the reader should have seen the close of this epoch. 0: none is expected.
+    int64_t closing, closing_us;
 };
 
 static void emit(struct admin_follower *f, const char *type)
@@ -69,12 +74,20 @@ static void apply(struct admin_follower *f, struct admin *a, const struct json_v
     f->revision = (int64_t)json_number(json_get(live, "revision"));
     if (checkpoint != NULL && !json_integer(json_get(checkpoint, "$streamed"), &f->committed))
         f->committed = 0;
-    if (!span_eq_text(status, "pending") && !span_eq_text(status, "running"))
+    if (checkpoint != NULL && !json_integer(json_get(checkpoint, "$unfinished"), &f->unfinished))
+        f->unfinished = 0;
+    int64_t idle_us = (int64_t)json_number(json_get(live, "idle_ms")) * CLOCK_MS;
+    idle_us = idle_us > 0 ? idle_us : 0;
+    if (!span_eq_text(status, "pending") && !span_eq_text(status, "running")) {
+        int64_t epoch = (int64_t)json_number(json_get(live, "epoch"));
+        bool interrupted = json_bool(json_get(live, "interrupted")) && f->cfg->redis.url[0] != '\0';
         f->ending = memory_copy_text(status.p);
+        f->closing = interrupted || f->unfinished == epoch ? epoch : 0;
+        f->closing_us = clock_deadline_us(CLOSE_GRACE_US - idle_us);
+    }
     if (f->expected <= f->position.finished || f->ending != NULL) {
-        int64_t idle_us = (int64_t)json_number(json_get(live, "idle_ms")) * CLOCK_MS;
         f->expected = f->committed;
-        f->expected_us = clock_deadline_us(GRACE_US - (idle_us > 0 ? idle_us : 0));
+        f->expected_us = clock_deadline_us(GRACE_US - idle_us);
     }
     if (!span_is_null(state) && !span_eq(state, text_span(&f->state))) {
         text_reset(&f->state);
@@ -116,13 +129,19 @@ static struct admin_reply locate(struct admin *a, const struct admin_follow_opti
     return named;
 }
 
+// Redis may still have the chunks of an erased run.
+static struct admin_reply unless_erased(struct admin *a, struct admin_reply live)
+{
+    return json_bool(json_get(live.value, "erased"))
+               ? admin_fail(a, OUTCOME_NOT_ALLOWED, NULL, "the run's payloads were erased")
+               : live;
+}
+
 struct admin_follower *admin_follow_open(struct admin *a, const struct config *cfg,
                                          const struct admin_follow_options *options)
 {
     struct stream_position position = {0};
-    struct admin_reply live = locate(a, options, &position);
-    if (json_bool(json_get(live.value, "erased"))) // Redis may still have its chunks
-        live = admin_fail(a, OUTCOME_NOT_ALLOWED, NULL, "the run's payloads were erased");
+    struct admin_reply live = unless_erased(a, locate(a, options, &position));
     if (live.error != NULL)
         return NULL;
     struct admin_follower *f = memory_new(1, sizeof *f);
@@ -154,7 +173,8 @@ void admin_follow_close(struct admin_follower *f)
 
 bool admin_follow_needs_poll(const struct admin_follower *f)
 {
-    return f->ending == NULL && clock_mono_us() >= f->poll_us;
+    // Also after the end of the run, which may be erased while a slow reader catches up.
+    return clock_mono_us() >= f->poll_us;
 }
 
 bool admin_follow_poll(struct admin_follower *f, struct admin *a)
@@ -162,25 +182,52 @@ bool admin_follow_poll(struct admin_follower *f, struct admin *a)
     char run[UUID_TEXT_SIZE];
     struct admin_reply live = admin_live(
         a, SPAN_NULL, SPAN_NULL, span_of(uuid_format(f->position.run_id, run)), f->revision);
+    live = unless_erased(a, live);
     schedule_poll(f);
-    if (live.error == NULL)
+    if (live.error == NULL && f->ending == NULL)
         apply(f, a, live.value);
     return live.error == NULL || outcome_class(live.outcome) == CLASS_RETRY ||
            outcome_class(live.outcome) == CLASS_UNKNOWN;
 }
 
+// Whether the run has ended and its stream lacks the pod's confirmation that it is complete.
+static bool lacks_close(const struct admin_follower *f)
+{
+    const struct stream_position *p = &f->position;
+    return f->ending != NULL &&
+           (p->phase == STREAM_BUSY ||
+            (f->closing > 0 && (p->phase != STREAM_CLOSED || p->epoch < f->closing)));
+}
+
+static void report_loss(struct admin_follower *f, bool available)
+{
+    struct stream_position *p = &f->position;
+    bool wrote_chunks =
+        p->finished < f->expected || p->phase == STREAM_BUSY || f->unfinished == f->closing;
+    p->finished = p->finished > f->expected ? p->finished : f->expected;
+    if (f->ending != NULL) { // a reader that resumes here is not told again
+        p->phase = STREAM_CLOSED;
+        p->epoch = p->epoch > f->closing ? p->epoch : f->closing;
+    }
+    const char *why =
+        !wrote_chunks
+            ? "the run was stopped, and Redis has no record of whether its last step wrote chunks"
+        : available                    ? "chunks are no longer in Redis, or never reached it"
+        : f->cfg->redis.url[0] == '\0' ? "streams need redis.url, which is not set"
+                                       : "Redis is unavailable";
+    text_addf(&f->event, "{\"of\":\"chunks\",\"detail\":\"%s\"%s}", why,
+              wrote_chunks ? "" : ",\"uncertain\":true");
+    emit(f, "gap");
+}
+
 // The reader has seen all that Redis has, or all that it will get to see.
 static void settle(struct admin_follower *f, bool available)
 {
-    if (f->position.finished < f->expected) {
-        if (clock_mono_us() < f->expected_us)
+    bool lacks_steps = f->position.finished < f->expected;
+    if (lacks_steps || lacks_close(f)) {
+        if (clock_mono_us() < (lacks_steps ? f->expected_us : f->closing_us))
             return;
-        f->position.finished = f->expected;
-        const char *why = available ? "chunks are no longer in Redis, or never reached it"
-                          : f->cfg->redis.url[0] == '\0'
-                              ? "streams need redis.url, which is not set"
-                              : "Redis is unavailable";
-        on_stream_event(f, &(struct stream_event){.type = "gap", .data = span_of(why)});
+        report_loss(f, available);
     }
     if (f->ending == NULL)
         return;

@@ -171,8 +171,9 @@ int command_stream(struct invocation *inv)
     while (readable && !admin_follow_has_ended(f) && clock_mono_us() < deadline_us &&
            fflush(stdout) == 0) {
         arena_reset(a.arena);
-        admin_follow_read(f);
         readable = !admin_follow_needs_poll(f) || admin_follow_poll(f, &a);
+        if (readable && fflush(stdout) == 0)
+            admin_follow_read(f);
     }
     a.arena = owner;
     bool ended = admin_follow_has_ended(f);

@@ -36,7 +36,8 @@ class Follower {
   apply(type, event) {
     if (type === "state") this.state = { state: event.state };
     else if (type === "reset") this.steps.delete(event.step);
-    else if (type === "gap") this.gaps[event.of] = event.detail;
+    // An uncertain gap would put a Stream card on every old run that was cancelled.
+    else if (type === "gap" && (!event.uncertain || this.steps.size > 0)) this.gaps[event.of] = event.detail;
     else if (type === "end") this.end();
     else if (type === "log" && this.logs.push(event) > MAX_LOG_LINES) this.logs.shift();
     else if (type === "chunk") {

@@ -82,6 +82,7 @@ interface LogLine {
 
 /** The fields of all events of a stream. Each type has only its own. */
 interface StreamData extends LogLine {
+  uncertain?: true;
   step: string;
   index: number;
   data: unknown;

@@ -38,6 +38,7 @@ void step_end(struct pool *p, struct session *s)
 {
     trace_step(s, NULL);
     live_leave(p->live, s);
+    run_stream_end(s);
     bool was_full = pool_is_full(p);
     bool limited = capacity_is_limited(s->config);
     capacity_release(p->capacity, s);

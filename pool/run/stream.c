@@ -6,6 +6,7 @@
 #include "fence/streams/writer.h"
 
 #define STREAMED "$streamed"
+#define UNFINISHED "$unfinished"
 enum { CHUNK_BYTES = 250000, OPEN_STEPS_MAX = 10000 };
 
 struct open_step {
@@ -15,9 +16,10 @@ struct open_step {
 
 struct run_stream {
     int64_t finished; // including steps whose commit is under way
-    int64_t attempts;
+    int64_t attempts, chunks;
     struct open_step *steps;
     size_t n;
+    bool must_close; // the checkpoint makes readers expect STREAM_CLOSE
 };
 
 void run_stream_free(struct run_stream *stream)
@@ -116,6 +118,7 @@ const char *run_stream_chunk(struct session *s, struct span message)
     if (session_is_valid(s))
         write_record(s, STREAM_CHUNK, step, data);
     step->chunks++;
+    s->stream->chunks++;
     return NULL;
 }
 
@@ -125,12 +128,13 @@ static void close_steps(const struct session *s, const struct json_value *journa
     for (struct json_iter it = json_iter(journal); json_next(&it);) {
         struct span type = json_text(json_get(it.value, "type"));
         struct open_step *step = find_step(stream, json_text(json_get(it.value, "name")));
+        struct span idle = stream->n == 1 ? SPAN_LIT("idle") : SPAN_NULL;
         if (step != NULL && span_eq_text(type, "done")) {
-            write_record(s, STREAM_DONE, step, stream->n == 1 ? SPAN_LIT("idle") : SPAN_NULL);
+            write_record(s, STREAM_DONE, step, idle);
             stream->finished++;
         } else if (step != NULL && span_eq_text(type, "attempt")) {
             write_record(s, STREAM_RESET, &(struct open_step){step->name, ++stream->attempts, 0},
-                         SPAN_NULL);
+                         idle);
         } else {
             continue;
         }
@@ -139,22 +143,39 @@ static void close_steps(const struct session *s, const struct json_value *journa
     }
 }
 
-void run_stream_prepare(struct session *s, struct decision *d)
+static void set_in_checkpoint(const struct session *s, struct decision *d, const char *key,
+                              int64_t value)
 {
-    bool sets_state = !span_is_null(d->checkpoint.text);
-    if ((s->stream == NULL && !sets_state) || d->by_pool || !is_sdk_run(s))
-        return;
+    const struct json_value *old =
+        parse(span_is_null(d->checkpoint.text) ? s->checkpoint : d->checkpoint.text, s->step);
+    struct json_builder *b = json_builder_new(s->step);
+    struct json_node *checkpoint = old != NULL ? json_new_copy(b, old) : json_new_object(b);
+    json_set(b, checkpoint, span_of(key), json_new_integer(b, value));
+    d->checkpoint.text = json_build(b, checkpoint);
+}
+
+static void count_finished(const struct session *s, struct decision *d)
+{
     int64_t before = s->stream != NULL ? s->stream->finished : committed_steps(s);
     if (s->stream != NULL && s->stream->n > 0)
         close_steps(s, parse(d->journal.text, s->step));
     int64_t finished = s->stream != NULL ? s->stream->finished : before;
-    if (finished == 0 || (finished == before && !sets_state))
+    if (finished > 0 && (finished > before || !span_is_null(d->checkpoint.text)))
+        set_in_checkpoint(s, d, STREAMED, finished);
+}
+
+void run_stream_prepare(struct session *s, struct decision *d)
+{
+    if ((s->stream == NULL && span_is_null(d->checkpoint.text)) || !is_sdk_run(s))
         return;
-    const struct json_value *old = parse(sets_state ? d->checkpoint.text : s->checkpoint, s->step);
-    struct json_builder *b = json_builder_new(s->step);
-    struct json_node *checkpoint = old != NULL ? json_new_copy(b, old) : json_new_object(b);
-    json_set(b, checkpoint, SPAN_LIT(STREAMED), json_new_integer(b, finished));
-    d->checkpoint.text = json_build(b, checkpoint);
+    if (!d->by_pool)
+        count_finished(s, d);
+    // The pool's own decision may replace one that was refused, together with its count.
+    if (s->stream != NULL && decision_ends_lease(d) &&
+        (s->stream->n > 0 || (d->by_pool && s->stream->finished > committed_steps(s)))) {
+        s->stream->must_close = true;
+        set_in_checkpoint(s, d, UNFINISHED, s->epoch);
+    }
 }
 
 void run_stream_committed(const struct session *s, const struct decision *d)
@@ -163,4 +184,21 @@ void run_stream_committed(const struct session *s, const struct decision *d)
                             (!span_is_null(d->finish) && s->checkpoint.n > strlen("{}"));
     if (has_readers_news && is_sdk_run(s))
         stream_append(&(struct stream_record){.op = STREAM_COMMIT, .run_id = s->run_id});
+}
+
+void run_stream_end(const struct session *s)
+{
+    const struct run_stream *stream = s->stream;
+    if (!is_sdk_run(s))
+        return;
+    // Readers cannot know whether a run that was stopped wrote chunks, so "none" is reported too.
+    bool stopped = !atomic_load(&s->leaving) || outcome_class(s->commit.outcome) != CLASS_DONE ||
+                   session_stopped(s) == SESSION_DEADLINE;
+    if (stopped || (stream != NULL && (stream->n > 0 || stream->must_close)))
+        stream_append(&(struct stream_record){.op = STREAM_CLOSE,
+                                              .run_id = s->run_id,
+                                              .epoch = s->epoch,
+                                              .finished = stream != NULL ? stream->finished
+                                                                         : committed_steps(s),
+                                              .index = stream != NULL ? stream->chunks : 0});
 }

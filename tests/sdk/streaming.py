@@ -48,8 +48,8 @@ class Site(Cluster):
                 server.terminate()
             assert server.returncode == 0
 
-    def operate(self, *words, code=0):
-        command = self.command(*words, settings=self.operator)
+    def operate(self, *words, code=0, redis=None):
+        command = self.command(*words, settings=self.operator | ({} if redis is None else {"redis.url": redis}))
         done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
         assert done.returncode == code, done.stdout + done.stderr
         return done
@@ -57,6 +57,16 @@ class Site(Cluster):
     def redis_cli(self, *words):
         command = ["redis-cli", "-h", HOST, "-p", str(self.redis.port), *words]
         return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=True).stdout
+
+    def stream_key(self, task_id, kind="chunks"):
+        return f"{self.prefix}{kind}:{self.client.status(task_id).run_id}"
+
+    def await_stream(self, task_id, entry_type, kind="chunks"):
+        key = self.stream_key(task_id, kind)
+        wait_until(lambda: f"\nt\n{entry_type}\n" in self.redis_cli("XRANGE", key, "-", "+"), PATIENCE, entry_type)
+
+    def await_relay(self):
+        wait_until(lambda: not self.db.one("SELECT count(*) FROM @schema@.outbox_events"), PATIENCE, "the relay")
 
     @contextlib.contextmanager
     def request(self, path, token=OPERATOR, body=None, **headers):

@@ -6,6 +6,7 @@ import json
 import os
 import signal
 import time
+from pathlib import Path
 
 import pytest
 
@@ -267,6 +268,101 @@ def test_the_loss_of_redis_stalls_nothing_and_is_reported(own):
     assert own.client.state(task) == {"phase": "done"}
     own.redis.kill()
     assert outline(stream)[-2:] == ["gap", "end"]
+
+
+def test_a_cancelled_step_ends_with_a_gap_only_if_chunks_may_be_missing(site):
+    task = site.begin("speak", hold=True)
+    stream = site.client.stream(task)
+    events = until(stream, says(1))
+    site.operate("cancel", task)
+    site.await_stream(task, "close")
+    assert outline(site.client.stream(task)) == ["chunk", 1, "end"]
+    stream.close()
+    site.redis_cli("DEL", site.stream_key(task))
+    gap, end = (event for event in site.client.stream(task, after=events[-1].position) if event.type != "state")
+    assert (gap.type, "uncertain" in gap.data) == ("gap", False)
+    assert outline(site.client.stream(task, after=gap.position)) == ["end"] == [end.type]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("ending", ["cancel", "raise", "crash", "kill"])
+def test_an_unfinished_step_whose_chunks_never_reach_redis_is_a_gap(own, ending):
+    """Only the pod is cut off, so the reader finds an empty stream."""
+    pod = own.start({"redis.url": f"unix://{own.folder}/absent.sock"})
+    own.serve()
+    task = own.client.submit("abandon", {"ending": ending}, max_attempts=1).task_id
+    wait_until(Path(own.folder, f"{task}.written").exists, PATIENCE, "the step has written a chunk")
+    if ending == "kill":
+        pod.signal(signal.SIGKILL)
+        pod.wait(PATIENCE)
+    if ending in ("cancel", "kill"):
+        own.operate("cancel", task)
+    gap, end = own.client.stream(task)
+    assert (gap.type, end.data["status"]) == ("gap", "failed" if ending in ("raise", "crash") else "cancelled")
+    assert gap.data.get("uncertain", False) == (ending in ("cancel", "kill"))
+
+
+@pytest.mark.parametrize("ending", ["raise", pytest.param("crash", marks=pytest.mark.full)])
+def test_a_run_that_fails_beside_a_step_keeps_its_chunks_without_a_gap(site, ending):
+    task = site.client.submit("abandon", {"ending": ending}, max_attempts=1).task_id
+    site.await_run(task, "failed", PATIENCE)
+    site.await_stream(task, "close")
+    assert outline(site.client.stream(task)) == ["chunk", "end"]
+
+
+def test_runs_without_chunks_have_no_gap_and_no_stream(site):
+    ended, cancelled = site.begin("chat"), site.begin("chat")
+    site.client.signal(ended, "ask")
+    assert outline(site.client.stream(ended)) == ["end"]
+    site.operate("cancel", cancelled)
+    assert outline(site.client.stream(cancelled)) == ["end"]
+    assert site.redis_cli("EXISTS", site.stream_key(ended)) == "0\n"
+
+
+def test_erase_and_purge_delete_from_redis(own):
+    own.start()
+    own.serve()
+    erased, purged = own.begin("speak"), own.begin("speak")
+    for task in (erased, purged):
+        list(own.client.stream(task))
+        own.await_stream(task, "log", "logs")
+    runs = {task: own.client.status(task).run_id for task in (erased, purged)}
+    own.await_relay()
+
+    def keys(task):
+        return own.redis_cli("KEYS", f"*[gk]s:{runs[task]}*").split()  # logs and chunks
+
+    away = f"unix://{own.folder}/absent.sock"
+    refused = own.operate("erase", erased, "--reason", "asked", "--json", code=1, redis=away)
+    assert json.loads(refused.stdout)["streams"] == "failed" and "Redis could not be reached" in refused.stderr
+    assert "redis.url is not set" in own.operate("erase", erased, "--reason", "asked", redis="").stderr
+    assert len(keys(erased)) == 4
+    printed = own.operate("stream", erased, "--logs", code=2)
+    assert (printed.stdout, "erased" in printed.stderr, own.operate("state", erased).stdout) == ("", True, "null\n")
+    assert json.loads(own.operate("erase", erased, "--reason", "asked", "--json").stdout)["streams"] == "deleted"
+    assert (keys(erased), len(keys(purged))) == ([], 4)
+    assert json.loads(own.operate("purge", "--older-than", "0s", "--json").stdout)["streams"] == "deleted"
+    assert keys(purged) == []
+
+    list(own.client.stream(own.begin("speak")))
+    own.await_relay()
+    assert "Redis could not be reached" in own.operate("purge", "--older-than", "0s", redis=away).stderr
+
+
+@pytest.mark.full
+def test_an_open_stream_stops_when_its_run_is_erased(own):
+    own.start({"stream.run_bytes": 50_000_000})
+    own.serve()
+    task = own.begin("flood", count=150, size=200_000)  # far more than the sockets buffer
+    own.client.task(task).result(PATIENCE)
+    own.await_relay()
+    stream = own.client.stream(task)
+    next(stream)
+    own.operate("erase", task, "--reason", "asked", redis="")
+    assert own.redis_cli("EXISTS", own.stream_key(task)) == "1\n"
+    time.sleep(1)  # the interval at which the server looks at the run
+    with pytest.raises(holdfast.ApiError, match="erased"):
+        list(stream)
 
 
 @pytest.mark.full

@@ -28,7 +28,7 @@ import { runActions } from "../run-actions.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
 
 const ROW_LIMIT = 100;
-const SDK_CHECKPOINT = ["$state", "$streamed"];
+const SDK_CHECKPOINT = ["$state", "$streamed", "$unfinished"];
 const ORDINARY_WAITS = ["approval", "queued", "operation", "child", "signal", "timer"];
 
 /** Shows multi-line fields, such as a traceback, as plain text. @param {unknown} failure */

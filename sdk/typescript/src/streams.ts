@@ -22,7 +22,7 @@ export class NoReply extends HoldfastError {}
 export type StreamEvent<Chunk = unknown, State = unknown> = { position: string } & (
   | { type: "chunk"; step: string; index: number; data: Chunk }
   | { type: "reset"; step: string }
-  | { type: "gap"; data: { of: "chunks" | "logs"; detail: string } }
+  | { type: "gap"; data: { of: "chunks" | "logs"; detail: string; uncertain?: true } }
   | { type: "state"; data: State }
   | { type: "log"; step?: string; data: { at: string; level: string; text: string; traceback?: string } }
   | { type: "end"; data: { run_id: string; status: RunStatus } }

@@ -63,6 +63,30 @@ async def flood(ctx, options):
 
 
 @app.task
+async def abandon(ctx, options):
+    """Has a step that writes a chunk and never finishes. With "raise" or "crash", the run fails meanwhile."""
+    ending, written = options["ending"], file(f"{ctx.task_id}.written")
+
+    async def write():
+        holdfast.write_chunk("last words")
+        await asyncio.sleep(0.01)  # the worker sends it
+        written.touch()
+        await asyncio.Event().wait()
+
+    async def watch():
+        while not written.exists() or ending not in ("raise", "crash"):
+            await asyncio.sleep(0.01)
+        if ending == "crash":
+            os._exit(1)
+
+    async def give_up():
+        await ctx.step("watch", watch)
+        raise holdfast.Fail("given up")
+
+    await asyncio.gather(ctx.step("write", write), give_up())
+
+
+@app.task
 def chat(ctx):
     """Answers until it gets no payload."""
     turns = 0

@@ -2,7 +2,8 @@
 --
 -- What a reader of a stream polls: {run, tenant_id, task_id, handler, status, revision, erased, idle_ms, run_id, checkpoint} of
 -- "run", or else of the latest run of "tenant" and "task". Null if there is none. The checkpoint is left out if the run is still at
--- "revision"; run_id is the run that it is encrypted for. idle_ms is the time since the run's last change.
+-- "revision"; run_id is the run that it is encrypted for. idle_ms is the time since the run's last change. A run that has ended also has its last
+-- epoch, and interrupted: it may have been ended while an SDK function was running.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_live(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -24,6 +25,15 @@ BEGIN
                                   'status', r.status, 'revision', r.revision,
                                   'erased', r.status NOT IN ('pending', 'running') AND @schema@.is_erased(r.run_id),
                                   'idle_ms', round(extract(epoch FROM clock_timestamp() - r.updated_at) * 1000))
+               || CASE WHEN r.status IN ('pending', 'running') THEN '{}' ELSE coalesce((
+                      SELECT jsonb_build_object('epoch', l.epoch, 'interrupted', CASE r.status
+                          WHEN 'cancelled' THEN l.ran_out OR EXISTS (SELECT FROM @schema@.run_events e
+                              WHERE e.run_id = v_run AND e.kind = 'cancelled' AND e.owner IS NOT NULL)
+                          WHEN 'failed' THEN EXISTS (SELECT FROM @schema@.run_data d
+                              WHERE d.run_id = v_run AND d.failure ->> 'reason' IN ('deadline_exceeded', 'attempts_exhausted'))
+                          ELSE false END AND NOT EXISTS (SELECT FROM @schema@.registry g
+                              WHERE g.kind = 'handler' AND g.name = r.handler AND g.declaration ->> 'kind' <> 'worker'))
+                      FROM @schema@.worker_leases l WHERE l.run_id = v_run), '{}') END
                || CASE WHEN r.revision = (p_query ->> 'revision')::bigint THEN '{}'
                        ELSE jsonb_build_object('run_id', @schema@.checkpoint_origin(r.run_id, r.first_run_id, r.checkpoint),
                                                'checkpoint', r.checkpoint) END
