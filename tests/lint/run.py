@@ -5,6 +5,7 @@ import collections
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -71,9 +72,13 @@ def python_commands(files, exempt):
     yield [*RUFF, "format", "--check", "--output-format=concise", *files]
     untyped = {"tests"} | {Path(path).stem for path in exempt if path.endswith(".py")}
     allowed = [f"--untyped-calls-exclude={module}" for module in sorted(untyped)]
-    # One run per folder, because scripts in different folders may share a module name.
-    for folder, group in grouped(sources(files), import_root).items():
-        yield [sys.executable, "-m", "mypy", f"--cache-dir={BUILD}/mypy/{folder}", *allowed, *group]
+    # One run per folder, because scripts in different folders may share a module name. The runs take turns on one
+    # cache, so each library is analyzed once. The SDK comes first, because the others import it.
+    groups = sorted(grouped(sources(files), import_root).values(), key=lambda group: not group[0].startswith("sdk/"))
+    mypy = [sys.executable, "-m", "mypy", f"--cache-dir={BUILD}/mypy", "--no-error-summary", *allowed]
+    if groups:
+        runs = "".join(f"{shlex.join([*mypy, *group])} || failed=1\n" for group in groups)
+        yield ["sh", "-c", f"failed=0\n{runs}exit $failed"]
 
 
 def java_commands(files):
