@@ -1,5 +1,7 @@
 """Workers run from built packages that are installed outside the checkout."""
 
+import fcntl
+import hashlib
 import shutil
 import sys
 
@@ -9,6 +11,7 @@ from tests.lib.fixtures import build, kafka, postgres  # noqa: F401
 from tests.sdk.cluster import APPS, NODE_MODULES, PIP_OFFLINE, ROOT, TEST_MODULES, run
 from tests.sdk.go.fixtures import go_app  # noqa: F401
 from tests.sdk.java.fixtures import java_app  # noqa: F401
+from tests.sdk.local import project  # noqa: F401
 
 
 @pytest.fixture(scope="session")
@@ -19,18 +22,31 @@ def python_site(tmp_path_factory):
     return folder / "site"
 
 
-@pytest.fixture(scope="session")
-def node_project(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("node")
+def node_package(folder):
+    """Returns the SDK's tarball. Packing is slow, so test processes share one for each state of the source."""
     source = shutil.copytree(
         ROOT / "sdk/typescript", folder / "source", ignore=shutil.ignore_patterns("node_modules", "dist", "*.tgz")
     )
-    (source / "node_modules").symlink_to(NODE_MODULES)
-    run("npm", "pack", "--offline", cwd=source)
-    project = shutil.copytree(APPS, folder / "project")
-    (project / "package.json").write_text('{"type": "module"}')
-    run("npm", "install", "--offline", "--no-audit", "--ignore-scripts", *source.glob("*.tgz"), cwd=project)
+    files = [(path.relative_to(source), path.read_bytes()) for path in sorted(source.rglob("*")) if path.is_file()]
+    tarball = ROOT / "build/npm" / f"{hashlib.sha256(repr(files).encode()).hexdigest()[:16]}.tgz"
+    tarball.parent.mkdir(parents=True, exist_ok=True)
+    with tarball.with_name("lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not tarball.exists():
+            (source / "node_modules").symlink_to(NODE_MODULES)
+            run("npm", "pack", "--offline", cwd=source)
+            [packed] = source.glob("*.tgz")
+            shutil.copy(packed, tarball.with_suffix(".part")).replace(tarball)
+    return shutil.copy(tarball, source / "holdfast-sdk.tgz")
+
+
+@pytest.fixture(scope="session")
+def node_project(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("node")
+    root = shutil.copytree(APPS, folder / "project")
+    (root / "package.json").write_text('{"type": "module"}')
+    run("npm", "install", "--offline", "--no-audit", "--ignore-scripts", node_package(folder), cwd=root)
     for name in ("tsx", "typescript", "@types"):
-        (project / "node_modules" / name).symlink_to(NODE_MODULES / name)
-    (project / "node_modules/fast-check").symlink_to(TEST_MODULES / "fast-check")
-    return project
+        (root / "node_modules" / name).symlink_to(NODE_MODULES / name)
+    (root / "node_modules/fast-check").symlink_to(TEST_MODULES / "fast-check")
+    return root

@@ -1,19 +1,15 @@
 """`holdfast up APP` in a folder that has nothing but the application."""
 
-import contextlib
 import json
 import os
-import signal
 import sys
-import tempfile
 from pathlib import Path
 
 import pytest
 
 import holdfast
-from tests.lib.pod import Pod
-from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, run
+from tests.sdk.local import await_output, edit, up
 
 pytestmark = pytest.mark.timeout(600)
 PYTHON = """
@@ -37,39 +33,6 @@ const client = new Client();
 console.log(await (await client.submit("double", { n: 21 })).result({ timeout: "120s" }));
 await client.close();
 """
-
-
-@pytest.fixture
-def project(monkeypatch):
-    with tempfile.TemporaryDirectory() as folder:
-        os.chmod(folder, 0o755)  # under root, PostgreSQL runs as another user
-        monkeypatch.chdir(folder)
-        yield Path(folder)
-
-
-def await_output(process, text):
-    wait_until(lambda: text in process.log.read_text() or not process.alive(), PATIENCE, text)
-    assert process.alive(), process.tail()
-
-
-@contextlib.contextmanager
-def up(build, app, **environment):
-    process = Pod("up", Path("up.log"))
-    process.log.unlink(missing_ok=True)
-    process.launch([f"{build}/cli/holdfast-test", "up", app], environment)
-    try:
-        await_output(process, "Ctrl-C")
-        yield process
-    finally:
-        process.signal(signal.SIGINT)
-        assert process.wait(PATIENCE) == 0, process.tail()
-
-
-def edit(path, text):
-    """Replaces the file atomically, so that a reload never finds it empty."""
-    draft = path.with_suffix(".part")
-    draft.write_text(text)
-    draft.replace(path)
 
 
 def addresses():

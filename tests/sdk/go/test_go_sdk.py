@@ -1,22 +1,18 @@
 """The Go SDK's own tests, its installation, and what the shared suites leave out."""
 
-import contextlib
 import json
 import os
 import re
 import shutil
-import signal
 import subprocess
-import tempfile
-from pathlib import Path
 
 import pytest
 
 import holdfast
-from tests.lib.pod import Pod
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
 from tests.sdk.go.fixtures import MODULE
+from tests.sdk.local import await_output, edit, up
 
 pytestmark = [pytest.mark.go, pytest.mark.timeout(900)]
 CARD = "4242-0000-1111"
@@ -48,31 +44,6 @@ def client_tests(tmp_path_factory):
     return execute
 
 
-@pytest.fixture
-def project(monkeypatch):
-    with tempfile.TemporaryDirectory() as folder:
-        os.chmod(folder, 0o755)  # under root, PostgreSQL runs as another user
-        monkeypatch.chdir(folder)
-        yield Path(folder)
-
-
-def await_output(process, text):
-    wait_until(lambda: text in process.log.read_text() or not process.alive(), 2 * PATIENCE, text)
-    assert process.alive(), process.tail()
-
-
-@contextlib.contextmanager
-def up(build, environment, *flags):
-    process = Pod("up", Path("up.log"))
-    process.launch([f"{build}/cli/holdfast-test", "up", "./cmd/worker", *flags], environment)
-    try:
-        await_output(process, "Ctrl-C")
-        yield process
-    finally:
-        process.signal(signal.SIGINT)
-        assert process.wait(PATIENCE) == 0, process.tail()
-
-
 def install_from_git(folder, project):
     """Follows the manual, with a repository that holds only the SDK. Returns the environment for go."""
     repository = folder / "holdfast.git"
@@ -98,12 +69,6 @@ def install_from_git(folder, project):
     return environment
 
 
-def edit(path, text):
-    draft = path.with_suffix(".part")
-    draft.write_text(text)
-    draft.replace(path)
-
-
 def test_the_first_example_installs_from_git_and_reloads(build, project, tmp_path, client_tests):
     source = re.search(r"```go\n(package main\n.*?)```", (ROOT / "docs/guides/go.md").read_text(), re.DOTALL)[1]
     main = project / "cmd/worker/main.go"
@@ -111,7 +76,7 @@ def test_the_first_example_installs_from_git_and_reloads(build, project, tmp_pat
     main.write_text(source)
     environment = install_from_git(tmp_path, project) | {"TMPDIR": str(tmp_path / "temporary")}
     (tmp_path / "temporary").mkdir()
-    with up(build, environment) as process, holdfast.Client() as client:
+    with up(build, "./cmd/worker", **environment) as process, holdfast.Client() as client:
         assert client.submit("greet", {"name": "Ada"}).result(PATIENCE).startswith("Hello Ada, your number is ")
         edit(main, source + "func broken(")
         await_output(process, "waiting for the next edit")

@@ -1,12 +1,9 @@
 """Follows the manual outside the checkout: Maven builds the jars, and `holdfast up` runs them."""
 
-import contextlib
 import os
 import re
 import runpy
 import shutil
-import signal
-import tempfile
 import threading
 from http.server import HTTPServer
 from pathlib import Path
@@ -14,12 +11,12 @@ from pathlib import Path
 import pytest
 
 import holdfast
-from tests.lib.pod import Pod
-from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, run
 from tests.sdk.java.fixtures import QUICK, pack
+from tests.sdk.local import await_output, up
 
 pytestmark = [pytest.mark.java, pytest.mark.timeout(1800)]
+JAR = ("target/app.jar", "--pods", "1")
 IGNORED = shutil.ignore_patterns("target", ".holdfast")
 
 
@@ -40,33 +37,6 @@ def maven(tmp_path_factory):
     return execute
 
 
-@pytest.fixture
-def project(monkeypatch):
-    with tempfile.TemporaryDirectory() as folder:
-        os.chmod(folder, 0o755)  # under root, PostgreSQL runs as another user
-        monkeypatch.chdir(folder)
-        yield Path(folder)
-
-
-def await_output(process, text):
-    wait_until(lambda: text in process.log.read_text() or not process.alive(), 2 * PATIENCE, text)
-    assert process.alive(), process.tail()
-
-
-@contextlib.contextmanager
-def up(build, *flags, **environment):
-    process = Pod("up", Path("up.log"))
-    process.launch(
-        [f"{build}/cli/holdfast-test", "up", "target/app.jar", "--pods", "1", *flags], os.environ | environment
-    )
-    try:
-        await_output(process, "Ctrl-C")
-        yield process
-    finally:
-        process.signal(signal.SIGINT)
-        assert process.wait(PATIENCE) == 0, process.tail()
-
-
 @pytest.mark.full
 def test_the_first_example_runs_and_reloads(build, maven, project, java_app):
     source = re.search(r"```java\n(.*?)```", (ROOT / "docs/guides/java.md").read_text(), re.DOTALL)[1]
@@ -77,7 +47,7 @@ def test_the_first_example_runs_and_reloads(build, maven, project, java_app):
         (ROOT / "examples/orders/java/pom.xml").read_text().replace("orders.Orders", "Hello")
     )
     maven(project, "package")
-    with up(build, "--set", "publish.topics=mended", D=str(project)) as process, holdfast.Client() as client:
+    with up(build, *JAR, "--set", "publish.topics=mended", D=str(project)) as process, holdfast.Client() as client:
         assert client.submit("greet", {"name": "Ada"}).result(PATIENCE).startswith("Hello Ada, your number is ")
         pack(project / "target/app.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)
         await_output(process, "reloaded")
@@ -92,7 +62,10 @@ def test_spring_injects_beans_into_a_tool(build, maven, project):
     with HTTPServer(("127.0.0.1", 0), shop) as server:
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         try:
-            with up(build, SHOP_URL=f"http://127.0.0.1:{server.server_port}") as process, holdfast.Client() as client:
+            with (
+                up(build, *JAR, SHOP_URL=f"http://127.0.0.1:{server.server_port}") as process,
+                holdfast.Client() as client,
+            ):
                 assert (
                     client.submit("bill", {"card": "tok", "amount": 19.99}, task_id="bill-1").result(PATIENCE)
                     == "charge-1"
@@ -108,5 +81,5 @@ def test_spring_injects_beans_into_a_tool(build, maven, project):
 def test_the_client_works_on_the_embedded_broker(build, project, java_app):
     (project / "target").mkdir()
     pack(project / "target/app.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)
-    with up(build, JDK_JAVA_OPTIONS=" ".join(QUICK)):
+    with up(build, *JAR, JDK_JAVA_OPTIONS=" ".join(QUICK)):
         java_app.test("--include-methodname=.*(valuesArriveExactly|aSecondSubmission.*)")
