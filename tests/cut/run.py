@@ -35,6 +35,7 @@ import topics  # noqa: E402
 from options import Options   # noqa: E402
 from oracle import judge   # noqa: E402
 from run_errors import Broken, Wrong   # noqa: E402
+from tests.lib.deployment import Deployment, execute   # noqa: E402
 from tests.lib.pod import Pod   # noqa: E402
 
 HANDLER = os.path.join(os.path.dirname(HERE), "scenario", "handlers", "steps.py")
@@ -334,12 +335,7 @@ class World:
         from confluent_kafka import Producer
         self.producer = Producer({"bootstrap.servers": self.stack.kafka.bootstrap, "log_level": 0, "acks": "all"})
         dsn = self.stack.pg.create_database("cut_template")
-        config = os.path.join(self.dir, "template.conf")
-        write_config(config, {"postgres": {"dsn": dsn}, "kafka": {"bootstrap.servers": self.stack.kafka.bootstrap},
-                              "pod": {"development": "true"}})
-        import subprocess
-        subprocess.run([self.binary, "migrate", "--shards", "1", "--config", config], check=True,
-                       stdout=subprocess.DEVNULL)
+        execute(Deployment(self.binary, dsn, self.stack.kafka.bootstrap).argv("migrate", "--shards", "1"))
         self.stack.pg.psql("create role cut_pod login in role holdfast_worker")
 
     async def connect(self, database):

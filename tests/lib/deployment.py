@@ -15,7 +15,7 @@ Settings = Mapping[str, object]
 
 def execute(command: Sequence[Any], code: int | None = 0, **options: Any) -> "subprocess.CompletedProcess[str]":
     """Runs a command and captures its output. Any exit status is accepted if `code` is None."""
-    done = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False, **options)
+    done = subprocess.run(command, capture_output=True, text=True, check=False, **{"timeout": 300, **options})
     if code not in (None, done.returncode):
         raise AssertionError(f"{command[:3]} exited with {done.returncode}, not {code}:\n{done.stdout}{done.stderr}")
     return done

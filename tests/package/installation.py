@@ -3,7 +3,6 @@
 import os
 import re
 import shutil
-import subprocess
 import sys
 import urllib.request
 import uuid
@@ -12,6 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.lib.deployment import execute
 from tests.lib.pod import Pod
 from tests.lib.stack import DEPS, die_with_parent, wait_until
 
@@ -24,8 +24,7 @@ PATIENCE = 180
 
 
 def run(*command, code=0, **options):
-    result = subprocess.run(command, capture_output=True, text=True, timeout=600, check=False, **options)
-    assert result.returncode == code, f"{command}\n{result.stdout}{result.stderr}"
+    result = execute(command, code, timeout=600, **options)
     return result.stdout if code == 0 else result.stdout + result.stderr
 
 
