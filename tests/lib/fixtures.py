@@ -23,7 +23,11 @@ def build():
 
 @pytest.fixture(scope="session")
 def kafka():
-    with stack.Kafka() as server:
+    # Most of the broker's CPU time goes into creating and syncing the files of each test's topics.
+    with (
+        tempfile.TemporaryDirectory(prefix="holdfast-kafka-", dir=stack.memory_folder()) as data,
+        stack.Kafka(settings={"log.dirs": data}) as server,
+    ):
         yield server
 
 

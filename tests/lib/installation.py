@@ -105,7 +105,7 @@ class Installation(Deployment):
         os.makedirs(self.stops)
         self.pods, self.remotes = [], []
         self.database = f"d{uuid.uuid4().hex[:12]}"
-        postgres.psql(f'CREATE DATABASE "{self.database}" TEMPLATE {template(postgres)}')
+        postgres.copy_database(template(postgres), self.database)
         super().__init__(os.path.join(build, "cli", self.program), postgres.url(self.database, "pod"), kafka.bootstrap)
         self.boss_dsn = postgres.url(self.database, "boss")  # an operator who may also do what a pod does
         self.db = Database(postgres.url(self.database))

@@ -72,6 +72,11 @@ def free_port():
     raise StackError("no free loopback port found")
 
 
+def memory_folder():
+    """A parent for temporary data, in memory if there is room. Containers often have only 64 MB of /dev/shm."""
+    return "/dev/shm" if os.access("/dev/shm", os.W_OK) and shutil.disk_usage("/dev/shm").free > 4 << 30 else "/tmp"
+
+
 def wait_until(fact, timeout, what, every=0.05):
     """Waits for fact() to be true and returns its value; an exception of the fact counts as not yet."""
     end = time.monotonic() + timeout
@@ -260,9 +265,7 @@ class Postgres(Server):
         self.database = database
         self.user = "postgres" if os.geteuid() == 0 else None
         self.data = None
-        # Containers often have only 64 MB of /dev/shm.
-        in_memory = in_memory and os.access("/dev/shm", os.W_OK) and shutil.disk_usage("/dev/shm").free > 4 << 30
-        self.data_parent = "/dev/shm" if in_memory else "/tmp"
+        self.data_parent = memory_folder() if in_memory else "/tmp"
         self.settings = {
             "listen_addresses": HOST, "port": self.port, "max_connections": 200, "shared_buffers": "128MB",
             "unix_socket_directories": "", "log_line_prefix": "%m [%p] %u ", "log_lock_waits": "on",
@@ -328,6 +331,11 @@ class Postgres(Server):
     def create_database(self, name):
         self.psql(f'create database "{name}"')
         return self.url(name)
+
+    def copy_database(self, template, name):
+        """Copies the files. Since version 15 the default is to write each page to the WAL, at twice the CPU time."""
+        self.psql(f"""select concat('create database "{name}" template {template}',
+                      case when :SERVER_VERSION_NUM >= 150000 then ' strategy file_copy' end) \\gexec""")
 
     def url(self, database=None, user="postgres"):
         return f"postgresql://{user}@{HOST}:{self.port}/{urllib.parse.quote(database or self.database)}"
@@ -422,6 +430,8 @@ class Kafka(Server):
             # Topics are made by `topics apply`, not by a typo.
             "auto.create.topics.enable": "false", "num.network.threads": 2, "num.io.threads": 4,
             "log.cleaner.dedupe.buffer.size": 2097152, "group.min.session.timeout.ms": 1000,
+            # By default an idle controller writes two empty records a second, a third of an idle broker's CPU time.
+            "metadata.max.idle.interval.ms": 0,
         }
         self.settings.update(settings or {})
         self.properties = os.path.join(self.folder, "server.properties")

@@ -109,6 +109,7 @@ def test_kafka(build, certificates, secure_kafka):
         return start(build, "topics", "apply", "--shards", "1", **{
             "kafka.bootstrap.servers": f"127.0.0.1:{secure_kafka[listener]}", "kafka.ssl.ca.location": certificates / f"{authority}.pem",
             "kafka.security.protocol": "SASL_SSL" if listener == "good" else "SSL", "topics.replication_factor": 1,
+            "kafka.reconnect.backoff.ms": 5000, "kafka.reconnect.backoff.max.ms": 5000,   # handshakes cost the broker CPU time
             "topics.partitions": 1, "pod.development": "true", **(login if listener == "good" else {})})
 
     trusted = topics("good")
