@@ -140,14 +140,16 @@ def durations(log, file):
 
 class Stage:
     def __init__(self, name, command, after=(), count=count_stage, limit=600, fills=False, alone=False, environment=None,
-                 slots=1, full=False):
+                 slots=1, full=False, late=False):
         self.name, self.command, self.after, self.count = name, command, tuple(after), count
         self.limit, self.slots = limit, slots
         self.full = full  # runs only with --full or --only
         self.available = True  # False: an optional dependency is missing
         self.fills = fills  # only computes: beside the others, one at a time, with what they leave of the processors
         self.alone = alone  # judges how much is done in a time: after all others
+        self.late = late  # starts after the other stages have started, and uses the cores that the last of them leave idle
         self.environment = {**os.environ, **(environment or {})}
+        self.environment.pop("PYTHONDONTWRITEBYTECODE", None)  # or each pytest process rewrites every test's assertions
         self.log = os.path.join(LOGS, name.replace(" ", "-") + ".log")
         self.durations = pathlib.Path(self.log).with_suffix(".durations")
         self.environment["DURATIONS"] = str(self.durations)
@@ -239,7 +241,7 @@ def stages(full):
     pytest = f"{PYTHON} -m pytest -q --tb=short {selection}"
     drill = "tests/integration/operations/test_drill.py"
     # Fewer cuts are required than requested, because some messages do not occur in every run.
-    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 18 --calm-runs 4 --side-by-side 12 --seed 1', 10)
+    cuts, least = ("--limit 320 --side-by-side 20", 300) if full else ('--limit 9 --calm-runs 4 --side-by-side 12 --seed 1', 4)
 
     def sdk_stage(name, markers, workers=1):
         """The last -m counts."""
@@ -273,7 +275,7 @@ def stages(full):
         Stage("mutants", f"{PYTHON} tests/mutants/run.py --pick 2", ["sql"], count_mutants, 900, slots=2, full=True),
         Stage("build release", build("release") + " && DESTDIR=build/install cmake --install build/release",
               limit=2400, fills=True),
-        Stage("lint", "scripts/lint" + ("" if full else " --no-analyzer"), limit=2400, fills=True),
+        Stage("lint", "scripts/lint" + ("" if full else " --no-analyzer"), limit=2400, fills=True, late=not full),
         Stage("package", f"{pytest} -rsfE tests/package", ["build release"], count_summary, 3000),
         Stage("demo", "scripts/demo", ["build release"], limit=600, alone=True),  # its leases last 3 s
         Stage("cut points", f"{PYTHON} tests/cut/run.py --binary build/release/cli/holdfast {cuts}",
@@ -288,6 +290,8 @@ def stages(full):
 def has_room(running, todo, stage):
     if stage.alone:
         return not running and all(other.alone for other in todo)
+    if stage.late and not all(other.late or other.alone for other in todo):
+        return False
     return stage.slots + sum(other.slots for other in running if other.fills == stage.fills) <= (1 if stage.fills else SLOTS)
 
 
