@@ -314,6 +314,9 @@ def test_runs_without_chunks_have_no_gap_and_no_stream(site):
     ended, cancelled = site.begin("chat"), site.begin("chat")
     site.client.signal(ended, "ask")
     assert outline(site.client.stream(ended)) == ["end"]
+    parked = """SELECT count(*) FROM @schema@.agent_runs r JOIN @schema@.worker_leases l USING (run_id)
+                 WHERE r.task_id = %s AND r.wait_signal = 'ask' AND l.owner IS NULL"""
+    wait_until(lambda: site.db.one(parked, cancelled), PATIENCE, "the run is parked")
     site.operate("cancel", cancelled)
     assert outline(site.client.stream(cancelled)) == ["end"]
     assert site.redis_cli("EXISTS", site.stream_key(ended)) == "0\n"
