@@ -76,7 +76,7 @@ static bool start_dispatcher(struct outbox *outbox)
         return false;
     }
     if (has_kind(outbox->config, TOOL_EXEC)) {
-        outbox->programs = programs_open(outbox);
+        outbox->programs = programs_open();
     }
     outbox->mcp_answered = queue_new(capacity);
     if (has_kind(outbox->config, TOOL_MCP) && (outbox->mcp = mcp_open(outbox)) == NULL) {

@@ -8,7 +8,7 @@
 struct programs;
 
 // Starts the thread. Thread: main.
-struct programs *programs_open(struct outbox *outbox);
+struct programs *programs_open(void);
 // Gives it a claim whose body is made. Thread: dispatch.
 void programs_run(struct programs *programs, struct dispatch *d);
 // What was not started goes back as not sent; what runs is waited for until then, and killed:

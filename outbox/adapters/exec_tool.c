@@ -5,48 +5,31 @@
 #include "outbox/adapters/exec_int.h"
 
 #include <errno.h>
-#include <poll.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
-#include "base/child.h"
 #include "base/clock.h"
-#include "base/line_stream.h"
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/shell.h"
+#include "base/supervisor.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/tool_stderr_int.h"
 
-enum {
-    LOOK_MS = 50, // a program that ended while something of its own still holds its output
-    REAP_US = 1000000,
-};
-
 struct program {
-    struct program *next;
+    struct supervised process; // first, so that callbacks can cast
+    struct programs *all;
     struct dispatch *d;
     const struct config_tool *tool;
-    struct child child;
-    struct line_stream output;
-    size_t written; // of the body
-    int64_t started_us, deadline_us;
-    bool ended; // its output has
+    struct text output;
+    int64_t started_us;
+    bool late, too_large;
 };
 
 struct programs {
-    struct outbox *outbox;
-    pthread_t thread;
-    struct queue *asked;
-    int wake_fd;
-    struct program *running;
-    size_t running_n;
+    struct supervisor supervisor;
     atomic_bool stop;
-    _Atomic int64_t until_us;
 };
 
 static void finish(struct program *p, const struct program_end *end)
@@ -58,7 +41,7 @@ static void finish(struct program *p, const struct program_end *end)
                        (double)end->took_us / 1e6);
     }
     CHECK(queue_force_push(p->d->outbox->to_settle, p->d));
-    line_stream_free(&p->output);
+    text_free(&p->output);
     free(p);
 }
 
@@ -72,174 +55,83 @@ static bool spawn(struct program *p)
     const char *const argv[] = {
         "/bin/sh", "-c", line, p->tool->name, arena_dup_text(d->arena, d->claim.external_key),
         NULL};
-    return tool_spawn(argv, exec_environment(d), &p->child);
+    return tool_spawn(argv, exec_environment(d), &p->process);
 }
 
-static void start(struct programs *all, struct dispatch *d)
+static void start(void *argument)
 {
-    if (atomic_load(&all->stop)) {
-        dispatch_not_sent(d, "stopped", "the pod stopped before the program started");
-        return;
-    }
-    if (clock_mono_us() >= dispatch_send_before_us(d)) {
-        dispatch_not_sent(d, "deadline", "too little of the claim remained to start the program");
-        return;
-    }
-    struct program *p = memory_new(1, sizeof *p);
-    p->d = d;
-    p->tool = d->declared;
-    p->child = CHILD_NONE;
+    struct program *p = argument;
+    bool stop = atomic_load(&p->all->stop);
     p->started_us = clock_mono_us();
-    p->deadline_us = p->started_us + p->tool->timeout_ms * CLOCK_MS;
-    if (!spawn(p)) {
+    if (stop || p->started_us >= dispatch_send_before_us(p->d)) {
+        dispatch_not_sent(p->d, stop ? "stopped" : "deadline",
+                          stop ? "the pod stopped before the program started"
+                               : "too little of the claim remained to start the program");
+        free(p);
+    } else if (!spawn(p)) {
         finish(p, &(struct program_end){.exit_code = -1, .detail = strerror(errno)});
-        return;
+    } else {
+        p->process.deadline_us = p->started_us + p->tool->timeout_ms * CLOCK_MS;
+        text_add_span(&p->process.input, p->d->body);
+        p->process.input_complete = true;
+        supervised_flush(&p->process);
     }
-    p->next = all->running;
-    all->running = p;
-    all->running_n++;
 }
 
 // ---- while it runs ----
 
-static void feed(struct program *p)
+static void on_output(struct supervised *process, struct span bytes)
 {
-    if (stream_write(p->child.in, p->d->body, &p->written) != STREAM_FULL) {
-        child_close_in(&p->child); // also if it does not read: its own business
+    struct program *p = (struct program *)process;
+    size_t room = (size_t)p->tool->max_response_bytes - p->output.n;
+    p->too_large = bytes.n > room;
+    text_add(&p->output, bytes.p, p->too_large ? room : bytes.n);
+    if (p->too_large) {
+        supervised_kill(process);
     }
 }
 
-static void drink(struct program *p)
+static void on_expired(struct supervised *process)
 {
-    p->ended = !line_stream_read(&p->output, p->child.out, (size_t)p->tool->max_response_bytes);
+    ((struct program *)process)->late = true;
+    supervised_kill(process);
 }
 
-// Looks without taking its pipes away: what it wrote last is still to be read.
-static bool has_exited(const struct program *p)
+static void on_ended(struct supervised *process)
 {
-    siginfo_t info = {.si_pid = 0};
-    return waitid(P_PID, (id_t)p->child.pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
-           info.si_pid != 0;
-}
-
-// True: it is over and p is gone.
-static bool over(struct program *p, bool give_up)
-{
-    int status = 0;
-    bool reaped = has_exited(p);
-    if (reaped) {
-        if (!p->ended) {
-            drink(p);
-        }
-        reaped = child_reap(&p->child, REAP_US, &status);
-    }
-    struct span output = line_stream_pending(&p->output);
-    bool too_large = output.n > (size_t)p->tool->max_response_bytes;
-    bool late = !reaped && (give_up || clock_mono_us() >= p->deadline_us);
-    if (!reaped && !too_large && !late) {
-        return false;
-    }
-    if (!reaped) {
-        child_kill(&p->child, SIGKILL);
-        if (!child_reap(&p->child, REAP_US, &status)) {
-            child_end(&p->child, 0);
-        }
-    }
+    struct program *p = (struct program *)process;
     struct program_end end = {
         .spawned = true,
-        .timed_out = late,
-        .too_large = too_large,
-        .exit_code = WIFEXITED(status) ? WEXITSTATUS(status) : -1,
+        .timed_out = p->late,
+        .too_large = p->too_large,
+        .exit_code = WIFEXITED(process->status) ? WEXITSTATUS(process->status) : -1,
         .took_us = clock_mono_us() - p->started_us,
-        .output = {.p = output.p, .n = too_large ? (size_t)p->tool->max_response_bytes : output.n},
-        .detail = late ? "the program was still running at its deadline" : "",
+        .output = text_span(&p->output),
+        .detail = p->late ? "the program was still running at its deadline" : "",
     };
     finish(p, &end);
-    return true;
-}
-
-static void look_at_all(struct programs *all, bool give_up)
-{
-    for (struct program **at = &all->running; *at != NULL;) {
-        struct program *p = *at;
-        struct program *next = p->next;
-        if (p->child.in >= 0) {
-            feed(p);
-        }
-        if (!p->ended) {
-            drink(p);
-        }
-        if (over(p, give_up)) {
-            *at = next;
-            all->running_n--;
-        } else {
-            at = &p->next;
-        }
-    }
-}
-
-static void wait_for_some(struct programs *all)
-{
-    struct pollfd *fds = memory_new(2 * all->running_n + 1, sizeof *fds);
-    nfds_t n = 0;
-    int64_t until = clock_deadline_us(all->running_n > 0 ? LOOK_MS * CLOCK_MS : CLOCK_SECOND);
-    fds[n++] = (struct pollfd){.fd = all->wake_fd, .events = POLLIN};
-    for (struct program *p = all->running; p != NULL; p = p->next) {
-        if (p->child.in >= 0) {
-            fds[n++] = (struct pollfd){.fd = p->child.in, .events = POLLOUT};
-        }
-        if (!p->ended) {
-            fds[n++] = (struct pollfd){.fd = p->child.out, .events = POLLIN};
-        } else {
-            until = clock_deadline_us(CLOCK_MS); // it ends in a moment
-        }
-        until = p->deadline_us < until ? p->deadline_us : until;
-    }
-    (void)poll(fds, n, clock_poll_ms(until));
-    free(fds);
-    uint64_t told;
-    (void)!read(all->wake_fd, &told, sizeof told);
-}
-
-static void *programs_thread(void *argument)
-{
-    struct programs *all = argument;
-    for (;;) {
-        for (struct dispatch *d; (d = queue_pop(all->asked, 0)) != NULL;) {
-            start(all, d);
-        }
-        bool stop = atomic_load(&all->stop);
-        look_at_all(all, stop && clock_mono_us() >= atomic_load(&all->until_us));
-        if (stop && all->running == NULL && queue_len(all->asked) == 0) {
-            return NULL;
-        }
-        wait_for_some(all);
-    }
 }
 
 // ---- from outside ----
 
-static void wake(struct programs *all)
-{
-    uint64_t one = 1;
-    (void)!write(all->wake_fd, &one, sizeof one);
-}
-
-struct programs *programs_open(struct outbox *outbox)
+struct programs *programs_open(void)
 {
     struct programs *all = memory_new(1, sizeof *all);
-    all->outbox = outbox;
-    all->asked = queue_new((size_t)outbox->config->dispatch.max_in_flight);
-    all->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    CHECK(all->wake_fd >= 0);
-    outbox_thread(&all->thread, "programs", programs_thread, all);
+    supervisor_init(&all->supervisor);
+    CHECK(supervisor_start(&all->supervisor, "programs", NULL, NULL));
     return all;
 }
 
 void programs_run(struct programs *all, struct dispatch *d)
 {
-    CHECK(queue_force_push(all->asked, d));
-    wake(all);
+    static const struct supervised_ops ops = {
+        .output = on_output, .expired = on_expired, .ended = on_ended};
+    struct program *p = memory_new(1, sizeof *p);
+    *p = (struct program){.process = {.supervisor = &all->supervisor, .ops = &ops},
+                          .all = all,
+                          .d = d,
+                          .tool = d->declared};
+    supervisor_post(&all->supervisor, start, p);
 }
 
 void programs_stop(struct programs *all, int64_t until_us)
@@ -247,12 +139,19 @@ void programs_stop(struct programs *all, int64_t until_us)
     if (all == NULL) {
         return;
     }
-    atomic_store(&all->until_us, until_us);
+    struct supervisor *s = &all->supervisor;
     atomic_store(&all->stop, true);
-    wake(all);
-    thread_join(all->thread);
-    queue_free(all->asked);
-    close(all->wake_fd);
+    lock_take(&s->lock);
+    supervisor_run_posted(s);
+    for (struct supervised *c = LIST_FIRST(&s->processes); c != NULL; c = LIST_NEXT(c, link)) {
+        c->deadline_us = until_us < c->deadline_us ? until_us : c->deadline_us;
+    }
+    supervisor_wake(s);
+    while (!LIST_EMPTY(&s->processes)) {
+        (void)condition_wait_until(&s->served, &s->lock, CLOCK_FOREVER);
+    }
+    lock_drop(&s->lock);
+    supervisor_close(s, 0, 0);
     free(all);
 }
 

@@ -55,15 +55,16 @@ static void start(void)
     ends[0] = ends[1] = -1;
 }
 
-bool tool_spawn(const char *const argv[], const char *const environment[], struct child *ret)
+bool tool_spawn(const char *const argv[], const char *const environment[],
+                struct supervised *process)
 {
     static pthread_mutex_t starting = PTHREAD_MUTEX_INITIALIZER;
     if (!seal_log_is_on())
-        return child_spawn_with(argv, environment, STDERR_FILENO, ret);
+        return supervised_start(process, argv, environment, STDERR_FILENO);
     pthread_mutex_lock(&starting);
     if (ends[1] < 0)
         start();
     int fd = ends[1];
     pthread_mutex_unlock(&starting);
-    return fd >= 0 && child_spawn_with(argv, environment, fd, ret);
+    return fd >= 0 && supervised_start(process, argv, environment, fd);
 }

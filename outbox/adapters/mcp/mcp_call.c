@@ -44,7 +44,7 @@ static void on_called(struct mcp_exchange *x, const struct mcp_reply *reply)
     if (reply->no_session) {
         mcp_server_lost(x->server, x->session);
     }
-    if (x->server->stdio.child.pid > 0) { // the one that was asked
+    if (supervised_running(&x->server->process)) { // the one that was asked
         if (d->verdict == VERDICT_UNKNOWN && !span_is_null(d->remote_id)) {
             mcp_task_made(&x->server->stdio, d->claim.operation_id, d->remote_id);
         } else if (reply->may_have_been_sent && !reply->whole) {

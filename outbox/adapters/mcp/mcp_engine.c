@@ -2,7 +2,6 @@
 // for together.
 #include "outbox/adapters/mcp/mcp_int.h"
 
-#include <poll.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -11,7 +10,12 @@
 bool mcp_engine_open(const struct config *config, size_t max_connections, struct mcp_engine *ret)
 {
     *ret = (struct mcp_engine){.config = config};
-    return http_client_open(max_connections, &ret->http) == OUTCOME_OK;
+    if (http_client_open(max_connections, &ret->http) != OUTCOME_OK) {
+        return false;
+    }
+    supervisor_init(&ret->supervisor);
+    supervisor_watch(&ret->supervisor, http_client_fd(ret->http));
+    return true;
 }
 
 struct mcp_server *mcp_engine_server(struct mcp_engine *engine, const struct config_tool *tool)
@@ -25,7 +29,6 @@ struct mcp_server *mcp_engine_server(struct mcp_engine *engine, const struct con
     made->engine = engine;
     made->tool = tool;
     made->arena = arena_new();
-    made->stdio.child = CHILD_NONE;
     made->next = engine->servers;
     engine->servers = made;
     return made;
@@ -40,31 +43,15 @@ static size_t count(const struct mcp_engine *engine)
     return n;
 }
 
-static void wait_for_some(struct mcp_engine *engine, int64_t timeout_us)
-{
-    struct pollfd *fds = memory_new(2 * count(engine) + 1, sizeof *fds);
-    nfds_t n = 0;
-    int64_t http_us = http_client_wait_us(engine->http);
-    int64_t until = clock_deadline_us(http_us >= 0 && http_us < timeout_us ? http_us : timeout_us);
-    fds[n++] = (struct pollfd){.fd = http_client_fd(engine->http), .events = POLLIN};
-    for (const struct mcp_server *s = engine->servers; s != NULL; s = s->next) {
-        if (s->stdio.child.pid <= 0) {
-            continue;
-        }
-        int64_t next = mcp_stdio_next_us(s);
-        until = next < until ? next : until;
-        fds[n++] = (struct pollfd){.fd = s->stdio.child.out, .events = POLLIN};
-        if (s->stdio.first != NULL || s->stdio.answers.n > 0) {
-            fds[n++] = (struct pollfd){.fd = s->stdio.child.in, .events = POLLOUT};
-        }
-    }
-    (void)poll(fds, n, clock_poll_ms(until));
-    free(fds);
-}
-
 void mcp_engine_turn(struct mcp_engine *engine, int64_t timeout_us)
 {
-    wait_for_some(engine, timeout_us);
+    int64_t http_us = http_client_wait_us(engine->http);
+    int64_t until = clock_deadline_us(http_us >= 0 && http_us < timeout_us ? http_us : timeout_us);
+    for (struct mcp_server *s = engine->servers; s != NULL; s = s->next) {
+        int64_t next = supervised_running(&s->process) ? mcp_stdio_prepare(s) : CLOCK_FOREVER;
+        until = next < until ? next : until;
+    }
+    supervisor_poll(&engine->supervisor, until);
     http_client_poll(engine->http, 0);
     for (struct mcp_server *s = engine->servers; s != NULL; s = s->next) {
         mcp_stdio_turn(s);
@@ -109,13 +96,11 @@ void mcp_engine_close(struct mcp_engine *engine, int64_t grace_us)
     mcp_engine_stop_sending(engine);
     http_client_cancel(engine->http);
     end_sessions(engine);
-    for (struct mcp_server *s = engine->servers; s != NULL; s = s->next) {
-        child_close_in(&s->stdio.child); // all at once, then each is waited for
-    }
+    supervisor_close(&engine->supervisor, grace_us, grace_us);
     while (engine->servers != NULL) {
         struct mcp_server *s = engine->servers;
         engine->servers = s->next;
-        mcp_stdio_end(s, "cancelled", "the pod stopped", grace_us);
+        mcp_stdio_end(s, "cancelled", "the pod stopped");
         arena_free(s->page);
         arena_free(s->arena);
         text_free(&s->answers);

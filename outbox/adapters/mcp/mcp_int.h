@@ -7,8 +7,7 @@
 #ifndef HOLDFAST_OUTBOX_ADAPTERS_MCP_MCP_INT_H
 #define HOLDFAST_OUTBOX_ADAPTERS_MCP_MCP_INT_H
 
-#include "base/child.h"
-#include "base/line_stream.h"
+#include "base/supervisor.h"
 #include "net/http_client.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/mcp/mcp_message_int.h"
@@ -68,8 +67,6 @@ void mcp_http_delete(struct mcp_server *server, struct http_client *http);
 // ---- stdio ----
 
 struct mcp_stdio {
-    struct child child;
-    struct line_stream in;             // not yet a whole line
     struct text answers;               // ours, to requests of the server
     size_t answered;                   // bytes of them that are written
     struct mcp_exchange *first, *last; // to be written, in order
@@ -83,15 +80,14 @@ struct mcp_stdio {
 };
 MUST_CHECK bool mcp_stdio_start(struct mcp_server *server);
 void mcp_stdio_send(struct mcp_exchange *x);
-// Reads, writes, ends what is late. Thread: the engine's.
+// Writes, ends what is late. Thread: the engine's.
 void mcp_stdio_turn(struct mcp_server *server);
 // Not sent: what is not written yet.
 void mcp_stdio_stop_sending(struct mcp_server *server);
-// Ends what is under way under that fault, and the child: by end of its input, SIGTERM after the
-// grace, SIGKILL.
-void mcp_stdio_end(struct mcp_server *server, const char *fault, const char *detail,
-                   int64_t grace_us);
-int64_t mcp_stdio_next_us(const struct mcp_server *server); // when something of it is late
+// Ends what is under way under that fault, and kills the child.
+void mcp_stdio_end(struct mcp_server *server, const char *fault, const char *detail);
+// Prepares a running child for the next wait. Returns when something of it is late.
+int64_t mcp_stdio_prepare(struct mcp_server *server);
 
 // mcp_late.c: a call whose time is over is kept for some minutes: its answer, when it comes, is
 // taken to the ledger.
@@ -120,6 +116,7 @@ struct mcp_job {
 
 enum mcp_state { MCP_CLOSED, MCP_OPENING, MCP_OPEN };
 struct mcp_server {
+    struct supervised process; // stdio; first, so that callbacks can cast
     struct mcp_server *next;
     struct mcp_engine *engine;
     const struct config_tool *tool;
@@ -160,6 +157,7 @@ void mcp_server_refuse_waiting(struct mcp_server *server, const char *fault, con
 struct mcp_engine {
     const struct config *config;
     struct http_client *http;
+    struct supervisor supervisor;
     struct oauth *oauth; // borrowed; set after mcp_engine_open
     struct mcp_server *servers;
     size_t flying; // exchanges sent and not done

@@ -100,8 +100,8 @@ static void refuse(struct mcp_server *server)
     server->skip_discover = false;
     server->again_us = clock_deadline_us(AGAIN_MS * CLOCK_MS);
     mcp_server_lost(server, server->session);
-    if (server->stdio.child.pid > 0) {
-        mcp_stdio_end(server, "closed", server->why, 0);
+    if (supervised_running(&server->process)) {
+        mcp_stdio_end(server, "closed", server->why);
     }
     mcp_server_refuse_waiting(server, server->unauthorized ? "unauthorized" : "no_session",
                               server->why);
@@ -379,8 +379,8 @@ static void on_discover(struct mcp_exchange *x, const struct mcp_reply *reply)
         // Older SDKs stop reading, or exit, after an unknown method.
         server->skip_discover = server->restart = true;
         mcp_server_lost(server, server->session);
-        if (server->stdio.child.pid > 0) {
-            mcp_stdio_end(server, "closed", "no response to server/discover", 0);
+        if (supervised_running(&server->process)) {
+            mcp_stdio_end(server, "closed", "no response to server/discover");
         }
     } else if (pinned || !reply->whole) {
         if (result_or_fail(x, "server/discover", reply) != NULL) {

@@ -2,10 +2,8 @@
 // JSON text a line, answers in any order. What the first byte of was written may have been
 // executed; the rest was not sent. A child that floods, writes a line without end, or takes no more
 // input in the middle of a line is killed.
-#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/wait.h>
 
 #include "base/clock.h"
 #include "base/shell.h"
@@ -17,17 +15,8 @@ enum {
     READ_BYTES = 65536,
     FLOOD_BYTES = 8 * 1024 * 1024, // without an answer to anything
     ANSWERS_BYTES = 65536,         // of ours that wait to be written
-    REAP_US = 1000000,
+    REAP_US = 5000000,
 };
-
-bool mcp_stdio_start(struct mcp_server *server)
-{
-    struct mcp_stdio *s = &server->stdio;
-    *s = (struct mcp_stdio){.child = CHILD_NONE};
-    struct arena *arena CLEANUP(arena_drop) = arena_new();
-    const char *const argv[] = {"/bin/sh", "-c", shell_command(server->tool->command, arena), NULL};
-    return tool_spawn(argv, exec_server_environment(server->tool, server->arena), &s->child);
-}
 
 // ---- the end of an exchange ----
 
@@ -82,20 +71,11 @@ void mcp_stdio_stop_sending(struct mcp_server *server)
     }
 }
 
-void mcp_stdio_end(struct mcp_server *server, const char *fault, const char *detail,
-                   int64_t grace_us)
+void mcp_stdio_end(struct mcp_server *server, const char *fault, const char *detail)
 {
     struct mcp_stdio s = server->stdio;
-    server->stdio = (struct mcp_stdio){.child = CHILD_NONE};
-    int status = 0;
-    child_close_in(&s.child);
-    if (s.child.pid > 0 && !child_reap(&s.child, grace_us, &status)) {
-        child_kill(&s.child, grace_us > 0 ? SIGTERM : SIGKILL);
-        if (!child_reap(&s.child, grace_us > 0 ? grace_us : REAP_US, &status)) {
-            child_end(&s.child, 0);
-        }
-    }
-    line_stream_free(&s.in);
+    server->stdio = (struct mcp_stdio){0};
+    (void)supervised_end(&server->process, 0, REAP_US);
     text_free(&s.answers);
     mcp_late_free(&s);
     while (s.flying != NULL) {
@@ -124,12 +104,12 @@ void mcp_stdio_send(struct mcp_exchange *x)
     s->last = x;
 }
 
-static enum stream_status write_first(struct mcp_stdio *s, struct mcp_exchange *x)
+static enum stream_status write_first(struct mcp_stdio *s, int fd, struct mcp_exchange *x)
 {
     size_t newline = 0;
-    enum stream_status status = stream_write(s->child.in, x->text, &x->written);
+    enum stream_status status = stream_write(fd, x->text, &x->written);
     if (status == STREAM_DONE) {
-        status = stream_write(s->child.in, SPAN_LIT("\n"), &newline);
+        status = stream_write(fd, SPAN_LIT("\n"), &newline);
     }
     if (status != STREAM_DONE) {
         return status;
@@ -147,12 +127,14 @@ static enum stream_status write_first(struct mcp_stdio *s, struct mcp_exchange *
 }
 
 // False: the pipe is broken.
-static bool feed(struct mcp_stdio *s)
+static bool feed(struct mcp_server *server)
 {
-    for (;;) {
+    struct mcp_stdio *s = &server->stdio;
+    while (supervised_running(&server->process)) {
         struct mcp_exchange *x = s->first;
         if (x == NULL || x->written == 0) {
-            enum stream_status said = stream_flush(s->child.in, &s->answers, &s->answered);
+            enum stream_status said =
+                stream_flush(server->process.child.in, &s->answers, &s->answered);
             if (said != STREAM_DONE || x == NULL) {
                 return said != STREAM_CLOSED;
             }
@@ -162,11 +144,12 @@ static bool feed(struct mcp_stdio *s)
                 continue;
             }
         }
-        enum stream_status wrote = write_first(s, x);
+        enum stream_status wrote = write_first(s, server->process.child.in, x);
         if (wrote != STREAM_DONE) {
             return wrote == STREAM_FULL;
         }
     }
+    return true;
 }
 
 // ---- in ----
@@ -226,30 +209,53 @@ static size_t longest_line(const struct mcp_server *server)
     return most;
 }
 
-// A fault that ends the child, or NULL.
-static const char *drink(struct mcp_server *server)
+static void give_up(struct mcp_server *server, const char *fault)
 {
+    if (supervised_running(&server->process)) {
+        mcp_stdio_end(server, fault, "the server process exited or was killed");
+    }
+}
+
+static void on_too_long(struct supervised *process)
+{
+    give_up((struct mcp_server *)process, "too_large");
+}
+
+static void on_line(struct supervised *process, struct span line)
+{
+    struct mcp_server *server = (struct mcp_server *)process;
     struct mcp_stdio *s = &server->stdio;
-    size_t before = line_stream_pending(&s->in).n;
-    if (!line_stream_read(&s->in, s->child.out, 0)) {
-        return "closed";
+    if (line.n > longest_line(server)) {
+        on_too_long(process);
+        return;
     }
-    s->unanswered_bytes += line_stream_pending(&s->in).n - before;
-    for (struct span line; line_stream_next(&s->in, &line);) {
-        if (line.n > longest_line(server)) {
-            return "too_large";
-        }
-        s->heard_us = clock_mono_us();
-        s->suspect_us = 0;
-        take_line(s, line);
-        if (server->stdio.child.pid <= 0) { // what was answered has ended it
-            return NULL;
-        }
+    s->unanswered_bytes += line.n + 1;
+    s->heard_us = clock_mono_us();
+    s->suspect_us = 0;
+    take_line(s, line);
+}
+
+static void on_closed(struct supervised *process)
+{
+    if (process->output_closed) {
+        give_up((struct mcp_server *)process, "closed");
     }
-    if (line_stream_pending(&s->in).n > longest_line(server)) {
-        return "too_large";
-    }
-    return s->unanswered_bytes > FLOOD_BYTES ? "flood" : NULL;
+}
+
+bool mcp_stdio_start(struct mcp_server *server)
+{
+    static const struct supervised_ops ops = {
+        .output = on_line, .too_long = on_too_long, .closed = on_closed};
+    struct supervised *process = &server->process;
+    server->stdio = (struct mcp_stdio){0};
+    process->supervisor = &server->engine->supervisor;
+    process->ops = &ops;
+    process->max_line = longest_line(server);
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const char *const argv[] = {"/bin/sh", "-c", shell_command(server->tool->command, arena), NULL};
+    bool started = tool_spawn(argv, exec_server_environment(server->tool, server->arena), process);
+    process->waits_for_output = true; // a launcher may exit and leave the server running
+    return started;
 }
 
 // ---- time ----
@@ -292,9 +298,13 @@ static bool expire(struct mcp_server *server)
     return true;
 }
 
-int64_t mcp_stdio_next_us(const struct mcp_server *server)
+int64_t mcp_stdio_prepare(struct mcp_server *server)
 {
     const struct mcp_stdio *s = &server->stdio;
+    server->process.max_line = longest_line(server);
+    if (s->first != NULL || s->answers.n > 0) {
+        supervised_await_writable(&server->process);
+    }
     int64_t next =
         s->suspect_us == 0 ? CLOCK_FOREVER : s->suspect_us + server->tool->timeout_ms * CLOCK_MS;
     for (const struct mcp_exchange *x = s->flying; x != NULL; x = x->next) {
@@ -308,21 +318,12 @@ int64_t mcp_stdio_next_us(const struct mcp_server *server)
 
 void mcp_stdio_turn(struct mcp_server *server)
 {
-    struct mcp_stdio *s = &server->stdio;
-    if (s->child.pid <= 0) {
-        return;
-    }
-    const char *fault = drink(server);
-    if (s->child.pid <= 0) {
-        return;
-    }
-    if (fault == NULL && !feed(s)) {
-        fault = "closed";
-    }
-    if (s->child.pid > 0 && fault == NULL && !expire(server)) {
-        fault = "timeout";
-    }
-    if (fault != NULL && s->child.pid > 0) {
-        mcp_stdio_end(server, fault, "the server process exited or was killed", 0);
+    const struct supervised *process = &server->process;
+    if (server->stdio.unanswered_bytes + line_stream_pending(&process->output).n > FLOOD_BYTES) {
+        give_up(server, "flood");
+    } else if (!feed(server)) {
+        give_up(server, "closed");
+    } else if (supervised_running(process) && !expire(server)) {
+        give_up(server, "timeout");
     }
 }
