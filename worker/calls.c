@@ -21,11 +21,11 @@ static void detach(struct call_list *list, struct worker_call *call)
 
 void calls_write(struct worker_process *p, uint64_t id, const char *verb, struct span body)
 {
-    size_t before = p->input.n;
-    text_addf(&p->input, "%" PRIu64 " %s ", id, verb);
-    text_add_span(&p->input, body);
-    text_add_char(&p->input, '\n');
-    p->input_total += p->input.n - before;
+    size_t before = p->os.input.n;
+    text_addf(&p->os.input, "%" PRIu64 " %s ", id, verb);
+    text_add_span(&p->os.input, body);
+    text_add_char(&p->os.input, '\n');
+    p->input_total += p->os.input.n - before;
 }
 
 void worker_send(struct worker_call *call, const char *verb, struct span body)

@@ -1,9 +1,5 @@
 /* The life of one worker process: start, messages, heartbeat and restart. */
 #include <errno.h>
-#include <fcntl.h>
-#include <signal.h>
-#include <sys/ioctl.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/environment.h"
@@ -15,96 +11,39 @@
 #define RESTART_US CLOCK_SECOND
 #define PING_US CLOCK_SECOND
 #define IDLE_US (60 * CLOCK_SECOND)
-enum { MESSAGE_BYTES = 16 << 20, OUTPUT_BYTES = 1 << 20, KILL_WAIT_MS = 500 };
+#define KILL_WAIT_US (500 * CLOCK_MS)
+enum { MESSAGE_BYTES = 16 << 20, OUTPUT_BYTES = 1 << 20 };
 
-static void close_fd(int *fd)
+static void on_error_line(struct supervised *os, struct span line)
 {
-    if (*fd >= 0)
-        close(*fd);
-    *fd = -1;
-}
-
-void worker_process_init(struct worker_process *p, struct worker *worker, bool on_demand)
-{
-    p->worker = worker;
-    p->on_demand = on_demand;
-    p->child = CHILD_NONE;
-    p->output_fd = p->exit_fd = -1;
-}
-
-static void log_output(struct worker_process *p, struct span line)
-{
+    struct worker_process *p = (struct worker_process *)os;
+    line.n -= line.p[line.n - 1] == '\n' ? 1 : 0;
     health_note_output(p, line);
     worker_log_output(p->worker->config->name, line);
 }
 
-static void read_output(struct worker_process *p, bool last)
-{
-    if (p->output_fd < 0)
-        return;
-    if (!line_stream_read(&p->output, p->output_fd, OUTPUT_BYTES) || last)
-        close_fd(&p->output_fd);
-    struct span line;
-    while (line_stream_next(&p->output, &line))
-        log_output(p, line);
-    line = line_stream_pending(&p->output);
-    if (line.n >= OUTPUT_BYTES || (line.n > 0 && p->output_fd < 0)) {
-        log_output(p, line);
-        line_stream_discard(&p->output);
-    }
-}
-
 static void release(struct worker_process *p)
 {
-    atomic_store(&p->ready, false);
-    read_output(p, true);
-    close_fd(&p->exit_fd);
-    line_stream_free(&p->messages);
-    line_stream_free(&p->output);
-    text_free(&p->input);
-    p->input_written = 0;
+    text_free(&p->os.input); /* lost calls may have added to it */
     p->input_total = 0;
     p->kill_reason = NULL;
-    p->ping_pending = false;
 }
 
-void worker_process_close(struct worker_process *p, int64_t deadline_us)
+static void close_idle(struct worker_process *p)
 {
-    int status;
-    int64_t left_us = deadline_us - clock_mono_us();
-    child_close_in(&p->child);
-    if (p->child.pid > 0 && !child_reap(&p->child, left_us > 0 ? left_us : 0, &status))
-        child_end(&p->child, 0);
+    atomic_store(&p->ready, false);
+    supervised_close_input(&p->os);
+    (void)supervised_end(&p->os, KILL_WAIT_US, KILL_WAIT_US);
     release(p);
-    text_free(&p->start_output);
     p->greeted = false;
 }
 
-/* Input left in the pipe is certain to stay unread only once the pipe has no reader. */
-static uint64_t input_read(const struct worker_process *p)
-{
-    uint64_t written = p->input_total - (p->input.n - p->input_written);
-    struct pollfd no_reader = {.fd = p->child.in};
-    int in_pipe = 0;
-    if (poll(&no_reader, 1, KILL_WAIT_MS) == 1 && ioctl(p->child.in, FIONREAD, &in_pipe) == 0)
-        return written - (uint64_t)in_pipe;
-    return written;
-}
-
-/* `why` NULL: the process exited or closed its pipe. */
+/* `why` NULL: the process exited or closed its pipe, and may still be printing a traceback. */
 static void fail(struct worker_process *p, const char *why)
 {
-    struct process ended = {0};
-    uint64_t bytes_read = 0;
     atomic_store(&p->ready, false);
-    if (p->child.pid > 0) {
-        if (why == NULL) /* it may still be printing a traceback */
-            (void)poll(&(struct pollfd){.fd = p->exit_fd, .events = POLLIN}, 1, KILL_WAIT_MS);
-        child_kill(&p->child, SIGKILL);
-        bytes_read = input_read(p);
-        if (!child_reap(&p->child, KILL_WAIT_MS * CLOCK_MS, &ended.status))
-            child_leave(&p->child);
-    }
+    size_t unread = supervised_end(&p->os, why == NULL ? KILL_WAIT_US : 0, KILL_WAIT_US);
+    const struct process ended = {.status = p->os.status};
     char how[64];
     struct text detail CLEANUP(text_free) = TEXT_EMPTY;
     text_addf(&detail, "worker %s ", p->worker->config->name);
@@ -116,7 +55,7 @@ static void fail(struct worker_process *p, const char *why)
         text_add_str(
             &detail,
             " before declaring its tasks; use python -m holdfast, or app.serve() in JavaScript");
-    calls_lose(p, NULL, bytes_read, detail.p);
+    calls_lose(p, NULL, p->input_total - unread, detail.p);
     release(p);
     health_note_end(p, detail.p);
     log_event(LOG_ERROR, "worker.ended", LOG_TEXT("worker", p->worker->config->name),
@@ -138,18 +77,11 @@ static void spawn(struct worker_process *p, int64_t now_us)
     const char *line = arena_printf(arena, "exec 3<&0 4>&1 </dev/null >&2\n%s",
                                     shell_command(config->command, arena));
     const char *const argv[] = {"/bin/sh", "-c", line, NULL};
-    int output[2] = {-1, -1};
-    bool started = pipe2(output, O_CLOEXEC) == 0 && fcntl(output[0], F_SETFL, O_NONBLOCK) == 0 &&
-                   child_spawn_with(argv, environment, output[1], &p->child);
-    int error = errno;
-    close_fd(&output[1]);
-    p->output_fd = output[0];
-    p->started_us = now_us;
     p->restart_us = now_us + RESTART_US;
-    if (started)
-        p->exit_fd = child_open_end(&p->child);
+    if (supervised_start(&p->os, argv, environment, -1))
+        p->os.deadline_us = clock_deadline_us(config->start_timeout_ms * CLOCK_MS);
     else
-        fail(p, arena_printf(arena, "cannot be started: %s", strerror(error)));
+        fail(p, arena_printf(arena, "cannot be started: %s", strerror(errno)));
 }
 
 static void greet(struct worker_process *p, struct span hello)
@@ -161,13 +93,15 @@ static void greet(struct worker_process *p, struct span hello)
         return;
     }
     atomic_store(&p->ready, true);
+    p->os.deadline_us = CLOCK_FOREVER;
     health_note_start(p);
     log_event(LOG_INFO, "worker.started", LOG_TEXT("worker", worker->config->name),
-              LOG_INT("pid", p->child.pid), LOG_BOOL("isolation", p->on_demand));
+              LOG_INT("pid", p->os.pid), LOG_BOOL("isolation", p->on_demand));
 }
 
-static void route(struct worker_process *p, struct span line)
+static void route(struct supervised *os, struct span line)
 {
+    struct worker_process *p = (struct worker_process *)os;
     struct worker_message m;
     if (!worker_parse_message(line, &m)) {
         fail(p, "sent a line that is not \"ID VERB JSON\"");
@@ -175,66 +109,63 @@ static void route(struct worker_process *p, struct span line)
         greet(p, m.body);
     } else {
         struct worker_call *call = calls_find(p, m.id);
-        p->ping_pending = false;
+        if (atomic_load(&p->ready)) /* any message answers a ping */
+            os->deadline_us = CLOCK_FOREVER;
         if (call != NULL)
             call->ops->message(call, m.verb, m.body);
     }
 }
 
-void worker_process_fds(const struct worker_process *p, struct pollfd fds[PROCESS_FDS])
+static void on_too_long(struct supervised *os)
 {
-    fds[FD_MESSAGES] = (struct pollfd){.fd = p->child.out, .events = POLLIN};
-    fds[FD_INPUT] = (struct pollfd){.fd = p->input.n > 0 ? p->child.in : -1, .events = POLLOUT};
-    fds[FD_OUTPUT] = (struct pollfd){.fd = p->output_fd, .events = POLLIN};
-    fds[FD_EXIT] = (struct pollfd){.fd = p->exit_fd, .events = POLLIN};
+    fail((struct worker_process *)os, "sent a message of more than 16 MiB");
 }
 
-void worker_process_serve(struct worker_process *p, const struct pollfd fds[PROCESS_FDS])
+static void on_closed(struct supervised *os)
 {
-    if (fds[FD_OUTPUT].revents != 0)
-        read_output(p, false);
-    bool ended = fds[FD_EXIT].revents != 0 || (fds[FD_INPUT].revents & POLLERR) != 0;
-    if (fds[FD_MESSAGES].revents == 0 && !ended)
-        return;
-    ended = !line_stream_read(&p->messages, p->child.out, MESSAGE_BYTES) || ended;
-    struct span line;
-    while (p->child.pid > 0 && line_stream_next(&p->messages, &line))
-        route(p, line);
-    if (line_stream_pending(&p->messages).n > MESSAGE_BYTES)
-        fail(p, "sent a message of more than 16 MiB");
-    else if (ended && p->child.pid > 0)
-        fail(p, NULL);
+    fail((struct worker_process *)os, NULL);
 }
 
-void worker_process_flush(struct worker_process *p)
+static void on_expired(struct supervised *os)
 {
-    calls_begin(p);
-    if (p->input.n > 0) /* the next poll reports a closed pipe */
-        (void)stream_flush(p->child.in, &p->input, &p->input_written);
+    struct worker_process *p = (struct worker_process *)os;
+    fail(p, atomic_load(&p->ready)
+                ? "did not respond within heartbeat_timeout_ms; is its event loop blocked?"
+                : "did not declare its tasks within start_timeout_ms");
+}
+
+void worker_process_init(struct worker_process *p, struct supervisor *supervisor,
+                         struct worker *worker, bool on_demand)
+{
+    static const struct supervised_ops ops = {
+        .output = route,
+        .too_long = on_too_long,
+        .error_line = on_error_line,
+        .max_error_line = OUTPUT_BYTES,
+        .closed = on_closed,
+        .expired = on_expired,
+    };
+    p->os = (struct supervised){.supervisor = supervisor, .ops = &ops, .max_line = MESSAGE_BYTES};
+    p->worker = worker;
+    p->on_demand = on_demand;
 }
 
 void worker_process_tick(struct worker_process *p, int64_t now_us)
 {
-    const struct config_worker *config = p->worker->config;
     calls_tick(p, now_us);
     if (p->active.n + p->queued.n > 0)
         p->used_us = now_us;
+    bool ready = atomic_load(&p->ready);
     if (p->kill_reason != NULL) {
         fail(p, p->kill_reason);
-    } else if (p->child.pid == 0) {
+    } else if (!supervised_running(&p->os)) {
         if (now_us >= p->restart_us && (!p->on_demand || p->queued.n > 0))
             spawn(p, now_us);
-    } else if (!atomic_load(&p->ready)) {
-        if (now_us - p->started_us > config->start_timeout_ms * CLOCK_MS)
-            fail(p, "did not declare its tasks within start_timeout_ms");
-    } else if (p->on_demand && now_us - p->used_us > IDLE_US) {
-        worker_process_close(p, clock_deadline_us(KILL_WAIT_MS * CLOCK_MS));
-    } else if (p->ping_pending) {
-        if (now_us - p->ping_us > config->heartbeat_timeout_ms * CLOCK_MS)
-            fail(p, "did not respond within heartbeat_timeout_ms; is its event loop blocked?");
-    } else if (now_us - p->ping_us >= PING_US) {
+    } else if (ready && p->on_demand && now_us - p->used_us > IDLE_US) {
+        close_idle(p);
+    } else if (ready && p->os.deadline_us == CLOCK_FOREVER && now_us - p->ping_us >= PING_US) {
         p->ping_us = now_us;
-        p->ping_pending = true;
+        p->os.deadline_us = clock_deadline_us(p->worker->config->heartbeat_timeout_ms * CLOCK_MS);
         calls_write(p, 0, "ping", SPAN_LIT("{}"));
     }
 }

@@ -1,15 +1,12 @@
 #ifndef HOLDFAST_WORKER_WORKER_INT_H
 #define HOLDFAST_WORKER_WORKER_INT_H
 
-#include <poll.h>
 #include <stdatomic.h>
 
-#include "base/child.h"
-#include "base/line_stream.h"
+#include "base/supervisor.h"
 #include "worker/worker.h"
 
 enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 2, CALL_BUCKETS = 1024 };
-enum process_fd { FD_MESSAGES, FD_INPUT, FD_OUTPUT, FD_EXIT, PROCESS_FDS };
 
 struct call_list {
     struct worker_call *first, *last;
@@ -27,33 +24,26 @@ struct worker {
 };
 
 struct worker_process {
+    struct supervised os; /* first, so that callbacks can cast */
     struct worker *worker;
     bool on_demand; /* the isolation process */
     atomic_bool ready;
+    bool was_ready;           /* in the previous turn */
     bool greeted;             /* it has been ready */
     struct text start_output; /* the end of what it printed before that */
-    struct child child;
-    int output_fd, exit_fd;
-    struct line_stream messages, output;
-    struct text input;
-    size_t input_written;
-    uint64_t input_total; /* bytes ever appended to `input` */
+    uint64_t input_total;     /* bytes ever appended to os.input */
     uint64_t last_id;
     /* Monotonic times. */
-    int64_t started_us, restart_us, ping_us, used_us;
-    bool ping_pending;
+    int64_t restart_us, ping_us, used_us;
     const char *kill_reason; /* set by worker_kill() */
     struct call_list queued, active;
     struct worker_call *buckets[CALL_BUCKETS]; /* active calls by ID */
 };
 
 /* process.c */
-void worker_process_init(struct worker_process *p, struct worker *worker, bool on_demand);
-void worker_process_close(struct worker_process *p, int64_t deadline_us);
-void worker_process_fds(const struct worker_process *p, struct pollfd fds[PROCESS_FDS]);
-void worker_process_serve(struct worker_process *p, const struct pollfd fds[PROCESS_FDS]);
+void worker_process_init(struct worker_process *p, struct supervisor *supervisor,
+                         struct worker *worker, bool on_demand);
 void worker_process_tick(struct worker_process *p, int64_t now_us);
-void worker_process_flush(struct worker_process *p);
 
 /* build.c. Adopts the build of a hello. Returns why the process must end, or NULL. */
 const char *worker_accept_hello(struct worker *worker, struct span hello);
