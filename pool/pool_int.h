@@ -46,8 +46,8 @@ struct pool {
     struct exec *exec;
     struct workers *sdk_workers; /* borrowed; NULL without [worker.NAME] */
     struct worker_suspects *suspects;
-    struct runner *commands; /* these three arrays are parallel to the configured handlers */
-    struct http_handler *http_handlers;
+    struct commands *commands;
+    struct http_handler *http_handlers; /* these two are parallel to the configured handlers */
     struct plugin *plugins;
     struct dead_letters *dead;
     struct peers *peers;

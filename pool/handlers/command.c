@@ -2,16 +2,14 @@
 #include "pool/handlers/command_int.h"
 
 #include <errno.h>
-#include <poll.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
-#include "base/child.h"
 #include "base/environment.h"
+#include "base/log.h"
 #include "base/memory.h"
 #include "base/shell.h"
+#include "base/supervisor.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/runner_int.h"
@@ -20,6 +18,8 @@
 #define DRAIN_GRACE_US CLOCK_SECOND
 #define SKIP_US (10 * CLOCK_SECOND)
 enum {
+    /* Starting a process blocks until its exec(), so one thread would limit the rate of runs. */
+    THREADS_MAX = 8,
     OUTPUT_MAX_BYTES = 512 * 1024,
     OUTPUT_TAIL_BYTES = 4096,
     OUTPUT_MAX_DEPTH = JSON_MAX_DEPTH - 8, /* decisions and events wrap the output */
@@ -68,17 +68,26 @@ void command_set_success(struct session *s, const struct command_output *output)
     runner_set_decision(s, json_build(b, decision));
 }
 
+struct command_slots {
+    size_t busy;
+    struct queue *waiting; /* sessions */
+};
+
+/* All command handlers share the threads. No thread waits for a process. */
+struct commands {
+    struct supervisor supervisors[THREADS_MAX];
+    size_t supervisor_n;
+    struct lock lock;               /* for the rest */
+    size_t started;                 /* selects the next supervisor */
+    struct command_slots *handlers; /* parallel to the configured handlers */
+};
+
 struct command {
+    struct supervised process; /* first, so that callbacks can cast */
     struct session *session;
-    struct arena *arena;
-    struct child child;
-    int exit_fd; /* readable once the process has exited; -1: unavailable */
-    struct span input;
-    size_t written;
-    struct line_stream out;
     struct command_output output;
-    struct stderr_pipe err;
-    bool exited, out_closed;
+    struct text stderr_tail;
+    bool stopped, timed_out;
 };
 
 static const char *const *environment_of(const struct session *s, struct arena *arena)
@@ -99,105 +108,151 @@ static const char *const *environment_of(const struct session *s, struct arena *
     return environment;
 }
 
-/* Waits briefly for an event, then serves all three pipes. */
-static void pump(struct command *c)
+static void begin(void *argument);
+
+/* Queues `added`, or frees a slot if it is NULL. Then fills a free slot of the handler. */
+static void schedule(struct pool *p, const struct config_handler *config, struct session *added)
 {
-    struct pollfd fds[] = {
-        {.fd = c->child.in, .events = POLLOUT},
-        {.fd = c->out_closed ? -1 : c->child.out, .events = POLLIN},
-        {.fd = c->err.fd, .events = POLLIN},
-        {.fd = c->exited ? -1 : c->exit_fd, .events = POLLIN},
-    };
-    (void)poll(fds, COUNT_OF(fds), STOP_POLL_US / CLOCK_MS);
-    /* Check for the exit before reading, so that the last output is included. */
-    siginfo_t info = {0};
-    c->exited = waitid(P_PID, (id_t)c->child.pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
-                info.si_pid != 0;
-    if (c->child.in >= 0 && stream_write(c->child.in, c->input, &c->written) != STREAM_FULL)
-        child_close_in(&c->child);
-    c->out_closed = !line_stream_read(&c->out, c->child.out, DECISION_MAX_BYTES);
-    command_output_add(&c->output, line_stream_pending(&c->out));
-    line_stream_discard(&c->out);
-    stderr_pipe_read(&c->err, c->session->config, c->child.pid, c->session, c->exited);
+    struct commands *all = p->commands;
+    struct command_slots *slots = &all->handlers[config - p->cfg->handlers];
+    LOCK_SCOPE(&all->lock);
+    if (added != NULL)
+        CHECK(queue_force_push(slots->waiting, added));
+    else
+        slots->busy--;
+    if (slots->busy == (size_t)config->processes || queue_len(slots->waiting) == 0)
+        return;
+    slots->busy++;
+    struct command *c = memory_new(1, sizeof(*c));
+    c->session = queue_pop(slots->waiting, 0);
+    c->process.supervisor = &all->supervisors[all->started++ % all->supervisor_n];
+    supervisor_post(c->process.supervisor, begin, c);
 }
 
-/* The shell dies at once on SIGTERM. The program that it started holds stdout while it cleans up.
- */
-static void terminate(struct command *c)
-{
-    int64_t since_us = clock_mono_us();
-    child_kill(&c->child, SIGTERM);
-    while (!(c->exited && c->out_closed)) {
-        bool drain = session_stopped(c->session) == SESSION_DRAIN;
-        if (clock_mono_us() - since_us >= (drain ? DRAIN_GRACE_US : STOP_GRACE_US))
-            break;
-        pump(c);
-    }
-    child_end(&c->child, 0);
-}
-
-static void supervise(struct command *c)
+static void finish(struct command *c)
 {
     struct session *s = c->session;
-    int64_t deadline_us = clock_deadline_us(s->config->timeout_ms * CLOCK_MS);
-    while (!c->exited && clock_mono_us() < deadline_us) {
-        if (runner_must_stop(s)) {
-            terminate(c); /* even status 0 would not mean that the work was done */
-            return;
-        }
-        pump(c);
-    }
-    int status = 0;
-    struct failure failure = {.reason = "process_ended"};
-    if (!c->exited || !child_reap(&c->child, 0, &status)) {
-        terminate(c);
-        failure.reason = "timeout";
-        failure.detail = span_of(arena_printf(
-            c->arena, "the command did not exit within handler.%s.timeout_ms", s->config->name));
-    } else if (status == 0) {
-        command_set_success(s, &c->output);
-        return;
+    text_free(&c->stderr_tail);
+    text_free(&c->output.text);
+    free(c);
+    schedule(s->pool, s->config, NULL);
+    step_push(s->pool, s);
+}
+
+static void terminate(struct command *c)
+{
+    bool drain = session_stopped(c->session) == SESSION_DRAIN;
+    supervised_terminate(&c->process, drain ? DRAIN_GRACE_US : STOP_GRACE_US);
+}
+
+static void on_output(struct supervised *process, struct span bytes)
+{
+    command_output_add(&((struct command *)process)->output, bytes);
+}
+
+static void on_error_line(struct supervised *process, struct span line)
+{
+    struct command *c = (struct command *)process;
+    handler_note_stderr(c->session->config, process->pid, c->session, line, &c->stderr_tail);
+}
+
+static void on_expired(struct supervised *process)
+{
+    struct command *c = (struct command *)process;
+    c->timed_out = true;
+    terminate(c);
+}
+
+static void set_failure(const struct command *c, int status)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct failure failure = {.reason = c->timed_out ? "timeout" : "process_ended",
+                              .stderr_text = text_span(&c->stderr_tail),
+                              .stdout_text = text_span(&c->output.text)};
+    if (c->timed_out) {
+        failure.detail =
+            span_of(arena_printf(arena, "the command did not exit within handler.%s.timeout_ms",
+                                 c->session->config->name));
     } else {
-        failure.detail = span_of(describe_exit(status, c->arena));
+        failure.detail = span_of(describe_exit(status, arena));
         failure.code_name = WIFEXITED(status) ? "exit_code" : NULL;
         failure.code = WEXITSTATUS(status);
     }
-    failure.stderr_text = text_span(&c->err.tail);
-    failure.stdout_text = text_span(&c->output.text);
-    failure_set(s, &failure);
+    failure_set(c->session, &failure);
 }
 
-static void run_command(UNUSED void *opaque, struct session *s)
+static void on_ended(struct supervised *process)
 {
+    struct command *c = (struct command *)process;
+    /* After SIGTERM, even status 0 does not mean that the work was done. */
+    if (c->timed_out || (!c->stopped && process->status != 0))
+        set_failure(c, process->status);
+    else if (!c->stopped)
+        command_set_success(c->session, &c->output);
+    finish(c);
+}
+
+static void begin(void *argument)
+{
+    static const struct supervised_ops ops = {
+        .output = on_output,
+        .error_line = on_error_line,
+        .max_error_line = LOG_LINE_BYTES,
+        .expired = on_expired,
+        .ended = on_ended,
+    };
+    struct command *c = argument;
+    struct session *s = c->session;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    struct command c = {.session = s, .arena = arena, .err = STDERR_PIPE_NONE};
-    c.input = span_of(s->input.n > 0 ? arena_printf(arena, "%.*s\n", SPAN_ARG(s->input)) : "{}\n");
     const char *const argv[] = {"/bin/sh", "-c", shell_command(s->config->command, arena), NULL};
-    if (stderr_pipe_open(&c.err) &&
-        child_spawn_with(argv, environment_of(s, arena), c.err.child_fd, &c.child)) {
-        c.exit_fd = child_open_end(&c.child);
-        supervise(&c);
-        if (c.exit_fd >= 0)
-            close(c.exit_fd);
-    } else {
+    c->process.ops = &ops;
+    if (!runner_may_start(s)) {
+        finish(c);
+    } else if (!supervised_start(&c->process, argv, environment_of(s, arena), -1)) {
         const char *why = arena_printf(arena, "cannot start /bin/sh: %s", strerror(errno));
         runner_set_unavailable(s, SKIP_US, span_of(why));
+        finish(c);
+    } else {
+        c->process.deadline_us = clock_deadline_us(s->config->timeout_ms * CLOCK_MS);
+        text_add_span(&c->process.input, s->input.n > 0 ? s->input : SPAN_LIT("{}"));
+        text_add_char(&c->process.input, '\n');
+        c->process.input_complete = true;
+        supervised_flush(&c->process);
     }
-    stderr_pipe_close(&c.err);
-    text_free(&c.err.tail);
-    text_free(&c.output.text);
-    line_stream_free(&c.out);
+}
+
+static int64_t stop_commands(void *argument)
+{
+    struct supervisor *s = argument;
+    for (struct supervised *p = LIST_FIRST(&s->processes); p != NULL; p = LIST_NEXT(p, link)) {
+        struct command *c = (struct command *)p;
+        if (supervised_running(p) && runner_must_stop(c->session)) {
+            c->stopped = true;
+            terminate(c);
+        }
+    }
+    return LIST_EMPTY(&s->processes) ? CLOCK_FOREVER : clock_deadline_us(STOP_POLL_US);
 }
 
 static enum outcome command_open(struct pool *p)
 {
-    p->commands = memory_new(p->cfg->n_handlers, sizeof(*p->commands));
-    for (size_t i = 0; i < p->cfg->n_handlers && p->cfg->pool.enabled; i++) {
-        const struct config_handler *config = &p->cfg->handlers[i];
-        p->commands[i].run = run_command;
-        if (config->kind == HANDLER_COMMAND &&
-            !runner_open(&p->commands[i], "command", (size_t)config->processes))
+    struct commands *all = p->commands = memory_new(1, sizeof(*all));
+    size_t slots = 0;
+    lock_init(&all->lock);
+    all->handlers = memory_new(p->cfg->n_handlers, sizeof(*all->handlers));
+    for (size_t i = 0; i < p->cfg->n_handlers && p->cfg->pool.enabled; i++)
+        if (p->cfg->handlers[i].kind == HANDLER_COMMAND) {
+            all->handlers[i].waiting = queue_new(1);
+            slots += (size_t)p->cfg->handlers[i].processes;
+        }
+    while (all->supervisor_n < slots && all->supervisor_n < THREADS_MAX) {
+        struct supervisor *s = &all->supervisors[all->supervisor_n++];
+        supervisor_init(s);
+        if (!supervisor_start(s, "command", stop_commands, s)) {
+            log_event(LOG_ERROR, "handler.cannot_start",
+                      LOG_TEXT("detail", "cannot create a thread; lower processes or threads"));
             return OUTCOME_INVALID;
+        }
     }
     return OUTCOME_OK;
 }
@@ -209,14 +264,21 @@ static size_t command_slots(UNUSED const struct pool *p, const struct config_han
 
 static void command_start(struct pool *p, struct session *s)
 {
-    runner_push(&p->commands[s->config - p->cfg->handlers], s);
+    schedule(p, s->config, s);
 }
 
 static void command_close(struct pool *p)
 {
-    for (size_t i = 0; p->commands != NULL && i < p->cfg->n_handlers; i++)
-        runner_close(&p->commands[i]);
-    free(p->commands);
+    struct commands *all = p->commands;
+    if (all == NULL)
+        return;
+    for (size_t i = 0; i < all->supervisor_n; i++)
+        supervisor_close(&all->supervisors[i], 0, 0);
+    for (size_t i = 0; i < p->cfg->n_handlers; i++)
+        queue_free(all->handlers[i].waiting);
+    lock_destroy(&all->lock);
+    free(all->handlers);
+    free(all);
 }
 
 const struct handler_kind command_handler_kind = {

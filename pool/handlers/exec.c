@@ -1,11 +1,7 @@
 /* exec: the one thread that serves all children, and the steps that wait for one. */
 #include "pool/handlers/exec_int.h"
 
-#include <errno.h>
 #include <stdlib.h>
-#include <sys/epoll.h>
-#include <sys/eventfd.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -20,8 +16,6 @@
 #define LOOK_US (100 * CLOCK_MS)
 /* A handler gets slots for a moment at each new try, and none is made while no run waits. */
 #define FAILING_US (30 * CLOCK_SECOND)
-#define NUDGE_TAG UINT64_MAX
-enum { EVENTS_MAX = 64 };
 
 struct waiting {
     struct session *first, *last;
@@ -41,16 +35,12 @@ struct exec_handler {
 
 struct exec {
     struct pool *pool;
-    int epoll, wake;
+    struct supervisor supervisor;
     struct exec_handler *handlers;
     size_t handler_n;
     struct exec_child *children; /* of all handlers, behind each other */
     size_t child_n;
     struct arena *scratch;
-    struct lock lock;
-    struct waiting inbox; /* under lock: to be started, or answered by the commit lane */
-    atomic_bool closing;
-    pthread_t thread;
 };
 
 static void put(struct waiting *w, struct session *s)
@@ -75,37 +65,6 @@ static struct session *get(struct waiting *w)
     return s;
 }
 
-/* ---- from other threads ---- */
-
-static void exec_nudge(struct pool *p)
-{
-    struct exec *e = p->exec;
-    if (e == NULL)
-        return;
-    uint64_t one = 1;
-    ssize_t n = write(e->wake, &one, sizeof(one));
-    CHECK(n == (ssize_t)sizeof(one) || errno == EAGAIN);
-}
-
-static void hand_over(struct exec *e, struct session *s)
-{
-    {
-        LOCK_SCOPE(&e->lock);
-        put(&e->inbox, s);
-    }
-    exec_nudge(e->pool);
-}
-
-static void exec_start(struct pool *p, struct session *s)
-{
-    hand_over(p->exec, s);
-}
-
-void exec_saved(struct exec *e, struct session *s)
-{
-    hand_over(e, s);
-}
-
 /* ---- the thread ---- */
 
 static struct exec_handler *handler_of(struct exec *e, const struct session *s)
@@ -116,30 +75,23 @@ static struct exec_handler *handler_of(struct exec *e, const struct session *s)
     return NULL;
 }
 
-static void read_inbox(struct exec *e)
+static void enqueue(void *argument)
 {
-    struct waiting taken;
-    {
-        LOCK_SCOPE(&e->lock);
-        taken = e->inbox;
-        e->inbox = (struct waiting){NULL, NULL, 0};
+    struct session *s = argument;
+    struct exec_handler *h = handler_of(((struct pool *)s->pool)->exec, s);
+    CHECK(h != NULL); /* only runs of handlers that this pod serves are acquired */
+    if (s->handler_us > 0 && h->waiting.first != NULL) { /* it had a slot: keep its turn */
+        s->queued = h->waiting.first;
+        h->waiting.first = s;
+        h->waiting.n++;
+    } else {
+        put(&h->waiting, s);
     }
-    struct session *s;
-    while ((s = get(&taken)) != NULL) {
-        if (s->saving) {
-            child_saved(s->child);
-            continue;
-        }
-        struct exec_handler *h = handler_of(e, s);
-        CHECK(h != NULL); /* only runs of handlers that this pod serves are acquired */
-        if (s->handler_us > 0 && h->waiting.first != NULL) { /* it had a slot: keep its turn */
-            s->queued = h->waiting.first;
-            h->waiting.first = s;
-            h->waiting.n++;
-        } else {
-            put(&h->waiting, s);
-        }
-    }
+}
+
+static void resume(void *session)
+{
+    child_saved(((struct session *)session)->child);
 }
 
 static struct exec_child *free_child(struct exec_handler *h)
@@ -184,9 +136,9 @@ static void count_slots(struct exec *e, struct exec_handler *h, int64_t now_us)
     bool works = false;
     for (size_t i = 0; i < h->n; i++) {
         struct exec_child *c = &h->children[i];
-        lost += child_is_lost(c) ? 1 : 0;
+        lost += c->process.stuck ? 1 : 0;
         running += child_is_running(c) ? 1 : 0;
-        works |= child_is_running(c) && !child_is_lost(c) && c->steps > 0;
+        works |= child_is_running(c) && !c->process.stuck && c->steps > 0;
         if (c->failed_to_start)
             h->spawn_us = now_us + SPAWN_PAUSE_US;
         c->failed_to_start = false;
@@ -241,56 +193,43 @@ static void weed(struct exec *e, struct exec_handler *h, int64_t now_us)
         }
 }
 
-static int timeout_ms(const struct exec *e)
-{
-    int64_t next_us = CLOCK_FOREVER;
-    for (size_t i = 0; i < e->child_n; i++)
-        if (child_due_us(&e->children[i]) < next_us)
-            next_us = child_due_us(&e->children[i]);
-    for (size_t i = 0; i < e->handler_n; i++)
-        if (e->handlers[i].waiting.n > 0 || atomic_load(&e->handlers[i].slots) < e->handlers[i].n)
-            next_us = clock_mono_us() + LOOK_US < next_us ? clock_mono_us() + LOOK_US : next_us;
-    return clock_poll_ms(next_us);
-}
-
-static void wait_for_events(struct exec *e)
-{
-    struct epoll_event events[EVENTS_MAX];
-    int n = epoll_wait(e->epoll, events, EVENTS_MAX, timeout_ms(e));
-    for (int i = 0; i < n; i++) {
-        uint64_t tag = events[i].data.u64;
-        if (tag == NUDGE_TAG) {
-            uint64_t count;
-            ssize_t got = read(e->wake, &count, sizeof(count));
-            CHECK(got == (ssize_t)sizeof(count) || errno == EAGAIN);
-        } else {
-            child_serve(&e->children[tag / CHILD_ENDS], (enum child_end_of)(tag % CHILD_ENDS),
-                        events[i].events);
-        }
-    }
-}
-
-static void *run(void *arg)
+static int64_t turn(void *arg)
 {
     struct exec *e = arg;
-    while (!atomic_load(&e->closing)) {
-        wait_for_events(e);
-        read_inbox(e);
-        int64_t now_us = clock_mono_us();
-        for (size_t i = 0; i < e->child_n; i++)
-            child_look(&e->children[i], now_us);
-        size_t waiting = 0;
-        for (size_t i = 0; i < e->handler_n; i++) {
-            count_slots(e, &e->handlers[i], now_us);
-            weed(e, &e->handlers[i], now_us);
-            assign(e, &e->handlers[i]);
-            waiting += e->handlers[i].waiting.n;
-        }
-        metric_set(METRIC_QUEUE_LENGTH, LABELS("exec"), (double)waiting);
+    int64_t now_us = clock_mono_us(), next_us = CLOCK_FOREVER;
+    size_t waiting = 0;
+    for (struct exec_handler *h = e->handlers; h < e->handlers + e->handler_n; h++) {
+        count_slots(e, h, now_us);
+        weed(e, h, now_us);
+        assign(e, h);
+        waiting += h->waiting.n;
+        if (h->waiting.n > 0 || atomic_load(&h->slots) < h->n)
+            next_us = now_us + LOOK_US;
     }
-    for (size_t i = 0; i < e->child_n; i++)
-        child_fini(&e->children[i], CHILD_GRACE_US);
-    return NULL;
+    for (size_t i = 0; i < e->child_n; i++) {
+        int64_t due_us = child_look(&e->children[i]);
+        next_us = due_us < next_us ? due_us : next_us;
+    }
+    metric_set(METRIC_QUEUE_LENGTH, LABELS("exec"), (double)waiting);
+    return next_us;
+}
+
+/* ---- from other threads ---- */
+
+static void exec_nudge(struct pool *p)
+{
+    if (p->exec != NULL)
+        supervisor_wake(&p->exec->supervisor);
+}
+
+static void exec_start(struct pool *p, struct session *s)
+{
+    supervisor_post(&p->exec->supervisor, enqueue, s);
+}
+
+void exec_saved(struct exec *e, struct session *s)
+{
+    supervisor_post(&e->supervisor, resume, s);
 }
 
 /* ---- life ---- */
@@ -311,45 +250,18 @@ static void make_children(struct exec *e, const struct config *cfg)
         atomic_init(&h->slots, h->n);
         h->children = e->children + at;
         for (size_t k = 0; k < h->n; k++, at++)
-            child_init(&e->children[at], e->pool, h->config, e->epoll, at * CHILD_ENDS);
+            child_init(&e->children[at], e->pool, h->config, &e->supervisor);
     }
-}
-
-static void free_exec(struct exec *e)
-{
-    if (e->epoll >= 0)
-        close(e->epoll);
-    if (e->wake >= 0)
-        close(e->wake);
-    lock_destroy(&e->lock);
-    arena_free(e->scratch);
-    free(e->handlers);
-    free(e->children);
-    free(e);
 }
 
 static enum outcome exec_open(struct pool *p)
 {
-    struct exec *e = memory_new(1, sizeof(*e));
+    struct exec *e = p->exec = memory_new(1, sizeof(*e));
     e->pool = p;
-    lock_init(&e->lock);
     e->scratch = arena_new();
-    e->epoll = epoll_create1(EPOLL_CLOEXEC);
-    e->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    struct epoll_event nudge = {.events = EPOLLIN, .data.u64 = NUDGE_TAG};
-    bool fine =
-        e->epoll >= 0 && e->wake >= 0 && epoll_ctl(e->epoll, EPOLL_CTL_ADD, e->wake, &nudge) == 0;
-    if (fine)
-        make_children(e, p->cfg);
-    /* children die with the thread that started them: this one lives as long as they do */
-    if (!fine || !thread_start(&e->thread, "exec", run, e)) {
-        for (size_t i = 0; fine && i < e->child_n; i++)
-            child_fini(&e->children[i], 0);
-        free_exec(e);
-        return OUTCOME_DB_BUG;
-    }
-    p->exec = e;
-    return OUTCOME_OK;
+    supervisor_init(&e->supervisor);
+    make_children(e, p->cfg);
+    return supervisor_start(&e->supervisor, "exec", turn, e) ? OUTCOME_OK : OUTCOME_DB_BUG;
 }
 
 static void exec_close(struct pool *p)
@@ -357,10 +269,13 @@ static void exec_close(struct pool *p)
     struct exec *e = p->exec;
     if (e == NULL)
         return;
-    atomic_store(&e->closing, true);
-    exec_nudge(e->pool);
-    thread_join(e->thread);
-    free_exec(e);
+    supervisor_close(&e->supervisor, 0, CHILD_GRACE_US);
+    for (size_t i = 0; i < e->child_n; i++)
+        child_fini(&e->children[i]);
+    arena_free(e->scratch);
+    free(e->handlers);
+    free(e->children);
+    free(e);
 }
 
 const struct handler_kind exec_handler_kind = {

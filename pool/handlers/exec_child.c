@@ -1,10 +1,6 @@
 #include "pool/handlers/exec_child_int.h"
 
 #include <errno.h>
-#include <signal.h>
-#include <sys/epoll.h>
-#include <sys/ioctl.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/environment.h"
@@ -18,8 +14,6 @@
 #define DRAIN_GRACE_US CLOCK_SECOND
 #define LEAVE_US (10 * CLOCK_SECOND)
 #define RECEIPT_POLL_US (50 * CLOCK_MS)
-/* The end of a killed process is looked for after 1, 2, 4 … ms. */
-enum { DYING_FIRST_US = 1000, DYING_LAST_US = DYING_FIRST_US << 12 };
 
 static const char timeout_detail[] =
     "no line within the handler's timeout_ms. Write the decision as one line of JSON and flush "
@@ -28,74 +22,19 @@ static const char timeout_detail[] =
 
 /* ---- life of the process ---- */
 
-void child_init(struct exec_child *c, struct pool *p, const struct config_handler *handler,
-                int epoll, uint64_t tag)
-{
-    *c = (struct exec_child){
-        .pool = p,
-        .handler = handler,
-        .epoll = epoll,
-        .tag = tag,
-        .child = CHILD_NONE,
-        .err = STDERR_PIPE_NONE,
-        .gone = -1,
-        .deadline_us = CLOCK_FOREVER,
-        .line = arena_new(),
-    };
-}
-
-static void close_fd(int *fd)
-{
-    if (*fd >= 0)
-        close(*fd);
-    *fd = -1;
-}
-
-static void forget_process(struct exec_child *c)
-{
-    stderr_pipe_close(&c->err);
-    /* A process that is being forked just now may have a copy, which would go on telling. */
-    if (c->gone >= 0)
-        (void)epoll_ctl(c->epoll, EPOLL_CTL_DEL, c->gone, NULL);
-    close_fd(&c->gone);
-    line_stream_discard(&c->in);
-    text_reset(&c->out);
-    c->out_at = 0;
-}
-
-void child_fini(struct exec_child *c, int64_t grace_us)
+void child_fini(struct exec_child *c)
 {
     CHECK(c->session == NULL);
-    if (c->dying_us > 0)
-        child_leave(&c->child);
-    else
-        child_end(&c->child, grace_us);
-    forget_process(c);
-    line_stream_free(&c->in);
-    text_free(&c->out);
-    text_free(&c->err.tail);
+    text_free(&c->stderr_tail);
     text_free(&c->stray.text);
     arena_free(c->line);
-}
-
-static void watch(struct exec_child *c, int fd, enum child_end_of end, uint32_t events,
-                  int operation)
-{
-    struct epoll_event event = {.events = events, .data.u64 = c->tag + (uint64_t)end};
-    CHECK(epoll_ctl(c->epoll, operation, fd, &event) == 0);
-}
-
-static void read_err(struct exec_child *c, bool flush)
-{
-    stderr_pipe_read(&c->err, c->handler, c->child.pid, c->session, flush);
 }
 
 static bool spawn(struct exec_child *c)
 {
     const char *const argv[] = {"/bin/sh", "-c", shell_command(c->handler->command, c->line), NULL};
-    return stderr_pipe_open(&c->err) &&
-           child_spawn_with(argv, environment_inherited(c->handler->env, 0, c->line, NULL),
-                            c->err.child_fd, &c->child);
+    return supervised_start(&c->process, argv,
+                            environment_inherited(c->handler->env, 0, c->line, NULL), -1);
 }
 
 bool child_ready(struct exec_child *c, struct arena *arena, struct span *ret_why)
@@ -106,20 +45,14 @@ bool child_ready(struct exec_child *c, struct arena *arena, struct span *ret_why
     if (!spawn(c)) {
         *ret_why = span_of(
             arena_printf(arena, "cannot start \"%s\": %s", c->handler->command, strerror(errno)));
-        forget_process(c);
         return false;
     }
     c->steps = 0;
     c->spoke = false;
-    watch(c, c->child.out, CHILD_OUT, EPOLLIN, EPOLL_CTL_ADD);
-    watch(c, c->child.in, CHILD_IN, 0, EPOLL_CTL_ADD);
-    watch(c, c->err.fd, CHILD_ERR, EPOLLIN, EPOLL_CTL_ADD);
-    c->gone = child_open_end(&c->child);
-    if (c->gone >= 0)
-        watch(c, c->gone, CHILD_GONE, EPOLLIN, EPOLL_CTL_ADD);
+    text_reset(&c->stderr_tail);
     metric_add(METRIC_CHILD_RESTARTS, LABELS(c->handler->name), 1);
     log_event(LOG_INFO, "handler.started", LOG_TEXT("handler", c->handler->name),
-              LOG_INT("pid", c->child.pid));
+              LOG_INT("pid", c->process.pid));
     return true;
 }
 
@@ -130,8 +63,7 @@ static struct session *take_session(struct exec_child *c)
     struct session *s = c->session;
     c->session = NULL;
     c->told = false;
-    if (c->dying_us == 0)
-        c->deadline_us = CLOCK_FOREVER;
+    c->process.deadline_us = CLOCK_FOREVER;
     s->child = NULL;
     s->handler_us = clock_mono_us() - c->began_us + 1;
     return s;
@@ -145,7 +77,7 @@ static void fail(struct exec_child *c, const char *reason, struct span detail)
     struct session *s = take_session(c);
     const struct failure failure = {.reason = reason,
                                     .detail = detail,
-                                    .stderr_text = text_span(&c->err.tail),
+                                    .stderr_text = text_span(&c->stderr_tail),
                                     .stdout_text = text_span(&c->stray.text)};
     s->answer = failure_json(s, &failure, session_step(s));
     s->phase = was_told ? SESSION_START : SESSION_FAILED;
@@ -160,14 +92,10 @@ void child_cannot_start(struct session *s, struct span why)
 }
 
 /* The process has not received its step while the whole context is still in the pipe or in our
- * buffer. Call this before the pipe is closed. */
+ * buffer. */
 static void check_receipt(struct exec_child *c)
 {
-    int in_pipe = 0;
-    if (c->unread_bytes == 0 || c->child.in < 0)
-        return;
-    if (ioctl(c->child.in, FIONREAD, &in_pipe) != 0 ||
-        (size_t)in_pipe + c->out.n - c->out_at < c->unread_bytes)
+    if (supervised_unread(&c->process) < c->unread_bytes)
         c->unread_bytes = 0;
 }
 
@@ -210,11 +138,6 @@ static void process_ended(struct exec_child *c, int status, const char *how)
 
 /* ---- its end: nothing waits for it, for it may sleep where no signal reaches it ---- */
 
-bool child_is_lost(const struct exec_child *c)
-{
-    return c->dying_us == DYING_LAST_US;
-}
-
 /* True: it has a step that nobody has answered. While something it saved is under way, that answer
  * brings the session back. */
 static bool has_step(const struct exec_child *c)
@@ -222,50 +145,25 @@ static bool has_step(const struct exec_child *c)
     return c->session != NULL && !c->session->saving;
 }
 
-static void look_for_end(struct exec_child *c)
+static void on_ended(struct supervised *process)
 {
-    int status = 0;
-    pid_t pid = c->child.pid;
-    bool was_lost = child_is_lost(c);
-    if (child_reap(&c->child, 0, &status)) {
-        const char *how = describe_exit(status, c->line);
-        log_event(LOG_INFO, "handler.ended", LOG_TEXT("handler", c->handler->name),
-                  LOG_INT("pid", pid), LOG_TEXT("detail", how));
-        if (has_step(c))
-            process_ended(c, status, how);
-        c->dying_us = 0;
-        c->deadline_us = CLOCK_FOREVER;
-        return;
-    }
-    if (!was_lost)
-        c->dying_us *= 2;
-    if (!was_lost && child_is_lost(c)) {
-        log_event(LOG_ERROR, "handler.does_not_die", LOG_TEXT("handler", c->handler->name),
-                  LOG_INT("pid", pid));
-        if (has_step(c))
-            fail(c, "process_ended", SPAN_LIT("the process did not exit after it was killed"));
-    }
-    c->deadline_us = clock_deadline_us(c->dying_us);
-}
-
-/* Nothing more is heard of it. */
-static void begin_end(struct exec_child *c)
-{
-    child_kill(&c->child, SIGKILL);
-    read_err(c, true);
-    check_receipt(c);
+    struct exec_child *c = (struct exec_child *)process;
+    const char *how = describe_exit(process->status, c->line);
+    log_event(LOG_INFO, "handler.ended", LOG_TEXT("handler", c->handler->name),
+              LOG_INT("pid", process->pid), LOG_TEXT("detail", how));
     c->retiring = false;
-    child_close_in(&c->child);
-    close_fd(&c->child.out);
-    forget_process(c);
-    c->dying_us = DYING_FIRST_US;
+    check_receipt(c);
+    if (has_step(c))
+        process_ended(c, process->status, how);
 }
 
-/* It has ended, or closed its output. */
-static void end_by_itself(struct exec_child *c)
+static void on_stuck(struct supervised *process)
 {
-    begin_end(c);
-    look_for_end(c);
+    struct exec_child *c = (struct exec_child *)process;
+    log_event(LOG_ERROR, "handler.does_not_die", LOG_TEXT("handler", c->handler->name),
+              LOG_INT("pid", process->pid));
+    if (has_step(c))
+        fail(c, "process_ended", SPAN_LIT("the process did not exit after it was killed"));
 }
 
 /* The child breaks the rules, or its time is over: it goes, and a fresh one starts when there is
@@ -273,75 +171,65 @@ static void end_by_itself(struct exec_child *c)
 static void kill_and_fail(struct exec_child *c, const char *reason, struct span detail)
 {
     log_event(LOG_WARN, "handler.killed", LOG_TEXT("handler", c->handler->name),
-              LOG_INT("pid", c->child.pid), LOG_TEXT("reason", reason));
-    begin_end(c);
+              LOG_INT("pid", c->process.pid), LOG_TEXT("reason", reason));
+    supervised_kill(&c->process);
     if (has_step(c))
         fail(c, reason, arena_dup(c->line, detail));
-    look_for_end(c);
 }
 
 static void restart_clock(struct exec_child *c)
 {
     if (!c->told)
-        c->deadline_us = c->handler->timeout_ms > 0
-                             ? clock_deadline_us(c->handler->timeout_ms * CLOCK_MS)
-                             : CLOCK_FOREVER;
+        c->process.deadline_us = c->handler->timeout_ms > 0
+                                     ? clock_deadline_us(c->handler->timeout_ms * CLOCK_MS)
+                                     : CLOCK_FOREVER;
 }
 
 /* ---- writing ---- */
 
-static void flush(struct exec_child *c)
-{
-    if (c->child.in < 0)
-        return;
-    /* full: epoll tells; or closed: the end of its output tells */
-    bool more = stream_flush(c->child.in, &c->out, &c->out_at) != STREAM_DONE;
-    watch(c, c->child.in, CHILD_IN, more ? EPOLLOUT : 0, EPOLL_CTL_MOD);
-}
-
 static void say_revision(struct exec_child *c)
 {
-    text_addf(&c->out, "{\"revision\":%lld}\n", (long long)c->session->revision);
-    flush(c);
+    text_addf(&c->process.input, "{\"revision\":%lld}\n", (long long)c->session->revision);
+    supervised_flush(&c->process);
 }
 
 static void say_stop(struct exec_child *c)
 {
-    text_addf(&c->out, "{\"stop\":\"%s\"}\n", session_stop_word(session_stopped(c->session)));
+    text_addf(&c->process.input, "{\"stop\":\"%s\"}\n", session_stop_word(session_stopped(c->session)));
     if (!c->told) {
         bool drain = session_stopped(c->session) == SESSION_DRAIN;
         c->told = true;
-        c->deadline_us = clock_deadline_us(drain ? DRAIN_GRACE_US : STOP_GRACE_US);
+        c->process.deadline_us = clock_deadline_us(drain ? DRAIN_GRACE_US : STOP_GRACE_US);
     }
-    flush(c);
+    supervised_flush(&c->process);
 }
 
 static void say_conflict(struct exec_child *c)
 {
     struct session *s = c->session;
     struct span stored = span_is_null(s->checkpoint) ? SPAN_LIT("{}") : s->checkpoint;
-    text_addf(&c->out, "{\"conflict\":{\"revision\":%lld,\"checkpoint\":", (long long)s->revision);
-    text_add_span(&c->out, stored);
-    text_add_str(&c->out, "}}\n");
-    flush(c);
+    text_addf(&c->process.input, "{\"conflict\":{\"revision\":%lld,\"checkpoint\":", (long long)s->revision);
+    text_add_span(&c->process.input, stored);
+    text_add_str(&c->process.input, "}}\n");
+    supervised_flush(&c->process);
 }
 
 void child_begin(struct exec_child *c, struct session *s)
 {
     if (c->steps > 0) { /* output of the previous run must not end up in this run's failure */
-        read_err(c, true);
-        text_reset(&c->err.tail);
+        supervised_read_errors(&c->process);
+        text_reset(&c->stderr_tail);
     }
     text_reset(&c->stray.text);
     c->stray.total = 0;
     c->session = s;
     s->child = c;
-    size_t before = c->out.n;
-    context_write(s, &c->out);
-    c->unread_bytes = c->out.n - before;
+    size_t before = c->process.input.n;
+    context_write(s, &c->process.input);
+    c->unread_bytes = c->process.input.n - before;
     c->began_us = clock_mono_us();
     restart_clock(c);
-    flush(c);
+    supervised_flush(&c->process);
 }
 
 /* ---- intermediate checkpoints ---- */
@@ -356,7 +244,7 @@ static void save(struct exec_child *c, const struct json_value *checkpoint)
     d.by_pool = true;
     d.checkpoint.text = json_write(checkpoint, arena);
     s->saving = true;
-    watch(c, c->child.out, CHILD_OUT, 0, EPOLL_CTL_MOD); /* its next line waits for this answer */
+    supervised_pause(&c->process, true); /* its next line waits for this answer */
     step_commit(c->pool, s, &d, saved);
 }
 
@@ -404,8 +292,6 @@ static bool answer_save(struct exec_child *c, const struct commit_request *r)
     return true;
 }
 
-static void take_lines(struct exec_child *c);
-
 void child_saved(struct exec_child *c)
 {
     struct session *s = c->session;
@@ -424,8 +310,7 @@ void child_saved(struct exec_child *c)
         return;
     }
     restart_clock(c);
-    watch(c, c->child.out, CHILD_OUT, EPOLLIN, EPOLL_CTL_MOD);
-    take_lines(c);
+    supervised_pause(&c->process, false);
 }
 
 /* ---- reading ---- */
@@ -433,9 +318,9 @@ void child_saved(struct exec_child *c)
 /* End of input lets the process clean up; it is killed if it takes too long. */
 static void retire(struct exec_child *c)
 {
-    child_close_in(&c->child);
+    supervised_close_input(&c->process);
     c->retiring = true;
-    c->deadline_us = clock_deadline_us(DRAIN_GRACE_US);
+    c->process.deadline_us = clock_deadline_us(DRAIN_GRACE_US);
 }
 
 static bool contains(struct span line, const char *text)
@@ -455,15 +340,16 @@ static bool is_protocol(struct span line, const struct json_value *v)
            (json_count(v) == 1 && (json_get(v, "progress") != NULL || json_get(v, "save") != NULL));
 }
 
-static void take_line(struct exec_child *c, struct span line)
+static void take_line(struct supervised *process, struct span line)
 {
+    struct exec_child *c = (struct exec_child *)process;
     struct session *s = c->session;
     const struct json_value *v, *part;
     struct json_error error;
     arena_reset(c->line);
     bool valid = json_parse(line, NULL, c->line, &v, &error);
     if (!is_protocol(line, valid ? v : NULL)) {
-        handler_log_line("handler.stdout", c->handler, c->child.pid, s, line);
+        handler_log_line("handler.stdout", c->handler, c->process.pid, s, line);
         command_output_add(&c->stray, line);
         command_output_add(&c->stray, SPAN_LIT("\n"));
         return;
@@ -498,97 +384,73 @@ static void take_line(struct exec_child *c, struct span line)
     }
 }
 
-static void take_lines(struct exec_child *c)
+static void on_too_long(struct supervised *process)
 {
-    struct span line;
-    while (child_is_running(c) && (c->session == NULL || !c->session->saving) &&
-           line_stream_next(&c->in, &line))
-        take_line(c, line);
-    if (child_is_running(c) && line_stream_pending(&c->in).n > LINE_MAX_BYTES)
-        kill_and_fail(c, "output_refused", SPAN_LIT("an output line exceeds 2 MiB"));
+    kill_and_fail((struct exec_child *)process, "output_refused",
+                  SPAN_LIT("an output line exceeds 2 MiB"));
 }
 
-static void read_out(struct exec_child *c, bool exited)
+static void on_error_line(struct supervised *process, struct span line)
 {
-    bool end = !line_stream_read(&c->in, c->child.out, LINE_MAX_BYTES) || exited;
-    struct span pending = line_stream_pending(&c->in);
-    if (end && pending.n > 0 && pending.p[pending.n - 1] != '\n')
-        text_add_char(&c->in.buffer, '\n');
-    take_lines(c);
-    if (!end || !child_is_running(c))
-        return;
-    if (exited || !has_step(c)) {
-        end_by_itself(c);
-        return;
-    }
-    /* Killing it now would lose its exit status and the end of its traceback. */
-    watch(c, c->child.out, CHILD_OUT, 0, EPOLL_CTL_DEL);
-    c->retiring = true;
-    if (c->gone < 0 || c->spoke) /* a script that redirected its output gets the full timeout */
-        c->deadline_us = clock_deadline_us(DRAIN_GRACE_US);
+    struct exec_child *c = (struct exec_child *)process;
+    handler_note_stderr(c->handler, process->pid, c->session, line, &c->stderr_tail);
 }
 
-void child_serve(struct exec_child *c, enum child_end_of end, uint32_t events)
+static void on_closed(struct supervised *process)
 {
-    if (!child_is_running(c))
-        return; /* an event of a process that has gone since */
-    switch (end) {
-    case CHILD_OUT:
-        if (c->session == NULL || !c->session->saving)
-            read_out(c, false);
-        else
-            end_by_itself(c); /* only a hang-up is told while its lines wait */
-        return;
-    case CHILD_IN:
-        check_receipt(c);
-        if ((events & (EPOLLERR | EPOLLHUP)) != 0)
-            child_close_in(&c->child); /* it reads no more; the end of its output will tell */
-        else
-            flush(c);
-        return;
-    case CHILD_ERR:
-        read_err(c, false);
-        return;
-    case CHILD_GONE: /* what it has started may still have its output, which then does not end */
-        if (c->session == NULL || !c->session->saving)
-            read_out(c, true);
-        if (child_is_running(c))
-            end_by_itself(c);
-        return;
-    case CHILD_ENDS:
-        return;
+    struct exec_child *c = (struct exec_child *)process;
+    if (process->output_closed && !has_step(c)) {
+        supervised_kill(process);
+    } else if (process->output_closed && !c->retiring) {
+        /* Killing it now would lose its exit status and the end of its traceback. */
+        c->retiring = true;
+        if (c->spoke) /* a script that redirected its output gets the full timeout */
+            process->deadline_us = clock_deadline_us(DRAIN_GRACE_US);
     }
 }
 
-static bool has_unread_crash_retry(const struct exec_child *c)
+static void on_expired(struct supervised *process)
 {
-    return child_is_running(c) && has_step(c) && c->session->attempt > 1 && c->unread_bytes > 0;
-}
-
-int64_t child_due_us(const struct exec_child *c)
-{
-    if (has_unread_crash_retry(c))
-        return clock_deadline_us(RECEIPT_POLL_US);
-    bool waits = child_is_running(c) && c->session != NULL && c->session->saving;
-    return waits ? CLOCK_FOREVER : c->deadline_us;
-}
-
-void child_look(struct exec_child *c, int64_t now_us)
-{
-    if (c->dying_us > 0 && now_us >= c->deadline_us)
-        look_for_end(c);
-    if (c->retiring && now_us >= c->deadline_us)
-        end_by_itself(c);
-    if (has_unread_crash_retry(c)) {
-        capacity_extend_isolation(c->pool->capacity);
-        check_receipt(c);
-    }
-    if (!child_is_running(c) || !has_step(c))
-        return;
-    if (!c->told && session_stopped(c->session) != SESSION_GOES)
-        say_stop(c);
-    if (now_us >= c->deadline_us)
+    struct exec_child *c = (struct exec_child *)process;
+    if (c->retiring)
+        supervised_kill(process);
+    else
         kill_and_fail(c, c->told ? "stopped" : "timeout",
                       c->told ? SPAN_LIT("the process did not finish its step after a stop request")
                               : span_of(timeout_detail));
+}
+
+void child_init(struct exec_child *c, struct pool *p, const struct config_handler *handler,
+                struct supervisor *supervisor)
+{
+    static const struct supervised_ops ops = {
+        .output = take_line,
+        .accepts_unterminated = true,
+        .too_long = on_too_long,
+        .error_line = on_error_line,
+        .max_error_line = LOG_LINE_BYTES,
+        .closed = on_closed,
+        .expired = on_expired,
+        .stuck = on_stuck,
+        .ended = on_ended,
+    };
+    *c = (struct exec_child){
+        .process = {.supervisor = supervisor, .ops = &ops, .max_line = LINE_MAX_BYTES},
+        .pool = p,
+        .handler = handler,
+        .line = arena_new(),
+    };
+}
+
+int64_t child_look(struct exec_child *c)
+{
+    if (!child_is_running(c) || !has_step(c))
+        return CLOCK_FOREVER;
+    if (!c->told && session_stopped(c->session) != SESSION_GOES)
+        say_stop(c);
+    if (c->session->attempt <= 1 || c->unread_bytes == 0)
+        return CLOCK_FOREVER;
+    capacity_extend_isolation(c->pool->capacity); /* it has not read its crash retry yet */
+    check_receipt(c);
+    return clock_deadline_us(RECEIPT_POLL_US);
 }

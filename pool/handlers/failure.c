@@ -1,8 +1,6 @@
 #include "pool/handlers/failure_int.h"
 
-#include <fcntl.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include "base/log.h"
 #include "schemas/protect/mask.h"
@@ -12,7 +10,6 @@ enum {
     EXCERPT_BYTES = 4096,
     /* More than an excerpt, so that a secret across its start is still recognized. */
     TAIL_BYTES = 4 * EXCERPT_BYTES,
-    LOG_LINE_BYTES = 4096,
     SECRET_MIN_BYTES = 3, /* shorter values match by accident */
     SECRETS_MAX = 1000,   /* bounds the search time */
 };
@@ -49,41 +46,12 @@ void handler_log_line(const char *event, const struct config_handler *handler, p
     } while (line.n > 0);
 }
 
-bool stderr_pipe_open(struct stderr_pipe *pipe)
+void handler_note_stderr(const struct config_handler *handler, pid_t pid, const struct session *s,
+                         struct span line, struct text *tail)
 {
-    int pair[2];
-    if (pipe2(pair, O_CLOEXEC) != 0)
-        return false;
-    pipe->fd = pair[0];
-    pipe->child_fd = pair[1];
-    text_reset(&pipe->tail);
-    return fcntl(pipe->fd, F_SETFL, O_NONBLOCK) == 0;
-}
-
-void stderr_pipe_read(struct stderr_pipe *pipe, const struct config_handler *handler, pid_t pid,
-                      const struct session *s, bool flush)
-{
-    size_t known = line_stream_pending(&pipe->lines).n;
-    (void)!line_stream_read(&pipe->lines, pipe->fd, 0);
-    struct span pending = line_stream_pending(&pipe->lines);
-    tail_add(&pipe->tail, last_bytes(pending, pending.n - known));
-    for (struct span line; line_stream_next(&pipe->lines, &line);)
-        handler_log_line("handler.stderr", handler, pid, s, line);
-    pending = line_stream_pending(&pipe->lines);
-    if (pending.n >= (flush ? 1 : LOG_LINE_BYTES)) {
-        handler_log_line("handler.stderr", handler, pid, s, pending);
-        line_stream_discard(&pipe->lines);
-    }
-}
-
-void stderr_pipe_close(struct stderr_pipe *pipe)
-{
-    if (pipe->fd >= 0) {
-        close(pipe->fd);
-        close(pipe->child_fd);
-    }
-    pipe->fd = pipe->child_fd = -1;
-    line_stream_free(&pipe->lines);
+    tail_add(tail, line);
+    line.n -= line.p[line.n - 1] == '\n' ? 1 : 0;
+    handler_log_line("handler.stderr", handler, pid, s, line);
 }
 
 struct span storable_text(struct span bytes, struct arena *arena)

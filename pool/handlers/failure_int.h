@@ -3,8 +3,9 @@
 #ifndef HOLDFAST_POOL_HANDLERS_FAILURE_INT_H
 #define HOLDFAST_POOL_HANDLERS_FAILURE_INT_H
 
-#include "base/line_stream.h"
 #include "pool/pool_int.h"
+
+enum { LOG_LINE_BYTES = 4096 };
 
 /* Appends to `tail`, discarding old bytes that no excerpt could need. */
 void tail_add(struct text *tail, struct span bytes);
@@ -13,22 +14,9 @@ void tail_add(struct text *tail, struct span bytes);
 void handler_log_line(const char *event, const struct config_handler *handler, pid_t pid,
                       const struct session *s, struct span line);
 
-/* The standard error of a handler process. */
-struct stderr_pipe {
-    int fd;       /* non-blocking read end */
-    int child_fd; /* write end; held open, so that `fd` never reports end of file */
-    struct line_stream lines;
-    struct text tail;
-};
-#define STDERR_PIPE_NONE ((struct stderr_pipe){.fd = -1, .child_fd = -1})
-
-/* False with errno. */
-MUST_CHECK bool stderr_pipe_open(struct stderr_pipe *pipe);
-/* Logs the available lines and adds them to the tail. `flush`: also an unterminated last line. */
-void stderr_pipe_read(struct stderr_pipe *pipe, const struct config_handler *handler, pid_t pid,
-                      const struct session *s, bool flush);
-/* Keeps the tail, which the caller frees. */
-void stderr_pipe_close(struct stderr_pipe *pipe);
+/* Logs a line of standard error, which may end in a newline, and adds it to `tail`. */
+void handler_note_stderr(const struct config_handler *handler, pid_t pid, const struct session *s,
+                         struct span line, struct text *tail);
 
 /* A copy that JSON and PostgreSQL accept: NUL and invalid UTF-8 become U+FFFD. */
 struct span storable_text(struct span bytes, struct arena *arena);
