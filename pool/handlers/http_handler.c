@@ -1,5 +1,5 @@
 /* The handler kind `http`: POST the step context, read a decision. One thread per handler drives
- * all of its requests. */
+ * all of its requests, and starts with the first. */
 #include <stdlib.h>
 #include <sys/resource.h>
 
@@ -23,6 +23,7 @@ struct http_handler {
     struct http_client *client;
     struct queue *sessions;
     _Atomic int64_t unreachable_us; /* monotonic time of the last failed connection; 0: reachable */
+    struct lock lock;               /* for starting the thread */
     pthread_t thread;
     bool thread_runs;
 };
@@ -205,9 +206,8 @@ static enum outcome http_open(struct pool *p)
         size_t limit = (size_t)h->config->max_in_flight;
         reserve_descriptors(limit);
         h->sessions = queue_new(limit);
-        h->thread_runs = http_client_open(limit, &h->client) == OUTCOME_OK &&
-                         thread_start(&h->thread, "http-handler", serve, h);
-        if (!h->thread_runs) {
+        lock_init(&h->lock);
+        if (http_client_open(limit, &h->client) != OUTCOME_OK) {
             log_event(LOG_ERROR, "handler.cannot_start", LOG_TEXT("handler", h->config->name),
                       LOG_TEXT("detail", "out of threads or file descriptors"));
             return OUTCOME_INVALID;
@@ -216,9 +216,20 @@ static enum outcome http_open(struct pool *p)
     return OUTCOME_OK;
 }
 
+static bool ensure_thread(struct http_handler *h)
+{
+    LOCK_SCOPE(&h->lock);
+    h->thread_runs = h->thread_runs || thread_start(&h->thread, "http-handler", serve, h);
+    return h->thread_runs;
+}
+
 static void http_start(struct pool *p, struct session *s)
 {
     struct http_handler *h = &p->http_handlers[s->config - p->cfg->handlers];
+    if (!ensure_thread(h)) {
+        runner_refuse(s);
+        return;
+    }
     CHECK(queue_force_push(h->sessions, s));
     http_client_wake(h->client);
 }
@@ -236,6 +247,7 @@ static void http_close(struct pool *p)
         }
         http_client_close(h->client);
         queue_free(h->sessions);
+        lock_destroy(&h->lock);
     }
     free(p->http_handlers);
 }

@@ -123,8 +123,7 @@ static enum outcome plugin_open(struct pool *p)
             return OUTCOME_INVALID;
         }
         plugin->runner = (struct runner){.run = run_step, .opaque = plugin};
-        if (!runner_open(&plugin->runner, "plugin", (size_t)config->threads))
-            return OUTCOME_INVALID;
+        runner_open(&plugin->runner, (size_t)config->threads);
     }
     return OUTCOME_OK;
 }

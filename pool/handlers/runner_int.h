@@ -18,21 +18,27 @@ void runner_set_decision(struct session *s, struct span decision);
 /* Marks the run for release without using an attempt. This pod skips it for `skip_us`. */
 void runner_set_unavailable(struct session *s, int64_t skip_us, struct span why);
 
-/* Threads for one handler whose steps block, so that they cannot starve the pool's workers. */
+/* Releases the run of a handler for which no thread can be created. */
+void runner_refuse(struct session *s);
+
+/* Threads for one handler whose steps block, so that they cannot starve the pool's workers. A
+ * thread is added when all others are busy, and stays until the pod stops. */
 struct runner {
     /* Sets the session's phase; leaving it unchanged means that the step was interrupted. */
     void (*run)(void *opaque, struct session *s);
     void *opaque;
     struct queue *sessions;
+    struct lock lock; /* for the rest */
     pthread_t *threads;
-    size_t thread_n;
+    size_t thread_n, max_threads;
+    size_t steps; /* queued or running */
 };
 
-/* Set `run` and `opaque` first. Logs the error and returns false if a thread cannot be created. */
-MUST_CHECK bool runner_open(struct runner *r, const char *thread_name, size_t threads);
+/* Set `run` and `opaque` first. */
+void runner_open(struct runner *r, size_t max_threads);
 /* Takes the session and later passes it to step_push(). Thread: any. */
 void runner_push(struct runner *r, struct session *s);
-/* Joins the threads. Accepts a zeroed or partly opened runner. */
+/* Joins the threads. Accepts a zeroed runner. */
 void runner_close(struct runner *r);
 
 #endif

@@ -5,6 +5,7 @@ import base64
 import contextlib
 import json
 import os
+import re
 import resource
 import shutil
 import socket
@@ -201,6 +202,40 @@ def test_shutdown_kills_a_command_and_uses_no_attempt(site):
     assert pod.wait(60) == 0
     site.full_pod(config)
     assert site.result(task, "succeeded") == "again"
+
+
+def thread_count(pod):
+    return int(re.search(r"^Threads:\s+(\d+)", Path(f"/proc/{pod.pid}/status").read_text(), re.MULTILINE)[1])
+
+
+def test_200_handlers_share_threads_and_a_slow_one_blocks_only_itself(site):
+    http = f"kind = http\nsecret_file = {site.file('secret')}\nurl = http://127.0.0.1:{site.service.port}"
+    plugin = f"kind = plugin\nlibrary = {site.file('plugin/primes.so')}"
+    program = f"command = {sys.executable} -S {HERE}/kinds_handler.py"
+    kinds = {"command": site.shell, "http": http, "plugin": plugin, "exec": program}
+    handlers = {f"{kind}{n}": options for kind, options in kinds.items() for n in range(50)}
+    handlers["command0"] += "\nprocesses = 20"
+    pod = site.full_pod(site.configure("many", handlers))
+    gate = site.file("gate")
+    os.mkfifo(gate)
+    slow = [site.begin("command0", "touch slow-$HOLDFAST_TASK_ID; true < gate") for _ in range(22)]
+
+    def started():
+        return len(list(Path(site.folder).glob("slow-*")))
+
+    wait_until(lambda: started() >= 20, 60, "the slow handler uses all of its slots")
+    assert site.output("command49", "echo fast") == "fast"
+    assert site.output("exec49", mode="prints") == "prints"
+    assert site.output("plugin49", limit=100) == 25
+    site.await_run(site.begin("http49"), "succeeded")
+    assert started() == 20
+    assert thread_count(pod) < 64
+
+    with gate.open("r+b", buffering=0):
+        for task in slow:
+            site.await_run(task, "succeeded")
+    pod.terminate()
+    assert pod.wait(60) == 0
 
 
 @pytest.mark.parametrize(("handler", "output"), [("script", "saved"), ("quiet", {})])
