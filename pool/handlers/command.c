@@ -69,7 +69,7 @@ void command_set_success(struct session *s, const struct command_output *output)
 }
 
 struct command_slots {
-    size_t busy;
+    size_t free;
     struct queue *waiting; /* sessions */
 };
 
@@ -78,7 +78,7 @@ struct commands {
     struct supervisor supervisors[THREADS_MAX];
     size_t supervisor_n;
     struct lock lock;               /* for the rest */
-    size_t started;                 /* selects the next supervisor */
+    size_t load[THREADS_MAX];       /* commands of each supervisor */
     struct command_slots *handlers; /* parallel to the configured handlers */
 };
 
@@ -110,33 +110,39 @@ static const char *const *environment_of(const struct session *s, struct arena *
 
 static void begin(void *argument);
 
-/* Queues `added`, or frees a slot if it is NULL. Then fills a free slot of the handler. */
-static void schedule(struct pool *p, const struct config_handler *config, struct session *added)
+/* Fills a free slot of the handler. The thread with the fewest commands gets the run, and
+ * `preferred` wins a tie. Needs: lock. */
+static void fill_slot(struct commands *all, struct command_slots *slots, size_t preferred)
 {
-    struct commands *all = p->commands;
-    struct command_slots *slots = &all->handlers[config - p->cfg->handlers];
-    LOCK_SCOPE(&all->lock);
-    if (added != NULL)
-        CHECK(queue_force_push(slots->waiting, added));
-    else
-        slots->busy--;
-    if (slots->busy == (size_t)config->processes || queue_len(slots->waiting) == 0)
+    if (slots->free == 0 || queue_len(slots->waiting) == 0)
         return;
-    slots->busy++;
+    size_t chosen = preferred;
+    for (size_t i = 0; i < all->supervisor_n; i++)
+        chosen = all->load[i] < all->load[chosen] ? i : chosen;
+    all->load[chosen]++;
+    slots->free--;
     struct command *c = memory_new(1, sizeof(*c));
     c->session = queue_pop(slots->waiting, 0);
-    c->process.supervisor = &all->supervisors[all->started++ % all->supervisor_n];
+    c->process.supervisor = &all->supervisors[chosen];
     supervisor_post(c->process.supervisor, begin, c);
 }
 
 static void finish(struct command *c)
 {
     struct session *s = c->session;
+    struct pool *p = s->pool;
+    struct commands *all = p->commands;
+    struct command_slots *slots = &all->handlers[s->config - p->cfg->handlers];
+    size_t thread = (size_t)(c->process.supervisor - all->supervisors);
+    lock_take(&all->lock);
+    all->load[thread]--;
+    slots->free++;
+    fill_slot(all, slots, thread);
+    lock_drop(&all->lock);
     text_free(&c->stderr_tail);
     text_free(&c->output.text);
     free(c);
-    schedule(s->pool, s->config, NULL);
-    step_push(s->pool, s);
+    step_push(p, s);
 }
 
 static void terminate(struct command *c)
@@ -243,7 +249,8 @@ static enum outcome command_open(struct pool *p)
     for (size_t i = 0; i < p->cfg->n_handlers && p->cfg->pool.enabled; i++)
         if (p->cfg->handlers[i].kind == HANDLER_COMMAND) {
             all->handlers[i].waiting = queue_new(1);
-            slots += (size_t)p->cfg->handlers[i].processes;
+            all->handlers[i].free = (size_t)p->cfg->handlers[i].processes;
+            slots += all->handlers[i].free;
         }
     while (all->supervisor_n < slots && all->supervisor_n < THREADS_MAX) {
         struct supervisor *s = &all->supervisors[all->supervisor_n++];
@@ -264,7 +271,10 @@ static size_t command_slots(UNUSED const struct pool *p, const struct config_han
 
 static void command_start(struct pool *p, struct session *s)
 {
-    schedule(p, s->config, s);
+    struct command_slots *slots = &p->commands->handlers[s->config - p->cfg->handlers];
+    LOCK_SCOPE(&p->commands->lock);
+    CHECK(queue_force_push(slots->waiting, s));
+    fill_slot(p->commands, slots, 0);
 }
 
 static void command_close(struct pool *p)
