@@ -70,7 +70,7 @@ struct config *session_config(const struct invocation *inv, unsigned needs)
 static struct workers *start_workers(const struct config *cfg, struct text *ret_report)
 {
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
-    struct workers *workers = workers_start_reporting(cfg, &errors, ret_report);
+    struct workers *workers = workers_start(cfg, &errors, ret_report);
     if (workers == NULL)
         print_lines(&errors, "correct the application; its output is logged as worker.output");
     return workers;

@@ -145,13 +145,8 @@ static struct config *await_declarations(struct workers *all, const struct confi
     return worker_apply_hellos(cfg, all->workers, errors);
 }
 
-struct workers *workers_start(const struct config *cfg, struct text *errors)
-{
-    return workers_start_reporting(cfg, errors, NULL);
-}
-
-struct workers *workers_start_reporting(const struct config *cfg, struct text *errors,
-                                        struct text *ret_report)
+struct workers *workers_start(const struct config *cfg, struct text *errors,
+                              struct text *ret_report)
 {
     struct workers *all = memory_new(1, sizeof(*all));
     all->n = cfg->n_workers;

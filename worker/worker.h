@@ -49,11 +49,10 @@ struct worker_call {
 };
 
 /* Starts the configured workers and waits for their declarations. `cfg` must outlive the result.
- * Returns NULL and appends lines to `errors` if a worker fails. */
-MUST_CHECK struct workers *workers_start(const struct config *cfg, struct text *errors);
-/* The same. A failure also appends the text of workers_errors() to `ret_report`, if not NULL. */
-MUST_CHECK struct workers *workers_start_reporting(const struct config *cfg, struct text *errors,
-                                                   struct text *ret_report);
+ * Returns NULL and appends lines to `errors` if a worker fails. It then also appends the text of
+ * workers_errors() to `ret_report`, if not NULL. */
+MUST_CHECK struct workers *workers_start(const struct config *cfg, struct text *errors,
+                                         struct text *ret_report);
 /* The configuration with the declared handlers and tools. Valid until workers_stop(). */
 const struct config *workers_config(const struct workers *all);
 /* Ends the processes. No call may be left. Accepts NULL. */
