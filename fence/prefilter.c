@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
 #include "base/text.h"
@@ -87,10 +86,8 @@ static void trip(struct prefilter *p)
 
 static void heal(struct prefilter *p)
 {
-    if (atomic_exchange(&failing, false)) {
+    if (atomic_exchange(&failing, false))
         metric_set(METRIC_PREFILTER_OPEN, NO_LABELS, 0);
-        log_event(LOG_INFO, "redis.recovered", LOG_TEXT("host", p->link.host));
-    }
     p->breaker_us = BREAKER_FIRST_US;
     p->closed_until_us = 0;
 }
