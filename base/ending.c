@@ -1,7 +1,9 @@
 #include "base/ending.h"
 
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/lock.h"
@@ -27,6 +29,16 @@ static void *watch(void *last_us)
     log_event(LOG_ERROR, "pod.left_behind",
               LOG_TEXT("detail", "a thread did not stop in time; its leases and claims will expire"));
     _exit(EXIT_FAILURE);
+}
+
+void ending_arm_kill(int64_t grace_us)
+{
+    int64_t us = grace_us + ENDING_US + ENDING_LAST_US + CLOCK_SECOND;
+    struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGKILL};
+    const struct itimerspec when = {.it_value = {us / CLOCK_SECOND, us % CLOCK_SECOND * 1000}};
+    timer_t timer;
+    if (timer_create(CLOCK_MONOTONIC, &event, &timer) == 0)
+        (void)timer_settime(timer, 0, &when, NULL);
 }
 
 void ending_begin(int64_t grace_us)

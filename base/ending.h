@@ -19,6 +19,10 @@
 /* The process is asked to end: the instant is ENDING_US after the grace period. Once. */
 void ending_begin(int64_t grace_us);
 
+/* Has the kernel kill the process one second after the forced end. That end writes to the log
+ * first, so it cannot happen while the log is blocked. Call it before logging the request. */
+void ending_arm_kill(int64_t grace_us);
+
 /* This deadline, or the instant when that is earlier. */
 int64_t ending_cap(int64_t deadline_us);
 

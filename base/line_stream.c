@@ -3,25 +3,39 @@
 #include <errno.h>
 #include <unistd.h>
 
-enum { READ_BYTES = 65536 };
+enum { READ_BYTES = 65536, FLOOD_READ_BYTES = 2048, FLOOD_LINES = 64, FLOOD_LINE_BYTES = 32 };
 
-bool line_stream_read(struct line_stream *s, int fd, size_t limit)
+static bool fill(struct line_stream *s, int fd, size_t limit, size_t chunk, bool until_line)
 {
+    s->lines = 0;
     if (s->consumed > 0) {
         s->buffer.n -= s->consumed;
         memmove(s->buffer.p, s->buffer.p + s->consumed, s->buffer.n);
         s->consumed = 0;
     }
     for (;;) {
-        ssize_t n = read(fd, text_reserve(&s->buffer, READ_BYTES), READ_BYTES);
+        char *place = text_reserve(&s->buffer, chunk);
+        ssize_t n = read(fd, place, chunk);
         if (n < 0 && errno == EINTR)
             continue;
         if (n <= 0)
             return n < 0 && errno == EAGAIN;
         s->buffer.n += (size_t)n;
-        if (n < READ_BYTES || s->buffer.n > limit)
+        if ((size_t)n < chunk || s->buffer.n > limit ||
+            (until_line && memchr(place, '\n', chunk) != NULL))
             return true;
     }
+}
+
+bool line_stream_read(struct line_stream *s, int fd, size_t limit)
+{
+    return fill(s, fd, limit, READ_BYTES, false);
+}
+
+bool line_stream_read_some(struct line_stream *s, int fd, size_t limit)
+{
+    bool flooded = s->lines >= FLOOD_LINES && s->consumed / s->lines < FLOOD_LINE_BYTES;
+    return fill(s, fd, limit, flooded ? FLOOD_READ_BYTES : READ_BYTES, true);
 }
 
 struct span line_stream_pending(const struct line_stream *s)
@@ -37,6 +51,7 @@ bool line_stream_next(struct line_stream *s, struct span *ret_line)
         return false;
     *ret_line = (struct span){pending.p, (size_t)(end - pending.p)};
     s->consumed += ret_line->n + 1;
+    s->lines++;
     return true;
 }
 

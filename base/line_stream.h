@@ -9,12 +9,16 @@
 struct line_stream {
     struct text buffer;
     size_t consumed; /* bytes at the start of the buffer that were returned as lines */
+    size_t lines;    /* returned since the last read */
 };
 
 /* Reads at least once, then until nothing is available or more than `limit` bytes are pending. One
  * read adds at most 64 KiB. The caller decides what to do about a stream that is over its limit.
  * Invalidates earlier spans. Returns false at end of file or on an error; pending bytes remain. */
 MUST_CHECK bool line_stream_read(struct line_stream *s, int fd, size_t limit);
+/* The same, but stops once a line is complete, and reads less while lines are very short. A loop
+ * that serves several streams can then not be held up by one. */
+MUST_CHECK bool line_stream_read_some(struct line_stream *s, int fd, size_t limit);
 /* Consumes the next complete line and returns it without the newline. False if there is none. */
 MUST_CHECK bool line_stream_next(struct line_stream *s, struct span *ret_line);
 /* The bytes that were read and not consumed. */

@@ -103,7 +103,8 @@ static void read_errors(struct supervised *c, bool unfinished)
 {
     if (c->error_fd < 0)
         return;
-    if (!line_stream_read(&c->errors, c->error_fd, c->ops->max_error_line))
+    if (!(unfinished ? line_stream_read : line_stream_read_some)(&c->errors, c->error_fd,
+                                                                 c->ops->max_error_line))
         close_fd(c, SUPERVISED_ERR);
     struct span line;
     while (line_stream_next(&c->errors, &line))
@@ -142,7 +143,10 @@ static void note_output_closed(struct supervised *c)
 
 static void read_output(struct supervised *c)
 {
-    if (!line_stream_read(&c->output, c->child.out, c->max_line > 0 ? c->max_line : UNFRAMED_BYTES))
+    /* The last output of a process must be read before its end is reported. */
+    bool drain = c->exited || c->max_line == 0;
+    size_t limit = c->max_line > 0 ? c->max_line : UNFRAMED_BYTES;
+    if (!(drain ? line_stream_read : line_stream_read_some)(&c->output, c->child.out, limit))
         note_output_closed(c);
     struct span pending = line_stream_pending(&c->output);
     if (c->ops->accepts_unterminated && (c->output_closed || c->exited) && pending.n > 0 &&
@@ -257,10 +261,22 @@ static void reap(struct supervised *c)
         c->ops->ended(c);
 }
 
-static bool has_exited(const struct supervised *c)
+/* Does not reap. si_pid is 0 while the process runs. */
+static siginfo_t peek_exit(const struct supervised *c)
 {
     siginfo_t info = {0};
-    return waitid(P_PID, (id_t)c->pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0;
+    (void)waitid(P_PID, (id_t)c->pid, &info, WEXITED | WNOHANG | WNOWAIT);
+    return info;
+}
+
+static bool has_exited(const struct supervised *c)
+{
+    return peek_exit(c).si_pid != 0;
+}
+
+bool supervised_failed(const struct supervised *c)
+{
+    return c->exited && peek_exit(c).si_status != 0;
 }
 
 static void await_exit(const struct supervised *c, int64_t until_us)

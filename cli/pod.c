@@ -65,7 +65,7 @@ static void block_signals(sigset_t *ret_set)
 }
 
 // True when the pod shall end. SIGHUP opens the log file anew, for rotation.
-static bool asked_to_end(const sigset_t *set, int64_t wait_us)
+static bool asked_to_end(const struct config *cfg, const sigset_t *set, int64_t wait_us)
 {
     int64_t deadline = clock_deadline_us(wait_us);
     for (;;) {
@@ -80,6 +80,7 @@ static bool asked_to_end(const sigset_t *set, int64_t wait_us)
             continue;
         }
         if (number == SIGTERM || number == SIGINT) {
+            ending_arm_kill(cfg->pool.grace_ms * CLOCK_MS);
             log_event(LOG_INFO, "pod.signal", LOG_TEXT("signal", strsignal(number)));
             return true;
         }
@@ -191,7 +192,7 @@ static bool wait_for_postgres(struct pod *pod, const sigset_t *signals, struct a
         }
         set_waiting(pod, "PostgreSQL cannot be used yet: see the log, or run holdfast doctor");
         tell_progress(service, *reason != '\0' ? reason : outcome_sentence(outcome), &told_us);
-        pod->asked_to_end = asked_to_end(signals, TRY_US);
+        pod->asked_to_end = asked_to_end(pod->cfg, signals, TRY_US);
         up = !pod->asked_to_end;
     }
     fence_close(lane);
@@ -226,7 +227,7 @@ static bool wait_for_kafka(struct pod *pod, const sigset_t *signals)
            BROKER_OK) {
         set_waiting(pod, "waiting for Kafka");
         tell_progress("Kafka", error.text, &told_us);
-        pod->asked_to_end = asked_to_end(signals, TRY_US);
+        pod->asked_to_end = asked_to_end(pod->cfg, signals, TRY_US);
         if (pod->asked_to_end)
             return false;
     }
@@ -462,7 +463,7 @@ int pod_run(const struct config *cfg)
     if (pod.pool != NULL || pod.outbox != NULL) {
         struct auto_open *auto_open = auto_open_start(pod.cfg, pod.broker);
         log_event(LOG_INFO, "pod.running", LOG_BOOL("embedded_broker", pod.embedded_broker));
-        asked_to_end(&signals, CLOCK_FOREVER);
+        asked_to_end(pod.cfg, &signals, CLOCK_FOREVER);
         // From here on a second signal has its default effect: the process ends, leases run out by
         // themselves.
         sigdelset(&signals, SIGHUP); // which is for the log file, and stays blocked

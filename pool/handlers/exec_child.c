@@ -406,6 +406,10 @@ static void on_closed(struct supervised *process)
         c->retiring = true;
         if (c->spoke) /* a script that redirected its output gets the full timeout */
             process->deadline_us = clock_deadline_us(DRAIN_GRACE_US);
+    } else if (process->input_closed && has_step(c) && c->steps > 0 && !c->retiring) {
+        check_receipt(c);
+        if (c->unread_bytes > 0) /* it can never read this step, so another process gets it */
+            retire(c);
     }
 }
 

@@ -147,9 +147,32 @@ static void closing_escalates_from_end_of_input_to_sigterm(UNUSED void **state)
     text_free(&events);
 }
 
+static void a_flood_of_lines_is_read_in_small_turns(void **state)
+{
+    (void)state;
+    const char *const scripts[] = {"exec yes", "exec yes >&2"};
+    for (size_t i = 0; i < COUNT_OF(scripts); i++) {
+        start(scripts[i]);
+        process.max_line = 2 << 20;
+        size_t total = 0;
+        for (int turn = 0; turn < 50; turn++) {
+            text_reset(&events);
+            supervisor_poll(&supervisor, clock_deadline_us(LIMIT_US));
+            size_t lines = 0;
+            for (size_t at = 0; at < events.n; at++)
+                lines += events.p[at] == ';';
+            assert_true(lines <= (total == 0 ? 32768U : 1024U));
+            total += lines;
+        }
+        supervisor_close(&supervisor, 0, 0);
+        text_free(&events);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_flood_of_lines_is_read_in_small_turns),
         cmocka_unit_test(output_precedes_the_end_even_if_a_descendant_holds_the_pipes),
         cmocka_unit_test(input_larger_than_the_pipe_is_written_and_closed),
         cmocka_unit_test(an_endless_line_is_reported),

@@ -235,10 +235,24 @@ static void on_line(struct supervised *process, struct span line)
     take_line(s, line);
 }
 
+// No further call is sent until the server has written something.
+static void probe(struct mcp_stdio *s, int64_t now)
+{
+    if (s->suspect_us == 0) {
+        s->suspect_us = now;
+        text_add_str(&s->answers,
+                     "{\"jsonrpc\":\"2.0\",\"id\":\"holdfast-alive\",\"method\":\"ping\"}\n");
+    }
+}
+
+// After an exit, the pipes may be held by a server that was launched, or by a dead server's helper.
 static void on_closed(struct supervised *process)
 {
-    if (process->output_closed) {
-        give_up((struct mcp_server *)process, "closed");
+    struct mcp_server *server = (struct mcp_server *)process;
+    if (process->output_closed || supervised_failed(process)) {
+        give_up(server, "closed");
+    } else if (process->exited && server->stdio.heard_us != 0) {
+        probe(&server->stdio, clock_mono_us());
     }
 }
 
@@ -263,10 +277,8 @@ bool mcp_stdio_start(struct mcp_server *server)
 // Nothing more is sent to a child that let a request pass without a sound, until it gives a sign.
 static void suspect(struct mcp_stdio *s, const struct mcp_exchange *x, int64_t now)
 {
-    if (s->suspect_us == 0 && s->heard_us <= x->written_us) {
-        s->suspect_us = now;
-        text_add_str(&s->answers,
-                     "{\"jsonrpc\":\"2.0\",\"id\":\"holdfast-alive\",\"method\":\"ping\"}\n");
+    if (s->heard_us <= x->written_us) {
+        probe(s, now);
     }
 }
 

@@ -7,7 +7,9 @@ import json
 import os
 import re
 import resource
+import select
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -202,6 +204,28 @@ def test_shutdown_kills_a_command_and_uses_no_attempt(site):
     assert pod.wait(60) == 0
     site.full_pod(config)
     assert site.result(task, "succeeded") == "again"
+
+
+def test_a_process_that_closed_its_input_gets_no_further_run(site):
+    decision = json.dumps({"decision": "succeed", "output": "once"})
+    site.file("closes.sh").write_text(f"read line; exec <&-; echo '{decision}'; sleep 600")
+    options = f"kind = exec\nprocesses = 1\ncommand = exec sh {site.file('closes.sh')}"
+    pod = site.full_pod(site.configure("closes", {"closes": options}))
+    assert [site.output("closes") for _ in range(2)] == ["once", "once"]
+    pod.terminate()
+    assert pod.wait(60) == 0
+
+
+@pytest.mark.full
+def test_a_pod_whose_log_is_not_read_still_exits(site):
+    os.mkfifo(log := site.file("unread"))
+    with log.open("r+b", buffering=0) as held:
+        config = site.configure("unread", {"loud": "kind = command\ncommand = yes >&2"})
+        pod = site.full_pod(config, HOLDFAST_LOG_FILE=str(log))
+        site.begin("loud")
+        wait_until(lambda: not select.select([], [held], [], 0)[1], 60, "the log is full")
+        pod.terminate()
+        assert pod.wait(90) == -signal.SIGKILL
 
 
 def thread_count(pod):

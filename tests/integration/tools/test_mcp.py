@@ -524,6 +524,33 @@ def test_hostile_answers_are_bounded_and_unknown(house, transport):
     pod.stop()
 
 
+LEAVES_A_HELPER = """
+import json, os, subprocess, sys
+for line in sys.stdin:
+    request = json.loads(line)
+    if request["method"] == "tools/call" and not os.path.exists(sys.argv[1]):
+        open(sys.argv[1], "w").close()
+        subprocess.Popen(["sleep", "600"])
+        os._exit(%d)
+    if "id" in request:
+        result = {"supportedVersions": ["2026-07-28"], "tools": [{"name": "pay"}], "content": []}
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": result}), flush=True)
+"""
+
+
+@pytest.mark.parametrize("status", [1, pytest.param(0, marks=pytest.mark.full)])
+def test_no_call_goes_to_a_dead_server_whose_helper_holds_the_pipes(house, tmp_path, status):
+    (tmp_path / "server.py").write_text(LEAVES_A_HELPER % status)
+    first = register(house, "first")
+    pod = house.pod(ONLY_DISPATCH, BY_SWEEP, f"[tool.pay]\nkind = mcp\ntimeout_ms = {20000 if status else 6000}\n"
+                    f"command = exec {sys.executable} {tmp_path}/server.py {tmp_path}/died")
+    wait_until((tmp_path / "died").exists, PATIENCE, "the server has the call")
+    wait_until(lambda: not subprocess.run(["pgrep", "-f", f"{tmp_path}/died"], capture_output=True).stdout, PATIENCE, "it has exited")
+    house.await_status(register(house, "second"), "succeeded")
+    assert in_doubt(house, first)["fault"] == ("closed" if status else "timeout")
+    pod.stop()
+
+
 def test_a_deaf_server_holds_up_nobody_for_ever(house):
     server = house.server("hostile", "stdio")
     deaf = register(house, "deaf")
