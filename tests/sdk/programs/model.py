@@ -34,6 +34,8 @@ class Model:
         self.calls, self.events, self.steps = {}, [], {}
         self.consumed = collections.Counter()
         self.result = None
+        # Beside a step, a runner waits for a timer in real time. That wait moves the clock even if its race is over.
+        self.clock_may_jump = False
         self.start(program, path, (), lambda result: setattr(self, "result", result))
         assert path in traces, f"the run {path!r} did not report"
         for entry in traces[path]:
@@ -104,6 +106,8 @@ class Model:
     def complete(self, entry):
         name, failed = entry.removesuffix("!"), entry.endswith("!")
         assert name in self.pending, f"{name} finished after {self.trace}, but only {list(self.pending)} could"
+        waits = self.pending.values()
+        beside_step = any(w.node["op"] == "step" for w in waits) and any(w.timer_ms is not None for w in waits)
         pending = self.pending.pop(name)
         node, op = pending.node, pending.node["op"]
         if op == "sleep" or (op == "signal" and failed):
@@ -121,6 +125,7 @@ class Model:
         if result[0] == "error" and op in REASONS:
             result = ["error", f"{REASONS[op]} {name}"]
         assert failed == (result[0] == "error"), f"{entry} should be {result}"
+        self.clock_may_jump |= beside_step
         self.trace.append(entry)
         pending.done(result)
 
@@ -128,7 +133,8 @@ class Model:
         assert timer.timer_ms not in (None, NEVER_MS), f"{name} cannot have expired"
         for other, pending in self.pending.items() if self.virtual_time else ():
             # The runners skip time, so a call that succeeds at once takes none. Steps take real time.
-            takes_ms = 0 if (pending.node["op"], pending.node.get("outcome")) == ("call", "ok") else pending.timer_ms
+            at_once = (pending.node["op"], pending.node.get("outcome")) == ("call", "ok") and not self.clock_may_jump
+            takes_ms = 0 if at_once else pending.timer_ms
             sooner = takes_ms is not None and pending.turn <= timer.turn and takes_ms < timer.timer_ms
             assert not sooner, f"{name} expired before {other} finished"
 
