@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -328,6 +329,13 @@ def test_blocked_queries_do_not_delay_livez(stack):
             assert send(url, "GET", "/livez").status == 200
         assert not any(request.done() for request in slow)
     assert [request.result().status for request in slow] == [200] * 6
+
+
+def test_a_query_can_name_as_many_runs_as_the_schema_says(stack):
+    [run] = [parameter for parameter in OPERATIONS["listRuns"][2]["parameters"] if parameter.get("name") == "run"]
+    ids = [str(uuid.UUID(int=n + 1)) for n in range(run["schema"]["maxItems"] + 1)]
+    assert stack.call("listRuns", run=ids[:-1])["items"] == []
+    stack.call("listRuns", run=ids, expect=400)
 
 
 def test_sessions_reconnect(stack):
