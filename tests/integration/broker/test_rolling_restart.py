@@ -64,17 +64,16 @@ def brokers():
 @contextlib.contextmanager
 def load(bootstrap, topics):
     """Submits a task to each topic every second, and yields the growing list of task IDs."""
-    producer, tasks, stop = (
-        Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True}),
-        [],
-        threading.Event(),
-    )
+    # With several requests in flight, Kafka can lose the first record of a new partition (KAFKA-15591).
+    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True, "max.in.flight": 1})
+    tasks, errors, stop = [], [], threading.Event()
 
     def submit():
         while not stop.wait(1):
             tasks.append(f"t{len(tasks):05}")
             for topic in topics:
-                producer.produce(topic, json.dumps({"task_id": tasks[-1], "handler": "noop"}), tasks[-1])
+                record = json.dumps({"task_id": tasks[-1], "handler": "noop"})
+                producer.produce(topic, record, tasks[-1], on_delivery=lambda error, _: errors.append(error))
 
     thread = threading.Thread(target=submit)
     thread.start()
@@ -84,6 +83,7 @@ def load(bootstrap, topics):
         stop.set()
         thread.join()
     assert producer.flush(120) == 0
+    assert errors == [None] * (len(tasks) * len(topics))
 
 
 def test_every_result_is_published_once_with_both_client_versions(build, postgres, brokers, tmp_path_factory, request):
