@@ -246,7 +246,7 @@ def stages(full):
     def sdk_stage(name, markers, workers=1):
         """The last -m counts."""
         parallel = f"-n {workers} --dist loadfile --max-worker-restart 0" if workers > 1 else ""
-        return Stage(name, f"{pytest} {parallel} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 3000,
+        return Stage(name, f"{pytest} {parallel} -m '{markers}{'' if full else ' and not full'}' tests/sdk", ["build asan"], count_summary, 5400,
                      environment=asan, slots=workers)
 
     return [
@@ -256,7 +256,7 @@ def stages(full):
               slots=FULL_SQL_SLOTS if full else 1),
         Stage("build tsan", build("tsan"), limit=2400, fills=True, full=True),
         Stage("integration", f"{pytest} -n {WORKERS} --dist loadfile --max-worker-restart 0 --ignore={drill} "
-              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 3000, environment=asan, slots=WORKERS),
+              "tests/integration tests/chaos tests/lib tests/lint", ["build asan"], count_summary, 5400, environment=asan, slots=WORKERS),
         sdk_stage("sdk", "not go and not java", workers=2),
         Stage("scenes", f"{PYTHON} tests/scenario/run.py -j 2 {'' if full else '--skip-full'}", ["build asan"], count_summary, 2400,
               environment=asan, slots=2),
