@@ -129,7 +129,7 @@ static bool wrong_pod(struct letter *l, long seconds)
         command_with_seconds(d->arena, d->commands.lines[COMMAND_wrong_pod_clock], seconds);
     char run[DRILL_ID];
     pods_end_all(d);
-    struct drill_pod *pod = pod_start_under(l, line, (const char *const[]){NULL});
+    struct drill_pod *pod = pod_start_under(l, line, (const char *const[]){"pool.live_ms=0", NULL});
     if (pod == NULL || !pod_ready(l, pod))
         return false;
     if (!in_mid_step(l, task, run))

@@ -38,7 +38,7 @@ static bool all_killed(struct letter *l)
             l, "unchanged with all pods killed", "operations", 1,
             "select woke_reason from agent_runs r join ready y using (run_id) where run_id = '%s'",
             run) ||
-        !pod_up(l, &last, (const char *const[]){NULL}))
+        !pod_up(l, &last, (const char *const[]){"pool.live_ms=0", NULL}))
         return false;
     must(l, "resumed once: status and epoch", "succeeded 2", 40, end_of, run);
     letter_number(l, "tool executions", 1,
