@@ -116,6 +116,7 @@ static void make_shared(struct pool *p)
     p->steps = queue_new(max_running);
     p->hints = hints_new(max_running);
     p->capacity = capacity_new(p);
+    p->isolation = isolation_new();
     p->left = left_new();
     p->histories = history_cache_new();
     p->sessions = sessions_new(max_running);
@@ -266,6 +267,7 @@ static void free_shared(struct pool *p)
     names_free(p->names);
     hints_free(p->hints);
     capacity_free(p->capacity);
+    isolation_free(p->isolation);
     left_free(p->left);
     history_cache_free(p->histories);
     sessions_free(p->sessions);

@@ -16,6 +16,7 @@
 #include "pool/pool.h"
 #include "pool/run/capacity_int.h"
 #include "pool/run/hints_int.h"
+#include "pool/run/isolation_int.h"
 #include "pool/run/left_int.h"
 #include "pool/run/live_int.h"
 
@@ -43,9 +44,9 @@ struct pool {
     struct live *live;
     struct commit_lane *commits[COMMIT_LANES];
     struct capacity *capacity;
+    struct isolation *isolation;
     struct exec *exec;
     struct workers *sdk_workers; /* borrowed; NULL without [worker.NAME] */
-    struct worker_suspects *suspects;
     struct commands *commands;
     struct http_handler *http_handlers; /* these two are parallel to the configured handlers */
     struct plugin *plugins;

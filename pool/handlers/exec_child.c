@@ -454,7 +454,7 @@ int64_t child_look(struct exec_child *c)
         say_stop(c);
     if (c->session->attempt <= 1 || c->unread_bytes == 0)
         return CLOCK_FOREVER;
-    capacity_extend_isolation(c->pool->capacity); /* it has not read its crash retry yet */
+    isolation_extend(c->pool->isolation); /* it has not read its crash retry yet */
     check_receipt(c);
     return clock_deadline_us(RECEIPT_POLL_US);
 }

@@ -11,20 +11,6 @@
 #include "schemas/codec/rfc3339.h"
 #include "worker/worker.h"
 
-enum { SUSPECTS_MAX = 4096, ISOLATION_SPLIT = 4 };
-
-/* A run that was in a process when it crashed. After a second crash, suspects run in ever smaller
- * groups. Only a run that crashes a process by itself is charged an attempt. */
-struct suspect {
-    struct uuid run_id;
-    size_t isolation;
-};
-
-struct worker_suspects {
-    size_t n;
-    struct suspect runs[SUSPECTS_MAX];
-};
-
 enum save_state { SAVE_NONE, SAVE_WAITING, SAVE_COMMITTING };
 
 struct step {
@@ -42,36 +28,6 @@ static void unreference(struct step *step)
 {
     if (atomic_fetch_sub(&step->references, 1) == 1)
         free(step);
-}
-
-static struct suspect *find_suspect(const struct step *step)
-{
-    struct worker_suspects *all = step->pool->suspects;
-    for (size_t i = 0; i < all->n; i++)
-        if (uuid_eq(all->runs[i].run_id, step->session->run_id))
-            return &all->runs[i];
-    return NULL;
-}
-
-static void add_suspect(const struct step *step, size_t calls)
-{
-    struct worker_suspects *all = step->pool->suspects;
-    struct suspect *known = find_suspect(step);
-    if (known != NULL) {
-        known->isolation = (calls + ISOLATION_SPLIT - 1) / ISOLATION_SPLIT;
-        return;
-    }
-    if (all->n == SUSPECTS_MAX) /* runs that moved to another pod are never cleared */
-        memmove(all->runs, all->runs + 1, --all->n * sizeof(all->runs[0]));
-    all->runs[all->n++] = (struct suspect){.run_id = step->session->run_id};
-}
-
-static void clear_suspect(const struct step *step)
-{
-    struct worker_suspects *all = step->pool->suspects;
-    struct suspect *known = find_suspect(step);
-    if (known != NULL)
-        *known = all->runs[--all->n];
 }
 
 /* Returns the session to the pool. The database fences the run, so nothing waits for the worker. */
@@ -275,7 +231,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     }
     step->session->answer = arena_dup(session_step(step->session), body);
     if (decided) {
-        clear_suspect(step);
+        isolation_clear(step->pool->isolation, step->session->run_id);
         finish(step, SESSION_ANSWERED);
     } else {
         step->save = SAVE_WAITING;
@@ -299,9 +255,8 @@ static void on_tick(struct worker_call *call, int64_t now_us)
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
     struct step *step = (struct step *)call;
-    if (loss->delivered)
-        add_suspect(step, loss->calls);
-    if (loss->delivered && loss->calls == 1)
+    if (loss->delivered &&
+        isolation_note_crash(step->pool->isolation, step->session->run_id, loss->calls))
         fail(step, "process_ended", span_of(loss->detail));
     else
         finish(step, SESSION_REPEAT);
@@ -310,8 +265,7 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 static void submit(void *argument)
 {
     struct step *step = argument;
-    const struct suspect *suspect = find_suspect(step);
-    step->call.isolation = suspect != NULL ? suspect->isolation : 0;
+    step->call.isolation = isolation_group_size(step->pool->isolation, step->session->run_id);
     worker_submit(step->pool->sdk_workers, &step->call);
 }
 
@@ -342,10 +296,8 @@ static void on_available(void *hints)
 
 static enum outcome open_kind(struct pool *p)
 {
-    if (p->sdk_workers != NULL) {
-        p->suspects = memory_new(1, sizeof(*p->suspects));
+    if (p->sdk_workers != NULL)
         workers_watch(p->sdk_workers, on_available, p->hints);
-    }
     return OUTCOME_OK;
 }
 
@@ -353,7 +305,6 @@ static void close_kind(struct pool *p)
 {
     if (p->sdk_workers != NULL)
         workers_watch(p->sdk_workers, NULL, NULL);
-    free(p->suspects);
 }
 
 const struct handler_kind worker_handler_kind = {

@@ -6,8 +6,6 @@
 #include "base/memory.h"
 #include "pool/handlers/handler_int.h"
 
-/* How long a run that is retried after a crash keeps crash suspects from starting beside it. */
-#define ISOLATION_US (500 * CLOCK_MS)
 #define LIMITED_POLL_US (100 * CLOCK_MS)
 #define OFFER_WAIT_US (50 * CLOCK_MS)
 #define MIN_POLL_US (10 * CLOCK_MS)
@@ -34,8 +32,6 @@ struct capacity {
     struct lock lock;
     struct condition turn; /* signals a change of the next two */
     bool offering, granting;
-    size_t crash_retries; /* reservations whose previous attempt was lost */
-    int64_t isolated_until_us;
     struct handler_load loads[]; /* parallel to the configured handlers */
 };
 
@@ -242,7 +238,7 @@ void capacity_offer(struct capacity *c, bool by_name, struct arena *arena,
     request->handler_n = n;
     request->slots = slots;
     request->prefetch = prefetch;
-    request->suspects = c->crash_retries > 0 && clock_mono_us() < c->isolated_until_us ? 0 : 1;
+    request->suspects = isolation_admissible(c->pool->isolation);
 }
 
 void capacity_observe(struct capacity *c, const struct fence_session *request,
@@ -284,21 +280,12 @@ bool capacity_wants_claim(struct capacity *c)
     return false;
 }
 
-void capacity_extend_isolation(struct capacity *c)
-{
-    LOCK_SCOPE(&c->lock);
-    c->isolated_until_us = clock_deadline_us(ISOLATION_US);
-}
-
 void capacity_reserve(struct capacity *c, struct session *s)
 {
     s->reserved = true;
     LOCK_SCOPE(&c->lock);
     load_of(c, s->config)->reserved++;
-    if (s->attempt > 1) {
-        c->crash_retries++;
-        c->isolated_until_us = clock_deadline_us(ISOLATION_US);
-    }
+    isolation_enter(c->pool->isolation, s);
 }
 
 bool capacity_resume(struct capacity *c, struct session *s)
@@ -340,7 +327,7 @@ void capacity_release(struct capacity *c, struct session *s)
         LOCK_SCOPE(&c->lock);
         load->reserved--;
         measure(load, s);
-        isolation_ended = s->attempt > 1 && --c->crash_retries == 0;
+        isolation_ended = isolation_leave(c->pool->isolation, s);
         wanted = wants_claim(c, load);
     }
     if (isolation_ended)

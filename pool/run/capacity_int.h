@@ -64,10 +64,6 @@ MUST_CHECK bool capacity_resume(struct capacity *c, struct session *s);
 /* Frees the session's reservation, if it still has one, and wakes the acquire thread if needed. */
 void capacity_release(struct capacity *c, struct session *s);
 
-/* A handler has not yet read a run that is being retried after a crash: keep other crash suspects
- * out a little longer. */
-void capacity_extend_isolation(struct capacity *c);
-
 /* Monotonic time, in microseconds, at which a prefetched run that has not started is released.
  * CLOCK_FOREVER for any other run. */
 int64_t capacity_prefetch_deadline_us(const struct session *s);

@@ -126,6 +126,7 @@ static int set_up(void **state)
     pool.sessions = sessions_new(16);
     pool.left = left_new();
     pool.capacity = capacity_new(&pool);
+    pool.isolation = isolation_new();
     pool.hints = hints_new(4);
     assert_int_equal(handlers_open(&pool), OUTCOME_OK);
     for (size_t i = 0; i < COMMIT_LANES; i++) {
@@ -142,6 +143,7 @@ static int tear_down(void **state)
         commit_close(pool.commits[i]);
     handlers_close(&pool);
     capacity_free(pool.capacity);
+    isolation_free(pool.isolation);
     left_free(pool.left);
     sessions_free(pool.sessions);
     queue_free(pool.steps);

@@ -1,0 +1,101 @@
+#include "pool/run/isolation_int.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/lock.h"
+#include "base/memory.h"
+
+/* How long a run that is retried after a pod crash keeps suspects from starting beside it. */
+#define ISOLATION_US (500 * CLOCK_MS)
+enum { SUSPECTS_MAX = 4096, GROUP_SPLIT = 4 };
+
+struct suspect {
+    struct uuid run_id;
+    size_t group_size; /* 0 after the first crash, which is often no run's fault */
+};
+
+struct isolation {
+    struct lock lock; /* guards the next two */
+    size_t retries;   /* sessions with a slot whose previous attempt was lost */
+    int64_t until_us;
+    size_t suspect_n;
+    struct suspect suspects[SUSPECTS_MAX];
+};
+
+struct isolation *isolation_new(void)
+{
+    struct isolation *i = memory_new(1, sizeof(*i));
+    lock_init(&i->lock);
+    return i;
+}
+
+void isolation_free(struct isolation *i)
+{
+    lock_destroy(&i->lock);
+    free(i);
+}
+
+int32_t isolation_admissible(struct isolation *i)
+{
+    LOCK_SCOPE(&i->lock);
+    return i->retries > 0 && clock_mono_us() < i->until_us ? 0 : 1;
+}
+
+void isolation_enter(struct isolation *i, const struct session *s)
+{
+    if (s->attempt <= 1)
+        return;
+    LOCK_SCOPE(&i->lock);
+    i->retries++;
+    i->until_us = clock_deadline_us(ISOLATION_US);
+}
+
+bool isolation_leave(struct isolation *i, const struct session *s)
+{
+    if (s->attempt <= 1)
+        return false;
+    LOCK_SCOPE(&i->lock);
+    return --i->retries == 0;
+}
+
+void isolation_extend(struct isolation *i)
+{
+    LOCK_SCOPE(&i->lock);
+    i->until_us = clock_deadline_us(ISOLATION_US);
+}
+
+static struct suspect *find_suspect(struct isolation *i, struct uuid run_id)
+{
+    for (size_t k = 0; k < i->suspect_n; k++)
+        if (uuid_eq(i->suspects[k].run_id, run_id))
+            return &i->suspects[k];
+    return NULL;
+}
+
+bool isolation_note_crash(struct isolation *i, struct uuid run_id, size_t runs)
+{
+    struct suspect *known = find_suspect(i, run_id);
+    if (known != NULL) {
+        known->group_size = (runs + GROUP_SPLIT - 1) / GROUP_SPLIT;
+    } else {
+        if (i->suspect_n == SUSPECTS_MAX) /* runs that moved to another pod are never cleared */
+            memmove(i->suspects, i->suspects + 1, --i->suspect_n * sizeof(i->suspects[0]));
+        i->suspects[i->suspect_n++] = (struct suspect){.run_id = run_id};
+    }
+    return runs == 1;
+}
+
+size_t isolation_group_size(struct isolation *i, struct uuid run_id)
+{
+    const struct suspect *known = find_suspect(i, run_id);
+    return known != NULL ? known->group_size : 0;
+}
+
+void isolation_clear(struct isolation *i, struct uuid run_id)
+{
+    struct suspect *known = find_suspect(i, run_id);
+    if (known != NULL)
+        *known = i->suspects[--i->suspect_n];
+}
