@@ -10,6 +10,7 @@
 #include "pool/handlers/runner_int.h"
 
 #define LINE_MAX_BYTES ((size_t)2 << 20)
+#define REPLIES_MAX_BYTES ((size_t)4 << 20)
 #define STOP_GRACE_US (5 * CLOCK_SECOND)
 #define DRAIN_GRACE_US CLOCK_SECOND
 #define LEAVE_US (10 * CLOCK_SECOND)
@@ -227,6 +228,7 @@ void child_begin(struct exec_child *c, struct session *s)
     size_t before = c->process.input.n;
     context_write(s, &c->process.input);
     c->unread_bytes = c->process.input.n - before;
+    c->input_limit = c->unread_bytes + REPLIES_MAX_BYTES;
     c->began_us = clock_mono_us();
     restart_clock(c);
     supervised_flush(&c->process);
@@ -369,6 +371,10 @@ static void take_line(struct supervised *process, struct span line)
         if (++c->steps == c->handler->max_steps)
             retire(c);
         step_push(c->pool, s);
+    } else if (c->process.input.n > c->input_limit) {
+        kill_and_fail(c, "output_refused",
+                      SPAN_LIT("the process left 4 MiB of replies unread; read one line after "
+                               "each \"progress\" or \"save\""));
     } else if (json_get(v, "progress") != NULL && json_count(v) == 1) {
         restart_clock(c);
         if (session_stopped(s) != SESSION_GOES)

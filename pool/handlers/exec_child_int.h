@@ -19,6 +19,7 @@ struct exec_child {
     bool told;                   /* to stop */
     int64_t steps;    /* answered by this process */
     int64_t began_us; /* when the session was assigned */
+    size_t input_limit;   /* of buffered input: the context, and room for replies */
     size_t unread_bytes;  /* size of the context; 0 once the process is known to have read any */
     bool spoke;           /* this process has written a protocol line */
     bool retiring;        /* it reached max_steps or closed its output, and should exit */

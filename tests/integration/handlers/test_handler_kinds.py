@@ -217,6 +217,16 @@ def test_a_process_that_closed_its_input_gets_no_further_run(site):
 
 
 @pytest.mark.full
+def test_a_process_that_never_reads_its_replies_is_killed(site):
+    site.file("floods.sh").write_text("""read line; exec yes '{"progress": 1}'""")
+    options = f"kind = exec\nprocesses = 1\ncommand = exec sh {site.file('floods.sh')}"
+    pod = site.full_pod(site.configure("floods", {"floods": options}))
+    assert "4 MiB of replies unread" in json.dumps(site.failure("floods"))
+    pod.terminate()
+    assert pod.wait(60) == 0
+
+
+@pytest.mark.full
 def test_a_pod_whose_log_is_not_read_still_exits(site):
     os.mkfifo(log := site.file("unread"))
     with log.open("r+b", buffering=0) as held:
