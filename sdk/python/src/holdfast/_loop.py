@@ -47,7 +47,7 @@ class Activity:
         self.tasks: dict[asyncio.Future[Any], Branch] = {}  # unfinished ones
         self.foreign = Foreign()
         self.thread = threading.get_ident()
-        self._on_idle = on_idle
+        self._on_idle: Callable[[], None] | None = on_idle
         self._loop = asyncio.get_running_loop()
         self._outside = contextvars.Context()
         self._scheduled = False
@@ -65,8 +65,11 @@ class Activity:
         if self._busy:
             self._busy = False
             self.touch()
-        else:
+        elif self._on_idle:
             self._on_idle()
+
+    def close(self) -> None:
+        self._on_idle = None
 
 
 class Loop(asyncio.SelectorEventLoop):

@@ -125,7 +125,9 @@ class Run:
         self._as_of = 0  # microseconds
         self._clock_ms = 0
         self._received = 0.0
-        self._task = asyncio.create_task(self._execute(body), context=_loop.context_for(self.activity))
+        self._task: asyncio.Task[None] | None = asyncio.create_task(
+            self._execute(body), context=_loop.context_for(self.activity)
+        )
 
     # Messages from the pod.
 
@@ -163,13 +165,18 @@ class Run:
         self.activity.touch()
 
     def close(self) -> None:
+        """Stop the function. Also breaks reference cycles, so that the run is freed without the garbage collector."""
         self.closed, self._send = True, None
+        self.activity.close()
         if self._recheck:
             self._recheck.cancel()
         if self._keepalive:
             self._keepalive.cancel()
         self._steps.cancel()
-        self._task.cancel()
+        self._steps.queued.clear()
+        if self._task:
+            self._task.cancel()
+            self._task = None
         for action in self._awaited:
             for waiter in action.waiters:
                 waiter.cancel()

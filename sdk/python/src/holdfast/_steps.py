@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import time
+import weakref
 from typing import TYPE_CHECKING, Any
 
 from . import _live, _logs, _loop, errors
@@ -22,7 +23,7 @@ def is_task_timeout(failure: Any) -> bool:
 
 class Steps:
     def __init__(self, run: "Run") -> None:
-        self._run = run
+        self._run: Run = weakref.proxy(run)  # the run owns this object
         self.queued: dict[str, Step] = {}
         self.running: set[Step] = set()
 
@@ -74,11 +75,13 @@ class Steps:
 
     async def _attempt(self, step: Step) -> None:
         task = step.task
+        assert task is not None
         ends: list[float] = []
         _loop.thread_ends.set(ends)
+        own = weakref.ref(task)  # the task's context holds send_chunk, so a strong reference would be a cycle
 
         def send_chunk(text: str) -> None:
-            if step.task is task:  # a thread may outlive its attempt
+            if step.task and step.task is own():  # a thread may outlive its attempt
                 self._run.send_chunk(step.action.name, text)
 
         _live.writer.set(_live.ChunkWriter(send_chunk))
@@ -90,11 +93,11 @@ class Steps:
             except ValueError as error:
                 raise errors.Fail(str(error), reason="invalid_result") from None
         except BaseException as error:
-            if task and step.task is task:
+            if step.task is task:
                 self._stop(step)
                 self._failed(step, error)
         else:
-            if task and step.task is task:
+            if step.task is task:
                 self._stop(step)
                 self._run.step_finished(step.action, {"value": text} | self._measured(step), ends[-1] if ends else None)
 
