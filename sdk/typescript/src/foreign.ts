@@ -18,7 +18,8 @@ const seen = new WeakSet<object>();
 const endings = createHook({ destroy: (id) => owners.get(id)?.ended(id) });
 const beginnings = createHook({
   init(id, type, _trigger, resource) {
-    if (type === "PROMISE") return;
+    // A step runs outside the strands, and finding the calling strand is expensive.
+    if (type === "PROMISE" || type === "holdfast.Step") return;
     const { foreign, strands } = scope.getStore() ?? {};
     strands?.began(type, resource);
     foreign?.began(id, type, resource);

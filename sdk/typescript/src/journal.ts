@@ -1,5 +1,5 @@
 // What a run has recorded, and what it has yet to commit.
-import { inStoredOrder } from "./json.js";
+import { inStoredOrder, stringify } from "./json.js";
 import type { AttemptEntry, Batch, DoneEntry, Entry, MarkEntry, StartEntry, StepContext } from "./protocol.js";
 import { PUBLISH } from "./publish.js";
 import { sortedJson } from "./values.js";
@@ -18,7 +18,7 @@ export const MAX_BATCH_BYTES = 500_000;
 /** An entry with its place in the journal. `inherited` entries come from a run that this one retries. */
 export type Loaded<T> = T & { index: number; inherited?: boolean; finished?: boolean };
 
-export const sizeOf = (value: unknown): number => Buffer.byteLength(sortedJson(value));
+export const sizeOf = (value: unknown): number => Buffer.byteLength(stringify(value));
 
 /** Returns the entries of an ended run that its retry keeps. */
 function inherit(entries: Entry[]): Entry[] {

@@ -37,7 +37,8 @@ const UNSTORABLE = /[\0\p{Surrogate}]|^\ufdd0/u;
 const UNSET = "$holdfast_unset"; // in the result of a Python tool
 const MARK = `number:${randomUUID()}:`;
 const MARKED = new RegExp(`"${MARK}([-.\\d]+)"`, "g");
-const LONG_DIGITS = /(?:^|[[:,\s-])\d{16}/;
+/** Matches every integer from 2^53, but not the microsecond timestamps that most messages have. */
+const LONG_DIGITS = /(?:^|[[:,\s-])(?:9\d{15}|\d{17})/;
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 const MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
 

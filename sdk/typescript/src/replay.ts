@@ -38,7 +38,7 @@ import type {
 import type { Request } from "./requests.js";
 import { originOf } from "./logs.js";
 import { insideStep, scope } from "./scope.js";
-import { backoffMs, isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
+import { isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
 
 type Send = (...message: Message) => void;
@@ -305,7 +305,6 @@ export class Run {
   }
 
   addStep<T>(name: string, execute: Step["execute"], retry: Retry, timeoutMs?: number): Action<T> {
-    backoffMs(retry, 0); // rejects an invalid duration now, not at the first failure
     const action = this.create<T>("step", name);
     const caller = new AsyncResource("holdfast.Step");
     this.steps.queued.set(action.name, { action, execute, retry, timeoutMs, caller });

@@ -32,7 +32,7 @@ export interface Step {
 
 const DEFAULT_ATTEMPTS = 3;
 
-export function backoffMs(retry: Retry, failures: number, error?: unknown): number {
+function backoffMs(retry: Retry, failures: number, error?: unknown): number {
   if (error instanceof RetryAfter) return error.delayMs;
   const longest = Math.min(
     milliseconds(retry.delay ?? "1s") * 2 ** Math.min(failures, 30),
