@@ -12,7 +12,6 @@ import json
 import os
 import shutil
 import statistics
-import subprocess
 import sys
 import tempfile
 import uuid
@@ -21,8 +20,8 @@ from pathlib import Path
 import psycopg
 import sdk_steps
 import stack as servers
+from deployment import Deployment
 from sdk_steps import ROOT
-from takeover import pod
 
 TURNS = 200
 WINDOW = 20
@@ -62,19 +61,9 @@ def converse(db: psycopg.Connection, handler: str, turns: int) -> Times:
 def trial(holdfast: str, stack: servers.Stack, folder: Path, worker: str) -> dict[str, Times]:
     name = f"talk{uuid.uuid4().hex[:8]}"
     dsn = stack.pg.create_database(name)
-    settings = {
-        "postgres.dsn": dsn,
-        "kafka.bootstrap.servers": stack.kafka.bootstrap,
-        "topics.prefix": f"{name}.",
-        "topics.replication_factor": "1",
-        "ingest.group": name,
-        "dispatch.group": f"{name}-dispatch",
-        "worker.app.command": worker,
-    }
-    flags = [word for key, value in settings.items() for word in ("--set", f"{key}={value}")]
-    for command in (["migrate"], ["topics", "apply"]):
-        subprocess.run([holdfast, *command, *flags], check=True, timeout=LIMIT_S, stdout=subprocess.DEVNULL)
-    with psycopg.connect(dsn, autocommit=True) as db, pod(holdfast, flags, folder / "pod.log"):
+    site = Deployment(holdfast, dsn, stack.kafka.bootstrap, {"worker.app.command": worker})
+    site.install()
+    with psycopg.connect(dsn, autocommit=True) as db, site.running(folder / "pod.log"):
         servers.wait_until(lambda: db.execute("SELECT 1 FROM holdfast.registry").fetchone(), 60, "the pod starts")
         converse(db, "agent", TURNS // 2)  # a cold start would flatter the ratio
         times = {handler: converse(db, handler, TURNS) for handler in ("loop", "parking", "agent", "framework")}

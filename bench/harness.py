@@ -4,7 +4,6 @@
 Prints a table with PostgreSQL's own account of each side, then one JSON object (acceptance.md section 5): `ratio` is
 the median of the paired repetitions, turned so that more is better; `bar` is what it is held against.
 """
-import contextlib
 import json
 import os
 import resource
@@ -18,6 +17,7 @@ ROOT = os.path.dirname(HERE)
 sys.path.insert(0, os.path.join(ROOT, "tests", "lib"))
 import psycopg  # noqa: E402
 import stack as servers  # noqa: E402
+import usage  # noqa: E402
 from options import Options  # noqa: E402
 
 PROGRAMS = os.environ.get("HOLDFAST_BUILD", os.path.join(ROOT, "build", "bench"))
@@ -63,16 +63,7 @@ class Account:
 
 
 def family_cpu(pid):
-    """CPU seconds of a process and of its children, those that have ended included."""
-    total, tick = 0, os.sysconf("SC_CLK_TCK")
-    children = subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, text=True, check=False).stdout.split()
-    for one in [pid, *map(int, children)]:
-        with contextlib.suppress(OSError), open(f"/proc/{one}/stat", encoding="ascii") as stat:
-            fields = stat.read().rsplit(")", 1)[1].split()
-            total += int(fields[11]) + int(fields[12])
-            if one == pid:
-                total += int(fields[13]) + int(fields[14])
-    return total / tick
+    return usage.cpu_seconds({"all": [pid]})["all"]
 
 
 def watched(account, command, **options):

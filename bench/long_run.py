@@ -18,7 +18,6 @@ import psycopg
 import sdk_steps
 import stack as servers
 from deployment import Deployment
-from takeover import pod
 
 STEPS = 1000
 WINDOW = 100
@@ -53,7 +52,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, url: str, h
         settings["worker.app.command"] = sdk_steps.WORKERS[handler]
     site = Deployment(holdfast, dsn, stack.kafka.bootstrap, settings)
     site.install()
-    with psycopg.connect(dsn, autocommit=True) as db, pod(holdfast, site.as_flags(), folder / "pod.log"):
+    with psycopg.connect(dsn, autocommit=True) as db, site.running(folder / "pod.log"):
         for count in (WINDOW, STEPS):  # the first run warms up the pod
             calls.clear()
             steps = [{"id": f"s{n}", "tool": "text", "after": [f"s{n - 1}"] if n else []} for n in range(count)]

@@ -14,7 +14,6 @@ import psycopg
 import stack as servers
 from confluent_kafka import Producer
 from deployment import Deployment
-from takeover import pod
 
 TARGET = 0.85
 LIMIT_S = 300
@@ -90,7 +89,7 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, case: Case)
         succeeded = "FROM holdfast.run_history WHERE kind = 'succeeded'"
 
         def launch(n: int) -> None:
-            pods.enter_context(pod(holdfast, site.as_flags({"pod.name": f"p{n}"}), folder / f"p{n}.log"))
+            pods.enter_context(site.running(folder / f"p{n}.log", {"pod.name": f"p{n}"}))
 
         def wait_for(count: int) -> None:
             query = f"SELECT count(*) {succeeded}"

@@ -5,9 +5,7 @@ import json
 import pathlib
 import statistics
 import subprocess
-import tempfile
 import time
-from collections.abc import Iterator
 from typing import Any
 
 import psycopg
@@ -16,6 +14,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from deployment import Deployment, execute
 
 RATE = 100  # runs per second
+LOG = pathlib.Path(servers.ROOT, "build/logs/soak-pod.log")
 INTERVALS = 20
 MAX_GROWTH = 1.10
 MIN_SHARE = 0.90  # of RATE
@@ -61,20 +60,9 @@ class Load:
         self.consumer.close()
 
 
-@contextlib.contextmanager
-def running(command: list[str]) -> Iterator["subprocess.Popen[bytes]"]:
-    with tempfile.TemporaryFile() as log, subprocess.Popen(command, stdout=log, stderr=log) as pod:
-        try:
-            yield pod
-        finally:
-            pod.kill()
-            log.seek(0)
-            print(log.read()[-2000:].decode(errors="replace"), end="")
-
-
 def resident_mib(pod: "subprocess.Popen[bytes]") -> float:
     if pod.poll() is not None:
-        raise RuntimeError(f"the pod exited with status {pod.returncode}")
+        raise RuntimeError(f"the pod exited with status {pod.returncode}; see {LOG}")
     return int(pathlib.Path(f"/proc/{pod.pid}/status").read_text().split("VmRSS:")[1].split()[0]) / 1024
 
 
@@ -135,7 +123,7 @@ def measure(holdfast: str, seconds: int) -> int:
                 "UPDATE holdfast.control SET request_keep_ms = %s, request_skew_ms = %s, token_keep_ms = %s",
                 [interval * 1000] * 3,
             )
-            with running(site.argv("run")) as pod, contextlib.closing(Load(stack.kafka.bootstrap)) as load:
+            with site.running(LOG) as pod, contextlib.closing(Load(stack.kafka.bootstrap)) as load:
                 verdict = judge(observe(db, pod, load, interval))
     print(json.dumps(verdict))
     return 0 if verdict["flat"] else 1

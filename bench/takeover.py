@@ -2,16 +2,13 @@
 
 # mypy: allow-untyped-calls
 
-import contextlib
 import json
 import pathlib
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
 import uuid
-from collections.abc import Iterator
 
 import psycopg
 import stack as servers
@@ -31,15 +28,6 @@ for line in sys.stdin:
 """
 
 
-@contextlib.contextmanager
-def pod(holdfast: str, flags: list[str], log: pathlib.Path) -> Iterator["subprocess.Popen[bytes]"]:
-    with log.open("wb") as out, subprocess.Popen([holdfast, "run", *flags], stdout=out, stderr=out) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
 def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, delay_s: float) -> tuple[float, float]:
     """Kills the pod that holds the run, the sweep and the relay shard.
 
@@ -57,14 +45,14 @@ def trial(holdfast: str, stack: servers.Stack, folder: pathlib.Path, delay_s: fl
     site.install()
     execute(site.argv("submit", "--handler", "job", "--task", "t"))
 
-    with psycopg.connect(dsn, autocommit=True) as db, pod(holdfast, site.as_flags(), folder / "first.log") as first:
+    with psycopg.connect(dsn, autocommit=True) as db, site.running(folder / "first.log") as first:
 
         def wait_for(condition: str) -> None:
             servers.wait_until(lambda: db.execute(f"SELECT {condition}").fetchone() == (True,), LIMIT_S, condition)
 
         shards = "(SELECT count(*) FROM holdfast.service_leases WHERE name ^@ 'shard:' AND owner ^@ 'second/')"
         servers.wait_until((folder / "started-1").exists, LIMIT_S, "the step starts")
-        with pod(holdfast, site.as_flags({"pod.name": "second"}), folder / "second.log"):
+        with site.running(folder / "second.log", {"pod.name": "second"}):
             wait_for("count(*) = 2 FROM holdfast.relay_pods")
             time.sleep(delay_s)
             killed = time.monotonic()

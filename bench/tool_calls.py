@@ -10,7 +10,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests", "sql"))
-from process import cpu_of, peak_of  # noqa: E402
+import usage  # noqa: E402
 from database import Database, intent, item  # noqa: E402
 from deployment import Deployment, execute  # noqa: E402
 
@@ -77,7 +77,7 @@ def dispatch(holdfast, programs, stack, dsn, connection, calls, at_once, delay_m
                     raise RuntimeError(f"not all were carried, pod exit {pod.poll()}: {log.read()[-2000:]}")
                 account.sample()
                 time.sleep(0.5)  # a look costs the server something, too
-            cpu, peak = cpu_of(pod.pid), peak_of(pod.pid)
+            cpu, peak = usage.cpu_seconds({"pod": [pod.pid]})["pod"], usage.status(pod.pid, "VmHWM") // 1024
         finally:
             pod.send_signal(signal.SIGTERM)
             try:

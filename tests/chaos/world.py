@@ -21,6 +21,7 @@ from mutants import FUNCTIONS, MUTANTS
 from network import Network, Packets, Shut, before_others
 from others import Others
 from steps import WITNESS
+from tests.lib.deployment import Deployment, flatten
 from tests.lib.install import expand
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
@@ -168,21 +169,20 @@ class World:
     @functools.cache   # written once: others may be reading it
     def config(self, front):
         """The file a pod is started with: through the proxy or past it."""
+        return self.deployment(front).config_file(os.path.join(self.dir, "front.conf" if front else "direct.conf"))
+
+    def deployment(self, front):
         port = self.network.ports if front else {**self.network.ports, "pg": self.stack.pg.port, "kafka": self.stack.kafka.port}
-        path = os.path.join(self.dir, "front.conf" if front else "direct.conf")
         tool = {"kind": "http", "allow_private": "true", "timeout_ms": "1500", "connect_timeout_ms": "700"}
         sections = {
-            "postgres": {"dsn": f"postgresql://chaos_pod@127.0.0.1:{port['pg']}/{self.stack.pg.database}"
-                                "?sslmode=disable&gssencmode=disable", "call_timeout_ms": "3000",
-                         "connect_timeout_ms": "3000"},
+            "postgres": {"call_timeout_ms": "3000", "connect_timeout_ms": "3000"},
             "redis": {"url": self.stack.redis.url},
-            "kafka": {"bootstrap.servers": f"127.0.0.1:{port['kafka']}", "socket.timeout.ms": "4000",
+            "kafka": {"socket.timeout.ms": "4000",
                       "consumer.session.timeout.ms": "6000", "consumer.heartbeat.interval.ms": "1000",
                       "reconnect.backoff.max.ms": "1000"},
-            "topics": {"prefix": PREFIX, "partitions": "8", "replication_factor": "1"},
+            "topics": {"partitions": "8", "replication_factor": "1"},
             "key.k1": {"file": os.path.join(self.dir, "key")},
             "encryption": {"write_key": "k1"},
-            "pod": {"development": "true"},
             "lease": {"ttl_ms": str(TTL_MS), "heartbeat_ms": "400", "heartbeat_timeout_ms": "500"},
             "pool": {"grace_ms": str(GRACE_MS), "workers": "2"},
             "sweep": {"interval_ms": "300", "ttl_ms": "1500"},
@@ -225,10 +225,8 @@ class World:
             "tool.denied": {**tool, "url": f"http://127.0.0.1:{port['http']}/denied?fault=close_before", "capability": "none"},
             "tool.told": {**tool, **KEY, "url": f"{remote_at}/told?delay_ms=1000"},
             "tool.told_no": {**tool, **KEY, "url": f"http://127.0.0.1:{port['http']}/no?fault=refuse&delay_ms=1000"}}
-        with open(path, "w", encoding="utf-8") as out:
-            for section, rows in sections.items():
-                out.write(f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in rows.items()) + "\n")
-        return path
+        dsn = f"postgresql://chaos_pod@127.0.0.1:{port['pg']}/{self.stack.pg.database}?sslmode=disable&gssencmode=disable"
+        return Deployment(self.binary, dsn, f"127.0.0.1:{port['kafka']}", flatten(sections), PREFIX)
 
     def extra_pod(self):
         self.extras += 1
@@ -253,13 +251,10 @@ class World:
     async def set_up(self):
         self.remote = Remote(preexec_fn=before_others)
         await self.network.start({"pg": self.stack.pg.port, "kafka": self.kafka_behind, "http": self.remote.port})
-        config = self.config(False)
-        for command in (("migrate", "--shards", "8"), ("topics", "apply")):
-            done = await self.in_thread(lambda command=command: subprocess.run(
-                [self.binary, *command, "--config", config, "--set", f"postgres.dsn={self.stack.pg.dsn}"],
-                capture_output=True, text=True, timeout=120, check=False))
-            if done.returncode:
-                raise CannotRun(f"holdfast {' '.join(command)}: {done.stderr.strip()}")
+        try:
+            await self.in_thread(self.deployment(False).install, {"postgres.dsn": self.stack.pg.dsn}, 8)
+        except AssertionError as error:
+            raise CannotRun(error) from None
         await self.sql("create role chaos_pod login in role holdfast_worker")
         if self.options.mutant:
             await self.take_out(self.options.mutant)
@@ -306,7 +301,7 @@ class World:
         """Records of the task topic that the pods' group has not stored as done."""
         from confluent_kafka import Consumer, TopicPartition
         if self.reader is None:   # one for all questions: to close one holds the interpreter, and so our proxies, for seconds
-            self.reader = Consumer({"bootstrap.servers": self.stack.kafka.bootstrap, "group.id": "holdfast-pods",
+            self.reader = Consumer({"bootstrap.servers": self.stack.kafka.bootstrap, "group.id": PREFIX + "pods",
                                     "enable.auto.commit": False, "log_level": 0})
         total = 0
         for place in self.reader.committed([TopicPartition(PREFIX + "tasks", n) for n in range(8)], timeout=15):

@@ -35,7 +35,7 @@ import topics  # noqa: E402
 from options import Options   # noqa: E402
 from oracle import judge   # noqa: E402
 from run_errors import Broken, Wrong   # noqa: E402
-from tests.lib.deployment import Deployment, execute   # noqa: E402
+from tests.lib.deployment import Deployment, execute, flatten   # noqa: E402
 from tests.lib.pod import Pod   # noqa: E402
 
 HANDLER = os.path.join(os.path.dirname(HERE), "scenario", "handlers", "steps.py")
@@ -74,27 +74,14 @@ FLOWS["parked"] = FLOWS["plan"]
 Point = collections.namedtuple("Point", "flow protocol kind number")
 
 
-async def run_program(*command, within=120):
-    process = await asyncio.create_subprocess_exec(
-        *command, stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
-    try:
-        out, _ = await asyncio.wait_for(process.communicate(), within)
-    except asyncio.TimeoutError:
-        process.kill()
-        raise Broken(f"{' '.join(command[:3])}: not within {within} s") from None
-    if process.returncode:
-        raise Broken(f"{' '.join(command[:3])} ended with {process.returncode}: {out.decode()[-500:]}")
-
-
 class CasePod(Pod):
     def __init__(self, case, name):
         super().__init__(name, os.path.join(case.dir, f"{name}.log"))
         self.case = case
         self.stopped = False
 
-    async def start(self, sections):
-        config = os.path.join(self.case.dir, f"{self.name}.conf")
-        write_config(config, sections)
+    async def start(self, direct):
+        config = self.case.deployment(direct).config_file(os.path.join(self.case.dir, f"{self.name}.conf"))
         self.launch([self.case.binary, "run", "--config", config, "--name", self.name], cwd=self.case.dir,
                     preexec_fn=stack.die_with_parent)
 
@@ -116,12 +103,6 @@ class CasePod(Pod):
         except (OSError, asyncio.TimeoutError):
             return False
         return b" 200" in line
-
-
-def write_config(path, sections):
-    with open(path, "w", encoding="utf-8") as out:
-        for section, rows in sections.items():
-            out.write(f"[{section}]\n" + "".join(f"{key} = {value}\n" for key, value in rows.items()) + "\n")
 
 
 class Case:
@@ -162,27 +143,22 @@ class Case:
 
     # ---- surroundings ----
 
-    def sections(self, direct):
+    def deployment(self, direct):
         """What a pod is configured with; direct: past the proxy."""
-        world = self.world
         port = {protocol: (front.target if direct else front.port) for protocol, front in self.fronts.items()}
         tool = {"kind": "http", "allow_private": "true", "timeout_ms": "1500", "connect_timeout_ms": "700"}
-        return {
-            "postgres": {"dsn": f"postgresql://cut_pod@127.0.0.1:{port['pg']}/{self.database}"
-                                "?sslmode=disable&gssencmode=disable",
-                         "call_timeout_ms": "4000", "connect_timeout_ms": "4000"},
+        dsn = f"postgresql://cut_pod@127.0.0.1:{port['pg']}/{self.database}?sslmode=disable&gssencmode=disable"
+        return Deployment(self.binary, dsn, f"127.0.0.1:{port['kafka']}", flatten({
+            "postgres": {"call_timeout_ms": "4000", "connect_timeout_ms": "4000"},
             "redis": {"url": f"redis://127.0.0.1:{port['redis']}/0", "prefix": f"{self.name}:"},
-            "kafka": {"bootstrap.servers": f"127.0.0.1:{port['kafka']}", "socket.timeout.ms": "5000",
+            "kafka": {"socket.timeout.ms": "5000",
                       "consumer.session.timeout.ms": "6000", "consumer.heartbeat.interval.ms": "1000",
                       "reconnect.backoff.max.ms": "1000"},
-            "topics": {"prefix": self.prefix, "partitions": "1", "replication_factor": "1"},
-            "pod": {"development": "true"},
+            "topics": {"partitions": "1", "replication_factor": "1"},
             "lease": {"ttl_ms": "2000", "heartbeat_ms": "400", "heartbeat_timeout_ms": "400"},
             "pool": {"grace_ms": str(GRACE_MS), "workers": "1", "live_ms": "0" if self.flow == "parked" else "1000"},
             "sweep": {"interval_ms": "400", "ttl_ms": "1500"},
-            "ingest": {"group": f"{self.name}-pods"},
-            "dispatch": {"claim_ttl_ms": "2500", "interval_ms": "400", "retry_ms": "200", "retry_max_ms": "1000",
-                         "group": f"{self.name}-dispatchers"},
+            "dispatch": {"claim_ttl_ms": "2500", "interval_ms": "400", "retry_ms": "200", "retry_max_ms": "1000"},
             "relay": {"lanes": "1", "shard_ttl_ms": "1500", "interval_ms": "100", "transaction_timeout_ms": "5000"},
             "admin": {"listen": "127.0.0.1:0"},
             "log": {"level": "debug"},
@@ -190,7 +166,7 @@ class Case:
             "tool.safe": {**tool, "url": f"http://127.0.0.1:{port['http']}/idem/safe",
                           "capability": "idempotency_key", "retention_ms": "3600000"},
             "tool.bare": {**tool, "url": f"http://127.0.0.1:{port['http']}/bare", "capability": "none"},
-        } | world.extra
+        }), self.prefix)
 
     async def set_up(self):
         os.makedirs(self.dir, exist_ok=True)
@@ -203,15 +179,14 @@ class Case:
             self.fronts[protocol] = await proxy.Front(protocol, targets[protocol], self.watch).start()
         await self.world.create_database(self.database)
         self.db = await self.world.connect(self.database)
-        config = os.path.join(self.dir, "admin.conf")
-        sections = self.sections(direct=True)
-        sections["postgres"]["dsn"] = self.world.stack.pg.url(self.database)
-        write_config(config, sections)
+        apply = self.deployment(direct=True).argv("topics", "apply", settings={"postgres.dsn": self.world.stack.pg.url(self.database)})
         async with self.world.topics_at_once:   # many at once would only wait for each other in the broker
-            await run_program(self.binary, "topics", "apply", "--config", config)
+            done = await self.world.in_thread(execute, apply, None)
+        if done.returncode:
+            raise Broken(f"topics apply ended with {done.returncode}: {done.stdout}{done.stderr}")
         pod = CasePod(self, "p1")
         self.pods.append(pod)
-        await pod.start(self.sections(direct=False))
+        await pod.start(direct=False)
         await self.until(pod.ready, CASE_LIMIT, "p1 is ready", Broken)
 
         async def assigned():
@@ -286,7 +261,7 @@ class Case:
     async def next_pod(self):
         pod = CasePod(self, f"p{len(self.pods) + 1}")
         self.pods.append(pod)
-        await pod.start(self.sections(direct=True))
+        await pod.start(direct=True)
         self.note(f"{pod.name} started")
 
     async def hand_back(self):
@@ -321,8 +296,8 @@ class Case:
 class World:
     """One PostgreSQL, one Kafka, one Redis for all cases."""
 
-    def __init__(self, binary, directory, extra):
-        self.binary, self.dir, self.extra = binary, directory, extra
+    def __init__(self, binary, directory):
+        self.binary, self.dir = binary, directory
         self.stack = stack.Stack("pg", "redis", "kafka", folder=os.path.join(directory, "stack"),
                                  pg={"settings": {"max_connections": 900, "autovacuum_naptime": "600s",
                                                   "shared_buffers": "256MB", "log_lock_waits": "off"}},
@@ -528,7 +503,7 @@ def main():
     signal.signal(signal.SIGTERM, stopped)
     signal.signal(signal.SIGINT, stopped)
     try:
-        world = World(os.path.abspath(options.binary), directory, {})
+        world = World(os.path.abspath(options.binary), directory)
         with world.stack:
             world.prepare()
             answer, code = asyncio.run(everything(options, world))

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.lib import stack
-from tests.package.installation import DEPLOY, ROOT, SERVICES, UNPRIVILEGED, Installation, run, tool
+from tests.package.installation import DEPLOY, ROOT, SERVICES, UNPRIVILEGED, PackageInstallation, run, tool
 
 
 @pytest.fixture(scope="session")
@@ -55,6 +55,6 @@ def postgres():
 def site(package, postgres, kafka, outside):
     folder = Path(tempfile.mkdtemp(dir=outside))
     os.chown(folder, UNPRIVILEGED.get("user", -1), -1)
-    installation = Installation(package, postgres, kafka, folder)
+    installation = PackageInstallation(package, postgres, kafka, folder)
     yield installation
     installation.close()

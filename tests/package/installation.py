@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.lib.deployment import execute
+from tests.lib.deployment import Deployment, execute
 from tests.lib.pod import Pod
 from tests.lib.stack import DEPS, die_with_parent, wait_until
 
@@ -21,6 +21,13 @@ VERSION = re.search(r"project\(holdfast VERSION (\S+)", (ROOT / "CMakeLists.txt"
 SERVICES = yaml.safe_load((DEPLOY / "compose/compose.yaml").read_text())["services"]
 UNPRIVILEGED = {"user": 65534, "group": 65534, "extra_groups": []} if os.geteuid() == 0 else {}
 PATIENCE = 180
+# The Compose file and the chart must supply these themselves.
+UNDER_TEST = (
+    "HOLDFAST_POSTGRES_DSN",
+    "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS",
+    "HOLDFAST_TOPICS_REPLICATION_FACTOR",
+    "HOLDFAST_POD_DEVELOPMENT",
+)
 
 
 def run(*command, code=0, **options):
@@ -50,35 +57,31 @@ def await_ready(pod):
     return pod
 
 
-class Installation:
+class PackageInstallation(Deployment):
+    """Configured through the environment, as the unit file, the image and the chart are."""
+
     def __init__(self, package, postgres, kafka, folder):
         self.postgres, self.folder, self.pods = postgres, folder, []
         self.name = f"d{uuid.uuid4().hex[:12]}"
         postgres.create_database(self.name)
-        self.base = {
-            "PATH": f"{package}/usr/bin:/usr/bin:/bin",
-            "HOLDFAST_TOPICS_PREFIX": f"{self.name}.",
-            "HOLDFAST_TOPICS_PARTITIONS": "1",
-            "HOLDFAST_INGEST_GROUP": f"{self.name}-pods",
-            "HOLDFAST_DISPATCH_GROUP": f"{self.name}-dispatchers",
+        options = {
+            "topics.partitions": 1,
+            "topics.replication_factor": 1,
             # For a loaded machine.
-            "HOLDFAST_POSTGRES_CONNECT_TIMEOUT_MS": "60s",
-            "HOLDFAST_POSTGRES_CALL_TIMEOUT_MS": "60s",
-            "HOLDFAST_LEASE_HEARTBEAT_TIMEOUT_MS": "50s",
-            "HOLDFAST_LEASE_TTL_MS": "120s",
+            "postgres.connect_timeout_ms": "60s",
+            "postgres.call_timeout_ms": "60s",
+            "lease.heartbeat_timeout_ms": "50s",
+            "lease.ttl_ms": "120s",
         }
-        self.bootstrap = kafka.bootstrap
+        super().__init__("holdfast", self.dsn("holdfast_pod"), kafka.bootstrap, options)
+        self.base = {name: value for name, value in self.as_environment().items() if name not in UNDER_TEST}
+        self.base["PATH"] = f"{package}/usr/bin:/usr/bin:/bin"
 
     def dsn(self, login):
         return self.postgres.url(self.name, login)
 
     def settings(self, login):
-        return {
-            "HOLDFAST_POSTGRES_DSN": self.dsn(login),
-            "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": self.bootstrap,
-            "HOLDFAST_TOPICS_REPLICATION_FACTOR": "1",
-            "HOLDFAST_POD_DEVELOPMENT": "true",
-        }
+        return self.as_environment({"postgres.dsn": self.dsn(login)})
 
     def sql(self, text):
         return self.postgres.psql(text, self.name)

@@ -12,6 +12,7 @@ import threading
 import time
 
 from language import SceneError
+from tests.lib.deployment import write_sections
 from tests.lib.pod import Pod
 from tests.lib.remote_client import Remote
 from topics import read_all
@@ -145,13 +146,7 @@ class World:
         self.sections.setdefault(section, {})[key] = value
 
     def write_config(self, directory):
-        path = os.path.join(directory, "holdfast.conf")
-        with open(path, "w", encoding="utf-8") as out:
-            for section, rows in self.sections.items():
-                out.write(f"[{section}]\n")
-                out.writelines(f"{key} = {value}\n" for key, value in rows.items())
-                out.write("\n")
-        return path
+        return write_sections(os.path.join(directory, "holdfast.conf"), self.sections)
 
     def run_command(self, *arguments, check=True, within=30):
         """A command of the product, configured as the pods are."""
