@@ -469,9 +469,9 @@ const struct command command_table[] = {
      .section = "Set up and maintain"},
     {"replay", "[APP]", 0, 1, command_replay, "check new code against the open runs",
      "Replays the open runs of APP's tasks, or of the configured workers, and lists divergent\n"
-     "runs by step. Executes no step or tool and writes nothing. Needs a worker or operator\n"
-     "login, and accepts a standby. Progress goes to standard error. Exits with 1 if a run\n"
-     "diverges. See docs/guides/sdk.md.",
+     "runs by step. Executes no step or tool and writes nothing. Needs a replayer, worker or\n"
+     "operator login, and accepts a standby. Progress goes to standard error. Exits with 1 if\n"
+     "a run diverges. See docs/guides/sdk.md.",
      OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
              {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"}),
      EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},
