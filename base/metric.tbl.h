@@ -32,10 +32,10 @@ METRIC(GAUGE, INGEST_PAUSED, "holdfast_ingest_paused", "", "1 while intake is pa
 
 /* Pool */
 METRIC(GAUGE, RUNS_HELD, "holdfast_runs_held", "", "Runs this pod holds now.")
-METRIC(GAUGE, CONTEXT_BYTES, "holdfast_context_bytes", "", "Size of the step contexts of this pod's runs. Leasing pauses at pool.max_context_bytes.")
+METRIC(GAUGE, CONTEXT_BYTES, "holdfast_context_bytes", "", "Size of the contexts of this pod's runs. Leasing pauses at pool.max_context_bytes.")
 METRIC(GAUGE, RUNS_LEFT, "holdfast_runs_left_to_others", "", "Runs that this pod skipped in the last minute because it lacks an encryption key or a tool.")
-METRIC(COUNTER, STEPS, "holdfast_steps_total", "handler,outcome", "Handler steps by outcome.")
-METRIC(HISTOGRAM, STEP_SECONDS, "holdfast_step_seconds", "handler", "Duration of a step from start to decision.")
+METRIC(COUNTER, STEPS, "holdfast_steps_total", "handler,outcome", "Handler invocations by outcome.")
+METRIC(HISTOGRAM, STEP_SECONDS, "holdfast_step_seconds", "handler", "Duration of an invocation from start to decision.")
 METRIC(COUNTER, COMMIT, "holdfast_commit_total", "outcome", "Items of group commits by outcome.")
 METRIC(HISTOGRAM, COMMIT_BATCH_SECONDS, "holdfast_commit_batch_seconds", "", "Duration of a group commit statement.")
 METRIC(HISTOGRAM, COMMIT_BATCH_ITEMS, "holdfast_commit_batch_items", "", "Items in a group commit.")

@@ -66,7 +66,7 @@ OPTION(lease, ttl_ms, INT, "30000", 500, 600000, "ms", 0,
        "How long a run stays with a pod that does not renew: the takeover time for a frozen or unreachable pod")
 OPTION(lease, heartbeat_ms, INT, "5000", 50, 300000, "ms", 0, "How often held leases are renewed")
 OPTION(lease, heartbeat_timeout_ms, INT, "2000", 50, 300000, "ms", 0,
-       "Timeout of a lease renewal. After a timeout, the affected steps are stopped")
+       "Timeout of a lease renewal. After a timeout, the affected runs are stopped")
 OPTION(lease, takeover_grace_ms, INT, "750", 0, 600000, "ms", 0,
        "How long this pod's heartbeat connection may stay closed before other pods take over its runs. 0: always wait for ttl_ms")
 
@@ -75,9 +75,9 @@ OPTION(pool, workers, INT, "4", 1, 256, "", 0, "Threads that evaluate plans and 
 OPTION(pool, queue, INT, "2048", 1, 1000000, "", 0, "Capacity of each queue between the pool's threads")
 OPTION(pool, max_running, INT, "1000", 1, 100000, "", 0, "Maximum number of runs leased by this pod")
 OPTION(pool, max_context_bytes, INT, "268435456", 1, 1000000000000, "bytes", 0,
-       "Combined size of step contexts at which this pod stops leasing further runs. The last batch can exceed it")
+       "Combined size of the run contexts at which this pod stops leasing further runs. The last batch can exceed it")
 OPTION(pool, grace_ms, INT, "10000", 0, 3600000, "ms", 0,
-       "Time that steps have to finish after SIGTERM, before their runs are released")
+       "Time that invocations have to finish after SIGTERM, before their runs are released")
 OPTION(pool, lease_on_submit, BOOL, "true", 0, 0, "", 0, "Start a new task in the transaction that stores it, if its handler has a free slot and no queue")
 OPTION(pool, live_ms, INT, "1000", 0, 60000, "ms", 0,
        "Time for which a waiting run keeps its lease before it parks. 0: it parks at once, and its calls are claimed separately")
