@@ -149,11 +149,11 @@ def test_a_lost_answer_is_asked_again(db):
     token = uuid.uuid4()
     first = claim_queries(db, "q1", token=token)
     again = claim_queries(db, "q1", token=token)
-    assert [(r.operation_id, r.outcome, r.queries) for r in again] == [(r.operation_id, "claimed", 1) for r in first]
+    assert {r.operation_id: (r.outcome, r.queries) for r in again} == {r.operation_id: ("claimed", 1) for r in first}
     assert [r.query_until for r in again] == [r.query_until for r in first] # extends nothing
     record_query(db, {"operation_id": first[0].operation_id, "owner": "q1", "query": 1, "retry_ms": 0})
     again = claim_queries(db, "q1", token=token)
-    assert [r.outcome for r in again] == ["token_used", "claimed"] # and takes nothing new
+    assert {r.operation_id: r.outcome for r in again} == {first[0].operation_id: "token_used", first[1].operation_id: "claimed"} # and takes nothing new
     with pytest.raises(psycopg.errors.InvalidParameterValue):
         claim_queries(db, "q2", token=token)
     empty = uuid.uuid4()

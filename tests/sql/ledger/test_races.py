@@ -117,7 +117,8 @@ def test_one_token_asked_twice_at_once(db, other, end):
     second = call.result()
     assert len(second) == 2 and all(c.outcome == "claimed" for c in second)
     if end == "COMMIT":
-        assert [(c.operation_id, c.revision) for c in second] == [(c.operation_id, c.revision) for c in first]
+        # A repetition returns the rows in the order in which the first call happened to update them.
+        assert {(c.operation_id, c.revision) for c in second} == {(c.operation_id, c.revision) for c in first}
     assert db.one("SELECT count(*) FROM holdfast.tool_operations WHERE status = 'dispatching'") == 2
 
 
