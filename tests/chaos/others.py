@@ -15,6 +15,7 @@ from database import Database, item
 EVERY_S = 0.2
 # A pod may be stopped with a request in its hands, and go on: what a person is told by the remote before that is no fact.
 AGE_S = 10
+SWEEP_WAIT_S = 1   # a few sweep intervals
 
 
 class Others:
@@ -106,16 +107,23 @@ class Others:
 
     def person_approves(self):
         """Approves one call and denies one of each kind; half of the calls are left to time out.
-        One tool needs approval only half of the time."""
-        for status, decision in (("prepared", "approved"), ("prepared", "denied"), ("unknown", "denied")):
-            for operation in self.some(f"o.status = '{status}' and o.approval = 'pending' and hashtext(operation_id) % 2 = 0", 1):
+        One tool needs approval only during this turn, so that its unsent calls begin to wait while they can be denied."""
+        rule = {"gated_later": {"approval": "required", "approval_timeout_ms": 4000}}
+        self.db.call("require_approval", p_query=(Jsonb(rule), "jsonb"))
+        end = time.monotonic() + SWEEP_WAIT_S
+        while not self.awaiting_approval("unknown") and time.monotonic() < end:
+            time.sleep(0.1)
+        for status, decision in (("unknown", "denied"), ("prepared", "approved"), ("prepared", "denied")):
+            for operation in self.awaiting_approval(status):
                 self.db.call("admin_decide_approval", p_query=(Jsonb({
                     "operation": operation.operation_id, "digest": operation.request_digest, "decision": decision,
                     "by": "chaos", "reason": "chaos"}), "jsonb"))
-        if time.monotonic() % 8 < 4:
-            self.db.call("require_approval", p_query=(Jsonb({"gated_later": {"approval": "required", "approval_timeout_ms": 4000}}), "jsonb"))
-        else:
-            self.db.call("admin_lift_approval", p_query=(Jsonb({"tool": "gated_later"}), "jsonb"))
+        self.db.call("admin_lift_approval", p_query=(Jsonb({"tool": "gated_later"}), "jsonb"))
+
+    def awaiting_approval(self, status):
+        return self.db.sql("select o.* from holdfast.pending_approvals p join holdfast.tool_operations o using (operation_id)"
+                           f" where o.status = '{status}' and p.expires_at > clock_timestamp() and hashtext(operation_id) % 2 = 0"
+                           " order by p.expires_at desc limit 1")
 
     # ---- what is wrong ----
 
