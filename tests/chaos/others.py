@@ -93,7 +93,7 @@ class Others:
     def person_decides(self):
         """What waits for one; and what would be tried again for hours, where nobody ever gets through or is served."""
         doubts = self.some("o.status = 'unknown' and o.attempts > o.attempts_not_sent and case when capability = 'none' then o.updated_at"
-                           " when tool_name in ('shut', 'closed', 'told_no', 'strict') then o.created_at end"
+                           " when tool_name in ('shut', 'closed', 'gated_later', 'told_no', 'strict') then o.created_at end"
                            f" < clock_timestamp() - interval '{AGE_S} s'", 50)
         known = [self.books(operation) for operation in doubts]
         self.decide("resolve", doubts, p_verdict=([verdict or "failed_final" for verdict, _ in known], "text[]"),
