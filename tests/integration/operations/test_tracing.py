@@ -169,7 +169,8 @@ class TestWithCollector:
                 0,
             )
             assert run.start_time_unix_nano < span.end_time_unix_nano
-        assert [attributes(span)["holdfast.epoch"] for span in spans[1::2]] == [1, 1]
+        # The run parks, and resumes under a new epoch, if the call takes longer than pool.live_ms.
+        assert [attributes(span)["holdfast.epoch"] for span in spans[1::2]] in ([1, 1], [1, 2])
         assert sink.headers["/tool"]["traceparent"] == f"00-{TRACE}-{spans[2].span_id.hex()}-01"
         assert sink.resource.items() >= {"service.name": "orders", "team": "a,b"}.items()
         assert "secret" not in str(sink.spans)
