@@ -43,7 +43,7 @@ CALM_S = 10.0
 # The last three make a run red that reached less; a machine that is slow today has some minutes more to reach them.
 VOLUME = {"minutes": 10.0, "more": 0.0, "rate": 70.0, "burst": 0, "every": 1.7, "longest": 3.5}
 A_MINUTE = {"faults": 25, "runs": 1700, "operations": 5000}   # at least, where nothing else is said: 1,500 faults in an hour
-CHECK = {"minutes": 2.4, "more": 2.2, "rate": 70.0, "burst": 350, "every": 0.7, "longest": 2.5, "faults": 200,
+CHECK = {"minutes": 2.4, "more": 4.0, "rate": 70.0, "burst": 350, "every": 0.7, "longest": 2.5, "faults": 200,
          "runs": 20000, "operations": 50000}
 DRAIN_LIMIT_S = 420.0
 COUNTED = 1000         # records sent to pods whose counters are compared

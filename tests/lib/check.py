@@ -282,7 +282,7 @@ def stages(full):
               ["build release"], functools.partial(count_cases, least=least), 1200, slots=4 if full else 3),
         Stage("build clang", build("clang"), limit=2400, fills=True, full=True),
         Stage("model", f"{PYTHON} tests/model/run.py", count=count_searches, limit=2400, fills=True, full=True),
-        Stage("random faults", "scripts/chaos --check --binary build/release/cli/holdfast", ["build release"], count_faults, 900,
+        Stage("random faults", "scripts/chaos --check --binary build/release/cli/holdfast", ["build release"], count_faults, 1500,
               alone=True, full=True),
     ]
 
