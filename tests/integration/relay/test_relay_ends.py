@@ -10,6 +10,7 @@ from tests.lib.raw_kafka import identity_of
 from tests.lib.stack import wait_until
 
 ONE_LANE = "[relay]\nlanes = 1\nshard_ttl_ms = 500\ntransaction_timeout_ms = 60000"
+FIRST_BATCH = 16  # FIRST_LIMIT in relay.c
 
 
 @pytest.fixture(scope="module")
@@ -51,12 +52,18 @@ def in_flight(house):  # noqa: F811
     runs(house, SHARDS)
     drained(house)
     first.stop()  # its batches are known to be deleted: what comes now is an ordinary start
-    before = house.written("results")
+    before = {name: house.written(name) for name in ("results", "relay")}
+
+    def added(name):
+        return [now - then for now, then in zip(house.written(name), before[name])]
     runs(house, 16, steps=1)
     house.arm("relay.before_kafka_commit", "hold")
     pod = house.pod(ONLY_RELAY, ONE_LANE)
     house.await_reached("relay.before_kafka_commit", 60)
-    wait_until(lambda: all(now > then for now, then in zip(house.written("results"), before)), 60, "both have some of it")
+    # Each batch has one identity. An event that is still unsent when its broker stops would abort the batch.
+    events = FIRST_BATCH * sum(added("relay"))
+    wait_until(lambda: sum(added("results")) == events, 60, f"all {events} events are written")
+    assert all(added("results")), "both have some of it"
     return pod, outbox(house)
 
 
