@@ -13,6 +13,7 @@ from tests.lib.stack import DEPS, ROOT
 COMMITS = {
     "0.1.0": "d87e2cc2bba63514b82b722675c31c01e4939502",
     "0.2.0": "a06ea03c9db0a67e87a7946e94cb0c41db78df9a",
+    "0.3.0": "3b997e7731d1eeb51b1b168b21103d57b2429875",
 }
 
 

@@ -5,12 +5,16 @@ import json
 import os
 import signal
 import sys
+import urllib.error
+import urllib.parse
 import urllib.request
 from pathlib import Path
 
 import psycopg
 from stack import ROOT, free_port
 from world import ScenePod, World
+
+from tests.lib.pod import Pod
 
 NEW = os.path.abspath(os.environ.get("HOLDFAST_TEST_BINARY", f"{ROOT}/build/debug/cli/holdfast-test"))
 PATIENCE = 120
@@ -76,7 +80,8 @@ class Rollout:
     def __init__(self, world, old, new):
         self.world, self.old, self.new = world, old, new
         self.folder = Path(world.dir)
-        self.inputs, self.ports = {}, {}
+        self.connection = psycopg.connect(world.dsn, autocommit=True, prepare_threshold=None)
+        self.inputs, self.ports, self.responses = {}, {}, []
         self.bank = world.remotes["bank"] = world.services.remote(world, "bank")
         (self.folder / "key").write_text(os.urandom(32).hex())
         # A slow machine must not interrupt a step or make the outcome of a payment unknown.
@@ -96,8 +101,7 @@ class Rollout:
         }
 
     def sql(self, query, *values):
-        with psycopg.connect(self.world.dsn) as connection:
-            return connection.execute(query, values or None).fetchall()
+        return self.connection.execute(query, values or None).fetchall()
 
     def cli(self, binary, *arguments, dsn=None, check=True):
         self.world.binary = binary
@@ -120,6 +124,38 @@ class Rollout:
     def stop(self, name):
         self.world.pods[name].signal(signal.SIGTERM)
         return self.world.pods[name].process.wait(PATIENCE)
+
+    def serve(self, binary):
+        """Replaces the API server."""
+        if "api" in self.world.pods:
+            self.stop("api")
+        self.api_port, dsn = free_port(), self.world.services.dsn_of(self.world, "operator")
+        options = (f"--set=api.listen=127.0.0.1:{self.api_port}", f"--set=postgres.dsn={dsn}")
+        command = [binary, "serve", "--config", self.world.write_config(self.world.dir), *options]
+        self.world.pods["api"] = Pod("api", self.folder / "api.log").launch(command)
+
+        def listening():
+            try:
+                return self.api("/session")
+            except urllib.error.URLError:
+                return False
+
+        self.wait("the API", listening)
+
+    def api(self, route, name="", body=None):
+        """Calls a route of the released OpenAPI document; `name` replaces its parameter."""
+        path = "/".join(
+            urllib.parse.quote(name, safe="") if part.startswith("{") else part for part in route.split("/")
+        )
+        request = urllib.request.Request(
+            f"http://127.0.0.1:{self.api_port}/api/v1{path}",
+            data=body and json.dumps(body).encode(),
+            headers={"Content-Type": "application/json"},
+        )
+        with urllib.request.urlopen(request, timeout=PATIENCE) as response:
+            answer = json.load(response)
+            self.responses.append((request.get_method().lower(), f"/api/v1{route}", str(response.status), answer))
+        return answer
 
     def submit(self, task, handler="agent", **value):
         self.inputs[task] = value | {"note": f"note of {task}"}

@@ -5,16 +5,11 @@ import os
 import shutil
 import subprocess
 import sys
-import urllib.error
-import urllib.parse
-import urllib.request
 from pathlib import Path
 
-from release import compile_typescript, released_clients
+from release import released_clients
 from rollout import PATIENCE, Rollout
-from stack import DEPS, ROOT, free_port
-
-from tests.lib.pod import Pod
+from stack import ROOT
 
 APPS = Path(__file__).with_name("apps")
 LANGUAGES = ("py", "ts")
@@ -60,21 +55,14 @@ class Sdk:
         )
 
 
-def current_typescript(folder):
-    shutil.copytree(Path(ROOT, "sdk/typescript"), folder, ignore=shutil.ignore_patterns("node_modules", "dist"))
-    (folder / "node_modules").symlink_to(Path(DEPS, "typescript/node_modules").resolve())
-    compile_typescript(folder)
-    return folder
-
-
 class SdkRollout(Rollout):
-    def __init__(self, world, old, new):
+    def __init__(self, world, old, new, typescript):
         super().__init__(world, old, new)
         self.release = released_clients("0.2.0")
         self.old_sdk = Sdk(self.folder / "old-sdk", self.release, self.release / "sdk/typescript")
-        self.new_sdk = Sdk(self.folder / "new-sdk", Path(ROOT), current_typescript(self.folder / "package"))
+        self.new_sdk = Sdk(self.folder / "new-sdk", Path(ROOT), typescript)
         self.effects, self.changed = self.folder / "effects", ""
-        self.responses, self.results = [], {}
+        self.results = {}
         del world.sections["handler.agent"], world.sections["handler.decimals"]
 
     def start_with(self, name, binary, sdk):
@@ -97,38 +85,6 @@ class SdkRollout(Rollout):
             check=True,
         )
         return json.loads(done.stdout)
-
-    def serve(self, binary):
-        """Replaces the API server."""
-        if "api" in self.world.pods:
-            self.stop("api")
-        self.api_port, dsn = free_port(), self.world.services.dsn_of(self.world, "operator")
-        options = (f"--set=api.listen=127.0.0.1:{self.api_port}", f"--set=postgres.dsn={dsn}")
-        command = [binary, "serve", "--config", self.world.write_config(self.world.dir), *options]
-        self.world.pods["api"] = Pod("api", self.folder / "api.log").launch(command)
-
-        def listening():
-            try:
-                return self.api("/session")
-            except urllib.error.URLError:
-                return False
-
-        self.wait("the API", listening)
-
-    def api(self, route, name="", body=None):
-        """Calls a route of the released OpenAPI document; `name` replaces its parameter."""
-        path = "/".join(
-            urllib.parse.quote(name, safe="") if part.startswith("{") else part for part in route.split("/")
-        )
-        request = urllib.request.Request(
-            f"http://127.0.0.1:{self.api_port}/api/v1{path}",
-            data=body and json.dumps(body).encode(),
-            headers={"Content-Type": "application/json"},
-        )
-        with urllib.request.urlopen(request, timeout=PATIENCE) as response:
-            answer = json.load(response)
-            self.responses.append((request.get_method().lower(), f"/api/v1{route}", str(response.status), answer))
-        return answer
 
     def read_api(self):
         run, operation = self.sql("SELECT run_id::text, operation_id FROM holdfast.tool_operations ORDER BY 2")[0]

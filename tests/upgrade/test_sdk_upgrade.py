@@ -12,10 +12,10 @@ from world import always
 
 
 @pytest.fixture(scope="module")
-def rollout(services, tmp_path_factory):
+def rollout(services, typescript, tmp_path_factory):
     old = released_binary("0.2.0")
     with installation(services, "sdk", tmp_path_factory.mktemp("sdk"), old) as world:
-        made = SdkRollout(world, old, NEW)
+        made = SdkRollout(world, old, NEW, typescript)
         made.populate()
         made.migrate()
         made.finish()

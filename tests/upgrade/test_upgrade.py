@@ -11,7 +11,9 @@ from rollout import NEW, Rollout, fields, installation
 from world import always
 
 
-@pytest.fixture(scope="module", params=[pytest.param("0.1.0", marks=pytest.mark.full), "0.2.0"])
+@pytest.fixture(
+    scope="module", params=[*(pytest.param(old, marks=pytest.mark.full) for old in ("0.1.0", "0.2.0")), "0.3.0"]
+)
 def release(request):
     return request.param
 

@@ -1,0 +1,7 @@
+module orders
+
+go 1.26.0
+
+require holdfast.local/holdfast v0.3.0
+
+replace holdfast.local/holdfast => ../../../sdk/go

@@ -1,0 +1,176 @@
+"""Parks runs of all four SDKs with release 0.3.0, migrates, and finishes one cohort on each mix of pods and SDKs."""
+
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+from release import cached, released_clients
+from rollout import PATIENCE, Rollout
+from stack import ROOT
+
+from tests.sdk.java.fixtures import QUICK, class_path, jars, javac
+
+APPS = Path(__file__).with_name("apps_030")
+LANGUAGES = ("py", "ts", "go", "java")
+COHORTS = ("old_pod", "mixed", "new_sdk", "old_sdk")
+# The state of a run during the migration.
+PARKS = ("signals", "backlog", "event", "approval", "stream", "failed", "rollback")
+UNPARKED = """
+    SELECT task_id FROM unnest(%s::text[]) t(task_id)
+    EXCEPT SELECT task_id FROM holdfast.pending_approvals
+    EXCEPT SELECT task_id FROM holdfast.agent_runs JOIN holdfast.event_waits USING (run_id)
+    EXCEPT SELECT task_id FROM holdfast.agent_runs WHERE status = 'failed' OR wait_signal IN ('go', 'ask')"""
+
+
+def call(method, *arguments, **options):
+    return method, arguments, options
+
+
+def compile_java(tree, target):
+    javac(target, jars("java"), tree / "sdk/java/src")
+
+
+def workers(folder, tree, typescript, java):
+    """Builds the applications in `folder` with the SDKs of one source tree, and returns their commands."""
+    shutil.copytree(APPS, folder)
+    (folder / "node_modules").mkdir()
+    (folder / "node_modules/holdfast-sdk").symlink_to(typescript)
+    build = ["go", "build", "-buildvcs=false", "-o", folder / "app", APPS / "main.go"]
+    subprocess.run(build, cwd=tree / "sdk/go", check=True)
+    return {
+        "py": ["env", f"PYTHONPATH={tree}/sdk/python/src", sys.executable, "-m", "holdfast", folder / "app.py"],
+        "ts": ["node", folder / "app.mjs"],
+        "go": [folder / "app"],
+        "java": ["java", *QUICK, "-cp", class_path(*java, *jars("java", "jackson-*.jar")), "Orders"],
+    }
+
+
+class Rollout030(Rollout):
+    def __init__(self, world, old, new, typescript):
+        super().__init__(world, old, new)
+        self.release, self.effects = released_clients("0.3.0"), self.folder / "effects"
+        old_java = cached("0.3.0", "java", lambda _, target: compile_java(self.release, target))
+        classes, new_java = self.folder / "classes", self.folder / "java"
+        javac(classes, [old_java, *jars("java")], APPS)  # not recompiled for the new SDK
+        compile_java(Path(ROOT), new_java)
+        self.old_sdk = workers(
+            self.folder / "old-sdk", self.release, self.release / "sdk/typescript", (classes, old_java)
+        )
+        self.new_sdk = workers(self.folder / "new-sdk", Path(ROOT), typescript, (classes, new_java))
+        self.replies, self.payments = {}, f"{world.prefix}payments"
+        admin = AdminClient({"bootstrap.servers": world.bootstrap})
+        admin.create_topics([NewTopic(self.payments, 1, 1)])[self.payments].result(PATIENCE)
+        del world.sections["handler.agent"], world.sections["handler.decimals"]
+        world.set("log", "level", "info")
+        world.set("encryption", "write_key", "k1")
+        world.sections["source.paid"] = {"topic": self.payments, "action": "event", "event": "paid", "event_key": "key"}
+
+    def start_with(self, name, binary, sdk):
+        commands = {language: shlex.join(map(str, words)) for language, words in sdk.items()}
+        settings = (f"worker.{key}.command=EFFECTS={self.effects} exec {command}" for key, command in commands.items())
+        self.start(name, binary, *settings)
+
+    def client(self, calls):
+        """Runs the released Python client."""
+        environment = {
+            "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": self.world.bootstrap,
+            "HOLDFAST_TOPICS_PREFIX": self.world.prefix,
+            "HOLDFAST_CLIENT_API": f"http://127.0.0.1:{self.api_port}",
+            "PYTHONPATH": str(self.release / "sdk/python/src"),
+        }
+        output = subprocess.check_output(
+            [sys.executable, APPS / "client.py"],
+            input=json.dumps(calls).encode(),
+            env=os.environ | environment,
+            timeout=2 * PATIENCE,
+        )
+        return json.loads(output)
+
+    @staticmethod
+    def tasks(cohorts=COHORTS, parks=PARKS):
+        return [f"{cohort}-{language}-{park}" for cohort in cohorts for language in LANGUAGES for park in parks]
+
+    @staticmethod
+    def item(task, number):
+        _, language, park = task.split("-")
+        if park == "signals":
+            return call("signal", task, "item", f"secret {number}")
+        return call("signal_or_start", task, "item", f"secret {number}", task=f"{language}_order", input={"park": park})
+
+    def pay(self, cohorts, key):
+        producer = Producer({"bootstrap.servers": self.world.bootstrap})
+        for task in self.tasks(cohorts, ["event"]):
+            producer.produce(self.payments, json.dumps({"n": f"secret {key}"}), f"{task}-{key}")
+        assert producer.flush(PATIENCE) == 0
+
+    def await_none(self, remaining):
+        self.world.wait(lambda: f"still waiting for {remaining()}", lambda: not remaining(), PATIENCE)
+
+    def populate(self):
+        self.start_with("old", self.old, self.old_sdk)
+        self.serve(self.old)
+        calls = []
+        for task in self.tasks():
+            _, language, park = task.split("-")
+            handler = f"{language}_{'saga' if park == 'rollback' else 'order'}"
+            if park != "backlog":
+                calls.append(call("submit", handler, {"park": park}, task_id=task))
+            if park in ("signals", "backlog"):
+                calls += [self.item(task, number) for number in range(3)]
+        self.client(calls)
+        self.pay(COHORTS, "early")
+        self.await_none(lambda: self.sql(UNPARKED, self.tasks()))
+        self.wait(
+            "ingest", lambda: not any(self.world.services.lag(self.world, name) for name in ("tasks", "payments"))
+        )
+
+    def migrate(self):
+        """The old pod keeps running."""
+        self.cli(self.new, "migrate", dsn=self.world.dsn)
+        self.cli(self.new, "topics", "apply")
+
+    def send(self, cohort):
+        """Wakes the runs that wait for a Kafka record."""
+        calls = [self.item(task, 3) for task in self.tasks([cohort], ["signals", "backlog"])]
+        calls += [call("signal", task, "go", "go") for task in self.tasks([cohort], ["signals", "backlog", "rollback"])]
+        self.client(calls + [call("retry", task) for task in self.tasks([cohort], ["failed"])])
+        self.pay([cohort], "late")
+
+    def complete(self, cohort):
+        """Wakes the other runs through the API, and waits for the whole cohort."""
+        pending = """SELECT operation_id, o.request_digest FROM holdfast.pending_approvals a
+                       JOIN holdfast.tool_operations o USING (operation_id) WHERE a.task_id = ANY(%s)"""
+        approvals = [call("approve", *row) for row in self.sql(pending, self.tasks([cohort]))]
+        assert len(approvals) == len(LANGUAGES)
+        asked = self.tasks([cohort], ["stream"])
+        replies = self.client([call("request", task, "ask", task) for task in asked] + approvals)
+        self.replies |= zip(asked, replies, strict=False)
+        ends = ("run.succeeded", "submission.rolled_back")
+        self.await_none(lambda: set(self.tasks([cohort])) - {event["task_id"] for event in self.events(*ends)})
+
+    def finish(self):
+        self.send("old_pod")
+        self.complete("old_pod")
+        self.serve(self.new)
+        self.start_with("new", self.new, self.new_sdk)
+        self.send("mixed")
+        self.complete("mixed")
+        assert self.stop("old") == 0
+        self.send("new_sdk")
+        self.complete("new_sdk")
+        assert self.stop("new") == 0
+        self.send("old_sdk")  # these records wait in Kafka
+        self.start_with("new_with_old_sdk", self.new, self.old_sdk)
+        self.complete("old_sdk")
+        self.await_published()
+        assert self.stop("new_with_old_sdk") == 0
+
+    def events(self, *types):
+        events = (json.loads(record["value"]) for record in self.world.reader("results").all())
+        return [event for event in events if event["type"] in types]
