@@ -34,7 +34,8 @@ int worker_hello_protocol(struct span hello)
     int64_t protocol = 0;
     bool stated = json_parse(hello, NULL, arena, &value, &error) &&
                   json_integer(json_get(value, "protocol"), &protocol);
-    return stated && protocol == WORKER_PROTOCOL_MAX ? WORKER_PROTOCOL_MAX : WORKER_PROTOCOL;
+    bool known = stated && protocol >= WORKER_PROTOCOL && protocol <= WORKER_PROTOCOL_MAX;
+    return known ? (int)protocol : WORKER_PROTOCOL;
 }
 
 struct declarations {

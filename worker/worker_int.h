@@ -6,7 +6,7 @@
 #include "base/supervisor.h"
 #include "worker/worker.h"
 
-enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 2, CALL_BUCKETS = 1024 };
+enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 3, CALL_BUCKETS = 1024 };
 
 struct call_list {
     struct worker_call *first, *last;

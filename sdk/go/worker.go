@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	protocol          = 2
+	protocol          = 3
 	inputFD, outputFD = 3, 4
 	maxKeptRuns       = 1000
 	maxQueuedBytes    = 1 << 20
@@ -48,7 +48,7 @@ func (a *App) servePod() error {
 		return errors.New(`a pod must start this program: run "holdfast up PACKAGE", or set it as the command of a [worker.NAME] section`)
 	}
 	if highest, _ := strconv.Atoi(os.Getenv("HOLDFAST_WORKER_PROTOCOL_MAX")); highest < protocol {
-		return errors.New("this SDK needs holdfast 0.3.0 or later; upgrade the pod")
+		return errors.New("this SDK needs holdfast 0.4.0 or later; upgrade the pod")
 	}
 	// Programs that the application starts are not workers.
 	os.Unsetenv("HOLDFAST_WORKER_PROTOCOL")

@@ -144,7 +144,7 @@ def test_a_restarted_worker_cannot_change_its_declarations(cluster, tmp_path):
 
 
 def test_the_sdks_refuse_a_pod_that_is_too_old(python_site, node_project):
-    env = os.environ | {"HOLDFAST_WORKER_PROTOCOL": "1"}
+    env = os.environ | {"HOLDFAST_WORKER_PROTOCOL": "1", "HOLDFAST_WORKER_PROTOCOL_MAX": "2"}
     for command in python_worker(python_site, APPS / "conformance.py"), f"node {node_project}/conformance.mjs":
         done = subprocess.run(command, shell=True, env=env, capture_output=True, text=True, check=False)
-        assert done.returncode == 1 and "needs holdfast 0.3.0 or later" in done.stderr
+        assert done.returncode == 1 and "needs holdfast 0.4.0 or later" in done.stderr

@@ -14,7 +14,7 @@ import { noteDefaults } from "./requests.js";
 import { scope } from "./scope.js";
 import { answer, TOOL_VERBS } from "./tools.js";
 
-const PROTOCOL = 2;
+const PROTOCOL = 3;
 const INPUT_FD = 3;
 const OUTPUT_FD = 4;
 const KEPT_RUNS = 1000;
@@ -118,7 +118,7 @@ class Worker {
 /** Serves the pod, and exits when it closes the input pipe. */
 export function serve(app: App): void {
   if (Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX ?? 1) < PROTOCOL) {
-    console.error("holdfast: this SDK needs holdfast 0.3.0 or later; upgrade the pod or install the SDK of its release");
+    console.error("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release");
     process.exit(1);
   }
   captureOutput();

@@ -32,7 +32,7 @@ def test_slow_unit_tests(java_app):
 
 
 def test_a_worker_that_no_pod_started_says_so(java_app):
-    for environment, advice in ({}, "holdfast up"), ({"HOLDFAST_WORKER_PROTOCOL_MAX": "2"}, "start java directly"):
+    for environment, advice in ({}, "holdfast up"), ({"HOLDFAST_WORKER_PROTOCOL_MAX": "3"}, "start java directly"):
         started = {"HOLDFAST_WORKER_PROTOCOL": "1"} if environment else {}
         done = subprocess.run(
             java_app("polyglot"), env=os.environ | environment | started, capture_output=True, text=True, check=False
@@ -48,7 +48,7 @@ def jar(java_app, tmp_path_factory):
 @pytest.mark.full
 def test_the_build_id_follows_the_contents_of_the_class_path(java_app, jar, tmp_path):
     def build_id(*places):
-        environment = os.environ | {"HOLDFAST_WORKER_PROTOCOL": "1", "HOLDFAST_WORKER_PROTOCOL_MAX": "2"}
+        environment = os.environ | {"HOLDFAST_WORKER_PROTOCOL": "1", "HOLDFAST_WORKER_PROTOCOL_MAX": "3"}
         command = "java", *QUICK, "-cp", class_path(*places), "apps.Shop"
         hello = run("sh", "-c", '"$@" 3<&0 4>&1 >&2', "sh", *command, input="", env=environment)
         return json.loads(hello.split(" ", 2)[2])["build"]

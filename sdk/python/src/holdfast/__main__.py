@@ -49,7 +49,7 @@ def main() -> None:
             f'a pod must start this command: run "holdfast up {target}", or set it as the command of a [worker.NAME] section'
         )
     if int(os.environ.get("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) < _worker.PROTOCOL:
-        sys.exit("holdfast: this SDK needs holdfast 0.3.0 or later; upgrade the pod or install the SDK of its release")
+        sys.exit("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release")
     for fd in (_worker.INPUT_FD, _worker.OUTPUT_FD):
         os.set_inheritable(fd, False)
     _logs.capture()

@@ -19,7 +19,7 @@ from .context import Context, SyncContext
 from .errors import Fail
 from .hooks import around_task
 
-PROTOCOL = 2
+PROTOCOL = 3
 INPUT_FD, OUTPUT_FD = 3, 4
 _KEPT_RUNS = 1000
 _KEPT_SECONDS = 600

@@ -17,7 +17,7 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /** The worker process: its hooks, and the pipes to the pod. */
 public final class Transport {
-    static final int PROTOCOL = 2;
+    static final int PROTOCOL = 3;
 
     private final OutputStream output;
     private final ReentrantLock writing = new ReentrantLock();
@@ -34,7 +34,7 @@ public final class Transport {
                             + " a [worker.NAME] section");
             return 2;
         } else if (Integer.parseInt(System.getenv().getOrDefault("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) < PROTOCOL) {
-            System.err.println("holdfast: this SDK needs holdfast 0.3.0 or later; upgrade the pod");
+            System.err.println("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod");
             return 2;
         } else if (!isPipe("/dev/fd/3") || !isPipe("/dev/fd/4")) {
             System.err.println(
