@@ -62,6 +62,7 @@ def check_one_payment(stack, bank, asked):
     assert stack.one("SELECT result->>'receipt' FROM holdfast.tool_operations WHERE status = 'succeeded'") == "R-1"
 
 
+@pytest.mark.full
 def test_the_example_in_chromium(build, python_site, model, bank):
     asked, port = script(model), free_port()
     with billing(build, EXAMPLE / "app.py", model, bank, PYTHONPATH=python_site) as stack:

@@ -1,23 +1,34 @@
-"""A pytest plugin that applies tests/full-only.txt and records how long each test takes."""
+"""A pytest plugin that selects the cases that run only with scripts/check --full, and records how long each test takes."""
 
 import collections
-import fnmatch
 from pathlib import Path
 
 import pytest
 
-TESTS = Path(__file__).resolve().parents[1]
-PATTERNS = [line for line in (TESTS / "full-only.txt").read_text().splitlines() if line and not line.startswith("#")]
+
+def is_full_scenario(path):
+    return "# check: full" in Path(path).read_text(encoding="utf-8").splitlines()
 
 
-def full_only(test, patterns=PATTERNS):
-    """`test` is a pytest node ID or a scenario file, relative to tests/. The last matching pattern decides."""
-    names = (test, test.partition("[")[0], test.partition("::")[0])
-    for pattern in reversed(patterns):
-        glob = pattern.removeprefix("!").replace("[", "[[]")
-        if any(fnmatch.fnmatchcase(name, glob) for name in names):
-            return not pattern.startswith("!")
-    return False
+def case_names(item):
+    """A case is named by its ID, or by any of its string parameters."""
+    spec = getattr(item, "callspec", None)
+    return {spec.id, *(value for value in spec.params.values() if isinstance(value, str))} if spec else set()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem():
+    """Applies `full_cases` and `full_except`. This hook sees all cases of a function, even if only one is selected."""
+    made = yield
+    cases = [item for item in made if isinstance(item, pytest.Function)] if isinstance(made, list) else []
+    for name, named_are_full in (("full_cases", True), ("full_except", False)):
+        if cases and (marker := cases[0].get_closest_marker(name)):
+            if unknown := set(marker.args).difference(*map(case_names, cases)):
+                raise pytest.Collector.CollectError(f"{cases[0].originalname}: {name} names no case: {sorted(unknown)}")
+            for case in cases:
+                if bool(case_names(case) & set(marker.args)) == named_are_full:
+                    case.add_marker(pytest.mark.full)
+    return made
 
 
 class Durations:
@@ -40,8 +51,3 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     if config.option.durations_file and not hasattr(config, "workerinput"):
         config.pluginmanager.register(Durations(config.option.durations_file))
-
-
-def pytest_itemcollected(item):
-    if full_only(item.nodeid.removeprefix("tests/")):
-        item.add_marker(pytest.mark.full)

@@ -1,21 +1,71 @@
-"""Which tests the default check leaves to --full."""
+"""Which tests the default check leaves to --full. It may leave none that proves a guarantee."""
 
-import fnmatch
 import re
+import subprocess
+import sys
+from pathlib import Path
 
-from tests.lib.selection import PATTERNS, TESTS, full_only
+import pytest
+
+from tests.lib.selection import is_full_scenario
+
+ROOT = Path(__file__).resolve().parents[2]
+SAMPLE = """
+import pytest
+
+@pytest.mark.{marker}
+@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("language", ["go", "java"])
+def test_sample(language, size):
+    pass
+"""
 
 
-def test_patterns_name_files_functions_or_cases():
-    patterns = ["a.py", "b.py::test_slow", "!b.py::test_slow[one]", "H_*.scn"]
-    listed = ["a.py::test_any[1]", "b.py::test_slow", "b.py::test_slow[two]", "b.py::test_slow[o]", "H_restore.scn"]
-    unlisted = ["b.py::test_slow[one]", "b.py::test_slower", "new.py::test_slow", "I_stall.scn"]
-    assert [test for test in listed + unlisted if full_only(test, patterns)] == listed
+def collect_full(*paths):
+    command = [sys.executable, "-m", "pytest", "-c", "pytest.ini", "--collect-only", "-q", "-m", "full", *paths]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
 
 
-def test_no_pattern_is_stale():
-    for pattern in PATTERNS:
-        path, _, function = pattern.removeprefix("!").partition("[")[0].partition("::")
-        text = "".join(file.read_text() for file in TESTS.glob(path))
-        assert text, f"{pattern} matches no file"
-        assert not function or fnmatch.filter(re.findall(r"^def (test_\w+)", text, re.M), function), pattern
+@pytest.mark.parametrize(
+    ("marker", "expected"),
+    [('full_cases("go-1", "java")', ["go-1", "java-1", "java-2"]), ('full_except("go-1", "java")', ["go-2"])],
+)
+def test_markers_name_cases_by_id_or_parameter(tmp_path, marker, expected):
+    (tmp_path / "test_sample.py").write_text(SAMPLE.format(marker=marker))
+    assert re.findall(r"test_sample\[(.*)\]", collect_full(tmp_path).stdout) == expected
+
+
+def test_a_stale_case_name_is_an_error(tmp_path):
+    (tmp_path / "test_sample.py").write_text(SAMPLE.format(marker='full_except("go-3")'))
+    done = collect_full(tmp_path)
+    assert done.returncode == pytest.ExitCode.INTERRUPTED
+    assert "test_sample: full_except names no case: ['go-3']" in done.stdout
+
+
+@pytest.fixture(scope="module")
+def cited():
+    """The scenario names, paths and pytest node IDs in the last column of "What is guaranteed"."""
+    page = (ROOT / "docs/guides/concepts.md").read_text(encoding="utf-8")
+    section = page.split("## What is guaranteed\n")[1].split("\n## ")[0]
+    rows = [line for line in section.splitlines() if line.startswith("|")][2:]
+    tests = {row: re.findall(r"`([^`]+)`", row.split("|")[-2]) for row in rows}
+    assert rows
+    assert [row for row in rows if not tests[row]] == [], "these guarantees cite no test"
+    return {test for row in rows for test in tests[row]}
+
+
+def test_the_scenarios_of_the_guarantees_run_by_default(cited):
+    scenarios = [name for name in cited if "/" not in name]
+    assert scenarios
+    assert [name for name in scenarios if is_full_scenario(ROOT / f"tests/scenario/{name}.scn")] == []
+
+
+def test_the_other_tests_of_the_guarantees_run_by_default(cited):
+    """Suites are collected separately, because their modules have the same names."""
+    paths = sorted(name for name in cited if "/" in name)
+    for suite in {path.split("/")[1] for path in paths}:
+        done = collect_full(*(path for path in paths if path.split("/")[1] == suite))
+        assert done.returncode == pytest.ExitCode.NO_TESTS_COLLECTED, (
+            f"cite only default tests:\n{done.stdout}{done.stderr}"
+        )
+        assert "deselected" in done.stdout, f"no test in {suite}"

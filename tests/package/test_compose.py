@@ -19,6 +19,7 @@ def test_compose_accepts_the_file():
     assert {port["host_ip"] for each in model["services"].values() for port in each.get("ports", [])} == {"127.0.0.1"}
 
 
+@pytest.mark.full
 def test_services_run_the_example_application(package, site):
     def environment(service):
         env = SERVICES[service]["environment"] | {"HOLDFAST_CONFIG": str(config)}

@@ -43,8 +43,8 @@ def main():
         return 0
     scenes = find_scenes(arguments.scenes)
     if arguments.skip_full:
-        from tests.lib.selection import full_only
-        scenes = [path for path in scenes if not full_only(f"scenario/{os.path.basename(path)}")]
+        from tests.lib.selection import is_full_scenario
+        scenes = [path for path in scenes if not is_full_scenario(path)]
     read = [(path, load(path)) for path in scenes]
     if arguments.parse:
         print(f"{len(read)} scenes can be read")
@@ -114,7 +114,7 @@ def options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("scenes", nargs="*", help="names or files (default: all)")
     parser.add_argument("--binary", default=os.environ.get("HOLDFAST_TEST_BINARY"))
-    parser.add_argument("--skip-full", action="store_true", help="skip the scenarios in tests/full-only.txt")
+    parser.add_argument("--skip-full", action="store_true", help="skip the scenarios that have the line '# check: full'")
     parser.add_argument("--jobs", "-j", type=int, default=1, metavar="N", help="run N scenarios at once")
     parser.add_argument("--parse", action="store_true")
     parser.add_argument("--verbs", action="store_true")

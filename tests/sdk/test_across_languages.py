@@ -15,6 +15,7 @@ pytestmark = pytest.mark.timeout(600)
 VALUES = {"big": 2**63 - 1, "odd": 2**53 + 1, "half": 0.5, "text": "é\u2028😀<&>", "list": [None, True, {}]}
 
 
+@pytest.mark.full_cases("java")
 @pytest.mark.parametrize("language", [item for item in LANGUAGES if item not in ("python", "typescript")])
 def test_children_cross_languages_in_both_directions(request, language, build, postgres, kafka, tmp_path):
     cluster = Cluster(build, postgres, kafka, tmp_path, worker(request, language, "polyglot"))

@@ -101,12 +101,14 @@ def test_a_python_wait_ends_if_kafka_never_answers(monkeypatch):
             client.task("t").result()
 
 
+@pytest.mark.full
 def test_the_client_works_from_a_bundle(cluster, node_project, tmp_path):
     flags = ["--bundle", "--minify", "--platform=node", f"--outfile={tmp_path}/app.cjs"]
     run(NODE_MODULES / ".bin/esbuild", *flags, input=PROGRAM + "echo().then(console.log);", cwd=node_project)
     assert run("node", "app.cjs", cwd=tmp_path, env=os.environ | cluster.env).strip() == ECHOED
 
 
+@pytest.mark.full
 def test_the_package_works_in_jest(cluster, node_project):
     (node_project / "jest").mkdir()
     (node_project / "jest/sdk.test.cjs").write_text(

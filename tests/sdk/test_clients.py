@@ -80,6 +80,7 @@ def test_the_typescript_client(cluster, node_project):
     run("node", "client.mjs", cwd=node_project, env=os.environ | address)
 
 
+@pytest.mark.full
 def test_python_installs_from_a_git_url(tmp_path):
     repository = tmp_path / "repository"
     shutil.copytree(ROOT / "sdk/python", repository / "sdk/python")
@@ -108,6 +109,7 @@ def hello(**fields):
     )
 
 
+@pytest.mark.full_except("no module named x", "unsupported protocol version", "needs retention_ms")
 @pytest.mark.parametrize(
     ("command", "settings", "message"),
     [

@@ -141,6 +141,7 @@ def test_input_is_validated(cluster):
     assert failure["reason"] == "invalid_input" and "n: " in failure["detail"]
 
 
+@pytest.mark.full_cases("java-keyed-exit")
 @pytest.mark.parametrize(("tool", "what"), [("effect", "unsent"), ("keyed", "raise"), ("keyed", "exit")])
 def test_a_call_is_resent_when_that_is_safe(cluster, tool, what):
     case = Case(cluster, "call", tool=tool, what=what)
@@ -148,6 +149,7 @@ def test_a_call_is_resent_when_that_is_safe(cluster, tool, what):
     assert case.notes() == [what, what]
 
 
+@pytest.mark.full_cases("java-exit")
 @pytest.mark.parametrize("what", ["raise", "exit"])
 def test_an_unknown_outcome_waits_for_an_operator(cluster, what):
     case = Case(cluster, "call", tool="effect", what=what)
@@ -188,6 +190,7 @@ def test_a_call_is_sent_while_a_step_runs(cluster):
     assert sorted(case.notes()) == ["hold", "pay"]
 
 
+@pytest.mark.full_cases("child", "timer")
 @pytest.mark.parametrize("what", ["call", "child", "signal", "timer"])
 def test_a_result_beats_a_timer_while_a_step_runs(cluster, what):
     case = Case(cluster, "beside", what=what)
@@ -261,6 +264,7 @@ def test_changed_code_fails_by_name_and_recovers_after_a_rollback(cluster):
         assert case.notes() == ["pay"]
 
 
+@pytest.mark.full_cases("python", "java")
 def test_a_long_run_stays_in_memory_and_is_reloaded_after_a_crash(cluster):
     case = Case(cluster, "chain", length=20)
     case.events("operation.succeeded", 20)
@@ -269,6 +273,7 @@ def test_a_long_run_stays_in_memory_and_is_reloaded_after_a_crash(cluster):
     assert case.notes() == ["entered"] + ["call"] * 20 + ["entered"]
 
 
+@pytest.mark.full_cases("typescript")
 def test_work_beyond_the_limits_of_one_commit_is_split(cluster):
     case = Case(cluster, "bulk")
     assert case.result() == 2_000_000
@@ -288,6 +293,7 @@ def test_cancellation_aborts_a_step_and_compensates_a_call_in_flight(cluster):
     assert step.notes() == ["hold", "aborted"]
 
 
+@pytest.mark.full_cases("java")
 def test_a_timeout_stops_only_its_own_run(cluster):
     neighbour = Case(cluster, "held")
     assert Case(cluster, "impatient", max_attempts=1).failure()["reason"] == "timeout"
@@ -296,6 +302,7 @@ def test_a_timeout_stops_only_its_own_run(cluster):
     assert neighbour.notes() == ["hold", "after"]
 
 
+@pytest.mark.full_cases("python", "java")
 def test_a_run_that_kills_the_process_does_not_use_up_the_attempts_of_others(cluster):
     neighbours = [Case(cluster, "held", max_attempts=1) for _ in range(2)]
     for case in neighbours:
@@ -310,12 +317,14 @@ def test_a_run_that_kills_the_process_does_not_use_up_the_attempts_of_others(clu
     assert poison.failure() == {"reason": "process_ended", "detail": "worker app ended with exit code 3"}
 
 
+@pytest.mark.full
 def test_one_process_carries_a_thousand_steps_at_once(cluster):
     cluster.db.submit(*[{"task": f"crowd{n}", "handler": "crowd", "input": {}} for n in range(1000)])
     done = "SELECT count(*) FROM @schema@.agent_runs WHERE handler = 'crowd' AND status = 'succeeded'"
     wait_until(lambda: cluster.db.one(done) == 1000, PATIENCE, "all steps passed the barrier")
 
 
+@pytest.mark.full_cases("java")
 def test_shutdown_records_the_running_step_and_hands_the_run_over(cluster):
     case, pod = Case(cluster, "held"), cluster.pods[-1]
     case.await_note("hold")

@@ -85,6 +85,7 @@ def go_programs(tmp_path_factory):
     return folder / "bin"
 
 
+@pytest.mark.full
 @BROKERS
 def test_the_documented_java_client(broker, tmp_path):
     (tmp_path / "Client.java").write_text(documented("Client.java"))

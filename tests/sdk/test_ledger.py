@@ -13,6 +13,7 @@ def command(request):
     return worker(request, request.param, "ledger")
 
 
+@pytest.mark.full_cases("go")
 def test_an_accepted_call_is_looked_up(command, build, postgres, kafka, tmp_path):
     cluster, account = Cluster(build, postgres, kafka, tmp_path, command), 1234567890123456789
     try:

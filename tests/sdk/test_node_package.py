@@ -33,6 +33,7 @@ def test_a_commonjs_project_compiles_and_runs_without_requiring_modules(node_pro
     assert run("node", "--no-experimental-require-module", "legacy.cjs", cwd=node_project) == "1\n"
 
 
+@pytest.mark.full_cases("snappy-False")
 @pytest.mark.parametrize(
     ("codec", "by_broker"),
     [("lz4", True), ("snappy", False), ("zstd", True)]

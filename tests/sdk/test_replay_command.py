@@ -129,6 +129,7 @@ def deployment(request, build, postgres, kafka, tmp_path_factory):
         cluster.finish()
 
 
+@pytest.mark.full_cases("python-step-groups1", "python-removed-groups3")
 @pytest.mark.parametrize(
     ("code", "groups"),
     [

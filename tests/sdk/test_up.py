@@ -66,6 +66,7 @@ def test_a_python_app_reloads_and_keeps_its_runs_and_ports(build, project, pytho
         assert client.task("t").result(PATIENCE) == "new yes"
 
 
+@pytest.mark.full
 def test_a_typescript_app_and_client(build, project, node_project):
     (project / "node_modules").symlink_to(node_project / "node_modules")
     (project / "app.ts").write_text(TYPESCRIPT)

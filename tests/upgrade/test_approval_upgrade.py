@@ -2,11 +2,13 @@
 
 import json
 
+import pytest
 from release import released_binary
 from rollout import NEW, Rollout, installation
 from world import always
 
 
+@pytest.mark.full
 def test_a_released_pod_waits_for_approval(services, tmp_path):
     old = released_binary("0.2.0")
     with installation(services, "approval", tmp_path, old) as world:

@@ -126,6 +126,7 @@ def test_only_the_contiguous_done_prefix_is_committed(probe, topic):
     assert [r["offset"] for r in poll(p, 5)] == [5, 6, 7, 8, 9]
 
 
+@pytest.mark.full
 def test_offsets_are_committed_while_it_polls_and_nothing_arrives(probe, topic):
     name, group = topic(), "g-idle"
     p = probe()
@@ -137,6 +138,7 @@ def test_offsets_are_committed_while_it_polls_and_nothing_arrives(probe, topic):
     settle([p], lambda _: lag(p, group, name) == 0, verb="poll")
 
 
+@pytest.mark.full
 def test_the_lag_returns_to_zero_behind_transaction_markers(probe, topic):
     name, group = topic(), "g-markers"
     p = probe()
@@ -225,6 +227,7 @@ def test_partitions_move_without_losing_or_doubling_a_record(probe, topic):
     assert len(group.read) == total, "records came twice although all were done before each revocation"
 
 
+@pytest.mark.full
 def test_a_rebalance_storm_loses_nothing_and_drains(probe, topic):
     name, total = topic(8), 4000
     feeder, group = probe(), Group(probe, "g-storm", name, *QUICK)
@@ -240,6 +243,7 @@ def test_a_rebalance_storm_loses_nothing_and_drains(probe, topic):
     assert len(set(group.read)) == total
 
 
+@pytest.mark.full
 def test_what_is_being_made_durable_is_waited_for_and_committed_before_the_partition_goes(probe, topic):
     name, group = topic(2), "g-wait"
     p, q = probe(*RESPONSIVE), probe(*RESPONSIVE)
@@ -262,6 +266,7 @@ def test_what_is_being_made_durable_is_waited_for_and_committed_before_the_parti
     assert sorted(r["offset"] for r in got) == [3, 4], "from the done prefix on, committed at the revocation"
 
 
+@pytest.mark.full
 def test_done_of_a_partition_that_moved_away_changes_nothing(probe, topic):
     name, group = topic(), "g-stale"
     p, q = probe(*QUICK), probe(*RESPONSIVE)
@@ -289,6 +294,7 @@ def test_done_of_a_partition_that_moved_away_changes_nothing(probe, topic):
     assert lag(q, group, name) == 4, "the stale consumer must not move the group"
 
 
+@pytest.mark.full
 def test_a_stall_past_the_poll_interval_recovers_by_itself(probe, topic):
     name, group = topic(), "g-stall"
     stalled = probe(*QUICK, "consumer.max.poll.interval.ms=3000")
@@ -306,6 +312,7 @@ def test_a_stall_past_the_poll_interval_recovers_by_itself(probe, topic):
     settle([stalled], lambda _: lag(other, group, name) == 0)
 
 
+@pytest.mark.full
 def test_a_pause_holds_and_partitions_assigned_later_are_paused_too(probe, topic):
     name, group = topic(2), "g-pause"
     p, q = probe(*RESPONSIVE), probe(*RESPONSIVE)
@@ -372,6 +379,7 @@ def test_a_stale_transactional_producer_is_fenced(probe, topic):
     assert [r["value"] for r in fresh.ok("since", name, 0, 30000, 0)["records"]] == ["fresh"]
 
 
+@pytest.mark.full
 def test_a_killed_producer_is_settled_by_the_next_open(probe, topic):
     name = topic()
     p, q = probe(), probe()
@@ -413,6 +421,7 @@ def test_a_commit_without_an_answer_is_unknown_and_the_read_back_decides(probe, 
     assert p.ok("last", name, 0, 30000)["record"]["value"] == "after"
 
 
+@pytest.mark.full
 def test_a_commit_that_has_hardly_any_time_is_unknown_or_is_in_kafka(probe, topic):
     """Asked again after a time-out within its first phase, the client answers for a call before (2.0.2)."""
     name = topic()
@@ -436,6 +445,7 @@ def test_a_commit_that_has_hardly_any_time_is_unknown_or_is_in_kafka(probe, topi
     assert set(committed) <= set(seen) and len(seen) == len(set(seen))
 
 
+@pytest.mark.full
 def test_what_cannot_be_delivered_in_time_is_a_clear_abort_or_unknown_but_never_ok(probe, topic, kafka):
     name = topic()
     p = probe()
@@ -479,6 +489,7 @@ def test_a_message_that_kafka_refuses_is_named_and_the_rest_can_go(probe, topic)
     assert [r["value"] for r in p.ok("since", name, 0, 30000, 0)["records"]] == ["small"]
 
 
+@pytest.mark.full
 def test_a_time_that_kafka_refuses_is_not_the_messages_fault(probe, topic):
     """As from a machine whose clock is wrong: the relay leaves out nothing of the event, and gives its shard to others."""
     p = probe()
@@ -492,6 +503,7 @@ def test_a_time_that_kafka_refuses_is_not_the_messages_fault(probe, topic):
         p.ok("closetxn")
 
 
+@pytest.mark.full
 def test_a_message_larger_than_the_clients_limit_leaves_the_transaction_usable(probe, topic):
     name = topic()
     p = probe()
@@ -505,6 +517,7 @@ def test_a_message_larger_than_the_clients_limit_leaves_the_transaction_usable(p
 
 # ---- Read-backs ----
 
+@pytest.mark.full
 def test_the_last_record_is_found_behind_aborted_batches(probe, topic):
     name = topic(2)
     p = probe()
@@ -548,6 +561,7 @@ def test_a_topic_that_is_not_there_is_refused(probe, prefix):
 
 # ---- Faults of the broker ----
 
+@pytest.mark.full
 def test_a_kafka_restart_in_mid_flight_is_survived(probe, topic, kafka):
     name, group = topic(2), "g-bounce"
     p, feeder = probe(), probe()
@@ -593,6 +607,7 @@ def test_topics_are_made_checked_and_judged(probe, prefix, kafka):
     assert "LogAppendTime" in found("results")
 
 
+@pytest.mark.full
 def test_kcat_reads_and_writes_with_no_tool_of_ours(probe, topic, kafka):
     name = topic()
     subprocess.run(["kcat", "-b", kafka.bootstrap, "-P", "-K", ":", "-t", name], input=b't1:{"task_id":"t1"}\n',

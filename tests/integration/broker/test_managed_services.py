@@ -69,6 +69,7 @@ def token(seconds):
     return "".join(base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)
 
 
+@pytest.mark.full_cases("password-system")
 @pytest.mark.parametrize(
     "source,library",
     [
@@ -188,6 +189,7 @@ def test_topic_settings_under_a_broker_policy(build, managed):
         assert described.result(60)[name].value == value
 
 
+@pytest.mark.full
 def test_a_refused_min_insync_replicas_is_left_to_the_broker(build, managed):
     """One broker cannot hold three replicas, so getting as far as that error shows that the policy was satisfied."""
     options = {"kafka.bootstrap.servers": managed.bootstrap, "topics.prefix": "serverless."}
@@ -209,6 +211,7 @@ def test_redis_passwords_in_the_url(build):
             assert message in output and password not in output, output
 
 
+@pytest.mark.full
 def test_doctor_reports_a_redis_cluster(build):
     class Cluster(stack.Redis):
         def command(self):

@@ -44,6 +44,7 @@ def test_async_promotion_with_a_frozen_primary(site):
     assert pod.wait() == 0
 
 
+@pytest.mark.full
 def test_a_fork_needs_an_operator(site):
     pair = site.enter_context(Pair())
     site.install(pair.dsn, "async", SHORT_CLAIMS)
@@ -67,6 +68,7 @@ def test_a_fork_needs_an_operator(site):
     site.wait("SELECT count(*) FROM holdfast.agent_runs WHERE task_id = 't2' AND status = 'succeeded'")
 
 
+@pytest.mark.full
 def test_the_pg_upgrade_runbook(site):
     """Upgrading to the same major version changes the system identifier too."""
     old, new = site.enter_context(Postgres()), Postgres()

@@ -75,6 +75,7 @@ def test_a_statement_that_waits_for_a_standby_keeps_its_connection(primary, prob
     assert lane.ask("waits") == {"waits": False}
 
 
+@pytest.mark.full
 def test_a_heartbeat_does_not_wait(primary, probe, synchronous):
     lane = probe(timeout_ms=2000, wait_for_standby=False)
     answer = lane.ask("write")
@@ -124,6 +125,7 @@ def test_another_system_stops_the_pod_until_it_is_confirmed(probe):
         assert lane.ask("connect")["outcome"] == "ok"
 
 
+@pytest.mark.full
 def test_after_a_promotion_the_old_primary_is_refused(primary, standby, probe):
     lane = probe()
     lane.ask(f"dsn {standby.dsn}")

@@ -16,6 +16,7 @@ KEY = {"capability": "idempotency_key", "declaration": {"capability": "idempoten
 JUMP = 1_000_000
 
 
+@pytest.mark.full
 def test_an_acknowledged_commit_is_lost_and_what_it_did_is_not_forgotten(pair):
     """async. The remote acted for operations that the promoted server calls prepared. Not one acts twice, not one is called
     cancelled, and the marks that remotes keep per run stay valid."""
@@ -84,6 +85,7 @@ def test_an_acknowledged_commit_is_lost_and_what_it_did_is_not_forgotten(pair):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_claim_of_the_lost_history_says_nothing_about_this_one(pair):
     """Its record comes to the promoted server: the claim is not known there, and the operation is what it was."""
     remote = pair.remote()
@@ -106,6 +108,7 @@ def test_a_claim_of_the_lost_history_says_nothing_about_this_one(pair):
     pod.stop()
 
 
+@pytest.mark.full_cases("undeclared")
 @pytest.mark.parametrize("section", ("[failover]\nmode = strict\n", ""), ids=("declared", "undeclared"))
 def test_nothing_is_published_that_the_standby_has_not_got(pair, section):
     """strict, whether the pod's configuration says so or only the installation. The relay can read what was committed without
@@ -131,6 +134,7 @@ def test_nothing_is_published_that_the_standby_has_not_got(pair, section):
     relay.stop()
 
 
+@pytest.mark.full
 def test_what_was_published_before_a_promotion_is_not_published_again(pair):
     """async. That events were deleted is lost, and the promoted server has them still. Kafka remembers them, beyond its last
     batch."""
@@ -152,6 +156,7 @@ def test_what_was_published_before_a_promotion_is_not_published_again(pair):
     relay.stop()
 
 
+@pytest.mark.full
 def test_who_opens_the_gate_says_what_was_lost(pair):
     """async. --nothing-lost: what is prepared was not sent. --restored: it may have been, though the server looks as ever."""
     got = pair.run_of("t")
@@ -171,6 +176,7 @@ def test_who_opens_the_gate_says_what_was_lost(pair):
     assert pair.counts(one) == ("unknown", 1, 0) and pair.gate() == "open"
 
 
+@pytest.mark.full
 def test_the_old_primary_comes_back_and_is_refused(pair):
     """Nobody fenced it. A pod that has seen the promoted server does not talk to it; one that knows only the old one hears
     from Kafka that there is a later timeline: nothing is published, and the gate is closed."""
@@ -226,6 +232,7 @@ def pair_intent(db, got):
     return one["operation_id"]
 
 
+@pytest.mark.full
 def test_a_restore_from_an_older_base_backup(pair):
     """The same system, the same timeline, and a past: only Kafka knows. The gate is closed for it, what the backup calls not
     sent is in doubt, and what was published is not published again."""
@@ -280,6 +287,7 @@ def test_a_restore_from_an_older_base_backup(pair):
     relay.stop()
 
 
+@pytest.mark.full
 def test_another_system_is_refused_until_a_person_has_confirmed_it(pair):
     """A dump was restored on a new server, and the pods' address leads there. It calls prepared what was sent since. A pod that
     knows the old system does not work with this one, whatever there is to do, until it is started again; one that knows none

@@ -14,6 +14,7 @@ from tests.sql.database import item
 pytestmark = pytest.mark.timeout(300)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("there", (True, False))
 def test_after_an_unacknowledged_commit_both_outcomes_are_real(pair, there):  # noqa: F811
     """The promoted server has the write if only its acknowledgement was lost, and has it not if the wire was cut. The same
@@ -38,6 +39,7 @@ def test_after_an_unacknowledged_commit_both_outcomes_are_real(pair, there):  # 
     assert db.events(held.run_id).count("note") == 1
 
 
+@pytest.mark.full
 def test_an_answer_given_again_is_as_durable_as_the_first(pair):  # noqa: F811
     """What was committed while nobody waited for the standby can be read, and may still be lost. Whoever asks for it again has
     no answer before the standby has it."""

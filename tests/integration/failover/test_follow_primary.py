@@ -72,6 +72,7 @@ def test_a_replaced_primary_is_left(build, primary):
         assert "timeline 2 was seen" in idle.ask("connect")["message"]
 
 
+@pytest.mark.full
 def test_host_names_and_quotes_survive_splitting(build, primary):
     dsn = rf"host=localhost,{HOST} port={primary.port} user=postgres application_name='it\'s a \\'"
     with contextlib.closing(Probe(build, dsn)) as lane:
@@ -87,6 +88,7 @@ def test_another_default_isolation_level(build, primary):
     assert 'ALTER ROLE "postgres" SET' in holdfast(build, dsn, "gate", "status", "--set", "postgres.pooler=true")[1]
 
 
+@pytest.mark.full
 def test_doctor_names_refused_wal_functions(build, primary):
     primary.create_database("managed")
     primary.psql("CREATE ROLE tenant LOGIN")
@@ -98,6 +100,7 @@ def test_doctor_names_refused_wal_functions(build, primary):
         assert all(text in report for text in ("Supported servers", *revoked)), report
 
 
+@pytest.mark.full
 def test_viewer_sessions_read_their_own_dsn_file(build, kafka, primary, tmp_path):
     dsn = primary.create_database("served")
     assert holdfast(build, dsn, "migrate")[0] == 0

@@ -21,6 +21,7 @@ FIRST_NEW_RUN = """SELECT extract(epoch FROM min(updated_at))::float8 FROM holdf
                     WHERE status = 'succeeded' AND created_at > to_timestamp(%s)"""
 
 
+@pytest.mark.full
 def test_work_resumes_after_switchover_and_kill(build, kafka, tmp_path):
     stop = threading.Event()
     with (

@@ -40,6 +40,7 @@ def test_the_highest_priority_gets_the_next_free_slot(cluster):
     assert cluster.received()[1][0] == "urgent"
 
 
+@pytest.mark.full
 def test_only_the_run_that_kills_its_pod_fails(cluster):
     cluster.enqueue("poison", 1, input={"kill_pod": True})
     cluster.enqueue("t", 100, input={"wait": "go"})
@@ -56,6 +57,7 @@ def test_only_the_run_that_kills_its_pod_fails(cluster):
     cluster.await_count("status = 'succeeded'", 100)
 
 
+@pytest.mark.full
 def test_prefetched_runs_are_released_when_a_step_turns_out_slow(cluster):
     cluster.enqueue("quick", 60)
     cluster.enqueue("slow", 20, input={"wait": "go"})
@@ -72,6 +74,7 @@ def test_prefetched_runs_are_released_when_a_step_turns_out_slow(cluster):
     assert len(cluster.received()) == 80
 
 
+@pytest.mark.full
 def test_a_handler_that_exits_after_each_step_fails_no_run(cluster):
     cluster.enqueue("t", 20, max_attempts=1)
     cluster.start("processes = 1", argument="once")
@@ -87,6 +90,7 @@ def test_a_handler_that_cannot_start_leaves_its_runs_to_other_pods(cluster):
     cluster.await_count("status = 'succeeded'", 4)
 
 
+@pytest.mark.full
 def test_a_failing_script_without_a_kind_runs_at_most_max_attempts_times(cluster):
     cluster.enqueue("t", 1, max_attempts=1)
     cluster.start(before="echo acted >> $D/received && false &&")

@@ -23,6 +23,7 @@ def test_a_full_pod_leases_again_when_a_step_ends(cluster):
     cluster.await_count("status = 'succeeded' AND epoch = 1", 5)
 
 
+@pytest.mark.full
 def test_runs_whose_history_does_not_fit_are_released_without_using_an_attempt(cluster):
     cluster.enqueue("large", 2, input={"wait": "go"}, priority=25)
     cluster.enqueue("small", 1, max_attempts=1)

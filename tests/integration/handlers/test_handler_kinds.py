@@ -379,6 +379,7 @@ def test_pod_does_not_start_with_a_broken_plugin(site, library, error):
     assert error in site.logs()
 
 
+@pytest.mark.full
 def test_thousands_of_http_steps_are_in_flight_at_once(site):
     tasks = [{"task": f"crowd{n}", "handler": "web", "input": {"crowd": True}} for n in range(CROWD)]
     for at in range(0, CROWD, 500):

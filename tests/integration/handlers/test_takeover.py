@@ -107,6 +107,7 @@ def cluster(build, server, kafka, tmp_path):
     made.close()
 
 
+@pytest.mark.full_cases("started later")
 @pytest.mark.parametrize("successor", ["running", "started later"])
 def test_a_killed_pod_is_taken_over(cluster, successor):
     first = cluster.start()
@@ -128,6 +129,7 @@ def test_a_frozen_pod_keeps_its_lease(cluster):
     cluster.assert_no_takeover()
 
 
+@pytest.mark.full
 def test_early_takeover_can_be_disabled(cluster):
     first = cluster.start("takeover_grace_ms = 0\nheartbeat_timeout_ms = 30000")
     cluster.begin_step()
@@ -135,6 +137,7 @@ def test_early_takeover_can_be_disabled(cluster):
     cluster.assert_no_takeover()
 
 
+@pytest.mark.full_cases("True")
 @pytest.mark.parametrize("declared", [True, False])
 def test_a_pod_behind_a_pooler_keeps_its_lease(cluster, server, monkeypatch, declared):
     class SessionPooler(Pooler):
@@ -152,6 +155,7 @@ def test_a_pod_behind_a_pooler_keeps_its_lease(cluster, server, monkeypatch, dec
     cluster.assert_no_takeover()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("how", ["restart", "backend crash"])
 def test_a_database_restart_is_not_the_death_of_a_pod(cluster, server, how):
     first = cluster.start()
@@ -166,6 +170,7 @@ def test_a_database_restart_is_not_the_death_of_a_pod(cluster, server, how):
     cluster.assert_no_takeover()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("when", ["idle", "renewing"])
 def test_terminated_connections_do_not_stop_a_step(cluster, when):
     heartbeat_ms = 200 if when == "renewing" else 200000
@@ -191,6 +196,7 @@ def limit_connections(cluster, limit):
     cluster.db.sql(f"ALTER DATABASE {name} CONNECTION LIMIT {limit}")
 
 
+@pytest.mark.full
 def test_a_step_is_stopped_when_reconnecting_fails(cluster):
     pod = cluster.start("heartbeat_ms = 200\nheartbeat_timeout_ms = 500")
     cluster.begin_step()
@@ -201,6 +207,7 @@ def test_a_step_is_stopped_when_reconnecting_fails(cluster):
     cluster.finish()
 
 
+@pytest.mark.full
 def test_a_pod_takes_only_work_that_it_can_record(cluster):
     remote = cluster.remote()
     pod = cluster.start(extra=section("pay", remote.url + "/pay") + "[dispatch]\ninterval_ms = 50\n")
@@ -229,6 +236,7 @@ def test_a_pod_takes_only_work_that_it_can_record(cluster):
     wait_until(lambda: readiness(pod) == 200, 60, "the pod is ready again")
 
 
+@pytest.mark.full
 def test_doctor_reports_the_connections_of_a_pod(cluster):
     pod = cluster.start(extra=section("pay", cluster.remote().url))
     done = subprocess.run(

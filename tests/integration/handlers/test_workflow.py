@@ -64,6 +64,7 @@ def test_a_journal_arrives_as_deltas_and_survives_a_reload(cluster):
     assert cluster.db.one("SELECT count FROM @iface@.sealed_keys() WHERE part = 'journal' AND key = 'k2'") == 40
 
 
+@pytest.mark.full
 def test_a_long_plan_still_sees_its_early_results(cluster):
     request = {"first": {"$ref": "/steps/s0/result/id"}}
     steps = [{"id": f"s{n}", "tool": "pay", "after": [f"s{n - 1}"], "request": request} for n in range(1, 30)]
@@ -71,6 +72,7 @@ def test_a_long_plan_still_sees_its_early_results(cluster):
     assert len({step["result"]["id"] for step in cluster.output("chain")["steps"].values()}) == 30
 
 
+@pytest.mark.full
 def test_a_thousand_children_are_joined(cluster):
     cluster.enqueue("fan", "work", do="fan_out", count=1000)
     assert cluster.output("fan") == sum(range(1000))

@@ -68,6 +68,7 @@ def intake(build, postgres, kafka, tmp_path):
         made.assert_clean_exit()
 
 
+@pytest.mark.full_except("running-300")
 @pytest.mark.parametrize(
     ("state", "count"),
     [
@@ -106,6 +107,7 @@ def test_every_task_of_a_recreated_topic_becomes_one_run(intake, state, count):
     assert sum(intake.written("dead-letters")) == 0
 
 
+@pytest.mark.full
 def test_a_recreated_completions_topic_is_read_from_its_start(intake):
     intake.create("completions")
     pod = intake.start("[dispatch]\ncompletions = true\n")
@@ -120,6 +122,7 @@ def test_a_recreated_completions_topic_is_read_from_its_start(intake):
     assert len({record.value() for record in intake.read("dead-letters", 8, settle=True)}) == 8
 
 
+@pytest.mark.full_cases("12")
 @pytest.mark.parametrize("removed", [20, 12])
 def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
     intake.start()
@@ -142,6 +145,7 @@ def test_records_removed_while_no_pod_ran_are_reported(intake, removed):
     ]
 
 
+@pytest.mark.full
 def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
     intake.create("control")
     intake.send("read", 3)  # before the start: a running pod could pause after the second record
@@ -157,6 +161,7 @@ def test_a_pod_with_a_full_backlog_reports_lag_and_loss(intake):
     assert wait_until(lambda: intake.metric("kafka_records_lost_total"), 60, "the loss is counted") == 19
 
 
+@pytest.mark.full
 def test_transaction_gaps_are_not_lost_records(intake):
     intake.start()
     producer = Producer({"bootstrap.servers": intake.kafka.bootstrap, "transactional.id": intake.prefix})

@@ -46,6 +46,7 @@ def house(build, postgres, kafka, tmp_path):
     made.close()
 
 
+@pytest.mark.full
 def test_large_records_wait_in_kafka_and_go_in_short_statements(house):
     large, wanted = "x" * 800_000, {f"t{i}" for i in range(40)}
     house.arm("submit.before_statement", "hold")
@@ -60,6 +61,7 @@ def test_large_records_wait_in_kafka_and_go_in_short_statements(house):
     wait_until(lambda: house.metric("holdfast_submit_batch_seconds_count") >= 4, 60, "8 MB in a statement at most")
 
 
+@pytest.mark.full
 def test_a_record_larger_than_the_bound_goes_alone(house):
     house.pod(max_bytes=1)
     for task in ("one", "two", "three"):
@@ -89,6 +91,7 @@ def test_a_dead_letter_that_kafka_refuses_holds_its_partition(house):
     wait_until(lambda: house.get("/readyz") == "ready\n", 60, "the pod is ready")
 
 
+@pytest.mark.full
 def test_large_dead_letters_of_a_partition_leave_room_for_the_others(house):
     house.set_topic("dead-letters", "max.message.bytes", "1")
     for _ in range(60):
@@ -102,6 +105,7 @@ def test_large_dead_letters_of_a_partition_leave_room_for_the_others(house):
     wait_until(lambda: house.committed(0) == 60, 60, "all letters are kept, a few at a time")
 
 
+@pytest.mark.full
 def test_a_pod_that_ends_lets_no_record_overtake_what_it_leaves_to_others(house):
     """Its submission is interrupted, and the retry behind it would find no task."""
     with house.db.another().connection.transaction() as held:

@@ -254,6 +254,7 @@ def test_unsupported_formats_are_named(shop):
         assert "ID in a header" in shop.rejection(avro, headers={"__value_schema_id": b"\1" + guid})
 
 
+@pytest.mark.full_except("0")
 @pytest.mark.parametrize(
     "name", [str(uuid.UUID(int=7)), "ann@müller.example/'$(x)' \"%s\\{a,b}", "🦀" * 200], ids=range(3)
 )
@@ -383,6 +384,7 @@ def test_one_invalid_record_submits_nothing(shop, rest, message):
     assert shop.written("tasks") == before
 
 
+@pytest.mark.full
 def test_submit_shows_progress_on_large_input(shop, prefix):
     shop.admin.create_topics([NewTopic(f"{prefix}tasks", 1, 1)])[f"{prefix}tasks"].result(60)
     records = json.dumps(task("x", padding="x" * 150)).encode() * 50_001

@@ -81,6 +81,7 @@ def shop(build, postgres, kafka, tmp_path):
     made.close()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("key", [None, "k1"])
 def test_only_a_fresh_retry_pays_again(shop, key):
     shop.start(key)
@@ -111,6 +112,7 @@ def test_only_a_fresh_retry_pays_again(shop, key):
     assert shop.payments("order") == 2
 
 
+@pytest.mark.full_cases("False")
 @pytest.mark.parametrize("per_topic", [False, True])
 def test_a_resent_task_pays_once(shop, per_topic):
     shop.start(more=f"[ingest]\ndedup_topics = {shop.topic('tasks')}\n" if per_topic else "")

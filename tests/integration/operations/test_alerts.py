@@ -5,6 +5,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.lib.stack import DEPS, ROOT
@@ -32,6 +33,7 @@ def test_every_alert_has_a_case():
     assert set(RULES) == set(CASES), "add the alert to tests/integration/operations/alert_cases.yml"
 
 
+@pytest.mark.full
 def test_alerts_fire_on_the_fault_and_not_otherwise(tmp_path):
     tests = [promtool_test(alert, case) for alert in CASES for case in ("fires", "quiet")]
     (tmp_path / "test.yml").write_text(yaml.safe_dump({"rule_files": [str(RULES_FILE)], "tests": tests}))

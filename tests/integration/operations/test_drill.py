@@ -120,12 +120,14 @@ def test_fast_letters_pass_and_nothing_is_left(drill):
     assert "3 passed, 0 failed" in text and "holdfast drill: passed" in text
 
 
+@pytest.mark.full
 def test_a_stale_worker_is_refused(drill):
     code, said, errors = drill.run("B")
     assert (code, said["passed"]) == (0, 1), errors
     assert said["letters"]["B"]["asserted"] >= 20
 
 
+@pytest.mark.full
 def test_a_broken_product_is_not_passed(drill):
     drill.start("C")
     drill.mutate("runs/commit_fence.sql", "WHEN p_revisions[n] <> b.revision THEN 'revision_conflict'", "")
@@ -165,6 +167,7 @@ def test_asked_to_end_it_takes_everything_away(drill):
     assert drill.gone()
 
 
+@pytest.mark.full
 def test_what_was_kept_or_left_by_a_kill_is_taken_away_later(drill):
     code, _, errors = drill.run("A", "--keep")
     assert code == 0 and f"holdfast drill none --prefix {drill.prefix}" in errors
@@ -183,6 +186,7 @@ def test_what_cannot_run_says_why(drill, words, why):
     assert said["letters"] == {} and time.monotonic() - began < 60
 
 
+@pytest.mark.full
 def test_what_is_missing_is_said_and_never_passed(drill):
     code, said, errors = drill.run("H", "J", "M", "N")
     assert (code, said["not_applicable"], said["passed"]) == (0, 4, 0), errors
@@ -221,6 +225,7 @@ def play(build, kafka, redis, folder, letters, strict=False):
         return said, set(power.done)
 
 
+@pytest.mark.full
 @pytest.mark.timeout(1500)
 def test_all_letters_with_power_over_the_servers(build, kafka, redis, tmp_path):
     said, done = play(build, kafka, redis, str(tmp_path), ["all"])
@@ -230,11 +235,13 @@ def test_all_letters_with_power_over_the_servers(build, kafka, redis, tmp_path):
             "promote_standby", "return_primary", "rejoin_standby"} <= done
 
 
+@pytest.mark.full
 def test_a_synchronous_failover_loses_nothing(build, kafka, redis, tmp_path):
     said, _ = play(build, kafka, redis, str(tmp_path), ["H"], strict=True)
     assert said["letters"]["H"]["asserted"] >= 10
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("limit, line, why", [(20, "echo canary-5Zk; exit 3; # {seconds}", "exit code 3"),
                                               (1, "echo canary-5Zk; sleep 60; # {seconds}", "within 1 s")])
 def test_a_command_that_fails_is_no_passed_letter(drill, tmp_path, limit, line, why):

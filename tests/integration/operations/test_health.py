@@ -155,6 +155,7 @@ def test_doctor_finds_commands_that_do_not_exist(site):
     }
 
 
+@pytest.mark.full
 def test_doctor_names_the_pooler_option(site, postgres, monkeypatch):
     site.configure()
     assert "postgres.pooler" not in site.doctor()
@@ -297,6 +298,7 @@ def test_the_packaged_logins_override_the_one_in_the_file(site, postgres):
         assert (done.returncode == 0) == may_act, done
 
 
+@pytest.mark.full
 def test_an_open_enqueue_defers_only_its_own_record(site):
     site.full_pod(site.configure())
     site.await_metric("holdfast_pod_ready 1")

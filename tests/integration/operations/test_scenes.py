@@ -3,9 +3,12 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from tests.lib.stack import ROOT
 
 
+@pytest.mark.full
 def test_a_scene_ends_at_its_limit_and_shows_what_all_said_by_time(build, tmp_path):
     scene = tmp_path / "fails.scn"
     scene.write_text('limit 20s\npod p1 start\nready p1\nsubmit {"task_id": "t", "handler": "plan", "input": {"steps": []}}\n'

@@ -241,6 +241,7 @@ def test_batches_are_retried_and_unsampled_runs_are_left_out(cluster, sink):
     assert sink.headers["/custom"]["Authorization"] == "Bearer abc"
 
 
+@pytest.mark.full
 def test_spans_rejected_by_a_partial_success_are_not_exported(cluster):
     partial = ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "too old"})
     with WebApi() as api, cluster.traced_pod(EXPORTER_OTLP_ENDPOINT=api.url, BSP_MAX_EXPORT_BATCH_SIZE=1):

@@ -45,6 +45,7 @@ def test_identities_name_what_was_published(house):
     assert named and named <= expected
 
 
+@pytest.mark.full_except("relay.after_kafka_commit")
 @pytest.mark.parametrize("point", ["relay.after_read", "relay.before_kafka_commit", "relay.after_kafka_commit",
                                    "relay.after_delete"])
 def test_killed_at_each_step(house, point):
@@ -61,6 +62,7 @@ def test_killed_at_each_step(house, point):
     other.stop()
 
 
+@pytest.mark.full
 def test_a_transaction_that_commits_late_is_published(house):
     pod = house.pod(ONLY_RELAY, QUICK)
     early, late = house.run_of("early"), house.run_of("late")
@@ -80,6 +82,7 @@ def test_a_transaction_that_commits_late_is_published(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_two_relays_at_once(house):
     pods = [house.pod(ONLY_RELAY, QUICK) for _ in range(2)]
     runs(house, 15)
@@ -92,6 +95,7 @@ def test_two_relays_at_once(house):
         pod.stop()
 
 
+@pytest.mark.full
 def test_paused_in_mid_transaction_and_resumed(house):
     """Another relay takes the shards over; the paused one wakes inside its transaction and must not add to it."""
     runs(house, 6)
@@ -110,6 +114,7 @@ def test_paused_in_mid_transaction_and_resumed(house):
     published(house, expected)
 
 
+@pytest.mark.full
 def test_a_batch_whose_transaction_another_producer_ended_is_not_deleted(house):
     runs(house, 6)
     expected = outbox(house)
@@ -124,6 +129,7 @@ def test_a_batch_whose_transaction_another_producer_ended_is_not_deleted(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_paused_between_commit_and_delete_and_resumed(house):
     runs(house, 6)
     expected = outbox(house)
@@ -159,6 +165,7 @@ def test_recovery_when_the_identity_is_older_than_the_last_delete(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_recovery_when_more_than_one_delete_is_lost(house):
     """The identity names the last batch alone; those before it are found in the result topic."""
     expected = publish_all(house, QUICK + "\nbatch = 2")
@@ -172,6 +179,7 @@ def test_recovery_when_more_than_one_delete_is_lost(house):
     pod.stop()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("times", ["LogAppendTime", "CreateTime"])
 def test_recovery_when_the_publisher_clock_was_wrong(house, slow_clock, times):
     house.set_topic("results", "message.timestamp.type", times)
@@ -185,6 +193,7 @@ def test_recovery_when_the_publisher_clock_was_wrong(house, slow_clock, times):
     pod.stop()
 
 
+@pytest.mark.full
 def test_recovery_when_the_identity_is_missing(house):
     expected = publish_all(house)
     bring_back(house)
@@ -230,6 +239,7 @@ def test_a_position_ahead_of_the_database_closes_the_gate(house):
     other.stop()
 
 
+@pytest.mark.full
 def test_a_later_timeline_in_kafka_publishes_nothing(house):
     publish_all(house)
     for shard in range(SHARDS):
@@ -264,6 +274,7 @@ def hang(house, shard, producer=None):
     return HangingTransaction(house.kafka.bootstrap, house.topic("relay"), shard, producer or f"{house.topic('relay')}-{shard}")
 
 
+@pytest.mark.full
 def test_a_transaction_that_nobody_ends_does_not_hold_a_shard(careless):
     """The end of each shard's own partition is hidden for ever, behind it the identity of a batch that is in Kafka and
     was not deleted."""
@@ -298,6 +309,7 @@ def test_a_transaction_that_nobody_ends_does_not_hold_a_shard(careless):
     published(house, expected, more=True)
 
 
+@pytest.mark.full
 def test_a_position_ahead_is_seen_behind_a_transaction_that_nobody_ends(careless):
     """What the start itself writes and aborts there, to end it, is not the last identity."""
     house = careless
@@ -313,6 +325,7 @@ def test_a_position_ahead_is_seen_behind_a_transaction_that_nobody_ends(careless
     pod.stop()
 
 
+@pytest.mark.full
 def test_an_end_that_was_hidden_once_is_not_believed(careless):
     """The transaction that is ended by hand takes the identity of a published batch with it: what can be read then is the
     one before, by which the batch would be published again."""
@@ -330,6 +343,7 @@ def test_an_end_that_was_hidden_once_is_not_believed(careless):
     other.stop()
 
 
+@pytest.mark.full
 def test_what_kafka_has_forgotten_to_end_is_ended_by_the_next_start(careless):
     """In the shards' own partitions and in the result topic: nobody need do it by hand, and each event is there once."""
     house = careless
@@ -347,6 +361,7 @@ def test_what_kafka_has_forgotten_to_end_is_ended_by_the_next_start(careless):
     pod.stop()
 
 
+@pytest.mark.full
 def test_what_is_committed_and_cannot_be_read_is_not_deleted(careless):
     """Kafka answers that a transaction is committed, and forgets to end it where a partition has no leader at that instant."""
     house = careless
@@ -365,6 +380,7 @@ def test_what_is_committed_and_cannot_be_read_is_not_deleted(careless):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_result_topic_that_nobody_can_read_is_waited_for(careless):
     """Nothing tells whether the events behind it were published: none is published again before a person ends it."""
     house = careless
@@ -383,6 +399,7 @@ def test_a_result_topic_that_nobody_can_read_is_waited_for(careless):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_result_topic_that_nobody_can_read_holds_no_other_shard_of_the_lane(careless):
     house = careless
     publish_all(house)
@@ -403,6 +420,7 @@ def test_a_result_topic_that_nobody_can_read_holds_no_other_shard_of_the_lane(ca
     pod.stop()
 
 
+@pytest.mark.full_cases("client")
 @pytest.mark.parametrize("limits", ["", "\n[kafka]\nproducer.message.max.bytes = 3000"], ids=["broker", "client"])
 def test_an_event_that_is_refused_goes_without_its_body(house, limits):
     house.set_topic("results", "max.message.bytes", "3000")
@@ -418,6 +436,7 @@ def test_an_event_that_is_refused_goes_without_its_body(house, limits):
     pod.stop()
 
 
+@pytest.mark.full
 def test_an_identity_that_the_client_refuses_makes_smaller_batches(house):
     """The producer's own limit is too small for the identity of a batch as large as relay.batch allows."""
     runs(house, 1, steps=200)
@@ -429,6 +448,7 @@ def test_an_identity_that_the_client_refuses_makes_smaller_batches(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_kafka_restarts(house, kafka):
     pod = house.pod(ONLY_RELAY, QUICK)
     runs(house, 3)
@@ -468,6 +488,7 @@ def test_a_relay_topic_that_is_not_compact_is_refused(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_shards_are_shared_out_anew_when_pods_come_and_go(house):
     calm = "[relay]\nlanes = 2\nshard_ttl_ms = 2000"
     first = house.pod(ONLY_RELAY, calm)
@@ -487,6 +508,7 @@ def test_shards_are_shared_out_anew_when_pods_come_and_go(house):
     first.stop()
 
 
+@pytest.mark.full
 def test_a_delete_that_the_server_cannot_do_is_asked_again_with_pauses(house):
     """A full disk answers at once: neither the server nor the pod's memory may pay for each try."""
     runs(house, 20)
@@ -511,6 +533,7 @@ def test_a_delete_that_the_server_cannot_do_is_asked_again_with_pauses(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_after_a_start_of_the_server_claims_wait_for_the_relay(house, postgres):
     house.db.sql("UPDATE @schema@.control SET claims_wait_for_relay = true")
     [made] = house.db.submit(task="t1")
@@ -531,6 +554,7 @@ def test_after_a_start_of_the_server_claims_wait_for_the_relay(house, postgres):
     pod.stop()
 
 
+@pytest.mark.full
 def test_rows_older_than_the_topics_memory_are_held_back(house):
     house.set_topic("results", "retention.ms", "3600000")
     runs(house, 2)

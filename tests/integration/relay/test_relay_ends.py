@@ -67,6 +67,7 @@ def in_flight(house):  # noqa: F811
     return pod, outbox(house)
 
 
+@pytest.mark.full
 def test_events_that_are_committed_and_not_ended_are_not_lost(split, second):
     house = split
     pod, expected = in_flight(house)
@@ -89,6 +90,7 @@ def test_events_that_are_committed_and_not_ended_are_not_lost(split, second):
     other.stop()
 
 
+@pytest.mark.full
 def test_events_that_are_aborted_and_not_ended_are_not_published_twice(split, second):
     house = split
     pod, expected = in_flight(house)

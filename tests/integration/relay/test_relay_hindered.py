@@ -12,6 +12,7 @@ from tests.integration.relay.relay_events import ONLY_RELAY, QUICK, drained, out
 from tests.lib.stack import ROOT, Kafka, wait_until
 
 
+@pytest.mark.full
 def test_at_least_once_handles_an_event_that_the_broker_refuses_alone(house):
     """The broker refuses all that travels with it."""
     house.set_topic("results", "max.message.bytes", "3000")
@@ -40,6 +41,7 @@ def guarded(build, postgres, tmp_path):
         made.close()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode, told", [("exactly_once", "relay.barred"), ("at_least_once", "relay.not_delivered")])
 @pytest.mark.parametrize("right", ["WRITE", "ALL"])
 def test_a_right_that_is_missing_costs_no_event_its_body(guarded, right, mode, told):
@@ -66,6 +68,7 @@ def test_a_right_that_is_missing_costs_no_event_its_body(guarded, right, mode, t
     pod.stop()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode", ["exactly_once", "at_least_once"])
 def test_a_row_that_somebody_has_locked_holds_up_its_own_shard_alone(house, mode):
     """One lane for all shards. The batch of that row is in Kafka and stays undeleted; it is not published again for it."""
@@ -88,6 +91,7 @@ def test_a_row_that_somebody_has_locked_holds_up_its_own_shard_alone(house, mode
     pod.stop()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("mode, error", [("exactly_once", "RAISE EXCEPTION 'kept'"), ("at_least_once", "OLD.no_such_column := 1")])
 def test_a_row_that_cannot_be_deleted_holds_up_its_own_shard_alone(house, mode, error):
     """A trigger of somebody's is in its way. In exactly-once mode it is not published again for it."""
@@ -120,6 +124,7 @@ def cut_off(tmp_path, kafka):
             "ASAN_OPTIONS": sanitizer}, trigger
 
 
+@pytest.mark.full
 def test_a_pod_that_is_cut_off_from_kafka_leaves_its_shards_to_others(house, cut_off):
     environment, trigger = cut_off
     lonely = house.pod(ONLY_RELAY, QUICK, **environment)

@@ -20,6 +20,7 @@ def found_in_kafka(house, count, size):  # noqa: F811
                  "ON CONFLICT (shard) DO UPDATE SET doubted = true")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("other", [{"system_identifier": "1"}, {"timeline": 0}], ids=["system", "earlier_timeline"])
 def test_an_identity_of_another_history_is_no_memory(house, other):  # noqa: F811
     """Its batch number is the one that an ordinary start looks for; the rows are back, and Kafka has them."""
@@ -34,6 +35,7 @@ def test_an_identity_of_another_history_is_no_memory(house, other):  # noqa: F81
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_recovery_goes_on_where_a_locked_row_stopped_it(house):  # noqa: F811
     found_in_kafka(house, 5100, 1)  # more than are deleted at a time
     somebody = house.db.another()

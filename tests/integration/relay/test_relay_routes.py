@@ -88,6 +88,7 @@ def test_a_frozen_relay_is_fenced(house, point):
     assert values(house, "orders", len(NUMBERS)) == NUMBERS
 
 
+@pytest.mark.full
 def test_deletes_that_a_failover_lost_are_found_in_the_topic(house):
     create(house, "orders")
     publish(house, "orders", NUMBERS)

@@ -1,4 +1,5 @@
 """A shard of the relay: who holds it, and the identity by which its next holder knows what was published."""
+import pytest
 from confluent_kafka import Producer
 
 from tests.lib.installation import SHARDS
@@ -30,6 +31,7 @@ def test_no_event_is_in_kafka_before_the_identity_of_its_batch(house):  # noqa: 
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_shard_lost_while_the_gate_is_closed_is_known_to_be_lost(house):  # noqa: F811
     """A pod that went on counting it to its share would not take those that the gate waits for."""
     pod = house.pod(ONLY_RELAY, QUICK)

@@ -60,6 +60,7 @@ def play(house, config, boss):
     return leak, agent, plan, told, run, operation
 
 
+@pytest.mark.full
 def test_without_encryption_the_canaries_are_found(house):
     """That the search can fail: the same runs, nothing sealed."""
     plain, boss = house.config("plain", [], ""), house.config("boss", [], "", house.boss_dsn)
@@ -120,6 +121,7 @@ def test_nothing_plain_is_stored_and_everything_goes_on(house):
     assert secrets_in(house.dump()) == []
 
 
+@pytest.mark.full
 def test_nothing_plain_beside_the_tables_with_a_key_of_the_environment(house):
     """Metrics, dead letters, logs, and events that wait for the relay; the key comes by a variable."""
     house.key("k1")
@@ -155,6 +157,7 @@ def test_nothing_plain_beside_the_tables_with_a_key_of_the_environment(house):
     assert "the environment variable named by env is not set" in house.logs()
 
 
+@pytest.mark.full
 def test_rekey_seals_what_was_stored_before(house):
     plain, boss = house.config("plain", [], ""), house.config("boss", [], "", house.boss_dsn)
     _, _, _, _, _, operation = play(house, plain, boss)
@@ -192,6 +195,7 @@ def test_a_pod_without_the_key_gives_the_run_to_one_that_has_it(house):
     assert house.events_of(run)["run.succeeded"]["output"]["told"] == {"secret": "CANARY-SIGNAL"}
 
 
+@pytest.mark.full
 def test_runs_that_a_pod_cannot_read_do_not_keep_it_from_the_rest(house):
     house.key("k1")
     house.key("k2")
@@ -213,6 +217,7 @@ def test_runs_that_a_pod_cannot_read_do_not_keep_it_from_the_rest(house):
         house.await_run(task, "succeeded")
 
 
+@pytest.mark.full
 def test_more_runs_than_a_pod_remembers_do_not_keep_it_from_the_rest_either(house):
     house.key("k1")
     house.key("k2")
@@ -222,6 +227,7 @@ def test_more_runs_than_a_pod_remembers_do_not_keep_it_from_the_rest_either(hous
     house.await_run("readable", "succeeded", 50)  # before the first of the others are forgotten for their age
 
 
+@pytest.mark.full
 def test_a_value_that_was_moved_is_refused(house):
     house.key("k1")
     config = house.config("pod", ["k1"], "k1")
@@ -240,6 +246,7 @@ def test_a_value_that_was_moved_is_refused(house):
     assert failure["reason"] == "sealed_value_refused" and "moved" in failure["detail"]
 
 
+@pytest.mark.full
 def test_a_doubt_is_compared_with_the_request_that_was_sealed(house):
     house.key("k1")
     remote = house.remote()

@@ -35,6 +35,7 @@ def test_the_key_goes_into_the_body_where_declared(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_remote_that_still_works_on_the_key_is_asked_again_with_it(house):
     remote = house.remote()
     remote.script("/idem", {"fault": "close_after"}, {"status": 409, "retry_after": 1})
@@ -58,6 +59,7 @@ def test_a_key_used_with_other_parameters_is_an_alarm_and_no_refusal(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_first_422_is_about_the_request(house):
     remote = house.remote()
     [operation] = house.register(house.run_of("t1"), ["a"], **keyed())
@@ -67,6 +69,7 @@ def test_a_first_422_is_about_the_request(house):
     pod.stop()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("marked,status", [("true", "failed_final"), ("false", "unknown"), (None, "unknown")])
 def test_a_marked_replay_of_a_refusal_settles(house, marked, status):
     remote = house.remote()
@@ -109,6 +112,7 @@ def test_a_remote_with_a_short_limit_gets_a_keyed_hash(house, monkeypatch):
     pod.stop()
 
 
+@pytest.mark.full
 def test_nothing_is_sent_under_another_secret(house, monkeypatch):
     monkeypatch.setenv("KEY_SECRET", "another")
     remote = house.remote()
@@ -197,6 +201,7 @@ def test_a_program_is_told_its_operation_and_its_exit_code_decides(house, progra
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_pod_that_stops_waits_for_programs_and_then_kills_them(house, program):
     [hang] = house.register(house.run_of("t1"), ["hang"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(kind="exec", command=program.line, env="SEEN", timeout_ms=20000))

@@ -69,6 +69,7 @@ def undone(house, operation):
                         "@schema@.tool_operations WHERE compensates = %s", operation)
 
 
+@pytest.mark.full
 def test_every_cell_of_the_table(house):
     cells = table()
     assert set(cells) == {(row, policy) for row in ROWS for policy in POLICIES}
@@ -177,6 +178,7 @@ def learn(house, ids):
     assert {d.outcome for d in done} == {"settled"}
 
 
+@pytest.mark.full
 def test_three_pods_undo_each_effect_once(house):
     remote = house.remote()
     ids, pods = in_doubt(house, 60, DECLARED["compensate"], section("refund", remote.url + "/refund"), remote)
@@ -206,6 +208,7 @@ def test_an_undoing_that_fails_is_a_persons_business_and_not_tried_again(house):
         pod.stop()
 
 
+@pytest.mark.full
 def test_a_request_that_cannot_be_made_is_told_and_not_tried_again(house):
     remote = house.remote()
     declaration = DECLARED["compensate"] | {"compensate_request": '{"line": {"$ref": "/result/line"}}'}
@@ -220,6 +223,7 @@ def test_a_request_that_cannot_be_made_is_told_and_not_tried_again(house):
         pod.stop()
 
 
+@pytest.mark.full
 def test_one_whose_request_is_too_large_holds_up_no_other(house):
     remote = house.remote()
     twice = DECLARED["compensate"] | {"compensate_request": '{"a": {"$ref": "/result"}, "b": {"$ref": "/result"}}'}
@@ -239,6 +243,7 @@ def test_one_whose_request_is_too_large_holds_up_no_other(house):
         pod.stop()
 
 
+@pytest.mark.full
 def test_a_doubtful_undoing_stays_in_doubt(house):
     remote = house.remote()
     remote.script("/refund", "close_after")

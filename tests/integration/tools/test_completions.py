@@ -140,6 +140,7 @@ def test_a_completion_by_http_from_end_to_end(house):
     assert pod.metric("holdfast_completions_total", source="http", outcome="settled") >= 2
 
 
+@pytest.mark.full
 def test_a_late_completion_of_an_old_run_moves_no_other(house):
     """The seed's experiment G: the task was cancelled and submitted anew; then the first run's callback arrives."""
     remote = house.remote()
@@ -176,6 +177,7 @@ def standing(house, *sections):
                  "verdict": "succeeded", "remote_id": "c-1"}
 
 
+@pytest.mark.full
 def test_a_callback_that_the_database_keeps_waiting_holds_nothing_else(house):
     pod, said = standing(house)
     for why in ("late", "behind one that is late"):
@@ -189,6 +191,7 @@ def test_a_callback_that_the_database_keeps_waiting_holds_nothing_else(house):
     wait_until(lambda: pod.post(said) == 200, 60, "and the remote is told when it says it again")
 
 
+@pytest.mark.full
 def test_a_pod_ends_while_a_callback_stands(house):
     pod, said = standing(house, "[pool]\ngrace_ms = 1000")
     assert pod.post(said) == 503
@@ -196,6 +199,7 @@ def test_a_pod_ends_while_a_callback_stands(house):
     assert pod.process.wait(1 + 20 + 9) == 0, pod.tail()   # grace_ms and 20 s are promised
 
 
+@pytest.mark.full
 def test_a_completion_waits_while_the_database_refuses_the_pod(house):
     """What is wrong with the installation is no fault of the record: the remote says it once."""
     remote = house.remote()
@@ -212,6 +216,7 @@ def test_a_completion_waits_while_the_database_refuses_the_pod(house):
     await_operation(house, "t1", "succeeded")
 
 
+@pytest.mark.full
 def test_one_that_the_schema_does_not_let_pass_holds_up_no_other(house):
     """A trigger of somebody's is broken for one task. What is said of that one waits, in its order."""
     remote = house.remote()
@@ -238,6 +243,7 @@ def test_one_that_the_schema_does_not_let_pass_holds_up_no_other(house):
                "what was said second is judged second")
 
 
+@pytest.mark.full
 def test_new_intents_do_not_put_off_what_is_to_be_sent_again(house):
     """A pod that is never without new ones: they are looked for as soon as they are committed."""
     remote = house.remote()

@@ -176,6 +176,7 @@ def test_taken_is_not_done(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_key_is_repeated_though_the_tool_no_longer_has_a_query(house, remote):
     """The operation was registered with one. Nobody can be asked any more: it is the key's turn."""
     remote.script("/idem", "close_after")
@@ -188,6 +189,7 @@ def test_a_key_is_repeated_though_the_tool_no_longer_has_a_query(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_question_that_a_pod_gave_up_as_it_stops_was_not_answered(house, remote):
     remote.script("/pay", "close_after")
     [operation] = house.register(house.run_of("t1"), ["a"], capability="query", declaration={"capability": "query"})
@@ -200,6 +202,7 @@ def test_a_question_that_a_pod_gave_up_as_it_stops_was_not_answered(house, remot
     assert "query" not in [e.kind for e in house.evidence(operation)]
 
 
+@pytest.mark.full
 def test_taken_and_gone_is_not_sent_again(house, remote):
     """The job has ended and its page is gone: that is no word that nothing was done."""
     remote.script("/pay", {"status": 202, "body": "{}"})
@@ -217,6 +220,7 @@ def test_taken_and_gone_is_not_sent_again(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_an_empty_success_and_one_that_jsonb_cannot_hold(house, remote):
     remote.script("/pay", {"status": 204, "body": ""}, {"status": 200, "body": '{"id": 12345678901234567890}'})
     first, second = house.register(house.run_of("t1"), ["a"])[0], None
@@ -232,6 +236,7 @@ def test_an_empty_success_and_one_that_jsonb_cannot_hold(house, remote):
 ONES = "[" + ",".join("1" * 100000) + "]"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("status,verdict", [(200, "succeeded"), (422, "failed_final")])
 def test_an_answer_that_the_ledger_cannot_hold_keeps_its_verdict(house, remote, status, verdict):
     house.db.sql("UPDATE @schema@.control SET max_body_bytes = 150000")
@@ -246,6 +251,7 @@ def test_an_answer_that_the_ledger_cannot_hold_keeps_its_verdict(house, remote, 
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_name_that_is_too_long_is_no_name(house, remote):
     remote.script("/pay", {"status": 200, "body": json.dumps({"id": "n" * 1001, "paid": 7})})
     [operation] = house.register(house.run_of("t1"), ["a"])
@@ -256,6 +262,7 @@ def test_a_name_that_is_too_long_is_no_name(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_what_a_query_finds_settles_though_the_ledger_cannot_hold_it(house, remote):
     house.db.sql("UPDATE @schema@.control SET max_body_bytes = 150000")
     remote.script("/pay", "close_after")
@@ -268,6 +275,7 @@ def test_what_a_query_finds_settles_though_the_ledger_cannot_hold_it(house, remo
     pod.stop()
 
 
+@pytest.mark.full
 def test_what_the_schema_does_not_let_pass_for_one_is_no_others_fault(house, remote):
     """A trigger of somebody's is broken for one operation: what queries found of the others is recorded all the same."""
     remote.script("/pay", *["close_after"] * 8)
@@ -314,6 +322,7 @@ def test_a_private_address_needs_permission(house, remote):
 
 # ---- one claim sends at most once ----
 
+@pytest.mark.full
 def test_a_kept_connection_that_executes_and_closes(house, remote):
     """An ordinary client would send the second request again on a new connection."""
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/idem", capability="idempotency_key", retention_ms=3600000))
@@ -362,6 +371,7 @@ def test_none_has_a_connection_per_attempt_and_stays_unknown(house, remote):
     pod.stop()
 
 
+@pytest.mark.full_cases("idempotency_key")
 @pytest.mark.parametrize("capability", ["none", "idempotency_key"])
 def test_killed_after_the_claim(house, remote, capability):
     more = IDEMPOTENT if capability == "idempotency_key" else {}
@@ -384,6 +394,7 @@ def test_killed_after_the_claim(house, remote, capability):
     other.stop()
 
 
+@pytest.mark.full_cases("idempotency_key")
 @pytest.mark.parametrize("capability", ["none", "idempotency_key"])
 def test_killed_between_answer_and_record(house, remote, capability):
     more = IDEMPOTENT if capability == "idempotency_key" else {}
@@ -445,6 +456,7 @@ def test_a_success_after_its_claim_is_evidence_and_settles_as_a_fact(house, remo
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_late_success_settles_though_the_connection_breaks_before_it_is_judged(house, remote):
     [operation] = house.register(house.run_of("t1"), ["a"])
     house.arm("dispatch.result_recorded", "hold")
@@ -462,6 +474,7 @@ def test_a_late_success_settles_though_the_connection_breaks_before_it_is_judged
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_late_answer_is_masked_in_its_evidence(house, remote):
     remote.script("/pay", {"fault": "hang", "body": '{"id":"p-1","card":"CANARY"}'})
     [operation] = house.register(house.run_of("t1"), ["a"])
@@ -476,6 +489,7 @@ def test_a_late_answer_is_masked_in_its_evidence(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_the_timeout_that_was_registered_ends_the_request(house, remote):
     """The ledger reckons with it: from when on "not found" is final, and until when something can be sent."""
     [operation] = house.register(house.run_of("t1"), ["a"], declaration={"timeout_ms": 3000})
@@ -488,6 +502,7 @@ def test_the_timeout_that_was_registered_ends_the_request(house, remote):
 
 # ---- the end of a pod ----
 
+@pytest.mark.full
 def test_shutdown_gives_back_what_was_not_sent(house, remote):
     [sent] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, tool(remote, "/pay?fault=hang", timeout_ms=20000))
@@ -520,6 +535,7 @@ def test_shutdown_waits_for_answers_in_flight(house, remote):
 
 # ---- services away ----
 
+@pytest.mark.full
 def test_postgres_away_while_an_answer_comes(house, remote, postgres):
     [operation] = house.register(house.run_of("t1"), ["a"])
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, "[postgres]\ncall_timeout_ms = 1000", tool(remote, "/pay?fault=hang"))
@@ -555,6 +571,7 @@ def test_async_failover_acknowledges_claims_of_none_on_kafka(house, remote):
     pod.stop()
 
 
+@pytest.mark.full
 def test_async_failover_sends_none_only_when_kafka_has_its_claim(house, remote, kafka):
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP + "\nclaim_ttl_ms = 120000", "[failover]\nmode = async", tool(remote))
     house.await_status(house.register(house.run_of("t1"), ["a"])[0], "succeeded")

@@ -54,6 +54,7 @@ def test_a_completion_settles_and_forged_ones_are_dead_lettered(house):
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_refused_completion_is_not_done_before_its_dead_letter_is_there(house):
     remote = house.remote()
     [operation] = house.register(house.run_of("t1"), ["a"])

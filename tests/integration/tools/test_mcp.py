@@ -149,6 +149,7 @@ def last(house, operation):
 
 # ---- what is said, and heard ----
 
+@pytest.mark.full_cases("http-pypi", "stdio-pypi")
 @BOTH
 @EACH
 def test_a_call_carries_its_identities_and_its_result_is_kept(house, sdk, transport):
@@ -175,6 +176,7 @@ REVISIONS = {"npm": ["2025-03-26", "2025-06-18", "2025-11-25"],
              "pypi": ["2025-03-26", "2025-06-18", "2025-11-25", "2026-07-28"]}
 
 
+@pytest.mark.full_except("http-npm")
 @BOTH
 @EACH
 def test_every_revision(house, sdk, transport):
@@ -200,6 +202,7 @@ def test_every_revision(house, sdk, transport):
         wait_until(lambda: {e["ended"] for e in server.entries() if "ended" in e} == sessions - {None}, PATIENCE, "each session was ended")
 
 
+@pytest.mark.full
 @BOTH
 def test_an_answer_as_json_alone(house, sdk):
     server = house.server(sdk, "http", "--json")
@@ -209,6 +212,7 @@ def test_an_answer_as_json_alone(house, sdk):
     pod.stop()
 
 
+@pytest.mark.full_except('offers protocol revision "2024-11-05"', 'no argument "kay"')
 @pytest.mark.parametrize("transport,flags,members,words,said", [
     ("http", ["--revision", "2024-11-05"], {}, "offers protocol revision \"2024-11-05\"", None),
     ("stdio", ["--revision", "2024-10-07"], {}, "offers protocol revision \"2024-10-07\"", None),
@@ -232,6 +236,7 @@ def test_a_server_that_cannot_be_used_is_a_sentence_and_nothing_is_sent(house, t
     pod.stop()
 
 
+@pytest.mark.full
 @EACH
 def test_a_list_without_end_is_left_and_takes_no_memory(house, transport):
     server = house.server("hostile", transport, "--pages")
@@ -258,6 +263,7 @@ def test_what_cannot_be_reached_was_not_sent(house):
     pod.stop()
 
 
+@pytest.mark.full_except("npm-flags0")
 @pytest.mark.parametrize("sdk, flags", [("npm", ()), ("pypi", ()), ("npm", ("--one",))])
 def test_a_server_that_forgot_its_sessions_is_asked_for_a_new_one(house, sdk, flags):
     """With --one it says so by 400, as npm's transport does that was not initialized. All calls that are under way hear it."""
@@ -279,6 +285,7 @@ def test_a_server_that_forgot_its_sessions_is_asked_for_a_new_one(house, sdk, fl
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_400_in_a_session_that_lives_is_about_the_call(house):
     server = house.server("hostile", "http", "--session")
     operation = register(house, "bad_request")
@@ -290,6 +297,7 @@ def test_a_400_in_a_session_that_lives_is_about_the_call(house):
 
 # ---- faults ----
 
+@pytest.mark.full_except("http-npm")
 @BOTH
 @EACH
 def test_a_timeout_is_unknown_and_the_key_settles_it(house, sdk, transport):
@@ -310,6 +318,7 @@ def test_a_timeout_is_unknown_and_the_key_settles_it(house, sdk, transport):
     pod.stop()
 
 
+@pytest.mark.full
 @BOTH
 def test_an_answer_after_the_timeout_settles_what_it_is_about(house, sdk):
     server = house.server(sdk, "stdio")
@@ -323,6 +332,7 @@ def test_an_answer_after_the_timeout_settles_what_it_is_about(house, sdk):
     pod.stop()
 
 
+@pytest.mark.full
 @BOTH
 @EACH
 def test_a_server_killed_in_mid_call_is_unknown_and_the_key_settles_it(house, sdk, transport):
@@ -339,6 +349,7 @@ def test_a_server_killed_in_mid_call_is_unknown_and_the_key_settles_it(house, sd
     pod.stop()
 
 
+@pytest.mark.full
 @BOTH
 @pytest.mark.parametrize("step", ["ok", "report"])
 def test_a_stream_cut_after_the_effect_is_unknown_and_the_key_settles_it(house, sdk, step):
@@ -361,6 +372,7 @@ def test_a_stream_cut_after_the_effect_is_unknown_and_the_key_settles_it(house, 
     pod.stop()
 
 
+@pytest.mark.full
 @BOTH
 def test_a_hint_takes_a_promise_away(house, sdk):
     server = house.server(sdk, "http")
@@ -384,6 +396,7 @@ def test_a_hint_takes_a_promise_away(house, sdk):
     pod.stop()
 
 
+@pytest.mark.full_except("http-npm")
 @BOTH
 @EACH
 def test_what_an_error_of_the_tool_means_is_declared(house, sdk, transport):
@@ -398,6 +411,7 @@ def test_what_an_error_of_the_tool_means_is_declared(house, sdk, transport):
 
 # ---- tasks ----
 
+@pytest.mark.full_except("http-pypi")
 @BOTH
 @EACH
 def test_a_task_is_stored_by_its_name_and_asked_about(house, sdk, transport):
@@ -450,6 +464,7 @@ FAULTS = {"flood": ("too_large", "flood"), "long_line": ("too_large",), "header_
           "deaf": ("timeout",), "close": ("closed",)}
 
 
+@pytest.mark.full
 def test_pings_inside_a_stream_are_answered_and_not_without_end(house):
     server = house.server("hostile", "http")
     operation = register(house, "pings")
@@ -465,6 +480,7 @@ def test_pings_inside_a_stream_are_answered_and_not_without_end(house):
     assert all(a["error"]["code"] == -32601 for a in answers if a["id"] == "s-1"), "we are no sampling client"
 
 
+@pytest.mark.full_except("localhost")
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]", "0.0.0.0", "2130706433"])
 def test_a_private_address_is_refused_where_it_is_not_allowed(house, host):
     """By whatever name: what counts is the address that would be connected to, each time anew."""
@@ -488,6 +504,7 @@ def test_a_redirect_is_not_followed(house):
         pod.stop()
 
 
+@pytest.mark.full
 @EACH
 def test_many_calls_at_once(house, transport):
     """On one session: each is executed once, and has its own answer."""
@@ -507,6 +524,7 @@ def test_many_calls_at_once(house, transport):
     pod.stop()
 
 
+@pytest.mark.full_cases("http")
 @EACH
 def test_hostile_answers_are_bounded_and_unknown(house, transport):
     server = house.server("hostile", transport)
@@ -551,6 +569,7 @@ def test_no_call_goes_to_a_dead_server_whose_helper_holds_the_pipes(house, tmp_p
     pod.stop()
 
 
+@pytest.mark.full
 def test_a_deaf_server_holds_up_nobody_for_ever(house):
     server = house.server("hostile", "stdio")
     deaf = register(house, "deaf")
@@ -569,6 +588,7 @@ def test_a_deaf_server_holds_up_nobody_for_ever(house):
     pod.stop()
 
 
+@pytest.mark.full
 @EACH
 def test_what_stands_beside_an_answer_does_no_harm(house, transport):
     server = house.server("hostile", transport)
@@ -579,6 +599,7 @@ def test_what_stands_beside_an_answer_does_no_harm(house, transport):
     pod.stop()
 
 
+@pytest.mark.full_except("http-npm")
 @BOTH
 @EACH
 def test_tool_check_says_what_is_left_of_the_promise(house, build, sdk, transport):
@@ -604,6 +625,7 @@ def test_tool_check_says_what_is_left_of_the_promise(house, build, sdk, transpor
     assert not server.executions(), "dry"
 
 
+@pytest.mark.full
 def test_an_honest_refusal_counts_where_it_is_declared(house):
     server = house.server("hostile", "http")
     operation = register(house, "refuse", declaration={"honest_errors": True})
@@ -624,6 +646,7 @@ def test_a_pod_that_stops_leaves_no_child_behind(house):
     assert not found, "its child has ended with it"
 
 
+@pytest.mark.full
 def test_a_claim_that_meets_the_end_is_not_forgotten(house):
     server = house.server("hostile", "http")
     pod = house.pod(ONLY_DISPATCH, BY_SWEEP, server.tool())

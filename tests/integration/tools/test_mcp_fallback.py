@@ -43,6 +43,7 @@ for line in sys.stdin:
 """
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("before", ["mkdir once && exit; sleep 0.2", pytest.param("sleep 32", marks=pytest.mark.full)])
 def test_a_new_server_that_misses_the_first_discover_is_opened(build, tmp_path, before):
     (tmp_path / "server.py").write_text(NEWEST_ONLY)

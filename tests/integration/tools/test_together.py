@@ -29,6 +29,7 @@ def declare(house, name, **limits):
                   p_declarations=([json.dumps(limits)], "jsonb[]"), p_pod=("test", "text"))
 
 
+@pytest.mark.full
 def test_reconcilers_do_not_step_on_each_other(house, remote):
     ids, tool = doubtful(house, remote, 200, "pay", "/pay", remote.url + "/effects/{operation_id}")
     house.db.call("gate_close", p_by=("test", "text"), p_reason=("all begin at once", "text"))
@@ -48,6 +49,7 @@ def test_reconcilers_do_not_step_on_each_other(house, remote):
         pod.stop()
 
 
+@pytest.mark.full
 def test_a_slow_remote_starves_nobody(house, remote):
     """Neither its requests nor the questions to it take the places of another tool. What hangs does so to the end of the
     test: the remote would count a call that replaces one given up beside it."""

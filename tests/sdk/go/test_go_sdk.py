@@ -69,6 +69,7 @@ def install_from_git(folder, project):
     return environment
 
 
+@pytest.mark.full
 def test_the_first_example_installs_from_git_and_reloads(build, project, tmp_path, client_tests):
     source = re.search(r"```go\n(package main\n.*?)```", (ROOT / "docs/guides/go.md").read_text(), re.DOTALL)[1]
     main = project / "cmd/worker/main.go"
@@ -152,6 +153,7 @@ def test_a_cancellation_rolls_back_and_logs_have_their_origin(cluster):
     assert re.fullmatch("[0-9a-f]{12}", build["build"])
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("path", "problem"), [("sdk/go/client", "requires exactly one main package"), ("docs", "a jar or an executable")]
 )

@@ -78,6 +78,7 @@ def test_spring_injects_beans_into_a_tool(build, maven, project):
     assert shop.shop.effects == ["/charges"]
 
 
+@pytest.mark.full
 def test_the_client_works_on_the_embedded_broker(build, project, java_app):
     (project / "target").mkdir()
     pack(project / "target/app.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)

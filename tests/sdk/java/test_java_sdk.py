@@ -138,6 +138,7 @@ def test_an_operators_result_must_fit_the_result_type(cluster):
     assert submission.result(PATIENCE) == {"id": "r9", "cents": 7}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("code", "step"),
     [("cents", "pay"), *(pytest.param(*case, marks=pytest.mark.full) for case in (("", None), ("step", "quote")))],

@@ -146,6 +146,7 @@ def fight(sessions, names, field):
     return calls, errors
 
 
+@pytest.mark.full
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("first", FUNCTIONS)
 def test_pairs(db, first):

@@ -46,6 +46,7 @@ def outcomes(rows):
     return [row.outcome for row in rows]
 
 
+@pytest.mark.full_cases("strict")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("mode", ["async", "strict"])
 def test_promotion(pair, mode):

@@ -68,6 +68,7 @@ def test_a_closed_gate_gives_nothing_out_and_everything_else_goes_on(raced):
     assert refused == {"acquire", "claim", "claim_operations", "claim_unknown", "claim_queries", "gate_close"}
 
 
+@pytest.mark.full_except("commit")
 @pytest.mark.timeout(SPEC_SECONDS + 30)
 @pytest.mark.parametrize("left", VERBS)
 def test_pairs_of(raced, left, tmp_path):

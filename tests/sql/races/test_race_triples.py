@@ -33,6 +33,7 @@ MORE = (
 TRIPLES = [*itertools.combinations(CORE, 3), *MORE]
 
 
+@pytest.mark.full_except("signal")
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("first", dict.fromkeys(triple[0] for triple in TRIPLES))
 def test_triples_of(raced, first):

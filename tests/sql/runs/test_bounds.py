@@ -185,6 +185,7 @@ def earlier(db, got):
     assert db.retry(task="t")[0].outcome == "created"
 
 
+@pytest.mark.full_except("results")
 @pytest.mark.parametrize("grow", [results, signals, earlier])
 def test_a_run_whose_context_is_too_large_fails_alone(db, grow):
     """PostgreSQL cannot make that answer: the run would be in the way of all others, for ever."""
@@ -197,6 +198,7 @@ def test_a_run_whose_context_is_too_large_fails_alone(db, grow):
     assert (last.status, last.failure["reason"]) == ("failed", "context_too_large")
 
 
+@pytest.mark.full
 def test_what_one_call_gives_out_is_bounded_by_bytes(db):
     """In the order of the queue, and what did not fit is for the next call."""
     made = [db.submit(task=f"t{n}")[0].run_id for n in range(7)]

@@ -63,6 +63,7 @@ def test_the_driver_finds_a_deadlock(sides):
     assert found == {"40P01"}
 
 
+@pytest.mark.full_except("claim", "commit")
 @pytest.mark.parametrize("first", VERBS)
 def test_pairs(sides, first):
     db = sides[0].db

@@ -74,6 +74,7 @@ def test_letters_of_large_records_are_told_a_few_at_a_time(db):
     assert sorted(name for at in told_at for name in at) == names
 
 
+@pytest.mark.full
 def test_a_letter_larger_than_an_answer_is_told_alone(db):
     names = ["a", "b"]
     db.cancel(*[{"task": name, "record": {"x": "y" * 9_000_000}} for name in names])
