@@ -170,6 +170,7 @@ func (c *Context) Emit(eventType string, data any) error {
 		err = fmt.Errorf("event type %q is reserved", eventType)
 	}
 	return c.record(cmp.Or(names.Identifier("event type", eventType), err), func(r *run, b *branch) {
+		r.rehearsal.send(body)
 		start[any](r, r.create(b, "event", "$event:"+eventType), nil, work{event: &wire.Event{Type: eventType, Body: body}})
 	})
 }
@@ -187,6 +188,7 @@ func (c *Context) Publish(topic, key string, value any, headers ...Header) error
 	message, err := newMessage(topic, key, value, headers)
 	return c.record(err, func(r *run, b *branch) {
 		action, sum := r.create(b, "event", publishPrefix+topic), digest(jsonvalue.Must(message))
+		r.rehearsal.send(sum)
 		if r.journal.published[sum] > 0 { // by an earlier run; each such message answers one call
 			r.journal.published[sum]--
 			start[any](r, action, nil, work{})

@@ -14,7 +14,21 @@ import (
 const checkTimeout = 30 * time.Second
 
 // check replays a history without executing a step or tool. It returns the divergence, or nil.
-func (a *App) check(history *wire.Context) json.RawMessage {
+func (a *App) check(history *wire.Context) json.RawMessage { return a.rehearse(history, nil) }
+
+// rehearsal receives what the function of a checked run has produced.
+type rehearsal struct {
+	output json.RawMessage
+	sent   []json.RawMessage
+}
+
+func (h *rehearsal) send(value any) {
+	if h != nil {
+		h.sent = append(h.sent, jsonvalue.Must(value))
+	}
+}
+
+func (a *App) rehearse(history *wire.Context, produced *rehearsal) json.RawMessage {
 	divergence := func(format string, args ...any) json.RawMessage {
 		return jsonvalue.Must(Failure{Reason: reasonDiverged, Detail: fmt.Sprintf(format, args...)})
 	}
@@ -27,8 +41,13 @@ func (a *App) check(history *wire.Context) json.RawMessage {
 	}
 	r, verdict := newRun(a, task, history), make(chan json.RawMessage, 1)
 	defer r.Stop()
-	r.checking = history
-	r.open(history, checkTimeout, 0, func(string, any) { verdict <- r.divergence })
+	r.checking, r.rehearsal = history, produced
+	r.open(history, checkTimeout, 0, func(string, any) {
+		if produced != nil {
+			produced.output = r.output
+		}
+		verdict <- r.divergence
+	})
 	select {
 	case failure := <-verdict:
 		return failure
@@ -74,6 +93,14 @@ func (h harness) Answer(verb string, call *wire.Call) (reply string, body json.R
 }
 
 func (h harness) Check(history *wire.Context) json.RawMessage { return h.app.check(history) }
+
+func (h harness) Rehearse(history *wire.Context) (json.RawMessage, []json.RawMessage, json.RawMessage) {
+	var produced rehearsal
+	if divergence := h.app.rehearse(history, &produced); divergence != nil {
+		return nil, nil, divergence
+	}
+	return produced.output, produced.sent, nil
+}
 
 func (h harness) Scratch() any {
 	app := NewApp()

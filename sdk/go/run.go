@@ -27,6 +27,7 @@ type run struct {
 	throttle   func(context.Context) // waits while the pod is slow to read; may be nil
 	virtual    bool                  // the clock moves only with as_of
 	checking   *wire.Context         // for `holdfast replay`: stop where a real run would start work
+	rehearsal  *rehearsal            // for the test runner; may be nil
 
 	mu      sync.Mutex
 	journal *journal
@@ -208,7 +209,7 @@ func (r *run) nowMS() int64 {
 func (r *run) repeating() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.closed && (r.journal.replaying() || !r.caughtUp)
+	return !r.closed && (r.journal.replaying() || !r.caughtUp || r.rehearsal != nil)
 }
 
 // create adds an action. A name that is taken gets a number; the caller has made sure that an effect's is not.

@@ -1,10 +1,10 @@
 package holdfasttest
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	maxSends   = 10
-	maxLookups = 100 // before a run counts as blocked
+	maxSends      = 10
+	maxLookups    = 100     // before a run counts as blocked
+	responseBytes = 262_144 // the default of tool.NAME.max_response_bytes
 )
 
 // Call is a tool call or child task in the simulated ledger. Do not modify it.
@@ -36,6 +37,13 @@ type Call struct {
 	approvalMS  int64
 	settledAt   time.Time
 	sequence    int
+	created     int // a sequence number
+	runID       string
+	version     int
+	detached    bool
+	undo        *Call // its compensation
+	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
+	gone, stands bool
 }
 
 // Child returns the run of a child task, or nil for a tool call.
@@ -50,34 +58,40 @@ func (c *Call) open() bool {
 	return c.Status == "prepared" || c.Status == "dispatching" || c.Status == "unknown"
 }
 
-func (t *task) register(intent *wire.Intent) {
-	call := &Call{
-		Name: intent.ID, Tool: intent.Tool, Request: jsonvalue.Ordered(intent.Request), Status: "prepared",
-		Key:      fmt.Sprintf("default/%s/%s/%d", t.runID, intent.ID, cmp.Or(intent.EffectVersion, 1)),
-		lookupMS: never, lookupsLeft: maxLookups,
+func newCall(name, tool, runID string, version int) *Call {
+	return &Call{
+		Name: name, Tool: tool, Key: fmt.Sprintf("default/%s/%s/%d", runID, name, version), Status: "prepared",
+		runID: runID, version: version, lookupMS: never, lookupsLeft: maxLookups,
 	}
-	if intent.Handler != "" {
-		call.Tool, call.Request = "holdfast.task", jsonvalue.Ordered(intent.Input)
-	}
-	t.runner.requestApproval(call)
-	if old := t.adoptable[call.Name]; old != nil && (intent.EffectVersion <= 1 || bytes.Equal(old.Request, call.Request)) {
-		call = old
-	} else if intent.Handler != "" {
-		call.child, call.Status = t.runner.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts), "dispatching"
-		if intent.Detached {
-			call.Status = "succeeded"
-		}
-	}
-	t.calls, t.named[call.Name] = append(t.calls, call), call
 }
 
-// compensate undoes a call that succeeded after its run was cancelled.
-func (t *task) compensate(call *Call) {
-	options, _ := t.runner.app.Tool(call.Tool)
-	name := call.Name + ".compensate"
-	if t.status == "cancelled" && call.Status == "succeeded" && options["on_cancel"] == "compensate" && t.named[name] == nil {
-		request := jsonvalue.Must(map[string]json.RawMessage{"request": call.Request, "result": call.Result})
-		t.register(&wire.Intent{ID: name, Tool: fmt.Sprint(options["compensate_tool"]), Request: request})
+func (t *task) register(intent *wire.Intent) {
+	r, call := t.runner, t.planned(intent)
+	t.calls, t.named[call.Name] = append(t.calls, call), call
+	if call.Status != "prepared" {
+		return
+	}
+	earlier := slices.IndexFunc(t.effects, func(c *Call) bool {
+		return c.child != nil && c.Name == call.Name && c.version == call.version
+	})
+	r.sequence++
+	call.created, t.effects = r.sequence, append(t.effects, call)
+	switch {
+	case intent.Handler == "":
+		r.requestApproval(call)
+	case earlier >= 0:
+		call.child = t.effects[earlier].child
+	default:
+		call.child = r.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts)
+		call.child.key, call.child.keyLimit = intent.ConcurrencyKey, cmp.Or(intent.ConcurrencyLimit, 1)
+		call.started()
+	}
+}
+
+// started notes that the child exists.
+func (c *Call) started() {
+	if c.Status = "dispatching"; c.detached {
+		c.Status = "succeeded"
 	}
 }
 
@@ -87,6 +101,8 @@ func (t *task) advance(call *Call) {
 		if call.approvalMS <= t.runner.nowMS {
 			call.refuse("expired", "approval_timeout", "the call was not approved in time")
 		}
+	case call.Status == "prepared" && call.child != nil:
+		call.rejoin()
 	case call.Status == "prepared":
 		t.dispatch(call)
 	case call.Status == "unknown" && call.lookupMS <= t.runner.nowMS:
@@ -120,6 +136,8 @@ func (t *task) scheduleLookup(call *Call, accepted json.RawMessage) {
 	if t.runner.lookupOf(call.Tool) != nil {
 		call.lookupMS = t.runner.nowMS + max(pending.RetryAfterMS, min(int64(1000)<<min(call.Lookups, 20), 3_600_000))
 		call.lookupsLeft--
+	} else if t.runner.option(call, "query_url") != "" {
+		t.runner.refuse("tool", call.Tool, "query_url", "")
 	}
 }
 
@@ -131,6 +149,9 @@ func (t *task) lookUp(call *Call) {
 	case "rejected":
 		call.Status, call.Result = "failed_final", body
 	default:
+		if options, _ := t.runner.app.Tool(call.Tool); reply == "absent" && number(options, "absent_is_final_after_ms", 0) > 0 {
+			t.runner.refuse("tool", call.Tool, "absent_is_final_after_ms", "")
+		}
 		t.scheduleLookup(call, body)
 	}
 }
@@ -141,6 +162,7 @@ func (t *task) dispatch(call *Call) {
 	if !registered && r.tools[call.Tool] == nil {
 		panic(fmt.Sprintf("holdfasttest: the app has no tool %q; supply it with holdfasttest.Replace", call.Tool))
 	}
+	r.checkOptions("tool", call.Tool, options)
 	safe := fmt.Sprint(options["capability"]) == "safe_to_repeat"
 	repeatable := safe || fmt.Sprint(options["capability"]) == "idempotency_key"
 	inDoubt := false
@@ -155,6 +177,11 @@ sending:
 			reply, body = cmp.Or(r.tools[call.Tool], r.app).Answer("invoke", t.invocation(call, attempt))
 		}
 		switch {
+		case int64(len(body)) > number(options, "max_response_bytes", responseBytes):
+			if safe {
+				call.Status, call.Result = "failed_final", fmt.Appendf(nil, `{"error":"response_too_large","attempts":%d}`, attempt)
+			}
+			break sending
 		case reply == "accepted" && !lost:
 			t.scheduleLookup(call, body)
 			return

@@ -115,21 +115,6 @@ func (t *task) Cancel() {
 	t.runner.settle()
 }
 
-// Retry continues an ended task from its recorded steps, like "holdfast retry".
-func (t *task) Retry() {
-	if t.status == running || slices.ContainsFunc(t.calls, func(c *Call) bool { return c.Status == "unknown" }) {
-		panic("holdfasttest: only a run that has ended without unknown outcomes can be retried")
-	}
-	for _, call := range t.calls {
-		delete(t.adoptable, call.Name)
-		if call.Status == "succeeded" && t.named[call.Name+".compensate"] == nil {
-			t.adoptable[call.Name] = call
-		}
-	}
-	t.begin()
-	t.runner.settle()
-}
-
 // History returns what the run has recorded, as JSON for [Replay].
 func (t *task) History() []byte { return jsonvalue.Must(t.context()) }
 

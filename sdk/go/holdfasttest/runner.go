@@ -25,14 +25,16 @@ const never = math.MaxInt64
 // Runner executes an app's tasks. Each method returns once all runs have ended or are waiting.
 // Use it from one goroutine.
 type Runner struct {
-	app     wire.Harness
-	tools   map[string]wire.Harness // replacements
-	lookups map[string]wire.Harness
-	guarded map[string]bool // configured tools that need approval
-	nowMS   int64
-	tasks   []*task
-	events  []keyedEvent
-	lose    map[string]bool // by call: whether it is executed first
+	app      wire.Harness
+	tools    map[string]wire.Harness // replacements
+	lookups  map[string]wire.Harness
+	guarded  map[string]bool         // configured tools that need approval
+	ignored  []string                // options
+	children map[string]wire.Harness // replacements
+	nowMS    int64
+	tasks    []*task
+	events   []keyedEvent
+	lose     map[string]bool // by call: whether it is executed first
 
 	sequence        int
 	crashAt, points int
@@ -47,7 +49,7 @@ type keyedEvent struct {
 func NewRunner(app *holdfast.App) *Runner {
 	return &Runner{
 		app: wire.Open(app), tools: map[string]wire.Harness{}, lookups: map[string]wire.Harness{},
-		guarded: map[string]bool{}, lose: map[string]bool{}, nowMS: time.Now().UnixMilli(), crashAt: -1,
+		children: map[string]wire.Harness{}, guarded: map[string]bool{}, lose: map[string]bool{}, nowMS: time.Now().UnixMilli(), crashAt: -1,
 	}
 }
 
@@ -88,10 +90,18 @@ func ReplaceLookup[Req, Res any](r *Runner, tool *holdfast.Tool[Req, Res], fn ho
 	r.lookups[tool.Name()] = wire.Open(scratch)
 }
 
+// ReplaceTask makes the runner execute fn instead of a task, usually a child. It also supplies tasks of
+// [holdfast.TaskNamed]. A registered task keeps its options.
+func ReplaceTask[In, Out any](r *Runner, task *holdfast.Task[In, Out], fn func(*holdfast.Context, In) (Out, error)) {
+	scratch := r.app.Scratch().(*holdfast.App)
+	holdfast.NewTask(scratch, task.Name(), fn)
+	r.children[task.Name()] = wire.Open(scratch)
+}
+
 // StartOpts are the options of [Start].
 type StartOpts struct {
 	TaskID      string // default: task-1, task-2 and so on
-	MaxAttempts int    // default: 3
+	MaxAttempts int    // default: the task's, or 3
 }
 
 // Start executes a task until it ends or waits.
@@ -140,12 +150,13 @@ func (r *Runner) signal(name string, payload any) wire.Signal {
 
 func (r *Runner) create(handler string, input json.RawMessage, id string, maxAttempts int) *task {
 	options, ok := r.app.Task(handler)
-	if !ok {
-		panic(fmt.Sprintf("holdfasttest: the app has no task %q; register one with holdfast.NewTask", handler))
+	if !ok && r.children[handler] == nil {
+		panic(fmt.Sprintf("holdfasttest: the app has no task %q; supply it with holdfasttest.ReplaceTask", handler))
 	}
+	r.checkOptions("task", handler, options)
 	t := &task{
-		runner: r, id: id, handler: handler, options: options, input: input, maxAttempts: cmp.Or(maxAttempts, 3),
-		consumed: map[string]bool{}, adoptable: map[string]*Call{},
+		runner: r, id: id, handler: handler, options: options, input: input, consumed: map[string]bool{},
+		maxAttempts: cmp.Or(maxAttempts, int(number(options, "max_attempts", 3))),
 	}
 	t.begin()
 	r.tasks = append(r.tasks, t)
@@ -156,7 +167,7 @@ func (r *Runner) create(handler string, input json.RawMessage, id string, maxAtt
 func (r *Runner) skip(limitMS int64) bool {
 	wakeMS := int64(never)
 	for _, t := range r.tasks {
-		if t.status == running {
+		if t.status == running && !t.queued() {
 			wakeMS = min(wakeMS, t.wakeMS)
 		}
 		for _, call := range t.calls {

@@ -3,11 +3,13 @@ package holdfasttest
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"holdfast.local/holdfast"
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
 	"holdfast.local/holdfast/internal/wire"
@@ -28,17 +30,21 @@ type task struct {
 	options     wire.Options
 	input       json.RawMessage
 	maxAttempts int
+	key         string // of concurrency
+	keyLimit    int
 
-	journal   []wire.Row
-	signals   []wire.Signal
-	consumed  map[string]bool
-	adoptable map[string]*Call
-	events    []Event
-	published []Message
-	executing bool
+	journal                []wire.Row
+	signals                []wire.Signal
+	consumed               map[string]bool
+	effects                []*Call // the calls and children that its runs have made, oldest first
+	events                 []Event
+	published              []Message
+	executing, rollingBack bool
 
 	// The latest run.
 	runID, status                        string
+	began                                int // a sequence number
+	rolledBack                           bool
 	outcome                              json.RawMessage
 	calls                                []*Call
 	named                                map[string]*Call
@@ -52,6 +58,8 @@ type task struct {
 }
 
 func (t *task) begin() {
+	t.runner.sequence++
+	t.began, t.rolledBack = t.runner.sequence, false
 	t.runID, t.status, t.outcome = names.UUID(), running, nil
 	t.state, t.chunks, t.finishedSteps = nil, nil, map[string]bool{}
 	t.calls, t.named = nil, map[string]*Call{}
@@ -71,11 +79,51 @@ func (t *task) end(status string, outcome json.RawMessage) {
 			}
 		} else if call.child != nil && call.open() && status != "succeeded" {
 			call.child.end("cancelled", cancelled)
+		} else if call.Status == "unknown" && status == "cancelled" && t.runner.option(call, "on_cancel") == "remote_cancel" {
+			t.runner.refuse("tool", call.Tool, "remote_cancel_tool", "")
 		}
 	}
+	cause := map[string]string{"cancelled": "cancel", "failed": "failure"}[status]
+	t.rollingBack = t.rollingBack || cause != "" && strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause)
+}
+
+// app returns the one that has the task's function.
+func (t *task) app() wire.Harness { return cmp.Or(t.runner.children[t.handler], t.runner.app) }
+
+// queued reports whether earlier runs hold the concurrency key.
+func (t *task) queued() bool {
+	if t.key == "" {
+		return false
+	}
+	ahead := 0
+	for _, other := range t.runner.tasks {
+		if other.key == t.key && other.status == running && other.began < t.began {
+			ahead++
+		}
+	}
+	return ahead >= t.keyLimit
+}
+
+// refusal returns the failure with which the run ends instead of committing the decision, or nil.
+func (t *task) refusal(d *wire.Decision) json.RawMessage {
+	if i := slices.IndexFunc(d.Intents, t.conflicts); i >= 0 {
+		return jsonvalue.Must(holdfast.Failure{Reason: "intent_conflict", Detail: fmt.Sprintf(
+			"step %q already succeeded with a different request, so the new one was not sent", d.Intents[i].ID)})
+	}
+	if failure, _ := jsonvalue.Decode[holdfast.Failure](d.Failure); failure.Reason == "replay_diverged" && t.options["on_diverged"] == "wait" {
+		t.runner.refuse("task", t.handler, "on_diverged", " ("+failure.Detail+")")
+	}
+	if d.Decision == "succeed" {
+		return t.checkOrder(d)
+	}
+	return nil
 }
 
 func (t *task) apply(d *wire.Decision) {
+	if failure := t.refusal(d); failure != nil {
+		t.end("failed", failure)
+		return
+	}
 	t.revision++
 	t.journal = append(t.journal, wire.Row{RunID: t.runID, Revision: t.revision, Entries: d.Journal})
 	for _, entry := range d.Journal {
@@ -145,7 +193,7 @@ func (t *task) matchEvents() {
 }
 
 func (t *task) due() bool {
-	return t.status == running && (t.wakeMS <= t.runner.nowMS || t.hasSignal(t.awaitedSignals...) ||
+	return t.status == running && !t.queued() && (t.wakeMS <= t.runner.nowMS || t.hasSignal(t.awaitedSignals...) ||
 		slices.ContainsFunc(t.awaitedCalls, func(name string) bool { return !t.named[name].open() }))
 }
 
@@ -188,7 +236,7 @@ func (t *task) progress() (changed bool) {
 		t.execute()
 		return true
 	}
-	return changed
+	return t.rollingBack && t.advanceRollback() || changed
 }
 
 // inbox receives the worker's messages without ever blocking it.
@@ -238,7 +286,7 @@ func (t *task) execute() {
 	r, in := t.runner, &inbox{filled: make(chan struct{}, 1)}
 	timeoutMS := number(t.options, "timeout_ms", 300_000)
 	t.discardChunks(func(string) bool { return true })
-	execution := r.app.Start(t.context(), timeoutMS, in.send)
+	execution := t.app().Start(t.context(), timeoutMS, in.send)
 	timer := time.NewTimer(never)
 	t.executing = true
 	defer func() {
@@ -269,7 +317,7 @@ func (t *task) execute() {
 				return
 			}
 			t.apply(decision)
-			if m.verb == "decide" || r.crashes() {
+			if m.verb == "decide" || t.status != running || r.crashes() {
 				return
 			}
 			if len(decision.Listen) > 0 {

@@ -105,6 +105,8 @@ export interface Intent {
   detached?: boolean;
   effect_version?: number;
   max_attempts?: number;
+  concurrency_key?: string;
+  concurrency_limit?: number;
 }
 
 export interface Batch {

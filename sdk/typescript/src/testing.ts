@@ -14,6 +14,8 @@ import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys 
 import { REPLY } from "./live.js";
 import { operationName } from "./requests.js";
 import { NoReply } from "./streams.js";
+import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
+import { recordedNames, rewind } from "./testing-rewind.js";
 import { runLookup, runTool } from "./tools.js";
 import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainObject } from "./values.js";
 import { runTask } from "./worker.js";
@@ -21,6 +23,8 @@ import { runTask } from "./worker.js";
 const MAX_SENDS = 10;
 /** The default of tool.NAME.max_attempts. */
 const SAFE_ATTEMPTS = 5;
+/** The default of tool.NAME.max_response_bytes. */
+const RESPONSE_BYTES = 262_144;
 /** The defaults of handler.NAME. */
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 60_000;
@@ -32,7 +36,7 @@ const LOOKUP_MAX_MS = 3_600_000;
 /** Added to a task's timeout, so that a busy machine does not fail a test. */
 const STALL_MS = 5000;
 
-export type { History };
+export { type History, NotModelled };
 
 /** The code cannot replay a recorded history. `failure.step` names the first action that differs. */
 export class Diverged extends HoldfastError {
@@ -65,6 +69,30 @@ export interface Call {
   approval?: "pending" | "approved" | "denied" | "expired" | "withdrawn";
 }
 
+/** What the ledger keeps about a call or child across the runs of its task. */
+interface Effect {
+  call: Call;
+  /** A sequence number. */
+  created: number;
+  runId: string;
+  version: number;
+  detached: boolean;
+  undo?: Call;
+  /** Decided by an operator, or for a child by a rollback. */
+  gone?: boolean;
+}
+
+const isUndone = ({ gone, undo }: Effect) => Boolean(gone) || undo?.status === "succeeded";
+const remains = (effect: Effect) => effect.call.status === "succeeded" && !isUndone(effect);
+const undoFailed = ({ gone, undo }: Effect) => gone === undefined && ["failed_final", "cancelled"].includes(undo?.status ?? "");
+const toolOf = (intent: Intent) => intent.tool ?? "holdfast.task";
+const answers = ({ call }: Effect, intent: Intent) =>
+  call.tool === toolOf(intent) && isDeepStrictEqual(call.request, intent.input ?? intent.request);
+
+function newCall(name: string, tool: string, request: unknown, runId: string, version: number): Call {
+  return { name, tool, request, key: `default/${runId}/${name}/${version}`, status: "prepared", executions: 0, lookups: 0 };
+}
+
 export interface RunnerOptions {
   /** Replaces tool functions by name, and supplies configured tools. */
   tools?: Record<string, Tool["run"]>;
@@ -72,6 +100,8 @@ export interface RunnerOptions {
   lookups?: Record<string, NonNullable<Tool["lookup"]>>;
   /** Names configured tools that have approval = required. */
   requireApproval?: string[];
+  /** Names options of the configuration that the runner may ignore instead of throwing NotModelled. */
+  ignoreOptions?: string[];
   /** Simulates one crash; see eachCrash(). */
   crashAt?: number;
 }
@@ -103,8 +133,15 @@ export class TestRun<Out = unknown> {
   /** As a reader has them after applying the resets. */
   chunks: { step: string; data: unknown }[] = [];
   runId: string = randomUUID();
+  /** Whether a rollback of the latest run has ended. */
+  rolledBack = false;
   /** @internal */
   wakeMs = 0;
+  /** @internal */
+  concurrency?: { key: string; limit: number };
+  /** @internal A sequence number. */
+  began: number;
+  private rollingBack = false;
   private outcome: unknown;
   private failures = 0;
   private idleWakes = 0;
@@ -116,17 +153,20 @@ export class TestRun<Out = unknown> {
   private readonly consumed = new Set<string>();
   private readonly streaming = new Set<string>();
   private listen: string[] = [];
-  private readonly adoptable = new Map<string, Call>();
+  /** Of all its runs, oldest first. */
+  private readonly effects: Effect[] = [];
   private awaitedCalls: Call[] = [];
   private awaitedSignals: string[] = [];
 
   constructor(
     private readonly runner: Runner,
     private readonly task: Task,
-    private readonly input: unknown,
+    private input: unknown,
     readonly taskId: string,
     private readonly maxAttempts: number,
-  ) {}
+  ) {
+    this.began = runner.sequence++;
+  }
 
   /** Skips time until the run ends, and returns its output. Throws TaskFailed or Blocked. */
   async result(): Promise<Out> {
@@ -204,14 +244,49 @@ export class TestRun<Out = unknown> {
     await this.runner.settle();
   }
 
-  /** Continues from the recorded steps, like `holdfast retry`. */
-  async retry(): Promise<void> {
-    if (this.status === "running" || [...this.calls.values()].some(isOpen))
-      throw new RangeError("only a run that has ended without unknown outcomes can be retried");
-    for (const [name, call] of this.calls) {
-      if (call.status === "succeeded" && !this.calls.has(`${name}.compensate`)) this.adoptable.set(name, call);
-      else this.adoptable.delete(name);
-    }
+  /** Cancels the run if it is active, and undoes its effects, like `holdfast rollback`. */
+  async rollback(): Promise<void> {
+    this.end("cancelled", { reason: "cancelled" });
+    this.rollingBack = true;
+    await this.runner.settle();
+  }
+
+  /** Records whether an effect is gone after its compensation has failed, like `holdfast op undone`. */
+  async undone(name: string, { gone = true } = {}): Promise<void> {
+    const failed = this.effects.find((effect) => effect.call.name === operationName("a call name", name) && undoFailed(effect));
+    if (!failed) throw new RangeError(`call "${name}" has no failed compensation`);
+    failed.gone = gone;
+    await this.runner.settle();
+  }
+
+  /** Continues from the recorded steps, like `holdfast retry`. `fromStep` and later work are executed again. */
+  async retry({ fromStep }: { fromStep?: string } = {}): Promise<void> {
+    if (!this.canRetry())
+      throw new RangeError("only a run that has ended without unknown outcomes or unfinished undos can be retried");
+    if (fromStep !== undefined && !recordedNames(this.journal).has(fromStep))
+      throw new RangeError(`the run has recorded no step "${fromStep}"`);
+    this.restart(fromStep === undefined ? [] : [fromStep]);
+    await this.runner.settle();
+  }
+
+  private canRetry(): boolean {
+    return this.status !== "running" && !this.rollingBack && !this.isUnsettled();
+  }
+
+  private isUnsettled(): boolean {
+    return [...this.calls.values()].some(isOpen) || this.effects.some(undoFailed);
+  }
+
+  private rewind(steps: string[], interrupted = false): void {
+    if (!steps.length && !interrupted) return;
+    const entries = [rewind(this.journal, steps, interrupted)];
+    this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries });
+  }
+
+  private restart(steps: string[]): void {
+    this.rewind(steps, this.status === "cancelled");
+    this.rolledBack = false;
+    this.began = this.runner.sequence++;
     this.calls.clear();
     this.settledAt.clear();
     this.streaming.clear();
@@ -220,7 +295,6 @@ export class TestRun<Out = unknown> {
     this.status = "running";
     this.runId = randomUUID();
     this.failures = this.wakeMs = this.idleWakes = 0;
-    await this.runner.settle();
   }
 
   private end(status: TestRun["status"], outcome: unknown): void {
@@ -232,40 +306,121 @@ export class TestRun<Out = unknown> {
       if (call.approval === "pending") call.approval = "withdrawn";
       if (call.status === "prepared") call.status = "cancelled";
       else if (isOpen(call) && status !== "succeeded") call.child?.end("cancelled", { reason: "cancelled" });
+      if (call.status === "unknown" && status === "cancelled" && this.runner.optionsOf(call).on_cancel === "remote_cancel")
+        this.runner.refuse("tool", call.tool, "remote_cancel_tool");
+    }
+    const causes = String(this.task.options.rollback_on).split("_or_");
+    this.rollingBack ||= status !== "succeeded" && causes.includes(status === "failed" ? "failure" : "cancel");
+  }
+
+  /** Returns this task and the children that a rollback covers. */
+  private family(): TestRun[] {
+    const children = new Set(this.effects.flatMap(({ call, detached }) => (detached ? [] : (call.child ?? []))));
+    return [this, ...[...children].flatMap((child) => child.family())];
+  }
+
+  /** Starts the next compensation, or ends the rollback. Returns false if it has to wait. */
+  private advanceRollback(): boolean {
+    const family = this.family();
+    for (const child of family.slice(1)) child.rollingBack = false; // this rollback covers it
+    if (family.some((run) => run.status === "running" || run.isUnsettled())) return false;
+    const [newest] = family
+      .flatMap((run) => run.effects.map((effect) => ({ run, effect })))
+      .filter(({ effect }) => remains(effect) && !effect.undo && this.runner.optionsOf(effect.call).compensate_tool)
+      .sort((a, b) => b.effect.created - a.effect.created);
+    if (newest) {
+      newest.run.startUndo(newest.effect);
+      return true;
+    }
+    for (const run of family.reverse()) {
+      for (const effect of run.effects) if (!effect.detached && effect.call.child?.rolledBack) effect.gone = true;
+      const undone = run.effects.filter(isUndone).map(({ call }) => call.name);
+      run.rewind(undone);
+      run.rolledBack ||= run === this || undone.length > 0;
+    }
+    this.rollingBack = false;
+    return true;
+  }
+
+  /** Undoes a call that has succeeded after the cancellation. */
+  private compensate(call: Call): void {
+    const effect = this.effects.find((effect) => effect.call === call);
+    if (effect && !effect.undo && this.runner.optionsOf(call).on_cancel === "compensate") this.startUndo(effect);
+  }
+
+  private startUndo(effect: Effect): void {
+    const { call, runId, version } = effect;
+    const options = this.runner.optionsOf(call);
+    const undo = (effect.undo = newCall(`${call.name}.compensate`, String(options.compensate_tool), null, runId, version));
+    const original = { ...this.runner.invocation(this, call), run_id: runId, step_id: call.name, result: call.result };
+    this.calls.set(undo.name, undo);
+    try {
+      undo.request = compensationRequest(options.compensate_request, original);
+      this.runner.requestApproval(undo);
+    } catch (error) {
+      Object.assign(undo, { status: "failed_final", result: { detail: (error as Error).message } });
     }
   }
 
-  private compensate({ name, tool, request, result }: Call): void {
-    const options = this.runner.app.tools.get(tool)?.options;
-    const id = `${name}.compensate`;
-    if (options?.on_cancel === "compensate" && !this.calls.has(id))
-      this.register({ id, tool: String(options.compensate_tool), request: { request, result } });
+  /** Returns the earlier effect that answers the intent. */
+  private adoptable(intent: Intent): Effect | undefined {
+    for (const effect of this.effects.filter(({ call }) => call.name === intent.id).reverse()) {
+      if (remains(effect) && answers(effect, intent)) return effect;
+      if (effect.call.status === "succeeded" && effect.version > 1) break; // it has replaced the lower versions
+    }
+    return undefined;
+  }
+
+  private namesakes(intent: Intent): Effect[] {
+    return this.effects.filter(({ call, version }) => call.name === intent.id && version === (intent.effect_version ?? 1));
+  }
+
+  /** Returns whether the intent would repeat an earlier effect with another request. */
+  private conflicts(intent: Intent): boolean {
+    return !this.adoptable(intent) && this.namesakes(intent).some((effect) => remains(effect) && !answers(effect, intent));
   }
 
   private register(intent: Intent): Call {
-    const name = intent.id;
-    const version = intent.effect_version ?? 1;
-    if (version > 1 && !isDeepStrictEqual(this.adoptable.get(name)?.request, intent.input ?? intent.request))
-      this.adoptable.delete(name);
-    const call = this.adoptable.get(name) ?? {
-      name,
-      tool: intent.tool ?? "holdfast.task",
-      request: intent.input ?? intent.request,
-      key: `default/${this.runId}/${name}/${version}`,
-      status: "prepared",
-      executions: 0,
-      lookups: 0,
-    };
+    const { runner, runId } = this;
+    const { id: name, effect_version: version = 1, detached = false } = intent;
+    const call = this.adoptable(intent)?.call ?? newCall(name, toolOf(intent), intent.input ?? intent.request, runId, version);
     this.calls.set(name, call);
-    if (call.status === "prepared") this.runner.requestApproval(call);
-    if (intent.handler && !call.child) {
-      call.child = this.runner.create(intent.handler, intent.input, `${this.taskId}:${name}`, intent.max_attempts);
-      call.status = intent.detached ? "succeeded" : "dispatching";
+    if (call.status !== "prepared") return call;
+    const earlier = this.namesakes(intent).find((effect) => effect.call.child);
+    this.effects.push({ call, created: runner.sequence++, runId, version, detached });
+    if (!intent.handler) {
+      runner.requestApproval(call);
+    } else if (earlier) {
+      call.child = earlier.call.child;
+    } else {
+      const { concurrency_key: key, concurrency_limit: limit = 1 } = intent;
+      call.child = runner.create(intent.handler, intent.input, `${this.taskId}:${name}`, intent.max_attempts);
+      call.child.concurrency = key === undefined ? undefined : { key, limit };
+      call.status = detached ? "succeeded" : "dispatching";
     }
     return call;
   }
 
+  /** Takes the child of an earlier run, or retries it, so that its effects are not repeated. */
+  private rejoin(call: Call, child: TestRun): void {
+    const ended = child.status === "failed" || child.status === "cancelled" || child.rolledBack;
+    if (ended || !isDeepStrictEqual(child.input, call.request)) {
+      if (!child.canRetry()) return;
+      child.input = call.request;
+      child.restart([]);
+    }
+    call.status = this.effects.some((effect) => effect.call === call && effect.detached) ? "succeeded" : "dispatching";
+  }
+
   private apply(decision: Decision): void {
+    const conflict = decision.intents?.find((intent) => this.conflicts(intent));
+    if (conflict) {
+      const detail = `step "${conflict.id}" already succeeded with a different request, so the new one was not sent`;
+      return this.end("failed", { reason: "intent_conflict", detail });
+    }
+    const failure = decision.failure as Divergence | undefined;
+    if (failure?.reason === "replay_diverged" && this.task.options.on_diverged === "wait")
+      this.runner.refuse("task", this.task.name, "on_diverged", ` (${failure.detail})`);
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries: decision.journal ?? [] });
     if (decision.checkpoint) this.state = inStoredOrder(decision.checkpoint.$state);
     for (const entry of decision.journal ?? []) {
@@ -281,7 +436,8 @@ export class TestRun<Out = unknown> {
     for (const id of decision.consume ?? []) this.consumed.add(id);
     this.listen = decision.listen ?? [];
     this.matchEvents();
-    const backoffMs = Math.min(Number(this.task.options.retry_ms ?? RETRY_MS) * 2 ** this.failures, RETRY_MAX_MS);
+    const { retry_ms = RETRY_MS, retry_max_ms = RETRY_MAX_MS } = this.task.options;
+    const backoffMs = Math.min(Number(retry_ms) * 2 ** this.failures, Number(retry_max_ms));
     this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? (decision.retry ? backoffMs : 0));
     if (decision.decision === "succeed") {
       this.end("succeeded", decision.output);
@@ -377,7 +533,7 @@ export class TestRun<Out = unknown> {
         } else {
           if (runner.crashes()) return;
           this.apply(body);
-          if (verb === "decide" || runner.crashes()) return;
+          if (verb === "decide" || this.status !== "running" || runner.crashes()) return;
           if (body.listen) run.deliver(this.news());
           run.saved(false);
           deadline.refresh();
@@ -396,13 +552,15 @@ export class TestRun<Out = unknown> {
 
   /** @internal Does what is possible without time passing. Returns whether there was anything. */
   async progress(): Promise<boolean> {
+    const open = [...this.calls.values()].filter(isOpen);
     for (const call of this.calls.values()) {
+      if (call.status === "prepared" && call.child) this.rejoin(call, call.child);
       if (call.approval === "pending" && this.runner.approvalEnds.get(call)! <= this.runner.nowMs)
         refuse(call, "expired", "approval_timeout", "the call was not approved in time");
-      if (call.status === "prepared" && call.approval !== "pending") await this.runner.dispatch(this, call);
+      if (call.status === "prepared" && call.approval !== "pending" && !call.child) await this.runner.dispatch(this, call);
       if (call.status === "unknown" && (await this.runner.lookUp(this, call)) && this.status === "cancelled")
         this.compensate(call);
-      if (call.child && isOpen(call) && call.child.status !== "running") {
+      if (call.child && call.status === "dispatching" && call.child.status !== "running") {
         call.status = call.child.status === "succeeded" ? "succeeded" : "failed_final";
         call.result = call.child.outcome;
       }
@@ -412,7 +570,8 @@ export class TestRun<Out = unknown> {
       this.wakeMs <= this.runner.nowMs ||
       !this.awaitedCalls.every(isOpen) ||
       this.signals.some((signal) => this.awaitedSignals.includes(signal.name));
-    if (this.status !== "running" || this.executing || !due) return false;
+    if (this.rollingBack && this.advanceRollback()) return true;
+    if (this.status !== "running" || this.executing || !due || this.runner.isQueued(this)) return !open.every(isOpen);
     await this.execute();
     return true;
   }
@@ -427,6 +586,8 @@ export class Runner {
   readonly keptEvents: [expiresMs: number, event: Signal][] = [];
   /** @internal When each approval times out. */
   readonly approvalEnds = new Map<Call, number>();
+  /** @internal */
+  sequence = 0;
   private points = 0;
   private settled: Promise<void> = Promise.resolve();
   private readonly runs: TestRun[] = [];
@@ -491,12 +652,33 @@ export class Runner {
   }
 
   /** @internal */
-  create<Out>(name: string, input: unknown, taskId = `task-${this.runs.length + 1}`, maxAttempts = 3): TestRun<Out> {
+  create<Out>(name: string, input: unknown, taskId = `task-${this.runs.length + 1}`, maxAttempts?: number): TestRun<Out> {
     const task = this.app.tasks.get(name);
     if (!task) throw new RangeError(`the app has no task "${name}"`);
+    for (const option of unaccepted("task", task.options)) this.refuse("task", name, option);
+    maxAttempts ??= Number(task.options.max_attempts ?? 3);
     const run = new TestRun<Out>(this, task, plainObject("the input", input), taskId, maxAttempts);
     this.runs.push(run);
     return run;
+  }
+
+  /** @internal Returns whether earlier runs hold its concurrency key. */
+  isQueued({ concurrency, began }: TestRun): boolean {
+    if (!concurrency) return false;
+    const holders = this.runs.filter((run) => run.concurrency?.key === concurrency.key && run.status === "running");
+    return holders.filter((run) => run.began < began).length >= concurrency.limit;
+  }
+
+  /** @internal */
+  optionsOf({ tool }: Call): Record<string, unknown> {
+    return this.app.tools.get(tool)?.options ?? {};
+  }
+
+  /** @internal */
+  refuse(kind: Kind, name: string, option: string, context = ""): void {
+    if (this.options.ignoreOptions?.includes(option)) return;
+    const advice = `test it on a pod, or pass ignoreOptions: ["${option}"]${context}`;
+    throw new NotModelled(`the test runner does not model the option ${option} of ${kind} "${name}"; ${advice}`);
   }
 
   /** @internal */
@@ -517,7 +699,7 @@ export class Runner {
   /** @internal */
   async skip(beforeMs: number): Promise<boolean> {
     const wakeMs = Math.min(
-      ...this.runs.filter((run) => run.status === "running").map((run) => run.wakeMs),
+      ...this.runs.filter((run) => run.status === "running" && !this.isQueued(run)).map((run) => run.wakeMs),
       ...[...this.approvalEnds].filter(([call]) => call.approval === "pending").map(([, atMs]) => atMs),
       ...[...this.due].filter(([call, { left }]) => call.status === "unknown" && left > 0).map(([, { atMs }]) => atMs),
     );
@@ -549,7 +731,8 @@ export class Runner {
     return this.options.lookups?.[tool] ?? (this.options.tools?.[tool] ? undefined : this.app.tools.get(tool)?.lookup);
   }
 
-  private invocation(owner: TestRun, call: Call) {
+  /** @internal */
+  invocation(owner: TestRun, call: Call) {
     const { tool, key, remoteId } = call;
     const identity = { tenant_id: "default", task_id: owner.taskId, run_id: owner.runId, operation_id: key, key };
     const request = withSortedKeys(call.request); // as the pod sends it
@@ -562,6 +745,7 @@ export class Runner {
     const delayMs = Math.max(retry_after_ms, Math.min(LOOKUP_MS * 2 ** call.lookups, LOOKUP_MAX_MS));
     const left = (this.due.get(call)?.left ?? MAX_IDLE_WAKES) - 1;
     if (this.lookupOf(call)) this.due.set(call, { atMs: this.nowMs + delayMs, left });
+    else if (this.optionsOf(call).query_url) this.refuse("tool", call.tool, "query_url");
   }
 
   /** @internal Calls the lookup function if it is due. Returns whether it found a result. */
@@ -574,6 +758,8 @@ export class Runner {
       call.status = verb === "found" ? "succeeded" : "failed_final";
       call.result = body;
     } else {
+      if (verb === "absent" && this.optionsOf(call).absent_is_final_after_ms)
+        this.refuse("tool", call.tool, "absent_is_final_after_ms");
       this.scheduleLookup(call, verb === "accepted" ? body : undefined);
     }
     return verb === "found";
@@ -585,6 +771,7 @@ export class Runner {
     const run = this.options.tools?.[call.tool] ?? declared?.run;
     if (!run) throw new RangeError(`the app has no tool "${call.tool}"; supply it in the runner's "tools" option`);
     const options = declared?.options ?? {};
+    for (const option of unaccepted("tool", options)) this.refuse("tool", call.tool, option);
     const repeatable = options.capability === "idempotency_key" || options.capability === "safe_to_repeat";
     let inDoubt = false;
     call.status = "unknown";
@@ -595,6 +782,11 @@ export class Runner {
       const invocation = { ...this.invocation(owner, call), attempt };
       const [verb, body] =
         executed === false ? ["unknown"] : await runTool({ ...declared, name: call.tool, options, run }, invocation);
+      if (Buffer.byteLength(stringify(body ?? null)) > Number(options.max_response_bytes ?? RESPONSE_BYTES)) {
+        if (options.capability === "safe_to_repeat")
+          Object.assign(call, { status: "failed_final", result: { error: "response_too_large", attempts: attempt } });
+        break;
+      }
       if (verb === "accepted" && !executed) return this.scheduleLookup(call, body);
       if (executed || verb === "unknown" || (repeatable && this.crashes())) {
         inDoubt = options.capability !== "safe_to_repeat";

@@ -18,6 +18,8 @@ type Harness interface {
 	Answer(verb string, call *Call) (reply string, body json.RawMessage)
 	// Check returns the divergence of a history, or nil.
 	Check(context *Context) json.RawMessage
+	// Rehearse is Check that also returns the function's output, and its events and messages in order.
+	Rehearse(context *Context) (output json.RawMessage, sent []json.RawMessage, divergence json.RawMessage)
 	// Scratch returns an empty *holdfast.App with the same middleware.
 	Scratch() any
 }

@@ -19,10 +19,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import _live, _loop, _publish, _replay, _replay_check, _tools, _worker
+from . import _live, _loop, _publish, _replay, _replay_check, _testing_options, _tools, _worker
 from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name
+from ._testing_options import NotModelled as NotModelled
+from ._testing_rewind import rewind
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
@@ -33,6 +35,7 @@ Out = TypeVar("Out")
 _OPEN = ("prepared", "dispatching", "unknown")
 _MAX_SENDS = 10
 _SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
+_RESPONSE_BYTES = 262_144  # the default of tool.NAME.max_response_bytes
 _RETRY_MS, _RETRY_MAX_MS = 1000, 60_000  # the defaults of handler.NAME
 _MAX_IDLE_WAKES = 100  # a periodic asyncio timer would wake a blocked run for ever
 _LOOKUP_MS, _LOOKUP_MAX_MS = 1000, 3_600_000  # between lookups of one call; the delay doubles
@@ -73,6 +76,20 @@ class Call:
     _lookup_ms: float = math.inf
     _lookups_left: int = _MAX_IDLE_WAKES  # before a run counts as blocked
     _settled: tuple[int, int] | None = None  # the time, and a sequence number
+    _created: int = 0  # a sequence number
+    _version: int = 1
+    _detached: bool = False
+    _undo: "Call | None" = None  # its compensation
+    _gone: bool | None = None  # decided by an operator, or for a child by a rollback
+
+    def _is_undone(self) -> bool:
+        return bool(self._gone or (self._undo and self._undo.status == "succeeded"))
+
+    def _remains(self) -> bool:
+        return self.status == "succeeded" and not self._is_undone()
+
+    def _undo_failed(self) -> bool:
+        return self._undo is not None and self._undo.status in ("failed_final", "cancelled") and self._gone is None
 
 
 def _state(call: Call) -> str:
@@ -99,7 +116,9 @@ class Run(Generic[Out]):
         self._journal: list[Object] = []
         self._signals: list[Object] = []
         self._consumed: set[str] = set()
-        self._adoptable: dict[str, Call] = {}
+        self._effects: list[Call] = []  # the calls and children that its runs have made, oldest first
+        self._rolling_back = False
+        self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._executing = False
         self._begin()
 
@@ -110,6 +129,9 @@ class Run(Generic[Out]):
         """The last committed value of ctx.set_state()."""
         self.chunks: list[tuple[str, Any]] = []
         """The step and value of each chunk, as a reader has them after applying the resets."""
+        self.rolled_back = False
+        """Whether a rollback of the latest run has ended."""
+        self._began = next(self._runner._sequence)
         self._streaming: set[str] = set()
         self._outcome: Any = None
         self._run_id = str(uuid.uuid4())
@@ -189,17 +211,47 @@ class Run(Generic[Out]):
         self._end("cancelled", {"reason": "cancelled"})
         self._runner._settle()
 
-    def retry(self) -> None:
-        """Continue from the recorded steps, like `holdfast retry`."""
-        if self.status == "running" or any(call.status == "unknown" for call in self.calls.values()):
-            raise ValueError("only a run that has ended without unknown outcomes can be retried")
-        self._adoptable = {
-            n: c
-            for n, c in (self._adoptable | self.calls).items()
-            if c.status == "succeeded" and f"{n}.compensate" not in self.calls
-        }
-        self._begin()
+    def rollback(self) -> None:
+        """Cancel the run if it is active, and undo its effects, like `holdfast rollback`."""
+        self._end("cancelled", {"reason": "cancelled"})
+        self._rolling_back = True
         self._runner._settle()
+
+    def undone(self, name: str, *, gone: bool = True) -> None:
+        """Record whether an effect is gone after its compensation has failed, like `holdfast op undone`."""
+        step = operation_name("a call name", name)
+        failed = [call for call in self._effects if call.name == step and call._undo_failed()]
+        if not failed:
+            raise ValueError(f'call "{name}" has no failed compensation')
+        failed[-1]._gone = gone
+        self._runner._settle()
+
+    def retry(self, *, from_step: str | None = None) -> None:
+        """Continue from the recorded steps, like `holdfast retry`. `from_step` and later work are executed again."""
+        if not self._can_retry():
+            raise ValueError("only a run that has ended without unknown outcomes or unfinished undos can be retried")
+        recorded = (entry.get("name") for row in self._journal for entry in row["entries"])
+        if from_step is not None and from_step not in recorded:
+            raise ValueError(f'the run has recorded no step "{from_step}"')
+        self._restart([] if from_step is None else [from_step])
+        self._runner._settle()
+
+    def _can_retry(self) -> bool:
+        return not (self.status == "running" or self._rolling_back or self._is_unsettled())
+
+    def _is_unsettled(self) -> bool:
+        is_open = any(call.status in _OPEN for call in self.calls.values())
+        return is_open or any(call._undo_failed() for call in self._effects)
+
+    def _restart(self, steps: list[str]) -> None:
+        self._rewind(steps, interrupted=self.status == "cancelled")
+        self._begin()
+
+    def _rewind(self, steps: list[str], *, interrupted: bool = False) -> None:
+        if steps or interrupted:
+            self._revision += 1
+            entries = [rewind(self._journal, steps, interrupted=interrupted)]
+            self._journal.append({"run_id": self._run_id, "revision": self._revision, "entries": entries})
 
     def _end(self, status: str, outcome: Any) -> None:
         if self.status != "running":
@@ -210,35 +262,133 @@ class Run(Generic[Out]):
                 call.status, call.approval = "cancelled", call.approval and "withdrawn"
             elif call.child and call.status in _OPEN and status != "succeeded":
                 call.child._end("cancelled", {"reason": "cancelled"})
+            elif call.status == "unknown" and status == "cancelled":
+                if self._runner._options(call).get("on_cancel") == "remote_cancel":
+                    self._runner._refuse("tool", call.tool, "remote_cancel_tool")
+        cause = {"cancelled": "cancel", "failed": "failure"}.get(status)
+        self._rolling_back |= cause in self._task.options.get("rollback_on", "never").split("_or_")
+
+    def _family(self) -> list["Run[Any]"]:
+        """Return this task and the children that a rollback covers."""
+        children = dict.fromkeys(call.child for call in self._effects if call.child and not call._detached)
+        return [self, *(run for child in children for run in child._family())]
+
+    def _advance_rollback(self) -> bool:
+        """Start the next compensation, or end the rollback. Return False if it has to wait."""
+        family = self._family()
+        for child in family[1:]:
+            child._rolling_back = False  # this rollback covers it
+        if any(run.status == "running" or run._is_unsettled() for run in family):
+            return False
+        pending = [(run, call) for run in family for call in run._effects if call._remains() and not call._undo]
+        for run, call in sorted(pending, key=lambda pair: -pair[1]._created):
+            if self._runner._options(call).get("compensate_tool"):
+                run._start_undo(call)
+                return True
+        for run in reversed(family):  # children first
+            for call in run._effects:
+                if call.child and not call._detached and call.child.rolled_back:
+                    call._gone = True
+            undone = [call.name for call in run._effects if call._is_undone()]
+            run._rewind(undone)
+            run.rolled_back |= run is self or bool(undone)
+        self._rolling_back = False
+        return True
 
     def _compensate(self, call: Call) -> None:
-        tool, name = self._runner._app.tools.get(call.tool), f"{call.name}.compensate"
-        if tool and tool.options.get("on_cancel") == "compensate" and name not in self.calls:
-            request = {part: getattr(call, part) for part in json.loads(tool.options["compensate_request"])}
-            self._register({"id": name, "tool": tool.options["compensate_tool"], "request": request})
+        """Undo a call that has succeeded after the cancellation."""
+        is_effect = any(call is effect for effect in self._effects)
+        if is_effect and not call._undo and self._runner._options(call).get("on_cancel") == "compensate":
+            self._start_undo(call)
 
-    def _register(self, intent: Object) -> None:
-        name = intent["id"]
-        call = Call(
-            name,
-            intent.get("tool", "holdfast.task"),
-            intent.get("request", intent.get("input")),
-            f"default/{self._run_id}/{name}/{intent.get('effect_version', 1)}",
-        )
-        if name in self._adoptable and not call.key.endswith("/1") and self._adoptable[name].request != call.request:
-            del self._adoptable[name]
-        self.calls[name] = self._adoptable.get(name, call)
-        options = tool.options if (tool := self._runner._tools.get(call.tool)) else {}
+    def _start_undo(self, call: Call) -> None:
+        options, name = self._runner._options(call), f"{call.name}.compensate"
+        tenant, run_id, _, version = call.key.split("/")
+        original = self._runner._invocation(self, call) | {
+            "run_id": run_id,
+            "step_id": call.name,
+            "result": call.result,
+        }
+        undo = Call(name, options["compensate_tool"], None, f"{tenant}/{run_id}/{name}/{version}")
+        call._undo = self.calls[name] = undo
+        try:
+            template = json.loads(options.get("compensate_request") or _testing_options.DEFAULT_COMPENSATION)
+            undo.request = _testing_options.fill(template, original)
+        except LookupError as error:
+            undo.status, undo.result = "failed_final", {"detail": f"compensate_request refers to no value: {error}"}
+        else:
+            self._request_approval(undo)
+
+    def _request_approval(self, call: Call) -> None:
+        options = self._runner._options(call)
         if options.get("approval") == "required" or call.tool in self._runner._require_approval:
             call.approval = "pending"
             call._approval_ms = self._runner._now_ms + (options.get("approval_timeout_ms") or math.inf)
-        if "handler" in intent and name not in self._adoptable:
-            call.child = self._runner._create(
-                intent["handler"], call.request, f"{self.task_id}:{name}", intent.get("max_attempts", 3)
-            )
-            call.status = "succeeded" if intent.get("detached") else "dispatching"
+
+    def _planned(self, intent: Object) -> Call:
+        """Return the earlier effect that answers the intent, or else a new call."""
+        name, version = intent["id"], intent.get("effect_version", 1)
+        tool, request = intent.get("tool", "holdfast.task"), intent.get("request", intent.get("input"))
+        for earlier in reversed([call for call in self._effects if call.name == name]):
+            if earlier._remains() and (earlier.tool, earlier.request) == (tool, request):
+                return earlier
+            if earlier.status == "succeeded" and earlier._version > 1:  # it has replaced the lower versions
+                break
+        key = f"default/{self._run_id}/{name}/{version}"
+        return Call(name, tool, request, key, _version=version, _detached=intent.get("detached", False))
+
+    def _conflict(self, intent: Object) -> bool:
+        """Return whether the intent would repeat an earlier effect with another request."""
+        call = self._planned(intent)
+        return call.status == "prepared" and any(
+            (earlier.name, earlier._version) == (call.name, call._version)
+            and (earlier.tool, earlier.request) != (call.tool, call.request)
+            and earlier._remains()
+            for earlier in self._effects
+        )
+
+    def _register(self, intent: Object) -> None:
+        call = self.calls[intent["id"]] = self._planned(intent)
+        if call.status != "prepared":
+            return
+        same = (c for c in self._effects if c.child and (c.name, c._version) == (call.name, call._version))
+        earlier = next(same, None)
+        call._created = next(self._runner._sequence)
+        self._effects.append(call)
+        if "handler" not in intent:
+            self._request_approval(call)
+        elif earlier:
+            call.child = earlier.child
+        else:
+            task_id = f"{self.task_id}:{call.name}"
+            call.child = self._runner._create(intent["handler"], call.request, task_id, intent.get("max_attempts"))
+            call.child._key = intent.get("concurrency_key"), intent.get("concurrency_limit", 1)
+            call.status = "succeeded" if call._detached else "dispatching"
+
+    @staticmethod
+    def _rejoin(call: Call, child: "Run[Any]") -> None:
+        """Take the child of an earlier run, or retry it, so that its effects are not repeated."""
+        if child._input != call.request or child.status in ("failed", "cancelled") or child.rolled_back:
+            if not child._can_retry():
+                return
+            child._input = stored(call.request)
+            child._restart([])
+        call.status = "succeeded" if call._detached else "dispatching"
+
+    def _is_queued(self) -> bool:
+        key, limit = self._key
+        if key is None:
+            return False
+        holders = [run for run in self._runner._runs if run._key[0] == key and run.status == "running"]
+        return sum(run._began < self._began for run in holders) >= limit
 
     def _apply(self, decision: Object) -> None:
+        for intent in filter(self._conflict, decision.get("intents", ())):
+            detail = f'step "{intent["id"]}" already succeeded with a different request, so the new one was not sent'
+            return self._end("failed", {"reason": "intent_conflict", "detail": detail})
+        if decision.get("failure", {}).get("reason") == "replay_diverged":
+            if self._task.options.get("on_diverged") == "wait":
+                self._runner._refuse("task", self._task.name, "on_diverged", decision["failure"]["detail"])
         self._revision += 1
         self._journal.append(
             {"run_id": self._run_id, "revision": self._revision, "entries": decision.get("journal", [])}
@@ -261,7 +411,8 @@ class Run(Generic[Out]):
             self._end("succeeded", decision["output"])
         elif decision["decision"] == "fail":
             self._failures += 1
-            backoff_ms = min(int(self._task.options.get("retry_ms", _RETRY_MS)) << self._failures - 1, _RETRY_MAX_MS)
+            first_ms = int(self._task.options.get("retry_ms", _RETRY_MS))
+            backoff_ms = min(first_ms << self._failures - 1, int(self._task.options.get("retry_max_ms", _RETRY_MAX_MS)))
             self._wake_ms = self._runner._now_ms + decision.get("retry_after_ms", backoff_ms)
             if not ("retry" in decision or "retry_after_ms" in decision) or self._failures >= self._max_attempts:
                 self._end("failed", decision["failure"])
@@ -287,6 +438,8 @@ class Run(Generic[Out]):
                 self._signals.append(event)
 
     def _is_due(self) -> bool:
+        if self._is_queued():
+            return False
         return self.status == "running" and (
             self._wake_ms <= self._runner._now_ms
             or any(self.calls[name].status not in _OPEN for name in self._awaited_calls)
@@ -352,7 +505,7 @@ class Run(Generic[Out]):
                     if runner._crashes():
                         return
                     self._apply(body)
-                    if verb == "decide" or runner._crashes():
+                    if verb == "decide" or self.status != "running" or runner._crashes():
                         return
                     if "listen" in body:
                         run.deliver(self._news())
@@ -373,6 +526,8 @@ class Run(Generic[Out]):
             if call.approval == "pending":
                 if call._approval_ms <= self._runner._now_ms:
                     _refuse(call, "expired", "approval_timeout", "the call was not approved in time")
+            elif call.status == "prepared" and call.child:
+                self._rejoin(call, call.child)
             elif call.status == "prepared":
                 await self._runner._dispatch(self, call)
             elif call.status == "unknown" and call._lookup_ms <= self._runner._now_ms:
@@ -386,6 +541,8 @@ class Run(Generic[Out]):
         self._stamp()
         if not self._executing and self._is_due():
             await self._execute()
+            return True
+        if self._rolling_back and self._advance_rollback():
             return True
         return before != [call.status for call in self.calls.values()]
 
@@ -406,6 +563,7 @@ class Runner:
     `tools` replaces tool functions by name and supplies configured tools: each is `function(op, **request)`.
     `lookups` replaces lookup functions by the tool's name. A replaced tool has only the lookup that is given there.
     `require_approval` names configured tools that have approval = required.
+    `ignore_options` names options that the runner may ignore instead of raising NotModelled.
     `crash_at` simulates one crash; see each_crash().
     """
 
@@ -416,12 +574,13 @@ class Runner:
         tools: Mapping[str, Callable[..., Any]] | None = None,
         lookups: Mapping[str, Callable[..., Any]] | None = None,
         require_approval: Collection[str] = (),
+        ignore_options: Collection[str] = (),
         crash_at: int | None = None,
     ) -> None:
         self.crashed = False
         self._app, self._crash_at, self._points = app, crash_at, itertools.count()
         app.hooks.finish_registration()
-        self._tools, self._require_approval = dict(app.tools), require_approval
+        self._tools, self._require_approval, self._ignored = dict(app.tools), require_approval, ignore_options
         for name, function in (tools or {}).items():
             self._tools[name] = Tool(name, function, app.tools[name].options if name in app.tools else {})
         for name, function in (lookups or {}).items():
@@ -441,14 +600,19 @@ class Runner:
 
     @overload
     def start(
-        self, task: Task[In, Out], input: In = ..., *, task_id: str | None = ..., max_attempts: int = ...
+        self, task: Task[In, Out], input: In = ..., *, task_id: str | None = ..., max_attempts: int | None = ...
     ) -> Run[Out]: ...
     @overload
     def start(
-        self, task: str, input: object = ..., *, task_id: str | None = ..., max_attempts: int = ...
+        self, task: str, input: object = ..., *, task_id: str | None = ..., max_attempts: int | None = ...
     ) -> Run[Any]: ...
     def start(
-        self, task: Task[Any, Any] | str, input: object = None, *, task_id: str | None = None, max_attempts: int = 3
+        self,
+        task: Task[Any, Any] | str,
+        input: object = None,
+        *,
+        task_id: str | None = None,
+        max_attempts: int | None = None,
     ) -> Run[Any]:
         run = self._create(
             task if isinstance(task, str) else task.name, input, task_id or f"task-{len(self._runs) + 1}", max_attempts
@@ -477,11 +641,19 @@ class Runner:
         """Lose the response of the next call with this name, or with `executed=False` its request."""
         self._unknown[operation_name("a call name", name)] = executed
 
-    def _create(self, name: str, input: object, task_id: str, max_attempts: int) -> Run[Any]:
+    def _create(self, name: str, input: object, task_id: str, max_attempts: int | None) -> Run[Any]:
         if name not in self._app.tasks:
             raise LookupError(f'the app has no task "{name}"')
-        self._runs.append(Run(self, self._app.tasks[name], input, task_id, max_attempts))
+        task = self._app.tasks[name]
+        _testing_options.check("task", name, task.options, self._ignored)
+        self._runs.append(Run(self, task, input, task_id, max_attempts or task.options.get("max_attempts", 3)))
         return self._runs[-1]
+
+    def _options(self, call: Call) -> Object:
+        return self._tools[call.tool].options if call.tool in self._tools else {}
+
+    def _refuse(self, kind: str, name: str, option: str, context: str = "") -> None:
+        _testing_options.refuse(kind, name, option, self._ignored, context)
 
     def _crashes(self) -> bool:
         crashes = next(self._points) == self._crash_at
@@ -489,7 +661,8 @@ class Runner:
         return crashes
 
     def _skip(self, before_ms: float) -> bool:
-        wake_ms = min((run._wake_ms for run in self._runs if run.status == "running"), default=math.inf)
+        active = [run for run in self._runs if run.status == "running" and not run._is_queued()]
+        wake_ms = min((run._wake_ms for run in active), default=math.inf)
         wake_ms = min([wake_ms, *(call._lookup_ms for call in self._unknown_calls() if call._lookups_left > 0)])
         pending = [call for run in self._runs for call in run.calls.values() if call.approval == "pending"]
         wake_ms = min([wake_ms, *(call._approval_ms for call in pending)])
@@ -526,6 +699,8 @@ class Runner:
         if self._tools[call.tool].lookup_function:
             delay_ms = max(accepted.get("retry_after_ms", 0), min(_LOOKUP_MS << call.lookups, _LOOKUP_MAX_MS))
             call._lookup_ms, call._lookups_left = self._now_ms + delay_ms, call._lookups_left - 1
+        elif self._options(call).get("query_url"):
+            self._refuse("tool", call.tool, "query_url")
 
     async def _look_up(self, run: Run[Any], call: Call) -> bool:
         """Call the lookup function, and return whether it found a result."""
@@ -533,7 +708,9 @@ class Runner:
         verb, body = await _tools.run_lookup(self._tools[call.tool], self._invocation(run, call))
         if verb in ("found", "rejected"):
             call.status, call.result = "succeeded" if verb == "found" else "failed_final", stored(body)
-        else:
+        elif verb == "absent" and self._options(call).get("absent_is_final_after_ms"):
+            self._refuse("tool", call.tool, "absent_is_final_after_ms")
+        if call.status == "unknown":
             self._schedule_lookup(call, body if verb == "accepted" else {})
         return verb == "found"
 
@@ -541,6 +718,7 @@ class Runner:
         if call.tool not in self._tools:
             raise LookupError(f'the app has no tool "{call.tool}"; pass Runner(app, tools={{"{call.tool}": function}})')
         tool = self._tools[call.tool]
+        _testing_options.check("tool", call.tool, tool.options, self._ignored)
         capability = tool.options.get("capability")
         repeatable = capability in ("idempotency_key", "safe_to_repeat")
         call.status, in_doubt = "unknown", False
@@ -549,6 +727,10 @@ class Runner:
             if executed is not False:
                 call.executions += 1
                 verb, body = await _tools.run_tool(tool, self._invocation(run, call) | {"attempt": attempt})
+            if len(dumps(body).encode(errors="replace")) > tool.options.get("max_response_bytes", _RESPONSE_BYTES):
+                if capability == "safe_to_repeat":
+                    call.status, call.result = "failed_final", {"error": "response_too_large", "attempts": attempt}
+                break
             if verb == "accepted" and not executed:
                 self._schedule_lookup(call, cast(Object, body))
                 return
@@ -579,13 +761,21 @@ def each_crash(
     tools: Mapping[str, Callable[..., Any]] | None = None,
     lookups: Mapping[str, Callable[..., Any]] | None = None,
     require_approval: Collection[str] = (),
+    ignore_options: Collection[str] = (),
 ) -> Iterator[Runner]:
     """Yield a runner for each point at which the loop's body can crash, and last one that does not crash.
 
     The points are before and after each commit, and after each execution of a tool that may be resent.
     """
     for point in itertools.count():
-        runner = Runner(app, tools=tools, lookups=lookups, require_approval=require_approval, crash_at=point)
+        runner = Runner(
+            app,
+            tools=tools,
+            lookups=lookups,
+            require_approval=require_approval,
+            ignore_options=ignore_options,
+            crash_at=point,
+        )
         yield runner
         if not runner.crashed:
             return

@@ -7,10 +7,13 @@ import java.util.List;
 
 /** A tool call or child task in the simulated ledger. */
 public final class Call {
+    final TestRun<?> owner;
     final String name;
     final String tool;
     final String key;
-    final JsonNode request;
+    final String runId;
+    final int version;
+    JsonNode request;
     String status = "prepared";
     JsonNode result = NullNode.instance;
     int executions;
@@ -23,17 +26,30 @@ public final class Call {
     int lookupsLeft = Runner.MAX_IDLE_WAKES; // before a run counts as blocked
     long settledMs;
     long settledSequence; // 0 until then
+    long created; // a sequence number
+    boolean detached;
+    Call undo; // its compensation
+    boolean gone; // decided by an operator, or for a child by a rollback
+    boolean stands;
 
-    Call(String name, String tool, String key, JsonNode request) {
+    Call(TestRun<?> owner, String name, String tool, String runId, int version, JsonNode request) {
+        this.owner = owner;
         this.name = name;
         this.tool = tool;
-        this.key = key;
+        this.key = "default/" + runId + "/" + name + "/" + version;
+        this.runId = runId;
+        this.version = version;
         this.request = request;
     }
 
     /** Returns the tool's name, or "holdfast.task" for a child. */
     public String tool() {
         return tool;
+    }
+
+    /** Returns the idempotency key. */
+    public String key() {
+        return key;
     }
 
     public JsonNode request() {
@@ -64,7 +80,7 @@ public final class Call {
         return child;
     }
 
-    /** Returns "pending", "approved", "denied" or "expired", or null if the tool needs no approval. */
+    /** Returns "pending", "approved", "denied", "expired" or "withdrawn", or null if the tool needs no approval. */
     public String approval() {
         return approval;
     }
@@ -75,6 +91,31 @@ public final class Call {
 
     boolean isOpen() {
         return List.of("prepared", "dispatching", "unknown").contains(status);
+    }
+
+    boolean isUndone() {
+        return gone || undo != null && undo.status.equals("succeeded");
+    }
+
+    boolean remains() {
+        return status.equals("succeeded") && !isUndone();
+    }
+
+    boolean undoFailed() {
+        return undo != null && !undo.isOpen() && !isUndone() && !stands;
+    }
+
+    boolean hasNameOf(Call other) {
+        return name.equals(other.name) && version == other.version;
+    }
+
+    boolean hasRequestOf(Call other) {
+        return tool.equals(other.tool) && Json.equal(request, other.request);
+    }
+
+    void cancel() {
+        approval = awaitsApproval() ? "withdrawn" : approval;
+        status = "cancelled";
     }
 
     void settle(boolean succeeded, JsonNode outcome) {

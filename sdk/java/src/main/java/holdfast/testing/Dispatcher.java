@@ -13,6 +13,7 @@ import java.util.Map;
 final class Dispatcher {
     private static final int MAX_SENDS = 10;
     private static final long SAFE_ATTEMPTS = 5; // the default of tool.NAME.max_attempts
+    private static final long RESPONSE_BYTES = 262_144; // the default of tool.NAME.max_response_bytes
     private static final long LOOKUP_MS = 1000; // the delay doubles
     private static final long MAX_LOOKUP_MS = 3_600_000;
 
@@ -34,11 +35,20 @@ final class Dispatcher {
         return tools.get(name);
     }
 
+    /** Returns an option of the call's tool as text, or "". */
+    String option(Call call, String name) {
+        return tools.containsKey(call.tool)
+                ? tools.get(call.tool).options.getOrDefault(name, "").toString()
+                : "";
+    }
+
     void send(JsonNode identity, Call call) {
         var tool = tool(call.tool);
         if (!isApproved(tool, call)) {
             return;
         }
+        runner.options.check("tool", call.tool, tool.options);
+        long maxBytes = ((Number) tool.options.getOrDefault("max_response_bytes", RESPONSE_BYTES)).longValue();
         boolean safe = tool.options.get("capability").equals("safe_to_repeat");
         boolean repeatable = safe || tool.options.get("capability").equals("idempotency_key");
         boolean inDoubt = false;
@@ -51,7 +61,12 @@ final class Dispatcher {
                 reply = functions.answer(tool, "invoke", message(identity, call).put("attempt", attempt));
             }
             String verb = loss == null ? reply.verb() : "unknown";
-            if (verb.equals("accepted")) {
+            if (reply != null && Json.bytes(reply.body()).length > maxBytes) {
+                if (safe) {
+                    call.settle(false, Json.object("error", "response_too_large", "attempts", attempt));
+                }
+                break;
+            } else if (verb.equals("accepted")) {
                 scheduleLookup(call, reply.body());
                 return;
             } else if (verb.equals("unknown") || repeatable && runner.crashes()) {
@@ -97,6 +112,10 @@ final class Dispatcher {
         if (reply.verb().equals("found") || reply.verb().equals("rejected")) {
             call.settle(reply.verb().equals("found"), reply.body());
         } else {
+            if (reply.verb().equals("absent")
+                    && !option(call, "absent_is_final_after_ms").matches("0?")) {
+                runner.options.refuse("tool", call.tool, "absent_is_final_after_ms", "");
+            }
             scheduleLookup(call, reply.body());
         }
     }
@@ -109,6 +128,8 @@ final class Dispatcher {
             call.lookupMs =
                     runner.nowMs + Math.max(accepted.path("retry_after_ms").asLong(), delayMs);
             call.lookupsLeft--;
+        } else if (!option(call, "query_url").isEmpty()) {
+            runner.options.refuse("tool", call.tool, "query_url", "");
         }
     }
 

@@ -33,6 +33,7 @@ public final class Runner {
 
     final Registry registry;
     final Dispatcher dispatcher;
+    final ModelledOptions options = new ModelledOptions();
     final List<KeyedEvent> events = new ArrayList<>();
     long nowMs = System.currentTimeMillis();
     long sequence;
@@ -104,6 +105,12 @@ public final class Runner {
         return this;
     }
 
+    /** Lets the runner ignore these options of the configuration instead of throwing {@link NotModelledException}. */
+    public Runner ignoreOptions(String... names) {
+        options.ignored.addAll(List.of(names));
+        return this;
+    }
+
     /** Replaces a tool's function and removes its lookup, or supplies a tool that the pod's configuration defines. */
     public <I, O> Runner tool(Tool<I, O> tool, App.ToolFunction<I, O> function) {
         var entry = new Registry.ToolEntry<>(tool, function);
@@ -126,11 +133,12 @@ public final class Runner {
         return this;
     }
 
-    /** Starts a task with three attempts, and executes it until it ends or waits. */
+    /** Starts a task with its declared attempts or three, and executes it until it ends or waits. */
     public <I, O> TestRun<O> start(Task<I, O> task, I input) {
-        return start(task, input, "task-" + (runs.size() + 1), 3);
+        return start(task, input, "task-" + (runs.size() + 1), 0);
     }
 
+    /** Starts a task with this ID. With {@code maxAttempts} 0, it has its declared attempts or three. */
     public <I, O> TestRun<O> start(Task<I, O> task, I input, String taskId, int maxAttempts) {
         TestRun<O> run = create(task.name(), Values.object("the input", input, task.inputType()), taskId, maxAttempts);
         settle();
@@ -184,9 +192,22 @@ public final class Runner {
         if (entry == null) {
             throw new IllegalStateException("the app has no task \"" + name + "\"; supply one with runner.task");
         }
-        var run = new TestRun<O>(this, entry.task(), input, taskId, maxAttempts);
+        options.check("task", name, entry.task().options());
+        Number declared = (Number) entry.task().options().getOrDefault("max_attempts", 3);
+        var run =
+                new TestRun<O>(this, entry.task(), input, taskId, maxAttempts > 0 ? maxAttempts : declared.intValue());
         runs.add(run);
         return run;
+    }
+
+    /** Returns whether earlier runs hold the concurrency key of this one. */
+    boolean isQueued(TestRun<?> run) {
+        return run.key != null
+                && runs.stream()
+                                .filter(other ->
+                                        run.key.equals(other.key) && other.isRunning() && other.began < run.began)
+                                .count()
+                        >= run.keyLimit;
     }
 
     boolean crashes() {

@@ -19,7 +19,6 @@ import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.Comparator;
-import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -51,9 +50,13 @@ public final class TestRun<O> {
     /** A value from {@link Context#writeChunk}. */
     public record Chunk(String step, JsonNode data) {}
 
+    final Effects effects;
+    String key; // of concurrency; may be null
+    int keyLimit;
+    long began; // a sequence number
+
     private final Runner runner;
     private final Task<?, ?> task;
-    private final JsonNode input;
     private final String taskId;
     private final int maxAttempts;
     private final List<JsonNode> journal = new ArrayList<>();
@@ -62,8 +65,8 @@ public final class TestRun<O> {
     private final List<Emitted> emitted = new ArrayList<>();
     private final List<Published> published = new ArrayList<>();
     private final Map<String, Call> calls = new LinkedHashMap<>();
-    private final Map<String, Call> adoptable = new HashMap<>();
     private final List<Chunk> chunks = new ArrayList<>();
+    private JsonNode input;
     private JsonNode state;
     private String runId;
     private String status;
@@ -81,12 +84,15 @@ public final class TestRun<O> {
         this.input = input;
         this.taskId = taskId;
         this.maxAttempts = maxAttempts;
+        this.effects = new Effects(runner, this);
         begin();
     }
 
     private void begin() {
         runId = UUID.randomUUID().toString();
         status = "running";
+        began = ++runner.sequence;
+        effects.rolledBack = false;
         decision = Json.object();
         calls.clear();
         chunks.clear();
@@ -207,7 +213,7 @@ public final class TestRun<O> {
                     "call \"" + name + "\" is " + (call == null ? "not planned" : call.status) + ", not unknown");
         }
         call.settle(succeeded, result);
-        compensate(call);
+        effects.compensate(call);
         runner.settle();
     }
 
@@ -237,17 +243,65 @@ public final class TestRun<O> {
         runner.settle();
     }
 
+    /** Cancels the run if it is active, and undoes its effects, like {@code holdfast rollback}. */
+    public void rollback() {
+        end("cancelled", Json.object("reason", "cancelled"));
+        effects.rollingBack = true;
+        runner.settle();
+    }
+
+    /** Returns whether a rollback of the latest run has ended. */
+    public boolean rolledBack() {
+        return effects.rolledBack;
+    }
+
+    /** Records whether an effect is gone after its compensation has failed, like {@code holdfast op undone}. */
+    public void undone(String callName, boolean gone) {
+        Call failed = effects.all.stream()
+                .filter(call -> call.name.equals(Names.operation(callName)) && call.undoFailed())
+                .findFirst()
+                .orElseThrow(() -> new IllegalStateException("call \"" + callName + "\" has no failed compensation"));
+        failed.gone = gone;
+        failed.stands = !gone;
+        runner.settle();
+    }
+
     /** Continues from the recorded steps, like {@code holdfast retry}. */
     public void retry() {
-        if (isRunning() || calls.values().stream().anyMatch(call -> call.status.equals("unknown"))) {
-            throw new IllegalStateException("only a run that has ended without unknown outcomes can be retried");
+        retry(List.of());
+    }
+
+    /** Retries the run, and executes this step and all later work again. */
+    public void retryFrom(String step) {
+        if (!Rewind.recordedNames(journal).contains(step)) {
+            throw new IllegalStateException("the run has recorded no step \"" + step + "\"");
         }
-        adoptable.putAll(calls);
-        adoptable
-                .values()
-                .removeIf(call -> !call.status.equals("succeeded") || calls.containsKey(call.name + ".compensate"));
-        begin();
+        retry(List.of(step));
+    }
+
+    private void retry(List<String> steps) {
+        if (!canRetry()) {
+            throw new IllegalStateException(
+                    "only a run that has ended without unknown outcomes or unfinished undos can be retried");
+        }
+        restart(steps);
         runner.settle();
+    }
+
+    private boolean canRetry() {
+        return !isRunning() && !effects.rollingBack && !effects.isUnsettled();
+    }
+
+    private void restart(List<String> steps) {
+        rewind(steps, status.equals("cancelled"));
+        begin();
+    }
+
+    void rewind(List<String> steps, boolean interrupted) {
+        if (interrupted || !steps.isEmpty()) {
+            JsonNode reset = Rewind.reset(journal, steps, interrupted);
+            journal.add(Json.object("run_id", runId, "revision", ++revision, "entries", List.of(reset)));
+        }
     }
 
     /** Returns what the run has recorded, for {@link Runner#replay}. */
@@ -290,7 +344,7 @@ public final class TestRun<O> {
         }
     }
 
-    private boolean isRunning() {
+    boolean isRunning() {
         return status.equals("running");
     }
 
@@ -307,46 +361,87 @@ public final class TestRun<O> {
         signals.clear();
         for (Call call : calls.values()) {
             if (call.status.equals("prepared")) {
-                call.status = "cancelled";
+                call.cancel();
             } else if (call.child != null && call.isOpen() && !status.equals("succeeded")) {
                 call.child.end("cancelled", Json.object("reason", "cancelled"));
+            } else if (call.isOpen()
+                    && status.equals("cancelled")
+                    && runner.dispatcher.option(call, "on_cancel").equals("remote_cancel")) {
+                runner.options.refuse("tool", call.tool, "remote_cancel_tool", "");
             }
         }
+        String causes = task.options().getOrDefault("rollback_on", "never").toString();
+        effects.rollingBack |=
+                !status.equals("succeeded") && causes.contains(status.equals("failed") ? "failure" : "cancel");
     }
 
-    /** Undoes a call that has succeeded after the cancellation. */
-    private void compensate(Call call) {
-        Object undo = runner.dispatcher.tool(call.tool).options.get("compensate_tool");
-        if (undo != null && status.equals("cancelled") && call.status.equals("succeeded")) {
-            JsonNode request = Json.object("request", call.request, "result", call.result);
-            register(Json.object("id", call.name + ".compensate", "tool", undo, "request", request));
-        }
+    void add(Call call) {
+        calls.put(call.name, call);
     }
 
     private void register(JsonNode intent) {
-        String name = intent.get("id").asText();
-        int version = intent.path("effect_version").asInt(1);
-        JsonNode request = intent.get(intent.has("tool") ? "request" : "input");
-        Call call = adoptable.get(name);
-        if (call == null || version > 1 && !Json.equal(call.request, request)) {
-            call = new Call(
-                    name,
-                    intent.path("tool").asText("holdfast.task"),
-                    "default/" + runId + "/" + name + "/" + version,
-                    request);
-            if (intent.has("handler")) {
-                call.child = runner.create(
-                        intent.get("handler").asText(),
-                        request,
-                        taskId + ":" + name,
-                        intent.path("max_attempts").asInt(3));
-                call.status = intent.path("detached").asBoolean() ? "succeeded" : "dispatching";
+        Call call = effects.planned(intent, runId);
+        add(call);
+        if (!call.isOpen()) {
+            return;
+        }
+        if (intent.has("handler")) {
+            effects.all.stream()
+                    .filter(old -> old.child != null && old.hasNameOf(call))
+                    .forEach(old -> call.child = old.child);
+        }
+        call.created = ++runner.sequence;
+        effects.all.add(call);
+        if (intent.has("handler") && call.child == null) {
+            call.child = runner.create(
+                    intent.get("handler").asText(),
+                    call.request,
+                    taskId + ":" + call.name,
+                    intent.path("max_attempts").asInt());
+            call.child.key = intent.path("concurrency_key").textValue();
+            call.child.keyLimit = intent.path("concurrency_limit").asInt(1);
+            call.status = call.detached ? "succeeded" : "dispatching";
+        }
+    }
+
+    /** Joins a retried parent, and is retried itself if necessary, so that its effects are not repeated. */
+    private void rejoin(Call call) {
+        boolean ended = status.equals("failed") || status.equals("cancelled") || effects.rolledBack;
+        if (ended || !Json.equal(input, call.request)) {
+            if (!canRetry()) {
+                return;
+            }
+            input = call.request;
+            restart(List.of());
+        }
+        call.status = call.detached ? "succeeded" : "dispatching";
+    }
+
+    /** Returns whether the run has ended instead of committing the decision. */
+    private boolean refuses(JsonNode next) {
+        for (JsonNode intent : next.path("intents")) {
+            if (effects.conflicts(effects.planned(intent, runId))) {
+                String detail = "step " + intent.get("id")
+                        + " already succeeded with a different request, so the new one was not sent";
+                end("failed", Json.object("reason", "intent_conflict", "detail", detail));
+                return true;
             }
         }
-        calls.put(name, call);
+        if (next.at("/failure/reason").asText().equals("replay_diverged")
+                && "wait".equals(task.options().get("on_diverged"))) {
+            runner.options.refuse(
+                    "task",
+                    task.name(),
+                    "on_diverged",
+                    " (" + next.at("/failure/detail").asText() + ")");
+        }
+        return false;
     }
 
     private void apply(JsonNode next) {
+        if (refuses(next)) {
+            return;
+        }
         decision = next;
         Object entries = next.has("journal") ? next.get("journal") : List.of();
         journal.add(Json.object("run_id", runId, "revision", ++revision, "entries", entries));
@@ -423,7 +518,7 @@ public final class TestRun<O> {
                 .mapToLong(call -> call.awaitsApproval() ? call.expiresMs : call.lookupMs)
                 .min()
                 .orElse(Long.MAX_VALUE);
-        return isRunning() ? Math.min(wakeMs, callsMs) : callsMs;
+        return isRunning() && !runner.isQueued(this) ? Math.min(wakeMs, callsMs) : callsMs;
     }
 
     /** Does what is possible without time passing, and returns whether there was anything. */
@@ -431,11 +526,13 @@ public final class TestRun<O> {
         boolean changed = false;
         for (Call call : List.copyOf(calls.values())) {
             String before = call.status;
-            if (before.equals("prepared")) {
+            if (before.equals("prepared") && call.child != null) {
+                call.child.rejoin(call);
+            } else if (before.equals("prepared")) {
                 runner.dispatcher.send(identity(), call);
             } else if (before.equals("unknown") && call.lookupMs <= runner.nowMs) {
                 runner.dispatcher.lookUp(identity(), call);
-                compensate(call);
+                effects.compensate(call);
             } else if (call.child != null && call.isOpen() && !call.child.isRunning()) {
                 call.settle(call.child.status.equals("succeeded"), call.child.outcome);
             }
@@ -447,8 +544,8 @@ public final class TestRun<O> {
                 || signals.stream()
                         .anyMatch(
                                 signal -> decision.path("signals").valueStream().anyMatch(signal.get("name")::equals));
-        if (executing || !isRunning() || !due) {
-            return changed;
+        if (executing || !isRunning() || !due || runner.isQueued(this)) {
+            return effects.rollingBack && effects.advanceRollback() || changed;
         }
         executing = true;
         try {
@@ -514,7 +611,7 @@ public final class TestRun<O> {
             return false;
         }
         apply(message.body());
-        if (message.verb().equals("decide") || runner.crashes()) {
+        if (message.verb().equals("decide") || !isRunning() || runner.crashes()) {
             return false;
         }
         if (decision.has("listen")) {

@@ -1,0 +1,67 @@
+package holdfast.testing;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import holdfast.internal.Json;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeSet;
+
+/** The model of how the pod rewinds a journal for a retry (schemas/messages/journal.c). */
+final class Rewind {
+    private static final Set<String> INHERITABLE = Set.of("start", "done", "lost", "fired");
+
+    private Rewind() {}
+
+    static Set<String> recordedNames(List<JsonNode> journal) {
+        Set<String> names = new TreeSet<>();
+        journal.forEach(row -> row.get("entries").forEach(entry -> names.add(text(entry, "name"))));
+        names.remove("");
+        return names;
+    }
+
+    /**
+     * Returns the reset entry that forgets the earliest of the steps and every action that began later. If the run was
+     * interrupted, it also forgets the failures after which the function began nothing.
+     */
+    static JsonNode reset(List<JsonNode> journal, List<String> steps, boolean interrupted) {
+        List<JsonNode> entries = inherited(journal);
+        Set<String> forgotten = recordedNames(journal);
+        entries.stream()
+                .map(entry -> text(entry, "name"))
+                .takeWhile(name -> !steps.contains(name))
+                .forEach(forgotten::remove);
+        for (int i = entries.size() - 1; interrupted && i >= 0; i--) {
+            JsonNode entry = entries.get(i);
+            if (entry.has("error")) {
+                forgotten.add(text(entry, "name"));
+            } else if (!text(entry, "type").equals("done")
+                    || text(entry, "kind").equals("step")) {
+                break;
+            }
+        }
+        return Json.object("type", "reset", "names", List.copyOf(forgotten));
+    }
+
+    /** Returns the entries that a retry of the last run keeps. */
+    private static List<JsonNode> inherited(List<JsonNode> journal) {
+        List<JsonNode> kept = new ArrayList<>();
+        for (int i = 0; i < journal.size(); i++) {
+            journal.get(i).get("entries").forEach(kept::add);
+            boolean runEnds = i + 1 == journal.size()
+                    || !text(journal.get(i + 1), "run_id").equals(text(journal.get(i), "run_id"));
+            if (runEnds && !kept.isEmpty()) {
+                Set<String> reset = new HashSet<>();
+                kept.get(kept.size() - 1).path("names").forEach(name -> reset.add(name.asText()));
+                kept.removeIf(
+                        entry -> !INHERITABLE.contains(text(entry, "type")) || reset.contains(text(entry, "name")));
+            }
+        }
+        return kept;
+    }
+
+    private static String text(JsonNode node, String field) {
+        return node.path(field).asText();
+    }
+}

@@ -1,0 +1,32 @@
+"""The test runner's model of how the pod rewinds a journal for a retry (schemas/messages/journal.c)."""
+
+import itertools
+from collections.abc import Collection
+
+from ._values import Object
+
+
+def _inherited(journal: list[Object]) -> list[Object]:
+    """Return the entries that a retry of the last run keeps."""
+    kept: list[Object] = []
+    for _, rows in itertools.groupby(journal, lambda row: row["run_id"]):
+        entries = [entry for row in rows for entry in row["entries"]]
+        reset = set(entries[-1].get("names", ())) if entries else set()
+        kept = [e for e in kept + entries if e["type"] in ("start", "done", "lost", "fired") and e["name"] not in reset]
+    return kept
+
+
+def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool = False) -> Object:
+    """Return the reset entry that forgets the earliest of `steps` and every action that began later.
+
+    If the run was `interrupted`, it also forgets the failures after which the function began nothing.
+    """
+    entries = _inherited(journal)
+    kept = {entry["name"] for entry in itertools.takewhile(lambda entry: entry["name"] not in steps, entries)}
+    for entry in reversed(entries) if interrupted else ():
+        if entry["type"] != "done" or (entry["kind"] == "step" and "error" not in entry):
+            break
+        if "error" in entry:
+            kept.discard(entry["name"])
+    names = {entry["name"] for row in journal for entry in row["entries"] if "name" in entry}
+    return {"type": "reset", "names": sorted(names - kept)}

@@ -1,0 +1,220 @@
+"""What the ledger does, as one table for pods and for every SDK's test runner.
+
+A case is a list of turns. A turn has an operator's command (operators.py), the task's state afterwards, and what was
+executed meanwhile, in order; "!" marks a refusal. Before the command, it may replace the code or the faults.
+"""
+
+from dataclasses import dataclass
+
+from tests.sdk.programs.recovery import FAIL, THROW, attempt, both, call, child, seq, step, wait
+
+
+@dataclass
+class Turn:
+    command: str
+    state: str
+    executed: str = ""
+    code: list | None = None
+    faults: dict | None = None
+
+
+PAY, BOOK, MAIL, QUOTE, PACK = call("pay"), call("book"), call("mail"), step("quote"), step("pack")
+NO_MAIL, FIXED = {"mail": "rejected"}, {}
+FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
+
+CASES = {
+    # Outcomes of calls
+    "an unknown outcome waits for an operator": [
+        Turn("start plain", "running", "pay", [PAY, MAIL], {"pay": "lost"}),
+        Turn("resolve pay", "succeeded", "mail"),
+    ],
+    "a call that is resolved as failed is sent by the retry": [
+        Turn("start plain", "running", "pay", [PAY], {"pay": "lost"}),
+        Turn("resolve_failed pay", "failed call_failed"),
+        Turn("retry", "succeeded", "pay", faults=FIXED),
+    ],
+    "a key is sent again": [Turn("start plain", "succeeded", "keyed keyed", [call("keyed")], {"keyed": "lost_once"})],
+    "a safe call uses its attempts": [
+        Turn("start plain", "failed call_failed", "read read", [call("read")], {"read": "lost"})
+    ],
+    "an accepted call is looked up": [
+        Turn("start plain", "succeeded", "order", [call("order")], {"order": "accepted"})
+    ],
+    "a large result is unknown": [
+        Turn("start plain", "running", "small", [call("small")], {"small": "large"}),
+        Turn("resolve small", "succeeded"),
+    ],
+    "a large result fails a safe call": [
+        Turn("start plain", "failed call_failed", "read", [call("read")], {"read": "large"})
+    ],
+    "a denied call needs a new approval": [
+        Turn("start plain", "running", "", [call("wire")]),
+        Turn("deny wire", "failed call_failed"),
+        Turn("retry", "running"),
+        Turn("approve wire", "succeeded", "wire"),
+    ],
+    "an approval expires": [Turn("start plain", "failed call_failed", "", [call("hurried")])],
+    "cancellation withdraws an approval": [
+        Turn("start plain", "running", "", [call("wire")]),
+        Turn("cancel", "cancelled"),
+        Turn("approve wire", "refused: cancelled"),
+    ],
+    "children with one key take turns": [
+        Turn(
+            "start plain",
+            "running",
+            "pay",
+            [both(child("a", PAY, wait(), keyed=True), seq(wait(), child("b", BOOK, keyed=True)))],
+        ),
+        Turn("signal go", "running"),
+        Turn("signal a/go", "succeeded", "book"),
+    ],
+    # Retries
+    "a retry adopts calls and keeps steps": [
+        Turn("start plain", "failed call_failed", "quote pay mail!", [QUOTE, PAY, MAIL], NO_MAIL),
+        Turn("retry", "succeeded", "mail", faults=FIXED),
+    ],
+    "a retry from a step executes it and adopts later calls": [
+        Turn("start plain", FAILED, "quote pack pay label", [QUOTE, PACK, PAY, step("label"), FAIL]),
+        Turn("retry missing", f"refused: {FAILED}"),
+        Turn("retry pack", "succeeded", "pack label", [QUOTE, PACK, PAY, step("label")]),
+    ],
+    "a changed request is not sent": [
+        Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
+        Turn("retry quote", "failed intent_conflict", "quote", [QUOTE, call("pay", value=2)]),
+    ],
+    "a changed request diverges in a plain retry": [
+        Turn("start plain", FAILED, "pay", [PAY, FAIL]),
+        Turn("retry", "failed replay_diverged", "", [call("pay", value=2)]),
+    ],
+    "code that skips a recorded step diverges": [
+        Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
+        Turn("retry", "failed replay_diverged", "", [PAY]),
+    ],
+    "code that ends early diverges": [
+        Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
+        Turn("retry", "failed replay_diverged", "", [QUOTE]),
+    ],
+    "a failed call may change its request": [
+        Turn("start plain", "failed call_failed", "mail!", [MAIL], NO_MAIL),
+        Turn("retry", "succeeded", "mail", [call("mail", value=2)], FIXED),
+    ],
+    "a higher version repeats a call": [
+        Turn("start plain", FAILED, "pay", [PAY, FAIL]),
+        Turn("retry", "succeeded", "pay", [call("pay", value=2, version=2)]),
+    ],
+    "a failure that was answered with a call stands": [
+        Turn("start plain", FAILED, "mail! book", [attempt(MAIL, BOOK, FAIL)], NO_MAIL),
+        Turn("retry", FAILED, "", faults=FIXED),
+    ],
+    "a retry after cancellation repeats the last failure": [
+        Turn("start plain", "running", "mail!", [both(wait(), MAIL)], NO_MAIL),
+        Turn("cancel", "cancelled"),
+        Turn("retry", "running", "mail", faults=FIXED),
+    ],
+    "an unknown outcome prevents a retry": [
+        Turn("start plain", "running", "mail", [MAIL], {"mail": "lost"}),
+        Turn("cancel", "cancelled"),
+        Turn("retry", "refused: cancelled"),
+        Turn("resolve mail", "cancelled"),
+        Turn("retry", "succeeded"),
+    ],
+    "a retried parent retries its child": [
+        Turn(
+            "start plain", "failed child_failed", "book pay mail!", [child("a", BOOK), child("b", PAY, MAIL)], NO_MAIL
+        ),
+        Turn("retry", "succeeded", "mail", faults=FIXED),
+    ],
+    # Compensation
+    "a success after cancellation is compensated": [
+        Turn("start plain", "running", "book pay", [BOOK, PAY], {"pay": "lost"}),
+        Turn("cancel", "cancelled"),
+        Turn("resolve pay", "cancelled", "pay.compensate"),
+        Turn("retry", "succeeded", "pay", faults=FIXED),
+    ],
+    "a failure is not rolled back by default": [
+        Turn("start plain", FAILED, "pay", [PAY, FAIL]),
+        Turn("rollback", UNDONE, "pay.compensate"),
+    ],
+    "a rollback undoes the newest first and keeps the rest": [
+        Turn(
+            "start failure",
+            UNDONE,
+            "quote mail pay pack book book.compensate pay.compensate",
+            [QUOTE, MAIL, PAY, PACK, BOOK, FAIL],
+        ),
+        Turn("retry", "succeeded", "pay pack book", [QUOTE, MAIL, PAY, PACK, BOOK]),
+    ],
+    "a rollback waits for the last attempt": [
+        Turn("start failure", "failed exception, rolled back", "pay throw throw throw pay.compensate", [PAY, THROW])
+    ],
+    "a success is not rolled back": [
+        Turn("start cancel_or_failure", "succeeded", "pay", [PAY]),
+        Turn("rollback", "succeeded, rolled back", "pay.compensate"),
+    ],
+    "rollback_on failure ignores a cancellation": [
+        Turn("start failure", "running", "pay", [PAY, wait()]),
+        Turn("cancel", "cancelled"),
+    ],
+    "rollback_on cancel ignores a failure": [Turn("start cancel", FAILED, "pay", [PAY, FAIL])],
+    "rollback_on cancel": [
+        Turn("start cancel", "running", "pay", [PAY, wait()]),
+        Turn("cancel", CANCELLED_UNDONE, "pay.compensate"),
+    ],
+    "a rollback waits for an unknown outcome": [
+        Turn("start cancel_or_failure", "running", "book pay", [BOOK, PAY], {"pay": "lost"}),
+        Turn("cancel", "cancelled"),
+        Turn("retry", "refused: cancelled"),
+        Turn("resolve pay", CANCELLED_UNDONE, "pay.compensate book.compensate"),
+    ],
+    "a rollback covers earlier runs": [
+        Turn("start plain", FAILED, "pay", [PAY, FAIL]),
+        Turn("retry", "running", "book", [PAY, BOOK, wait()]),
+        Turn("rollback", CANCELLED_UNDONE, "book.compensate pay.compensate"),
+    ],
+    "a rollback covers children but not spawned tasks": [
+        Turn(
+            "start failure",
+            UNDONE,
+            "pay keyed keyed.compensate pay.compensate",
+            [PAY, child("a", call("keyed")), child("s", wait(), BOOK, op="spawn"), FAIL],
+        ),
+        Turn("signal s/go", UNDONE, "book"),
+        Turn("retry", "succeeded", "pay keyed", [PAY, child("a", call("keyed")), child("s", wait(), BOOK, op="spawn")]),
+    ],
+    "a child follows its own rollback_on": [
+        Turn(
+            "start plain",
+            "failed child_failed",
+            "pay book book.compensate",
+            [PAY, child("a", BOOK, FAIL, task="failure")],
+        ),
+        Turn("retry", "succeeded", "book", [PAY, child("a", BOOK, task="failure")]),
+    ],
+    "a failed compensation waits until its effect is gone": [
+        Turn("start failure", FAILED, "book pay pay.compensate!", [BOOK, PAY, FAIL], {"pay.compensate": "rejected"}),
+        Turn("retry", f"refused: {FAILED}"),
+        Turn("gone pay", UNDONE, "book.compensate"),
+        Turn("retry", "succeeded", "book pay", [BOOK, PAY]),
+    ],
+    "an effect that stands is adopted": [
+        Turn("start failure", FAILED, "book pay pay.compensate!", [BOOK, PAY, FAIL], {"pay.compensate": "rejected"}),
+        Turn("stands pay", UNDONE, "book.compensate"),
+        Turn("retry", "succeeded", "book", [BOOK, PAY]),
+    ],
+    "an unknown compensation stops the rollback": [
+        Turn("start failure", FAILED, "book pay pay.compensate", [BOOK, PAY, FAIL], {"pay.compensate": "lost"}),
+        Turn("resolve pay.compensate", UNDONE, "book.compensate"),
+    ],
+    "a compensation waits for its approval": [
+        Turn("start failure", FAILED, "guarded", [call("guarded"), FAIL]),
+        Turn("approve guarded.compensate", UNDONE, "guarded.compensate"),
+    ],
+    "a compensation is built from its template": [
+        Turn("start failure", UNDONE, "templated templated.compensate", [call("templated"), FAIL])
+    ],
+    "a compensation that cannot be built waits": [
+        Turn("start failure", FAILED, "misdeclared", [call("misdeclared"), FAIL]),
+        Turn("gone misdeclared", UNDONE),
+    ],
+}

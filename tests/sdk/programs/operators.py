@@ -1,0 +1,130 @@
+"""Operators of the application "recovery": one for an SDK's test runner, and one for a pod.
+
+act() takes a command for each of several cases, and returns their states once nothing more happens. A command is a
+verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
+deny, gone and stands with a call's name. CHILD/NAME is a call of a child.
+"""
+
+import contextlib
+import json
+import os
+import subprocess
+
+from tests.lib.deployment import execute
+from tests.lib.stack import wait_until
+from tests.sdk.cluster import PATIENCE, Cluster
+from tests.sdk.languages import command, worker
+from tests.sdk.programs.recovery import DECLARATIONS
+
+
+class InRunner:
+    def __init__(self, process, folder):
+        self.process, self.folder, self.ignore = process, folder, []
+
+    def act(self, commands):
+        return {case: self.ask(case, *words.partition(" ")[::2]) for case, words in commands.items()}
+
+    def ask(self, case, verb, argument):
+        line = json.dumps({"case": case, "verb": verb, "argument": argument, "ignore": self.ignore})
+        print(line, file=self.process.stdin, flush=True)
+        reply = self.process.stdout.readline()
+        assert reply, f"the runner ended at {line}:\n{(self.folder / 'stderr').read_text()[-3000:]}"
+        return json.loads(reply)
+
+
+@contextlib.contextmanager
+def in_runner(request, language, folder, declarations=DECLARATIONS):
+    folder.mkdir(exist_ok=True)
+    (folder / "declarations.json").write_text(json.dumps(declarations))
+    words = [word for word in command(request, language, "recovery") if word not in ("-m", "holdfast")]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with (
+        (folder / "stderr").open("w") as stderr,
+        subprocess.Popen([*words, "runner"], env=os.environ | {"D": str(folder)}, stderr=stderr, **pipes) as process,
+    ):
+        try:
+            yield InRunner(process, folder)
+        finally:
+            process.kill()
+
+
+# Work that a pod will do without an operator.
+BUSY = """
+    SELECT 'run ' || r.task_id FROM @schema@.agent_runs r
+    WHERE r.run_id IN (SELECT run_id FROM @schema@.ready UNION SELECT run_id FROM @schema@.timers WHERE at < now() + '1 minute')
+       OR r.status = 'running' AND r.wait_mode IS NULL
+    UNION ALL
+    SELECT o.status || ' ' || o.operation_id FROM @schema@.tool_operations o
+    WHERE CASE o.status WHEN 'prepared' THEN o.tool_name NOT LIKE 'holdfast.%%'
+                                             AND (o.approval IS DISTINCT FROM 'pending' OR o.tool_name = 'hurried')
+                        WHEN 'dispatching' THEN o.tool_name NOT LIKE 'holdfast.%%'
+                        WHEN 'unknown' THEN o.capability <> 'none'
+                        WHEN 'succeeded' THEN o.undo_state = 'due' END
+    UNION ALL
+    SELECT f.kind || ' ' || f.subject FROM @schema@.followups f
+    WHERE CASE f.kind WHEN 'rollback' THEN @schema@.rollback_report(f.subject::uuid) -> 'waiting' = 'null'
+                      ELSE true END"""
+STATE = """
+    SELECT r.status, d.output, d.failure, r.run_id::text,
+           EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = r.run_id AND b.ended_at IS NOT NULL) AS rolled_back
+    FROM @schema@.agent_tasks t JOIN @schema@.agent_runs r ON r.run_id = t.active_run_id
+    JOIN @schema@.run_data d ON d.run_id = r.run_id WHERE t.task_id = %s"""
+OPERATION = """
+    SELECT o.* FROM @schema@.tool_operations o JOIN @schema@.agent_runs r USING (run_id)
+    WHERE r.task_id = %s AND o.step_id = %s AND o.adopted_from IS NULL ORDER BY o.created_at DESC LIMIT 1"""
+
+
+class OnPod:
+    def __init__(self, cluster, folder):
+        self.cluster, self.db, self.folder = cluster, cluster.db, folder
+
+    def act(self, commands):
+        refusals = {case: self.ask(case, *words.partition(" ")[::2]) for case, words in commands.items()}
+        wait_until(lambda: all(self.db.sql(STATE, case) for case in commands), PATIENCE, "every task exists")
+        try:
+            wait_until(lambda: not self.db.sql(BUSY), PATIENCE, "the pod is idle")
+        except Exception as error:
+            raise AssertionError(f"{error}: {self.db.sql(BUSY)}\n{self.cluster.pods[0].tail()}") from None
+        return {case: vars(self.db.sql(STATE, case)[0]) | refusal for case, refusal in refusals.items()}
+
+    def ask(self, case, verb, argument):
+        if verb == "start":
+            self.cluster.client.submit(argument, {"case": case, "body": "main"}, task_id=case)
+            return {}
+        words = self.words(case, verb, argument) + ["--reason", "test"] * (verb != "signal")
+        done = execute(self.cluster.command(*words, settings={"postgres.dsn": self.cluster.boss_dsn}), None)
+        return {"refused": done.stderr} if done.returncode else {}
+
+    def words(self, task, verb, argument):
+        *children, name = argument.split("/")
+        for child in children:
+            task = self.db.sql(OPERATION, task, child)[0].remote_id
+        if verb == "rollback" and self.db.sql(STATE, task)[0].status == "running":
+            return ["cancel", task, "--rollback"]
+        if verb in ("retry", "cancel", "rollback", "signal"):
+            return [verb, task, *["--from"] * (verb == "retry" and name != ""), *name.split()]
+        [call] = self.db.sql(OPERATION, task, name)
+        if verb in ("approve", "deny"):
+            return ["approval", verb, call.operation_id, "--digest", call.request_digest]
+        return [
+            *["op", "undone" if verb in ("gone", "stands") else "resolve", call.operation_id],
+            *["--revision", str(call.revision), "--evidence", "log"],
+            *{
+                "resolve": ["--succeeded", "--result", json.dumps(call.external_key)],
+                "resolve_failed": ["--failed"],
+            }.get(verb, [f"--{verb}"]),
+        ]
+
+
+@contextlib.contextmanager
+def on_pod(request, language, folder):
+    folder.mkdir(exist_ok=True)
+    (folder / "declarations.json").write_text(json.dumps(DECLARATIONS))
+    servers = map(request.getfixturevalue, ("build", "postgres", "kafka"))
+    cluster = Cluster(*servers, folder, worker(request, language, "recovery"))
+    cluster.settings |= {"dispatch.retry_max_ms": 200}
+    try:
+        cluster.start().await_events("pod.running", PATIENCE)
+        yield OnPod(cluster, folder)
+    finally:
+        cluster.finish()

@@ -1,0 +1,93 @@
+"""The language of the application "recovery", whose tasks an operator retries and rolls back.
+
+The application reads its declarations, and each case's code and faults, from files in $D. A test changes the code
+between two runs by rewriting the file. Every execution of a step or tool appends a line to the case's log.
+
+A fault belongs to the name of a step or call: rejected, accepted, lost, lost_once or large. A step or call returns a
+key that identifies its execution, and a task returns all keys that it and its children received.
+"""
+
+import json
+
+COMPENSATED = {
+    "on_cancel": "compensate",
+    "compensate_tool": "undo",
+    "compensate_request": json.dumps({"request": {"$ref": "/request"}, "result": {"$ref": "/result"}}),
+}
+PART = {"case": {"$ref": "/request/case"}, "value": [{"$ref": "/step_id"}, {"$ref": "/request/value"}]}
+TOOLS = {
+    "pay": COMPENSATED,
+    "book": COMPENSATED,
+    "mail": {},
+    "undo": {},
+    "keyed": COMPENSATED | {"capability": "idempotency_key", "retention_ms": 3_600_000},
+    "read": {"capability": "safe_to_repeat", "max_attempts": 2, "max_response_bytes": 1000},
+    "small": {"max_response_bytes": 1000},
+    "order": COMPENSATED | {"capability": "query", "lookup": True},
+    "wire": COMPENSATED | {"approval": "required"},
+    "hurried": {"approval": "required", "approval_timeout_ms": 100},
+    "guarded": COMPENSATED | {"compensate_tool": "guarded_undo"},
+    "guarded_undo": {"approval": "required"},
+    "templated": COMPENSATED | {"compensate_request": json.dumps(PART)},
+    "misdeclared": COMPENSATED | {"compensate_request": json.dumps({"id": {"$ref": "/result/id"}})},
+}
+TASKS = {"plain": {}} | {cause: {"rollback_on": cause} for cause in ("failure", "cancel", "cancel_or_failure")}
+DECLARATIONS = {"tasks": {name: {"retry_ms": 10} | options for name, options in TASKS.items()}, "tools": TOOLS}
+
+FAIL, THROW = {"op": "fail"}, {"op": "throw"}
+
+
+def seq(*items):
+    return {"op": "seq", "items": list(items)}
+
+
+def both(*items):
+    return {"op": "all", "items": list(items)}
+
+
+def race(*items):
+    return {"op": "race", "items": list(items)}
+
+
+def attempt(body, *handler):
+    return {"op": "try", "body": body, "handler": seq(*handler)}
+
+
+def step(name):
+    return {"op": "step", "name": name}
+
+
+def call(name, tool=None, value=1, version=1):
+    return {"op": "call", "name": name, "tool": tool or name, "value": value, "version": version}
+
+
+def child(name, *body, task="plain", keyed=False, op="child"):
+    return {"op": op, "name": name, "task": task, "keyed": keyed, "body": seq(*body)}
+
+
+def wait(name="go"):
+    return {"op": "signal", "name": name}
+
+
+def nodes(node):
+    yield node
+    for inner in [*node.get("items", ()), node.get("body"), node.get("handler")]:
+        yield from nodes(inner) if inner else ()
+
+
+def deploy(folder, case, code, faults):
+    bodies = {"main": code} | {node["name"]: node["body"] for node in nodes(code) if "task" in node}
+    part = folder / f"{case}.part"
+    part.write_text(json.dumps({"bodies": bodies, "faults": faults}))
+    part.replace(folder / f"{case}.json")
+
+
+def log_of(folder, case):
+    path = folder / f"{case}.log"
+    return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
+
+
+def summary(state):
+    """Return a task's state in words, such as "failed call_failed, rolled back"."""
+    reason = f" {state['failure']['reason']}" if state["status"] == "failed" else ""
+    return "refused: " * ("refused" in state) + state["status"] + reason + ", rolled back" * state["rolled_back"]

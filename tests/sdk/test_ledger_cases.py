@@ -1,0 +1,91 @@
+"""A pod and the test runner of every SDK must agree with one table of ledger cases."""
+
+import itertools
+import re
+
+import pytest
+
+from tests.sdk.cluster import ROOT
+from tests.sdk.languages import LANGUAGES
+from tests.sdk.programs.ledger_cases import CASES
+from tests.sdk.programs.operators import in_runner, on_pod
+from tests.sdk.programs.recovery import call, deploy, log_of, seq, step, summary, wait
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def check_table(operator):
+    """The cases take their turns together, so that they share the waits for a pod."""
+    cases = {re.sub(r"\W", "-", name): turns for name, turns in CASES.items()}
+    code, faults, wrong = {}, dict.fromkeys(cases, {}), {}
+    for number, row in enumerate(itertools.zip_longest(*cases.values())):
+        turns = {case: turn for case, turn in zip(cases, row, strict=True) if turn and case not in wrong}
+        for case, turn in turns.items():
+            code[case] = seq(*turn.code) if turn.code else code[case]
+            faults[case] = faults[case] if turn.faults is None else turn.faults
+            deploy(operator.folder, case, code[case], faults[case])
+        states = operator.act({case: turn.command for case, turn in turns.items()})
+        for case in [case for case in cases if case not in wrong]:
+            expected = [word for turn in cases[case][: number + 1] for word in turn.executed.split()]
+            executed = [line["name"] + "!" * (line["fault"] == "rejected") for line in log_of(operator.folder, case)]
+            if executed != expected or (case in turns and summary(states[case]) != turns[case].state):
+                wrong[case] = f"{case}, turn {number + 1}: executed {executed}, then {states.get(case)}"
+    assert not wrong, "\n".join(wrong.values())
+    _, undo = log_of(operator.folder, "a-compensation-is-built-from-its-template")
+    assert undo["request"]["value"] == ["templated", 1]
+    pay, undo = log_of(operator.folder, "rollback_on-cancel")
+    assert undo["request"] == {"request": pay["request"], "result": pay["key"]}
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_runner_agrees(request, language, tmp_path):
+    with in_runner(request, language, tmp_path) as operator:
+        check_table(operator)
+
+
+@pytest.mark.full_except("python")
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_pod_agrees(request, language, tmp_path):
+    with on_pod(request, language, tmp_path) as operator:
+        check_table(operator)
+
+
+# The declaration, a fault, and the commands after which the option would matter.
+REFUSED = {
+    "key_field": ("tools", {}, "", []),
+    "rate_limit_attempts": ("tools", {}, "", []),
+    "query_url": ("tools", {"capability": "query"}, "lost", []),
+    "absent_is_final_after_ms": ("tools", {"capability": "query", "lookup": True}, "lost", []),
+    "remote_cancel_tool": ("tools", {"on_cancel": "remote_cancel"}, "lost", ["cancel"]),
+    "prefetch_ms": ("tasks", {}, "", []),
+    "on_diverged": ("tasks", {"on_diverged": "wait"}, "", ["signal go"]),
+}
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_runner_names_an_option_that_it_does_not_model(request, language, tmp_path):
+    declarations = {kind: {option: {} for option in REFUSED} for kind in ("tasks", "tools")}
+    for option, (kind, others, _, _) in REFUSED.items():
+        declarations[kind][option] = {option: 1} | others
+    with in_runner(request, language, tmp_path, declarations) as operator:
+        for (option, (_, _, fault, commands)), ignored in itertools.product(REFUSED.items(), (False, True)):
+            operator.ignore = [option] * ignored
+            deploy(tmp_path, option, seq(call("it", option), wait()), {"it": fault})
+            states = [operator.act({option: f"start {option}"})[option]]
+            deploy(tmp_path, option, step("other"), {})
+            states += [operator.act({option: command})[option] for command in commands]
+            refusals = [state.get("not_modelled", "") for state in states]
+            assert not any(refusals[:-1]), option
+            assert (f"does not model the option {option} of" in refusals[-1]) != ignored, states
+
+
+def test_all_runners_accept_the_same_options():
+    files = [
+        "python/src/holdfast/_testing_options.py",
+        "typescript/src/testing-options.ts",
+        "go/holdfasttest/options.go",
+        "java/src/main/java/holdfast/testing/ModelledOptions.java",
+    ]
+    texts = [(ROOT / "sdk" / file).read_text() for file in files]
+    accepted = [[words.split() for words in re.findall(r'(?:`|""")([a-z_\s]{100,})(?:`|""")', text)] for text in texts]
+    assert len(accepted[0]) == 2 and accepted == [accepted[0]] * 4
