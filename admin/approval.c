@@ -35,19 +35,30 @@ static const struct json_value *denial(struct admin *a, struct span operation)
     return json_parse(stored, NULL, a->arena, &result, &problem) ? result : NULL;
 }
 
-struct admin_reply admin_decide_approval(struct admin *a, struct span operation, struct span digest,
-                                         bool approved)
+struct admin_reply admin_decide_approval(struct admin *a, enum approval_decision decision,
+                                         struct span operation, const struct json_value *request)
 {
-    const struct json_value *target = value_with_text(a->arena, NULL, "operation_id", operation);
+    static const char *const names[][2] = {
+        [DECIDE_APPROVE] = {"approveOperation", "approved"},
+        [DECIDE_DENY] = {"denyOperation", "denied"},
+        [DECIDE_ADOPT] = {"adoptOperation", "adopted"},
+    };
+    static const char *const options[] = {"from", "anyway", "leave_earlier"};
+    struct span digest = value_text(request, "request_digest");
+    const struct json_value *query = NULL;
+    for (size_t i = 0; i < COUNT_OF(options); i++)
+        if (json_get(request, options[i]) != NULL)
+            query = value_with(a->arena, query, options[i], json_get(request, options[i]));
+    const struct json_value *target = value_with_text(a->arena, query, "operation_id", operation);
     target = value_with_text(a->arena, target, "request_digest", digest);
-    if (!admin_audit_begin(a, a->actor, approved ? "approveOperation" : "denyOperation", target))
+    if (!admin_audit_begin(a, a->actor, names[decision][0], target))
         return a->failure;
-    const struct json_value *query = value_with_text(a->arena, NULL, "operation", operation);
+    query = value_with_text(a->arena, query, "operation", operation);
     query = value_with_text(a->arena, query, "digest", digest);
-    query = value_with_text(a->arena, query, "decision", span_of(approved ? "approved" : "denied"));
+    query = value_with_text(a->arena, query, "decision", span_of(names[decision][1]));
     query = value_with_text(a->arena, query, "by", span_of(a->actor.by));
     query = value_with_text(a->arena, query, "reason", span_of(a->actor.reason));
-    if (!approved)
+    if (decision == DECIDE_DENY)
         query = value_with(a->arena, query, "result", denial(a, value_utf8(a->arena, operation)));
     return admin_audit_end(a, admin_act(a, &decide_approval, query));
 }

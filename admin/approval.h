@@ -7,9 +7,12 @@
 
 // One page, oldest first: {"items", "next_cursor"}. Requests are decrypted and masked.
 struct admin_reply admin_approvals(struct admin *a, const struct json_value *query);
-// Approves or denies the request with this digest. The task receives the reason for a denial.
-struct admin_reply admin_decide_approval(struct admin *a, struct span operation, struct span digest,
-                                         bool approved);
+enum approval_decision { DECIDE_APPROVE, DECIDE_DENY, DECIDE_ADOPT };
+// Decides the call with the "request_digest" of `request`. The task receives the reason for a
+// denial. A call that is held because it may repeat an earlier effect adopts the operation "from",
+// or is approved with "anyway" or "leave_earlier".
+struct admin_reply admin_decide_approval(struct admin *a, enum approval_decision decision,
+                                         struct span operation, const struct json_value *request);
 // Removes a tool's requirement from the database.
 struct admin_reply admin_lift_approval(struct admin *a, struct span tool);
 

@@ -10,6 +10,7 @@ struct reader {
     const struct seal *seal;
     history_visitor *visit;
     void *opaque;
+    bool failed;
 };
 
 static const struct json_value *parse(struct admin *a, struct span json, struct arena *arena)
@@ -55,7 +56,9 @@ static bool visit_batch(const struct reader *r, struct json_iter *ids, size_t *l
     struct json_iter ahead = *ids;
     for (size_t i = 0; i < HISTORY_BATCH && json_next(&ahead); i++)
         json_push(b, batch, json_new_copy(b, ahead.value));
-    const struct document_in in = {{json_build(b, batch)}};
+    const struct json_value *list = json_seal(b, batch);
+    const struct document_in in = {
+        {json_write(r->failed ? value_with(arena, NULL, "failed", list) : list, arena)}};
     struct open_run_row *rows;
     size_t row_n;
     if (!admin_call(r->admin, &read_open_histories, &in, NULL, arena, (void *)&rows, &row_n))
@@ -73,10 +76,11 @@ static bool visit_batch(const struct reader *r, struct json_iter *ids, size_t *l
     return n == 0 || r->visit(r->opaque, contexts, n, arena);
 }
 
-static struct span page_query(const struct config *cfg, struct span after, struct arena *arena)
+static struct span page_query(const struct config *cfg, const struct json_value *filter,
+                              struct span after, struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
-    struct json_node *query = json_new_object(b);
+    struct json_node *query = filter != NULL ? json_new_copy(b, filter) : json_new_object(b);
     struct json_node *handlers = json_new_array(b);
     for (size_t i = 0; i < cfg->n_handlers; i++)
         if (cfg->handlers[i].kind == HANDLER_WORKER)
@@ -86,14 +90,15 @@ static struct span page_query(const struct config *cfg, struct span after, struc
     return json_build(b, query);
 }
 
-bool admin_histories(struct admin *a, history_visitor *visit, void *opaque, int64_t *others)
+bool admin_histories(struct admin *a, const struct json_value *filter, history_visitor *visit,
+                     void *opaque, int64_t *others)
 {
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
-    const struct reader r = {a, seal, visit, opaque};
+    const struct reader r = {a, seal, visit, opaque, json_bool(json_get(filter, "failed"))};
     struct span after = SPAN_NULL;
     do {
         struct arena *arena CLEANUP(arena_drop) = arena_new();
-        const struct document_in in = {{page_query(a->cfg, after, arena)}};
+        const struct document_in in = {{page_query(a->cfg, filter, after, arena)}};
         struct document_row *row;
         if (!admin_call(a, &read_open_runs, &in, NULL, arena, (void *)&row, NULL))
             return false;
@@ -108,4 +113,48 @@ bool admin_histories(struct admin *a, history_visitor *visit, void *opaque, int6
         after = value_utf8(a->arena, value_text(page, "next"));
     } while (!span_is_null(after));
     return true;
+}
+
+// The inherited rows with a rewind for each action. NULL if the journal cannot be read.
+static const struct json_value *unguarded_rows(const struct json_value *rows,
+                                               const struct span *actions, size_t n,
+                                               struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *all = json_new_copy(b, rows);
+    for (size_t i = 0; i <= n; i++) {
+        struct json_node *row = json_new_copy(b, json_at(rows, json_count(rows) - 1));
+        struct json_node *entries = json_new_array(b), *entry = json_new_object(b);
+        json_put_text(b, entry, "type", SPAN_LIT("rewind"));
+        json_put_text(b, entry, "unguard", i < n ? actions[i] : SPAN_NULL);
+        json_push(b, entries, entry);
+        json_set(b, row, SPAN_LIT("entries"), entries);
+        json_push(b, all, row);
+    }
+    const struct json_limits limits = {.any_number = true};
+    struct json_error error;
+    return json_parse(journal_for_sdk(json_build(b, all), arena), &limits, arena, &rows, &error)
+               ? rows
+               : NULL;
+}
+
+static size_t forgotten(const struct json_value *rows)
+{
+    const struct json_value *last = json_at(rows, json_count(rows) - 1);
+    return json_count(json_get(json_at(json_get(last, "entries"), 0), "names"));
+}
+
+const struct json_value *history_unguarded(const struct json_value *context,
+                                           const struct span *actions, size_t n,
+                                           struct arena *arena)
+{
+    const struct json_value *rows = json_get(context, "journal");
+    if (json_count(rows) == 0 || span_eq(value_text(json_at(rows, json_count(rows) - 1), "run_id"),
+                                         value_text(context, "run_id")))
+        return NULL;
+    const struct json_value *before = unguarded_rows(rows, actions, n - 1, arena);
+    const struct json_value *after = unguarded_rows(rows, actions, n, arena);
+    return before != NULL && after != NULL && forgotten(after) > forgotten(before)
+               ? value_with(arena, context, "journal", after)
+               : NULL;
 }

@@ -1,4 +1,5 @@
-// Reads the histories of open runs, to replay them. Ownership and threads are as in admin.h.
+// Reads the histories of open or failed runs, to replay them. Ownership and threads are as in
+// admin.h.
 #ifndef HOLDFAST_ADMIN_HISTORIES_H
 #define HOLDFAST_ADMIN_HISTORIES_H
 
@@ -12,9 +13,17 @@ typedef bool history_visitor(void *opaque, const struct json_value *const *conte
                              struct arena *arena);
 
 // Visits the open runs that the workers of a->cfg must be able to continue, and adds the number of
-// other open runs to *others. False: the visitor stopped, or a->failure is set.
-MUST_CHECK bool admin_histories(struct admin *a, history_visitor *visit, void *opaque,
-                                int64_t *others);
+// other open runs to *others. With {"failed": true} and optionally "ended_since" in `filter`, it
+// visits the retries of failed runs instead, as contexts with "retry_of".
+// False: the visitor stopped, or a->failure is set.
+MUST_CHECK bool admin_histories(struct admin *a, const struct json_value *filter,
+                                history_visitor *visit, void *opaque, int64_t *others);
+
+// The context that a retry gets after it has diverged at each of `actions` in turn; see "unguard"
+// in schemas/messages/journal.h. NULL if the last of them changes nothing, so that the run fails.
+const struct json_value *history_unguarded(const struct json_value *context,
+                                           const struct span *actions, size_t n,
+                                           struct arena *arena);
 
 // The context as JSON text with the masks applied. Results live in the arena.
 struct span history_masked(const struct config *cfg, const struct json_value *context,

@@ -85,7 +85,7 @@ struct fate {
     const char *note;
 };
 
-static struct fate fate_of(const struct action *action, bool fresh)
+static struct fate fate_of(const struct action *action, bool fresh, bool resumes)
 {
     struct span state = value_text(action->call, "state");
     bool is_child = span_eq_text(action->kind, "child");
@@ -98,9 +98,16 @@ static struct fate fate_of(const struct action *action, bool fresh)
     if (action->call == NULL)
         return (struct fate){false, span_eq_text(action->kind, "signal") ? "needs a new signal"
                                                                          : "is executed again"};
+    if (span_eq_text(state, "remains") && fresh)
+        return (struct fate){false, "has succeeded, so its effect happens twice"};
     if (span_eq_text(state, "remains"))
-        return fresh ? (struct fate){false, "has succeeded, so its effect happens twice"}
-                     : (struct fate){true, "is adopted; a changed request would be refused"};
+        return (struct fate){true, action->recorded || resumes
+                                       ? "is adopted; a changed request would be refused"
+                                   : json_bool(json_get(action->call, "repeatable"))
+                                       ? "is adopted if made again with this name and request; "
+                                         "under another name it is sent"
+                                       : "is adopted if made again with this name and request; "
+                                         "under another name it is held"};
     if (span_eq_text(state, "unsettled"))
         return (struct fate){false, "has no known outcome, so its effect may happen twice"};
     if (span_eq_text(state, "unsent"))
@@ -114,11 +121,11 @@ static struct fate fate_of(const struct action *action, bool fresh)
 }
 
 static void put_actions(struct json_builder *b, struct json_node *preview, struct actions actions,
-                        bool fresh)
+                        bool fresh, bool resumes)
 {
     struct json_node *reused = json_new_array(b), *repeated = json_new_array(b);
     for (const struct action *action = actions.v; action < actions.v + actions.n; action++) {
-        struct fate fate = fate_of(action, fresh);
+        struct fate fate = fate_of(action, fresh, resumes);
         struct json_node *item = json_new_object(b);
         json_put_text(b, item, "name", action->name);
         json_put_text(b, item, "kind", action->kind);
@@ -215,6 +222,6 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     json_put_text(b, preview, "refusal", refusal_of(facts, request));
     json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
     json_put_copy(b, preview, "warning", json_get(facts, "warning"));
-    put_actions(b, preview, actions, fresh);
+    put_actions(b, preview, actions, fresh, resume);
     return admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);
 }

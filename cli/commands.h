@@ -37,6 +37,7 @@ int command_signal(struct invocation *inv);
 int command_event_list(struct invocation *inv);
 int command_approval_list(struct invocation *inv);
 int command_approval_approve(struct invocation *inv);
+int command_approval_adopt(struct invocation *inv);
 int command_approval_deny(struct invocation *inv);
 int command_approval_lift(struct invocation *inv);
 int command_op_list(struct invocation *inv);

@@ -24,7 +24,8 @@
     {"label", 'l', "KEY[=VALUE]", "only runs with this label; may be repeated"}, \
     {"since", 0, "TIME", "created at or after TIME: RFC 3339, or an age such as 15m, 2h or 7d"}, \
     {"until", 0, "TIME", "created before TIME"}, \
-    {"ended-since", 0, "TIME", "ended at or after TIME"}
+    {"ended-since", 0, "TIME", "ended at or after TIME"}, \
+    {"rolled-back", 0, NULL, "only runs that were rolled back, or whose child was"}
 #define OPTIONS_FILTER \
     {"status", 0, "STATUS", "pending, running, succeeded, failed or cancelled"}, OPTIONS_RUNS, \
     {"group", 'g', "ID", "only this group of holdfast failures"}, \
@@ -234,7 +235,8 @@ const struct command command_table[] = {
     {"bulk retry", "", 0, 0, command_bulk_retry, "retry the runs that match a filter (operator)",
      "Only a task's latest run matches, and --status defaults to failed. Needs --reason. Progress "
      "goes\n"
-     "to standard error. Refused runs are listed, and the exit code is then 1.",
+     "to standard error. Refused runs are listed, and the exit code is then 1. Runs that were rolled\n"
+     "back are left out unless --rolled-back selects them.",
      OPTIONS(OPTIONS_BULK, {"resume", 0, NULL, "continue each run from its last checkpoint"},
              {"fresh", 0, NULL, "repeat tool calls that already succeeded"}),
      EXAMPLES_AND_JSON(
@@ -306,10 +308,22 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast approval list --tool payments", "review the requests"}),
      .section = "Approvals"},
     {"approval approve", "OPERATION", 1, 1, command_approval_approve,
-     "let a call be sent (operator)", "Needs --digest and --reason.",
-     OPTIONS(OPTION_DIGEST, OPTION_RECORD_REASON, OPTION_BY),
+     "let a call be sent (operator)", 
+     "Needs --digest and --reason. A call of a retry that is held because it may repeat an earlier\n"
+     "effect also needs --anyway or --leave-earlier.",
+     OPTIONS(OPTION_DIGEST, {"anyway", 0, NULL, "send a held call"},
+             {"leave-earlier", 0, NULL, "the same, and hold no other call for those effects"},
+             OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast approval approve $OP --digest $DIGEST --reason 'invoice checked'",
                         "send this request"})},
+    {"approval adopt", "OPERATION", 1, 1, command_approval_adopt,
+     "give a held call an earlier result (operator)",
+     "States that a held call of a retry is the same effect as an operation of an earlier run.\n"
+     "Nothing is sent. Needs --from, --digest and --reason.",
+     OPTIONS({"from", 0, "OPERATION", "the earlier operation"}, OPTION_DIGEST,
+             OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast approval adopt $OP --from $EARLIER --digest $DIGEST --reason renamed",
+                        "do not pay again"})},
     {"approval deny", "OPERATION", 1, 1, command_approval_deny,
      "fail a call without sending it (operator)",
      "Needs --digest and --reason. The task receives the reason.",
@@ -473,8 +487,11 @@ const struct command command_table[] = {
      "operator login, and accepts a standby. Progress goes to standard error. Exits with 1 if\n"
      "a run diverges. See docs/guides/sdk.md.",
      OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
-             {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"}),
+             {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"},
+             {"failed", 0, NULL, "check what a retry of each failed run would replay instead"},
+             {"ended-since", 0, "TIME", "with --failed, only runs that ended at or after TIME"}),
      EXAMPLES_AND_JSON({"holdfast replay app.py -c holdfast.conf", "before a deploy"},
+                       {"holdfast replay app.py --failed --ended-since 2h", "before a bulk retry"},
                        {"holdfast replay app.py --export histories", "save fixtures for tests"})},
     {"topics apply", "", 0, 0, command_topics_apply, "create missing Kafka topics",
      "Never changes the partition count of an existing topic, because that would break ordering.",

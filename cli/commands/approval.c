@@ -1,4 +1,4 @@
-// holdfast approval list|approve|deny|lift
+// holdfast approval list|approve|adopt|deny|lift
 #include "admin/approval.h"
 #include "admin/value.h"
 #include "cli/commands.h"
@@ -17,6 +17,13 @@ static void print_approval(const struct invocation *inv, const struct json_value
     printf(" (UTC)\n  request   %s\n  digest    %s\n",
            json_write(json_get(item, "request"), arena).p,
            field_line(item, "request_digest", arena));
+    for (struct json_iter it = json_iter(json_get(item, "earlier_effects")); json_next(&it);)
+        printf("  %-9s %s (%s request)\n", it.index == 0 ? "held for" : "",
+               field_line(it.value, "operation_id", arena),
+               json_bool(json_get(it.value, "same_request")) ? "the same" : "another");
+    if (json_is(json_get(item, "earlier_effects"), JSON_ARRAY))
+        puts("  It may repeat an effect of an earlier run: adopt --from that, approve --anyway, or "
+             "deny.");
     if (json_bool(json_get(item, "may_have_been_sent")))
         puts("  It may have been approved and sent before a failover; see holdfast op show.");
 }
@@ -49,7 +56,7 @@ static int finish(const struct invocation *inv, struct admin_reply reply, const 
     return session_finish(inv, reply, NULL);
 }
 
-static int decide(struct invocation *inv, bool approved)
+static int decide(struct invocation *inv, enum approval_decision decision, const char *if_done)
 {
     struct admin a CLEANUP(admin_close) = {0};
     const char *digest = invocation_value(inv, "digest");
@@ -59,18 +66,34 @@ static int decide(struct invocation *inv, bool approved)
     if (!session_has_reason(inv) || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     struct span operation = span_of(invocation_argument(inv, 0));
-    return finish(inv, admin_decide_approval(&a, operation, span_of(digest), approved),
-                  approved ? "approved" : "denied; the call fails without being sent");
+    const struct json_value *request =
+        value_with_text(a.arena, NULL, "request_digest", span_of(digest));
+    if (decision == DECIDE_ADOPT)
+        request = value_with_text(a.arena, request, "from", span_of(invocation_value(inv, "from")));
+    if (invocation_flag(inv, "anyway"))
+        request = value_with_true(a.arena, request, "anyway");
+    if (invocation_flag(inv, "leave-earlier"))
+        request = value_with_true(a.arena, request, "leave_earlier");
+    return finish(inv, admin_decide_approval(&a, decision, operation, request), if_done);
 }
 
 int command_approval_approve(struct invocation *inv)
 {
-    return decide(inv, true);
+    return decide(inv, DECIDE_APPROVE, "approved");
+}
+
+int command_approval_adopt(struct invocation *inv)
+{
+    if (invocation_value(inv, "from") == NULL)
+        return say_usage(
+            inv,
+            "--from is missing: pass the earlier operation that holdfast approval list printed");
+    return decide(inv, DECIDE_ADOPT, "adopted; the call is not sent");
 }
 
 int command_approval_deny(struct invocation *inv)
 {
-    return decide(inv, false);
+    return decide(inv, DECIDE_DENY, "denied; the call fails without being sent");
 }
 
 int command_approval_lift(struct invocation *inv)

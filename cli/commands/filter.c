@@ -49,6 +49,8 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
     }
     if (invocation_flag(inv, "latest"))
         json_put_bool(b, node, "latest", true);
+    if (invocation_flag(inv, "rolled-back"))
+        json_put_bool(b, node, "rolled_back", true);
     const struct json_value *filter = json_seal(b, node);
     if (admin_resolve_times(a, &filter))
         return filter;

@@ -41,6 +41,7 @@ static void print_story(const struct admin_reply *r)
         {"status", "status"},
         {"approval", "approval"},
         {"approval_expires_at", "approval times out"},
+        {"earlier_effects", "held for"},
         {"may_have_been_sent", "may have been sent"},
         {"tool_name", "tool"},
         {"capability", "capability"},

@@ -113,6 +113,22 @@ static void add_rollback(struct text *t, const struct json_value *rollback)
     rollback_calls_text(rollback, t);
 }
 
+static void add_left_over(struct text *t, const struct json_value *run)
+{
+    for (struct json_iter it = json_iter(json_get(run, "left_over")); json_next(&it);) {
+        if (it.index == 0)
+            text_addf(t, "  %-10s %s\n", "left over",
+                      "effects of earlier runs that this run has not adopted");
+        const char *child = field_text(it.value, "child_task_id");
+        text_add_str(t, "    ");
+        add_name(t, it.value, "operation_id");
+        text_addf(t, " (%s %s)\n", *child != '\0' ? "task" : "tool",
+                  *child != '\0' ? child : field_text(it.value, "tool_name"));
+    }
+    if (json_bool(json_get(run, "left_over_truncated")))
+        text_add_str(t, "    and more\n");
+}
+
 void repairs_text(const struct json_value *run, struct arena *arena, struct text *t)
 {
     const struct json_value *steps = json_get(run, "steps");
@@ -126,6 +142,7 @@ void repairs_text(const struct json_value *run, struct arena *arena, struct text
     steps_text(steps, false, arena, t);
     if (json_is(json_get(run, "rollback"), JSON_OBJECT))
         add_rollback(t, json_get(run, "rollback"));
+    add_left_over(t, run);
 }
 
 static void add_actions(struct text *t, const char *title, const struct json_value *actions)

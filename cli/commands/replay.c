@@ -1,10 +1,11 @@
-// holdfast replay: checks an application against the open runs.
+// holdfast replay: checks an application against the open runs, or the retries of failed ones.
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "admin/histories.h"
+#include "admin/queries.h"
 #include "admin/value.h"
 #include "base/clock.h"
 #include "cli/commands.h"
@@ -12,7 +13,7 @@
 #include "cli/session.h"
 #include "worker/check.h"
 
-enum { MAX_GROUPS = 1000 };
+enum { MAX_GROUPS = 1000, MAX_UNGUARDED = 100 };
 
 // Runs that diverge at the same step. The other fields describe the first of them.
 struct group {
@@ -23,7 +24,8 @@ struct group {
 struct replay {
     struct admin *admin;
     struct workers *workers;
-    const char *folder; // of --export, or NULL
+    const char *folder;              // of --export, or NULL
+    const struct json_value *filter; // NULL unless --failed
     struct group *groups;
     size_t group_n;
     int64_t checked, diverged, others, progress_us;
@@ -32,6 +34,11 @@ struct replay {
 static const char *keep(const struct replay *r, const struct json_value *object, const char *key)
 {
     return arena_dup_text(r->admin->arena, span_of(field_text(object, key)));
+}
+
+static const char *run_of(const struct json_value *context)
+{
+    return field_text(context, json_get(context, "retry_of") != NULL ? "retry_of" : "run_id");
 }
 
 static void add_divergence(struct replay *r, const struct json_value *context,
@@ -51,7 +58,7 @@ static void add_divergence(struct replay *r, const struct json_value *context,
             .detail = keep(r, failure, "detail"),
             .tenant_id = keep(r, context, "tenant_id"),
             .task_id = keep(r, context, "task_id"),
-            .run_id = keep(r, context, "run_id"),
+            .run_id = arena_dup_text(r->admin->arena, span_of(run_of(context))),
             .runs = 1,
         };
 }
@@ -59,7 +66,7 @@ static void add_divergence(struct replay *r, const struct json_value *context,
 static bool export_history(const struct replay *r, const struct json_value *context,
                            struct arena *arena)
 {
-    const char *path = arena_printf(arena, "%s/%s.json", r->folder, field_text(context, "run_id"));
+    const char *path = arena_printf(arena, "%s/%s.json", r->folder, run_of(context));
     struct span json = history_masked(r->admin->cfg, context, arena);
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, S_IRUSR | S_IWUSR);
     bool written = fd >= 0 && dprintf(fd, "%.*s\n", SPAN_ARG(json)) >= 0;
@@ -79,22 +86,46 @@ static const char *worker_of(const struct config *cfg, const char *handler)
     return cfg->workers[0].name;
 }
 
-static bool record_reply(struct replay *r, const struct json_value *context,
-                         const struct worker_check *check, struct arena *arena)
+// The divergence, or JSON null. NULL after an error.
+static const struct json_value *failure_of(const struct json_value *context,
+                                           const struct worker_check *check, struct arena *arena)
 {
     const struct json_value *reply = NULL;
     struct json_error error;
-    if (check->problem != NULL || !json_parse(check->reply, NULL, arena, &reply, &error) ||
-        json_get(reply, "failure") == NULL) {
-        say_error("correct the application; its output is logged as worker.output",
-                  "worker %s could not check run %s: %s", check->worker,
-                  field_text(context, "run_id"),
-                  check->problem != NULL ? check->problem : "its reply is invalid");
-        return false;
+    if (check->problem == NULL && json_parse(check->reply, NULL, arena, &reply, &error) &&
+        json_get(reply, "failure") != NULL)
+        return json_get(reply, "failure");
+    say_error("correct the application; its output is logged as worker.output",
+              "worker %s could not check run %s: %s", check->worker, run_of(context),
+              check->problem != NULL ? check->problem : "its reply is invalid");
+    return NULL;
+}
+
+// As a pod does, lets a retry forget the actions of a patch that was rolled back.
+static bool record_reply(struct replay *r, const struct json_value *context,
+                         const struct worker_check *check, struct arena *arena)
+{
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct span actions[MAX_UNGUARDED];
+    const struct json_value *failure = failure_of(context, check, arena);
+    for (size_t n = 0; n < MAX_UNGUARDED && !span_is_null(value_text(failure, "step")); n++) {
+        arena_reset(scratch);
+        actions[n] = value_text(failure, "step");
+        const struct json_value *next = history_unguarded(context, actions, n + 1, scratch);
+        if (next == NULL)
+            break;
+        struct worker_check again = {
+            .worker = check->worker,
+            .request = json_write(value_with(scratch, NULL, "context", next), scratch),
+        };
+        workers_check(r->workers, &again, 1, arena);
+        failure = failure_of(context, &again, arena);
     }
+    if (failure == NULL)
+        return false;
     r->checked++;
-    if (!json_is(json_get(reply, "failure"), JSON_NULL))
-        add_divergence(r, context, json_get(reply, "failure"));
+    if (!json_is(failure, JSON_NULL))
+        add_divergence(r, context, failure);
     return true;
 }
 
@@ -159,10 +190,11 @@ static void print_text(const struct replay *r)
     }
     if (unlisted > 0)
         printf("At other steps: %lld\n", (long long)unlisted);
-    printf("Open runs checked: %lld. Divergent: %lld.\n", (long long)r->checked,
+    const char *kind = r->filter != NULL ? "Failed" : "Open";
+    printf("%s runs checked: %lld. Divergent: %lld.\n", kind, (long long)r->checked,
            (long long)r->diverged);
     if (r->others > 0)
-        printf("Open runs of other handlers, not checked: %lld.\n", (long long)r->others);
+        printf("%s runs of other handlers, not checked: %lld.\n", kind, (long long)r->others);
 }
 
 // With APP, the worker's command and environment are those that `holdfast up` would use.
@@ -191,7 +223,7 @@ static int check_runs(const struct invocation *inv, struct replay *r)
         say_error("check the directory given to --export", "%s: %s", r->folder, strerror(errno));
         return EXIT_CANNOT_RUN;
     }
-    if (!admin_histories(r->admin, check_batch, r, &r->others)) {
+    if (!admin_histories(r->admin, r->filter, check_batch, r, &r->others)) {
         if (r->admin->failure.error != NULL)
             say_error(r->admin->failure.fix, "%s", r->admin->failure.error);
         return EXIT_CANNOT_RUN;
@@ -214,7 +246,14 @@ int command_replay(struct invocation *inv)
 {
     if (invocation_count(inv) == 0 && invocation_value(inv, "worker") != NULL)
         return say_usage(inv, "--worker needs APP");
+    const char *since = invocation_value(inv, "ended-since");
+    if (since != NULL && !invocation_flag(inv, "failed"))
+        return say_usage(inv, "--ended-since needs --failed");
     struct admin a CLEANUP(admin_close) = {.arena = arena_new(), .any_server = true};
+    const struct json_value *filter = value_with_text(
+        a.arena, value_with_true(a.arena, NULL, "failed"), "ended_since", span_of(since));
+    if (!admin_resolve_times(&a, &filter))
+        return session_finish(inv, a.failure, NULL);
     struct config *cfg = load_config(inv, a.arena);
     if (cfg == NULL)
         return EXIT_CANNOT_RUN;
@@ -225,6 +264,7 @@ int command_replay(struct invocation *inv)
         .admin = &a,
         .workers = session_workers(cfg),
         .folder = invocation_value(inv, "export"),
+        .filter = invocation_flag(inv, "failed") ? filter : NULL,
         .groups = arena_array(a.arena, MAX_GROUPS, sizeof(*r.groups)),
     };
     if (r.workers == NULL)

@@ -35,6 +35,11 @@ static void print_run(const struct invocation *inv, const struct json_value *run
     print_safely(stdout, field_text(run, "task_id"));
     if (!json_bool(json_get(run, "is_last")))
         (void)fputs("  (has a newer run)", stdout);
+    const char *rollback = field_text(run, "rollback");
+    if (*rollback != '\0')
+        printf("  (%s)", strcmp(rollback, "ended") == 0   ? "rolled back"
+                         : strcmp(rollback, "child") == 0 ? "a child was rolled back"
+                                                          : "being rolled back");
     print_field("  refused: ", run, "outcome");
     if (json_is(json_get(run, "error"), JSON_OBJECT)) {
         (void)fputs("  ", stdout);
@@ -181,11 +186,36 @@ static struct admin_reply apply_to_selection(struct bulk *b)
                                     a->audit.refused > 0 ? OUTCOME_CHECK_FAILED : OUTCOME_OK};
 }
 
+// A retry would repeat the effects that these runs have undone.
+static struct admin_reply report_rolled_back(struct bulk *b, struct admin *a)
+{
+    const struct json_value *filter = json_get(b->request, "filter");
+    if (!b->retry || json_get(filter, "rolled_back") != NULL)
+        return (struct admin_reply){0};
+    const struct json_value *request =
+        value_with(a->arena, value_with_true(a->arena, b->request, "dry_run"), "filter",
+                   value_with_true(a->arena, filter, "rolled_back"));
+    long long left_out = 0;
+    for (bool more = true; more;) {
+        struct admin_reply page =
+            admin_bulk(&b->pager.admin, a->actor, true, pager_query(&b->pager, request, LONG_MAX));
+        if (page.error != NULL)
+            return page;
+        left_out += field_integer(page.value, "matched");
+        more = pager_advance(&b->pager, page.value);
+    }
+    if (left_out > 0)
+        (void)fprintf(stderr, "%lld left out because of a rollback; --rolled-back selects them\n",
+                      left_out);
+    return (struct admin_reply){0};
+}
+
 static int preview_and_apply(struct bulk *b, struct admin *a, long limit)
 {
     filter_print(json_get(b->request, "filter"));
-    struct admin_reply reply =
-        select_runs(b, value_with_true(a->arena, b->request, "dry_run"), limit);
+    struct admin_reply reply = report_rolled_back(b, a);
+    if (reply.error == NULL)
+        reply = select_runs(b, value_with_true(a->arena, b->request, "dry_run"), limit);
     if (reply.error != NULL)
         return session_finish(b->inv, reply, NULL);
     struct span code = admin_preview_code(text_span(&b->ids), a->arena);

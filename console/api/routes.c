@@ -212,8 +212,10 @@ static struct admin_reply decide_approval(struct api_call *c)
         return (struct admin_reply){
             .outcome = OUTCOME_MISSING,
             .error = arena_printf(c->arena, "tenant %s has no operation %s", tenant.p, id.p)};
-    return admin_decide_approval(c->admin, id, value_text(c->body, "request_digest"),
-                                 operation_starts_with(c, "approve"));
+    enum approval_decision decision = operation_starts_with(c, "approve") ? DECIDE_APPROVE
+                                      : operation_starts_with(c, "adopt") ? DECIDE_ADOPT
+                                                                          : DECIDE_DENY;
+    return admin_decide_approval(c->admin, decision, id, c->body);
 }
 
 static struct admin_reply lift_approval(struct api_call *c)
@@ -352,6 +354,7 @@ static const struct route {
     {"closeCompensation", .run = close_compensation},
     {"listApprovals", .query = admin_approvals},
     {"approveOperation", .run = decide_approval},
+    {"adoptOperation", .run = decide_approval},
     {"denyOperation", .run = decide_approval},
     {"liftApproval", .run = lift_approval},
     {"listUnclaimedEvents", .query = admin_events},

@@ -49,7 +49,8 @@ function bulkDialog(verb, selection) {
     async prepare(closed) {
       runs = await preview(verb, filter, closed, (n) => patch(text, `Counting… ${count(n)}`));
       const rule = `Only the latest run of a task is affected, and a child task is ${past} through its parent.`;
-      patch(text, [`${plural(runs.length, "run")} will be ${past}. ${rule}`, names(runs)]);
+      const leftOut = verb === "retry" && !filter.rolled_back ? " Runs that were rolled back are left out." : "";
+      patch(text, [`${plural(runs.length, "run")} will be ${past}. ${rule}${leftOut}`, names(runs)]);
       return runs.length > 0;
     },
     async run(values, { closed }) {

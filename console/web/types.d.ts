@@ -64,7 +64,7 @@ interface RunState {
 }
 
 type ErrorSummary = { reason: string | null; step: string | null; message: string };
-type RunSummary = RunState & TaskReference & { is_last: boolean; ended_at: string | null; error: ErrorSummary | null };
+type RunSummary = RunState & TaskReference & { is_last: boolean; rollback: "in_progress" | "ended" | "child" | null; ended_at: string | null; error: ErrorSummary | null };
 type FailureGroup = Record<"group" | "handler" | "first_at" | "last_at", string> & {
   error: ErrorSummary | null;
   count: number;
@@ -99,6 +99,8 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   waits_for: { signal: string | null } | null;
   waiting: { reason: string; message: string; advice: string | null } | null;
   parent: { task_id: string; run_id: string } | null;
+  left_over?: EarlierEffect[];
+  left_over_truncated?: boolean;
   history: {
     at: string;
     kind: string;
@@ -180,7 +182,9 @@ type Approval = TaskReference &
     request_digest: string;
     requested_at?: string;
     expires_at?: string | null;
+    earlier_effects?: EarlierEffect[] | null;
   };
+type EarlierEffect = Pick<Operation, "operation_id" | "step_id" | "tool_name"> & { same_request?: boolean };
 
 type OperationSummary = TaskReference & Pick<Operation, "operation_id" | "tool_name" | "revision">;
 type UnknownOperation = OperationSummary & {

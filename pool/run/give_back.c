@@ -39,8 +39,12 @@ bool give_back_diverged(struct pool *p, struct session *s, const struct decision
     json_put_text(b, query, "run", span_of(uuid_format(s->run_id, run_id)));
     json_put_text(b, query, "owner", s->owner);
     json_put_integer(b, query, "epoch", s->epoch);
-    if (!diverged)
+    if (diverged)
+        json_put_text(b, query, "action", decision_failure_field(d->output.text, "step", arena));
+    else
         json_put_bool(b, query, "input", true);
+    if (span_eq_text(decision_failure_field(d->output.text, "reason", arena), "invalid_input"))
+        json_put_bool(b, query, "task_input", true);
     if (p->cfg->n_keys == 0) { /* these are stored in plaintext */
         json_put_text(b, query, "step", decision_failure_field(d->output.text, "step", arena));
         json_put_text(b, query, "detail", decision_failure_field(d->output.text, "detail", arena));

@@ -9,6 +9,7 @@ struct walk {
     size_t n;
     struct span run;
     const struct json_value *reset; /* the names of the run's last entry, if that is a reset */
+    const struct journal_entry *unguarded; /* the earliest patch that unguard() has forgotten */
 };
 
 static bool is_type(const struct json_value *entry, const char *type)
@@ -98,6 +99,42 @@ static void forget_last_failures(struct walk *w)
     forget(w, failed);
 }
 
+/* Whether the patch at `at` leads directly to the action: no other result lies between them. */
+static bool guards(const struct walk *w, size_t at, struct span action)
+{
+    if (span_eq(json_text(json_get(w->entries[at].value, "next")), action))
+        return true;
+    for (size_t i = at; i < w->n; i++) {
+        if (span_eq(w->entries[i].name, action))
+            return true;
+        if (is_type(w->entries[i].value, "done"))
+            break;
+    }
+    return false;
+}
+
+/* No build reached the action. If a patch leads to it, the code that had the patch is gone, so both
+ * are forgotten. From then on, any later action may have been part of the patch. */
+static void unguard(struct walk *w, struct span action)
+{
+    struct journal_entry *patch = NULL;
+    size_t i = 0;
+    for (; i < w->n; i++) {
+        struct journal_entry *entry = &w->entries[i];
+        if (entry->kept && span_starts_with(entry->name, SPAN_LIT("$patch:")) &&
+            guards(w, i, action))
+            patch = entry;
+        if (entry->kept && span_eq(entry->name, action))
+            break;
+    }
+    if (patch != NULL) {
+        patch->kept = false;
+        w->unguarded = w->unguarded != NULL && w->unguarded < patch ? w->unguarded : patch;
+    }
+    if (w->unguarded != NULL && w->unguarded < w->entries + i && i < w->n)
+        forget(w, (struct names){&action, 1});
+}
+
 static void next_run(struct walk *w, struct span run)
 {
     apply_reset(w);
@@ -107,6 +144,7 @@ static void next_run(struct walk *w, struct span run)
             w->entries[kept++] = w->entries[i];
     w->n = kept;
     w->run = run;
+    w->unguarded = NULL;
 }
 
 /* True if the row ends with a rewind. */
@@ -124,6 +162,8 @@ static bool read_row(struct walk *w, const struct json_value *row)
             rewind_to(w, names_of(json_get(it.value, "steps"), w->arena));
             if (json_bool(json_get(it.value, "interrupted")))
                 forget_last_failures(w);
+            if (json_is(json_get(it.value, "unguard"), JSON_STRING))
+                unguard(w, json_text(json_get(it.value, "unguard")));
         } else if (!span_is_null(name)) {
             w->entries[w->n++] = (struct journal_entry){it.value, name, is_inheritable(it.value)};
         }

@@ -3,7 +3,8 @@
  * `rows` is a decrypted array of {"run_id", "entries"}, oldest first. The database appends
  * {"type": "rewind", "steps": [...]} to the journal of an ended run: its retry forgets the earliest
  * of these steps and every action that began later. With "interrupted": true, it also forgets the
- * failures after which the function began nothing. Results live in the arena. Threads: any. */
+ * failures after which the function began nothing. With "unguard": NAME, it forgets that action if
+ * it follows a patch that was rolled back. Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 #define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 

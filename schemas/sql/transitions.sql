@@ -73,6 +73,7 @@ INSERT INTO @schema@.operation_transition (from_status, verb, to_status, authori
     ('unknown',     'followups_apply',  'cancelled',    'control'),    -- unsent
     ('prepared',    'admin_decide_approval', 'failed_final', 'operator'), -- denied
     ('unknown',     'admin_decide_approval', 'failed_final', 'operator'), -- unsent when its tool began to need approval
+    ('prepared',    'admin_decide_approval', 'succeeded',    'operator'), -- a held call adopts an earlier effect
     ('prepared',    'sweep',            'failed_final', 'control'),    -- not approved in time
     ('unknown',     'sweep',            'failed_final', 'control'),    -- unsent
     ('prepared',    'cancel_operation', 'cancelled',    'operator'),

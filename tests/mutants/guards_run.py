@@ -154,7 +154,8 @@ INTENTS = (
 
 ADOPTION = (
     Mutant("adopt_original", "adoption", "an adopted effect is adopted from its adopter: its origin is lost",
-           without("commit_intents", " AND o.adopted_from IS NULL\n", "\n"), sql(COMMITS + "adoption_over_a_chain_names_the_original")),
+           without("commit_intents", "coalesce(o.adopted_from, o.operation_id) -- the original", "o.operation_id --"),
+           sql(COMMITS + "adoption_over_a_chain_names_the_original")),
     Mutant("adopt_tool", "adoption", "the effect of another tool answers the intent",
            without("commit_intents", "AND o.tool_name = p_tool AND o.request_digest", "AND o.request_digest"),
            sql(COMMITS + "a_changed_intent_is_not_adopted")),

@@ -6,6 +6,7 @@ guards_*.py, and what each scene must notice in guards_scenes.py.
 from guards_events import EVENTS
 from guards_failover import FAILOVER
 from guards_approval import APPROVAL
+from guards_effects import EFFECTS
 from guards_ledger import LEDGER
 from guards_pod import POD
 from guards_retention import RETENTION
@@ -126,6 +127,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK + APPROVAL
+GUARDS = LISTED + EFFECTS + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK + APPROVAL
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

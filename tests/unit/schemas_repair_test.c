@@ -82,6 +82,23 @@ static void a_rewind_forgets_the_step_and_what_began_later(void **state)
         "[\"b\",\"d\",\"c\"]");
 }
 
+static void a_retry_forgets_only_what_a_patch_guarded(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+#define PATCHED                                                                                    \
+    ROW("1", DONE("a") "{'type':'start','name':'$patch:p','next':'b'}," DONE("b") DONE("c")        \
+                 DONE("d") "{}")
+#define UNGUARD(name) "," ROW("1", "{'type':'rewind','unguard':'" name "'}")
+    assert_string_equal(forgotten("[" PATCHED UNGUARD("b") "]", arena), "[\"$patch:p\",\"b\"]");
+    assert_string_equal(forgotten("[" PATCHED UNGUARD("$patch:p") "]", arena), "[\"$patch:p\"]");
+    assert_string_equal(forgotten("[" PATCHED UNGUARD("b") UNGUARD("d") UNGUARD("a") "]", arena),
+                        "[\"$patch:p\",\"b\",\"d\"]");
+    /* The code has passed the patch, so these are ordinary divergences. */
+    assert_string_equal(forgotten("[" PATCHED UNGUARD("c") UNGUARD("a") UNGUARD("x") "]", arena),
+                        "[]");
+}
+
 #define CHILD(name) "{'type':'done','kind':'child','name':'" name "'},"
 #define STEP(name) "{'type':'done','kind':'step','name':'" name "'},"
 #define FAILED(name) "{'type':'done','name':'" name "','error':'{}'},"
@@ -107,6 +124,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_keyword_accepts_and_refuses),
+        cmocka_unit_test(a_retry_forgets_only_what_a_patch_guarded),
         cmocka_unit_test(a_rewind_forgets_the_step_and_what_began_later),
         cmocka_unit_test(an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to),
     };

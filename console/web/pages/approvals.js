@@ -1,4 +1,4 @@
-import { action } from "../actions.js";
+import { action, checkbox, radios } from "../actions.js";
 import { getExact, path, post, seesPayloads } from "../api.js";
 import { block, code, empty, facts, link, notice, operationUrl, pager, taskLink, time } from "../components.js";
 import { h } from "../dom.js";
@@ -14,21 +14,49 @@ function requestText(request) {
   return block(JSON.stringify(request, null, 2).replace(/[\p{Cf}\p{Zl}\p{Zp}\x7f-\x9f]/gu, (c) => c.split("").map(escape).join("")));
 }
 
+/** @param {EarlierEffect} effect */
+const sameness = (effect) => (effect.same_request ? "the same request" : "another request");
+
 /** Each dialog repeats the request that it decides, because a refresh can move the page behind it. @param {Approval} approval */
-export function approvalActions({ operation_id, request_digest, request, tool_name, task_id }) {
-  /** @param {string} verb @param {string} done @returns {import("../actions.js").Dialog["run"]} */
-  const decide = (verb, done) => (values) =>
-    post(path`/operations/${operation_id}/${verb}`, { ...values, request_digest }).then(() => `${done} the call to ${tool_name}.`);
+export function approvalActions({ operation_id, request_digest, request, tool_name, task_id, earlier_effects }) {
+  /** @param {string} verb @param {string} done @param {object} [more] @returns {import("../actions.js").Dialog["run"]} */
+  const decide = (verb, done, more) => (values) =>
+    post(path`/operations/${operation_id}/${verb}`, { ...values, ...more, request_digest }).then(() => `${done} the call to ${tool_name}.`);
   const dialog = () => ({ fields: requestText(request), focusReason: true });
+  const deny = action("Deny", () => ({
+    ...dialog(),
+    title: `Deny the call to ${tool_name}`,
+    text: `The call fails without being sent. Task ${task_id} receives your reason.`,
+    confirm: "Deny",
+    danger: true,
+    run: decide("deny", "Denied"),
+  }));
+  if (earlier_effects) {
+    /** @type {Record<string, [string, string]>} */
+    const effects = Object.fromEntries(earlier_effects.map((one) => [one.operation_id, [one.step_id, sameness(one)]]));
+    return [
+      deny,
+      action("Send anyway", () => ({
+        title: `Send the call to ${tool_name} anyway`,
+        text: "If an earlier run made this call under another name, its effect happens twice.",
+        fields: [requestText(request), checkbox("Leave the earlier effects", "leave_earlier", "They hold no other call of this task.")],
+        focusReason: true,
+        confirm: "Send anyway",
+        danger: true,
+        run: decide("approve", "Approved", { anyway: true }),
+      })),
+      earlier_effects.length > 0 &&
+        action("Adopt", () => ({
+          title: "Adopt an earlier effect",
+          text: "The call is not sent. It gets the result of the call that you choose.",
+          fields: [requestText(request), radios("from", effects)],
+          confirm: "Adopt",
+          run: decide("adopt", "Adopted an earlier effect for"),
+        })),
+    ];
+  }
   return [
-    action("Deny", () => ({
-      ...dialog(),
-      title: `Deny the call to ${tool_name}`,
-      text: `The call fails without being sent. Task ${task_id} receives your reason.`,
-      confirm: "Deny",
-      danger: true,
-      run: decide("deny", "Denied"),
-    })),
+    deny,
     action(
       "Approve",
       () => ({
@@ -57,6 +85,12 @@ const approvalCard = (approval) =>
       "Times out": time(approval.expires_at ?? null),
       Digest: code(approval.request_digest),
     }),
+    approval.earlier_effects &&
+      notice(
+        "warn",
+        "This call of a retry may repeat an effect of an earlier run.",
+        approval.earlier_effects.map((one, i) => [i > 0 && ", ", link(operationUrl(one), one.step_id), ` (${sameness(one)})`]),
+      ),
     approval.may_have_been_sent && notice("warn", "This call may have been approved and sent before a failover."),
     seesPayloads() ? requestText(approval.request) : h("p.note", {}, "The request is hidden from viewers."),
   );

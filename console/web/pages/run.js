@@ -57,6 +57,11 @@ function notices(task, run) {
         `The outcome of a call to ${unknown.tool_name} is unknown.`,
         link(operationUrl(unknown), "Review the evidence"),
       ),
+    run.left_over &&
+      notice("warn", "Earlier runs had effects that this run has not adopted.", [
+        run.left_over.map((one, i) => [i > 0 && ", ", link(operationUrl(one), one.step_id)]),
+        run.left_over_truncated && " and more",
+      ]),
     waiting &&
       waiting.reason !== "unknown_operation" &&
       notice(ORDINARY_WAITS.includes(waiting.reason) ? "wait" : "warn", capitalize(waiting.message), advice),

@@ -14,6 +14,8 @@ const STATUSES = {
   Cancelled: "cancelled",
 };
 
+const ROLLBACKS = { in_progress: "being rolled back", ended: "rolled back", child: "a child was rolled back" };
+
 /** The IDs of the ticked runs. They belong to one URL. */
 const ticked = { hash: "", ids: new Set() };
 
@@ -27,6 +29,11 @@ const fields = (route, status) => [
   textFilter(route, "Label", "label", { maxlength: 400, placeholder: "key=value" }),
   selectFilter(route, "Created", "since", Object.entries(AGES)),
   selectFilter(route, "Ended", "ended_since", Object.entries(AGES)),
+  selectFilter(route, "Rolled back", "rolled_back", [
+    ["", "Show"],
+    ["false", "Hide"],
+    ["true", "Only"],
+  ]),
   selectFilter(route, "Replaced runs", "latest", [
     ["", "Show"],
     ["true", "Hide"],
@@ -75,7 +82,8 @@ export async function runsPage(route) {
   const now = status ? Date.parse(status.now) : Date.now();
   const filtered = Object.keys(filter).length > 0;
   const verb = ["failed", "cancelled"].includes(filter.status?.[0]) ? "retry" : "cancel";
-  const eligible = page.items.filter((run) => run.is_last && (verb === "retry" || run.condition !== "ended"));
+  const retriable = (/** @type {RunSummary} */ run) => !run.rollback || filter.rolled_back?.[0] === "true";
+  const eligible = page.items.filter((run) => run.is_last && (verb === "retry" ? retriable(run) : run.condition !== "ended"));
   const stillTicked = eligible.map(({ run_id }) => run_id).filter((id) => ticked.hash === location.hash && ticked.ids.has(id));
   Object.assign(ticked, { hash: location.hash, ids: new Set(stillTicked) });
 
@@ -88,6 +96,7 @@ export async function runsPage(route) {
     ],
     Status: (run) => [
       runBadge(run),
+      run.rollback && small(ROLLBACKS[run.rollback]),
       !run.is_last ? small("has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
     ],
     Handler: (run) => run.handler,

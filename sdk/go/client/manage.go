@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/url"
+	"strconv"
 	"time"
 
 	"holdfast.local/holdfast"
@@ -21,6 +22,7 @@ type RunInfo struct {
 	Labels    map[string]string `json:"labels"`
 	CreatedAt time.Time         `json:"created_at"`
 	EndedAt   time.Time         `json:"ended_at,omitzero"`
+	Rollback  string            `json:"rollback,omitempty"` // "", "in_progress", "ended", or "child" if only a child task was rolled back
 }
 
 // Status returns the task's latest run, or [ErrTaskNotFound] if no pod has stored it within two seconds. It needs the API.
@@ -44,7 +46,8 @@ type ListOpts struct {
 	Status, Handler string
 	Labels          []string // KEY=VALUE, or KEY for any value
 	Since, Until    time.Time
-	Limit           int // default: 100
+	Limit           int   // default: 100
+	RolledBack      *bool // only runs with, or without, a rollback
 }
 
 // List returns the tenant's runs, newest first. It needs the API.
@@ -55,6 +58,9 @@ func (c *Client) List(ctx context.Context, opts ...ListOpts) ([]RunInfo, error) 
 		if !at.IsZero() {
 			query.Set(name, at.UTC().Format("2006-01-02T15:04:05.999999Z"))
 		}
+	}
+	if o.RolledBack != nil {
+		query.Set("rolled_back", strconv.FormatBool(*o.RolledBack))
 	}
 	return list[RunInfo](ctx, c.api, "runs", query, o.Limit)
 }

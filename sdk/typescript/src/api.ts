@@ -41,6 +41,8 @@ export interface RunInfo {
   labels: Record<string, string>;
   createdAt: Date;
   endedAt?: Date;
+  /** "child": only a child task was rolled back. */
+  rollback?: "in_progress" | "ended" | "child";
 }
 
 export interface RunFilter {
@@ -51,6 +53,8 @@ export interface RunFilter {
   /** An RFC 3339 time, or an age such as "2h". */
   since?: string;
   until?: string;
+  /** Only runs with, or without, a rollback. */
+  rolledBack?: boolean;
   /** Default 100. */
   limit?: number;
 }
@@ -215,8 +219,8 @@ export class Api {
     return items.slice(0, limit);
   }
 
-  async runs({ limit, ...filter }: RunFilter & { task?: string }): Promise<RunInfo[]> {
-    return (await this.items("runs", filter, limit)).map((item) => ({
+  async runs({ limit, rolledBack, ...filter }: RunFilter & { task?: string }): Promise<RunInfo[]> {
+    return (await this.items("runs", { ...filter, rolled_back: rolledBack?.toString() }, limit)).map((item) => ({
       taskId: item.task_id,
       runId: item.run_id,
       handler: item.handler,
@@ -224,6 +228,7 @@ export class Api {
       labels: item.labels ?? {},
       createdAt: new Date(item.created_at),
       endedAt: item.ended_at ? new Date(item.ended_at) : undefined,
+      ...(item.rollback && { rollback: item.rollback }),
     }));
   }
 

@@ -137,6 +137,7 @@ def test_a_child_that_was_retried_alone_is_waited_for(db, run):
     [again] = claim(db)
     rollback(db)
     assert undo_all(db) == []
+    effect(db, again, "pay")
     effect(db, again, "ship")
     end(db, again)
     assert db.retry(task=below.task_id, allow_unsettled=True)[0].outcome == "unsettled_operations"

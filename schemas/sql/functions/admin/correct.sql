@@ -104,7 +104,7 @@ BEGIN
         END IF;
         UPDATE @schema@.tool_operations x SET result = p_query -> 'result', remote_id = coalesce(p_query ->> 'remote_id', o.remote_id)
         WHERE v_verdict = 'succeeded' AND x.operation_id = ANY (ARRAY(
-            SELECT y.operation_id FROM @schema@.operations_of_chain(r.first_run_id, o.step_id) y
+            SELECT y.operation_id FROM unnest(@schema@.effect_steps(v_target)) AS s(step), @schema@.operations_of_chain(r.first_run_id, s.step) y
             WHERE v_target IN (y.operation_id, y.adopted_from)));
         PERFORM @schema@.rewind_journal(@schema@.last_of_chain(r.first_run_id), ARRAY[o.step_id]);
         PERFORM @schema@.emit_operations(t, ARRAY[v_id], '{operation.corrected}', ARRAY[v_detail]);

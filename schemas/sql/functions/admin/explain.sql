@@ -41,7 +41,7 @@ BEGIN
               x.status = 'dispatching', x.operation_id LIMIT 1;
     IF NOT FOUND THEN
         RETURN NULL;
-    ELSIF o.tool_name = 'holdfast.task' THEN
+    ELSIF o.tool_name = 'holdfast.task' AND o.approval IS DISTINCT FROM 'pending' THEN
         RETURN @schema@.wait_reason('child', format('Step %s is waiting for child task %s.', o.step_id, coalesce(o.remote_id, 'creation')),
                                     'Inspect the child with holdfast show.');
     ELSIF o.status = 'dispatching' THEN
@@ -107,7 +107,7 @@ END $$;
 
 -- admin_run_details(p_query) → document                                 interface; worker, operator, viewer
 --
--- Maps each ID in "runs" to {waiting, parent, rollback, has_steps, input}. The input is null unless "input" is true and the login is an operator.
+-- Maps each ID in "runs" to {waiting, parent, rollback, left_over, has_steps, input}. The input is null unless "input" is true and the login is an operator.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_run_details(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -125,6 +125,9 @@ BEGIN
     SELECT coalesce(jsonb_object_agg(d.run_id, jsonb_build_object('waiting', @schema@.explain_run(d.run_id),
                'parent', @schema@.run_parent(d.run_id), 'rollback', @schema@.rollback_report(d.run_id),
                'has_steps', EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = d.run_id),
-               'input', CASE WHEN v_input THEN d.input END)), '{}')
+               'input', CASE WHEN v_input THEN d.input END)
+               || coalesce((SELECT @schema@.left_over(r.run_id, r.first_run_id) FROM @schema@.agent_runs r
+                            WHERE r.run_id = d.run_id AND r.prev_run_id IS NOT NULL AND r.status NOT IN ('pending', 'running')
+                              AND r.run_id = @schema@.last_of_chain(r.first_run_id)), '{}')), '{}')
       FROM @schema@.run_data d WHERE d.run_id = ANY (ARRAY(SELECT jsonb_array_elements_text(p_query -> 'runs')::uuid));
 END $$;

@@ -86,10 +86,28 @@ BEGIN
     RETURN v_failure;
 END $$;
 
+-- listed_rollback: in_progress or ended if the run has a rollback; child if only a child that failed or was cancelled has one, which a
+-- retry of the run would repeat; otherwise NULL.
+CREATE OR REPLACE FUNCTION @schema@.listed_rollback(p_run_id uuid, p_status text) RETURNS text
+LANGUAGE plpgsql STABLE SET plan_cache_mode = force_generic_plan AS $$
+BEGIN
+    IF p_status IN ('pending', 'running') THEN
+        RETURN NULL;
+    END IF;
+    RETURN coalesce(
+        (SELECT CASE WHEN b.ended_at IS NULL THEN 'in_progress' ELSE 'ended' END FROM @schema@.rollbacks b WHERE b.run_id = p_run_id),
+        (SELECT 'child' FROM @schema@.child_runs c
+          CROSS JOIN LATERAL (SELECT x.first_run_id, x.status FROM @schema@.agent_runs x WHERE x.run_id = c.run_id OFFSET 0) r
+          WHERE p_status <> 'succeeded' AND c.parent_run_id = p_run_id
+            AND CASE WHEN r.status IN ('failed', 'cancelled') AND @schema@.child_retry_warning(c.run_id) IS NOT NULL
+                     THEN @schema@.listed_rollback(@schema@.last_of_chain(r.first_run_id), r.status) IS NOT NULL END LIMIT 1));
+END $$;
+
 -- admin_runs(p_query) → document                                        interface; worker, operator, viewer
 --
 -- One page of runs: {items, next_cursor}. Filters: status (also "unfinished"), handler, tenant, task, search, label
--- (["key=value" or "key"]), run ([IDs]), since, until, ended_since, last_only, bulk (bulk.sql). With "failures", each item also has
+-- (["key=value" or "key"]), run ([IDs]), since, until, ended_since, last_only, bulk (bulk.sql), rolled_back (false in a
+-- bulk retry unless it is given). With "failures", each item also has
 -- its cursor and its failure as JSON text. A call examines a bounded number of runs, so a short page can have a
 -- next one. Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_runs(p_query jsonb)
@@ -110,6 +128,7 @@ DECLARE
     v_values boolean := @schema@.sees_values();
     v_search text := lower(p_query ->> 'search');
     v_labels text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'label'));
+    v_undone boolean := coalesce((p_query ->> 'rolled_back')::boolean, CASE WHEN p_query ->> 'bulk' = 'retry' THEN false END);
     v_found  uuid[] := '{}';
     v_times  timestamptz[] := '{}';
     v_slice  integer;
@@ -137,6 +156,7 @@ BEGIN
                AND (NOT p_query @> '{"last_only": true}' OR r.run_id = (
                         SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id))
                AND (NOT p_query ? 'bulk' OR NOT @schema@.left_to_parent(r.run_id, p_query))
+               AND (v_undone IS NULL OR v_undone = (@schema@.listed_rollback(r.run_id, r.status) IS NOT NULL))
              ORDER BY u.n LIMIT v_page.size + 1 - cardinality(v_found)
         LOOP
             v_found := v_found || m.id;
@@ -161,6 +181,7 @@ BEGIN
            LATERAL (SELECT v.run_id, v.tenant_id, v.task_id, v.handler, v.status, v.condition, v.is_last, v.priority, v.failures,
                            v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,
                            CASE WHEN v.condition = 'ended' THEN v.updated_at END AS ended_at,
+                           @schema@.listed_rollback(v.run_id, v.status) AS rollback,
                            (SELECT d.labels FROM @schema@.run_data d WHERE d.run_id = u.id) AS labels
                       FROM @schema@.runs_view v WHERE v.run_id = u.id OFFSET 0) x;
 END $$;

@@ -62,7 +62,7 @@ BEGIN
                                    'waiting', (SELECT count(*) FROM @schema@.agent_runs r
                                                 WHERE num_nulls(r.wait_mode) = 0 AND r.woke_reason IS NULL)) FROM handlers h),
                'unknown_operations', v_operations.unknown, 'unpublished_events', (SELECT count(*) FROM @schema@.outbox_events),
-               'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals),
+               'pending_approvals', (SELECT count(*) FROM @schema@.pending_approvals p WHERE NOT p.quiet),
                'builds', @schema@.build_status(), 'workers_down', @schema@.workers_down(),
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),

@@ -29,19 +29,20 @@ BEGIN
     IF v_task IS NOT NULL THEN
         v_tasks := v_task || @schema@.task_family(coalesce(v_tenant, 'default'), v_task);
     END IF;
-    FOR x IN SELECT p.*, o.run_id, o.step_id, o.tool_name, o.request_digest, o.compensates,
+    FOR x IN SELECT p.operation_id, p.tenant_id, p.task_id, p.requested_at, p.expires_at, o.run_id, o.step_id, o.tool_name, o.request_digest, o.compensates,
                     o.attempts <> o.attempts_not_sent AS may_have_been_sent
              FROM @schema@.pending_approvals p
              CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y WHERE y.operation_id = p.operation_id OFFSET 0) o
-             WHERE (p.requested_at, p.operation_id) > (v_page.at, v_page.id) AND (v_tenant IS NULL OR p.tenant_id = v_tenant)
+             WHERE NOT p.quiet AND (p.requested_at, p.operation_id) > (v_page.at, v_page.id) AND (v_tenant IS NULL OR p.tenant_id = v_tenant)
                AND (v_task IS NULL OR p.task_id = ANY (v_tasks)) AND o.tool_name = coalesce(p_query ->> 'tool', o.tool_name)
              ORDER BY p.requested_at, p.operation_id LIMIT v_page.size + 1
     LOOP
         v_more := cardinality(v_items) = v_page.size OR v_bytes > 4000000;
         EXIT WHEN v_more;
-        v_request := (SELECT o.request_body::text FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id AND v_requests);
+        v_request := (SELECT o.request_body::text FROM @schema@.tool_operations o WHERE o.operation_id = x.operation_id AND v_requests
+                        AND o.tool_name <> 'holdfast.task'); -- a child's input has its handler's masks
         v_bytes := v_bytes + coalesce(octet_length(v_request), 0);
-        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request));
+        v_items := v_items || (to_jsonb(x) || jsonb_build_object('request', v_request, 'earlier_effects', @schema@.held_for(x.operation_id)));
         v_cursor := @schema@.page_cursor(x.requested_at, x.operation_id);
     END LOOP;
     RETURN QUERY SELECT jsonb_build_object('items', v_items, 'next_cursor', CASE WHEN v_more THEN v_cursor END);
@@ -51,6 +52,12 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.explain_approval(o @schema@.tool_operations) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+    IF EXISTS (SELECT FROM @schema@.pending_approvals p WHERE p.operation_id = o.operation_id AND p.held) THEN
+        RETURN @schema@.wait_reason('approval',
+            format('Step %s is held, because it may repeat %s, which this retry has not adopted.', o.step_id,
+                   coalesce((SELECT x.operation_id FROM @schema@.rivals_of(o, 1) x), 'an earlier effect')),
+            'Review it with holdfast approval list, then adopt the earlier effect, approve the call with --anyway, or deny it.');
+    END IF;
     RETURN (SELECT @schema@.wait_reason('approval',
                        concat('Step ', o.step_id, ' is waiting for approval to call tool ', o.tool_name,
                               ' until ' || date_trunc('second', p.expires_at), '.'),

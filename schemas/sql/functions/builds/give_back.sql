@@ -17,7 +17,9 @@ RETURN CASE WHEN p_build IS NULL OR p_build = 'unknown' OR p_build = ANY (p_buil
 -- give_back_run(p_query) → document                                     interface; worker
 --
 -- The holder {run, owner, epoch} reports that its build cannot replay the run, with {step, detail}. With {input: true}
--- it rejected the input, which may be invalid for any build, so the run never waits. Returns {outcome}:
+-- it rejected the input, which may be invalid for any build, so the run never waits. {action} is the step's name even
+-- with encryption, and {task_input: true} says that the input was not a signal's, so a build has accepted it if the run has a
+-- journal. Returns {outcome}:
 --   released    ready for another live build, and the attempt does not count; also if the lease was given back before
 --   waiting     parked until a new build appears or the run's deadline passes
 --   no_build    no live build can take it; the caller keeps the lease and fails the attempt
@@ -53,6 +55,12 @@ BEGIN
     v_builds := @schema@.builds_seen_by(l.owner, 'handler') -> r.handler;
     l.refused_by := @schema@.with_build(l.refused_by, v_builds ->> 'own');
     v_outcome := @schema@.build_verdict(l.refused_by, v_builds, CASE WHEN p_query -> 'input' IS NULL THEN r.handler END);
+    IF v_outcome <> 'released' AND @schema@.unguard_retry(r, p_query ->> 'action') THEN
+        v_outcome := 'released';
+        l.refused_by := NULL;
+    END IF;
+    UPDATE @schema@.agent_runs x SET diverged = true
+     WHERE x.run_id = v_run AND (p_query -> 'input' IS NULL OR (p_query ? 'task_input' AND @schema@.has_journal(r.first_run_id)));
     UPDATE @schema@.worker_leases x SET refused_by = l.refused_by WHERE x.run_id = v_run;
     IF v_outcome <> 'no_build' THEN
         UPDATE @schema@.worker_leases x SET owner = NULL, expires_at = t, updated_at = t WHERE x.run_id = v_run;

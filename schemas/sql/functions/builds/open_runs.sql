@@ -1,8 +1,35 @@
+-- can_be_retried: whether an ended run is its task's last and still has its input. Internal.
+CREATE OR REPLACE FUNCTION @schema@.can_be_retried(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN NOT @schema@.is_erased(p_run_id) AND EXISTS (
+        SELECT FROM @schema@.agent_runs r WHERE r.run_id = p_run_id
+           AND (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id) = r.run_id);
+END $$;
+
+-- retry_context: the step context, without its input, that a plain retry of an ended run would start with. Internal.
+CREATE OR REPLACE FUNCTION @schema@.retry_context(r @schema@.agent_runs) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_new uuid := @schema@.new_run_id();
+BEGIN
+    RETURN jsonb_build_object('tenant_id', r.tenant_id, 'task_id', r.task_id, 'handler', r.handler, 'run_id', v_new,
+        'retry_of', r.run_id, 'first_run_id', r.first_run_id, 'revision', 0, 'failures', 0, 'now', now(), 'signals', jsonb '[]',
+        'operations', jsonb '[]', 'earlier', @schema@.earlier_runs(v_new, r.first_run_id),
+        'journal', (SELECT coalesce(jsonb_agg(jsonb_build_object('run_id', j.run_id, 'revision', j.revision, 'entries', j.entries)
+                                              ORDER BY j.depth DESC, j.revision), '[]')
+                      FROM (SELECT * FROM @schema@.journal_of(r.run_id, NULL, 9223372036854775807)
+                            UNION ALL
+                            SELECT -1, r.run_id, r.revision + 1, jsonb_build_array(e.entry)
+                              FROM @schema@.retry_rewind(r.run_id) AS e(entry) WHERE e.entry IS NOT NULL) j));
+END $$;
+
 -- admin_open_runs(p_query) → document                                   interface; worker, operator
 --
 -- {runs}: up to 20000 IDs above {after}, in order, of the open runs that an application with {handlers} must be able to
 -- continue. That includes handlers which the last build to serve them declared together with one of these.
--- {others}: open runs of other handlers in the same range. Runs that have yet to be admitted are left out. Locks: none.
+-- {others}: open runs of other handlers in the same range. Runs that have yet to be admitted are left out.
+-- With {failed: true}, the runs are instead those that failed since {ended_since} and can be retried. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_open_runs(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -14,6 +41,7 @@ AS $$
 DECLARE
     v_handlers text[] := ARRAY(SELECT jsonb_array_elements_text(p_query -> 'handlers'));
     v_after    uuid := p_query ->> 'after';
+    v_failed   boolean := p_query @> '{"failed": true}';
 BEGIN
     PERFORM @schema@.read_committed('admin_open_runs');
     v_handlers := v_handlers || ARRAY(
@@ -28,16 +56,21 @@ BEGIN
               FROM (SELECT y.run_id FROM @schema@.ready y
                     UNION SELECT m.run_id FROM @schema@.timers m
                     UNION SELECT h.run_id FROM @schema@.worker_leases h WHERE h.owner IS NOT NULL
-                    UNION SELECT a.run_id FROM @schema@.agent_runs a WHERE num_nulls(a.wait_mode) = 0 ORDER BY 1) i,
+                    UNION SELECT a.run_id FROM @schema@.agent_runs a WHERE num_nulls(a.wait_mode) = 0
+                    UNION SELECT e.run_id FROM @schema@.run_events e
+                           WHERE v_failed AND e.kind = 'failed' AND e.at >= coalesce((p_query ->> 'ended_since')::timestamptz, '-infinity')
+                    ORDER BY 1) i,
                    LATERAL (SELECT a.handler, a.status FROM @schema@.agent_runs a WHERE a.run_id = i.run_id OFFSET 0) r
-             WHERE (v_after IS NULL OR i.run_id > v_after) AND r.status IN ('pending', 'running')
+             WHERE (v_after IS NULL OR i.run_id > v_after)
+               AND CASE WHEN v_failed THEN r.status = 'failed' AND @schema@.can_be_retried(i.run_id) ELSE r.status IN ('pending', 'running') END
              ORDER BY i.run_id LIMIT 20000) p;
 END $$;
 
 -- admin_histories(p_query) → first_run_id, input, context               interface; worker, operator
 --
 -- One row for each of the first IDs in the array p_query, until 8 MB are returned; each from one snapshot. context is a step
--- context without its input, or NULL if the run has ended. Locks: none.
+-- context without its input, or NULL if the run has ended. With {failed: [IDs]} instead of the array, it is the context
+-- that a retry of each failed run would start with. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_histories(p_query jsonb)
 RETURNS TABLE (first_run_id uuid, input jsonb, context jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -52,8 +85,8 @@ DECLARE
     v_bytes bigint := 0;
 BEGIN
     PERFORM @schema@.read_committed('admin_histories');
-    FOR v_run IN SELECT jsonb_array_elements_text(p_query) LOOP
-        SELECT r.first_run_id, d.input, jsonb_build_object(
+    FOR v_run IN SELECT jsonb_array_elements_text(coalesce(p_query -> 'failed', p_query)) LOOP
+        SELECT r.first_run_id, d.input, CASE WHEN r.status = 'failed' THEN @schema@.retry_context(r) ELSE jsonb_build_object(
                    'tenant_id', r.tenant_id, 'task_id', r.task_id, 'handler', r.handler, 'run_id', r.run_id,
                    'first_run_id', r.first_run_id, 'revision', r.revision, 'failures', r.failures, 'now', now(), 'signals', jsonb '[]',
                    'operations', (SELECT coalesce(jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version), '[]')
@@ -61,10 +94,11 @@ BEGIN
                    'journal', (SELECT coalesce(jsonb_agg(jsonb_build_object('run_id', j.run_id, 'revision', j.revision, 'entries', j.entries)
                                                          ORDER BY j.depth DESC, j.revision), '[]')
                                  FROM @schema@.journal_of(r.run_id, NULL, r.revision) j),
-                   'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END)
+                   'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END) END
           INTO first_run_id, input, context
           FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
-         WHERE r.run_id = v_run AND r.status IN ('pending', 'running');
+         WHERE r.run_id = v_run
+           AND CASE WHEN p_query ? 'failed' THEN r.status = 'failed' AND @schema@.can_be_retried(v_run) ELSE r.status IN ('pending', 'running') END;
         RETURN NEXT;
         v_bytes := v_bytes + coalesce(octet_length(input::text), 0) + coalesce(pg_column_size(context), 0);
         EXIT WHEN v_bytes > 8000000;

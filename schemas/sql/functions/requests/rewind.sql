@@ -24,5 +24,10 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.rewind_journal(p_run_id uuid, p_steps text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
+    -- The journal may know a call by the name under which an operator let it be adopted.
+    p_steps := p_steps || ARRAY(SELECT unnest(@schema@.effect_steps(o.operation_id))
+                                FROM @schema@.agent_runs r, unnest(p_steps) AS s(step), @schema@.operations_of_chain(r.first_run_id, s.step) o
+                                WHERE r.run_id = p_run_id AND r.prev_run_id IS NOT NULL
+                                EXCEPT SELECT unnest(p_steps));
     PERFORM @schema@.append_rewind(p_run_id, jsonb_build_object('type', 'rewind', 'steps', p_steps));
 END $$;

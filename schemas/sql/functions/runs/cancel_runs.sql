@@ -18,7 +18,9 @@ BEGIN
            array_agg(jsonb_strip_nulls(jsonb_build_object('reason', 'cancelled', 'detail', u.reason, 'by', u.by))
                      ORDER BY u.ord) AS details,
            array_agg(jsonb_build_object('failure', jsonb_strip_nulls(jsonb_build_object(
-                         'reason', 'cancelled', 'detail', u.reason, 'by', u.by))) ORDER BY u.ord) AS bodies
+                         'reason', 'cancelled', 'detail', u.reason, 'by', u.by)))
+                     || CASE WHEN r.prev_run_id IS NULL THEN '{}' ELSE @schema@.left_over(r.run_id, r.first_run_id) END
+                     ORDER BY u.ord) AS bodies
     INTO h
     FROM unnest(p_run_ids, p_reasons, p_bys) WITH ORDINALITY AS u(run_id, reason, by, ord)
     JOIN @schema@.agent_runs r ON r.run_id = u.run_id

@@ -25,7 +25,8 @@ BEGIN
     SELECT array_agg(r.run_id) AS run_ids, array_agg(r.tenant_id) AS tenants, array_agg(r.task_id) AS tasks,
            array_agg('run.' || r.status) AS types, array_agg(p_epochs[k.n]) AS epochs, array_agg(r.revision) AS revisions,
            array_agg(jsonb_set('{}', CASE r.status WHEN 'succeeded' THEN '{output}'::text[] ELSE '{failure}' END,
-                               coalesce(p_outputs[k.n], 'null'))) AS bodies,
+                               coalesce(p_outputs[k.n], 'null'))
+                     || CASE WHEN r.prev_run_id IS NULL THEN '{}' ELSE @schema@.left_over(r.run_id, r.first_run_id) END) AS bodies,
            array_agg(k.n) FILTER (WHERE r.succeeded_at IS NULL) AS stored
     INTO h
     FROM unnest(p_ended) AS k(n) LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n];

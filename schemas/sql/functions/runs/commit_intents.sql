@@ -158,10 +158,10 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.adoptable(p_run_id uuid, p_first_run_id uuid, p_step text, p_tool text, p_digest text)
 RETURNS text LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN (SELECT o.operation_id
+    RETURN (SELECT coalesce(o.adopted_from, o.operation_id) -- the original, which may have had another step
             FROM @schema@.operations_of_chain(p_first_run_id, p_step) o
             WHERE o.run_id <> p_run_id AND o.tool_name = p_tool AND o.request_digest = p_digest
-              AND o.status = 'succeeded' AND o.adopted_from IS NULL
+              AND o.status = 'succeeded'
               AND @schema@.effect_remains(o)
               AND NOT EXISTS (SELECT 1 FROM @schema@.operations_of_chain(p_first_run_id, p_step) n
                               WHERE n.effect_version > o.effect_version
@@ -194,13 +194,14 @@ BEGIN
 END $$;
 
 -- same_effect(o) → what stands for one effect: the operations that its remote knows by one key, which those of several runs are
--- with key_scope = submission, and those of later runs that adopted it.
+-- with key_scope = submission, and those of later runs that adopted it, also under another step.
 CREATE OR REPLACE FUNCTION @schema@.same_effect(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN QUERY
     SELECT x.* FROM @schema@.agent_runs r
-     CROSS JOIN LATERAL @schema@.operations_of_chain(r.first_run_id, o.step_id) x
+     CROSS JOIN unnest(@schema@.effect_steps(coalesce(o.adopted_from, o.operation_id))) AS s(step)
+     CROSS JOIN LATERAL @schema@.operations_of_chain(r.first_run_id, s.step) x
      WHERE r.run_id = o.run_id AND x.tool_name = o.tool_name AND @schema@.remote_key(x) = @schema@.remote_key(o);
 END $$;
 

@@ -90,6 +90,7 @@ DECLARE
     v_listening uuid[];
     v_claimed   text[];           -- by intent: the owner of its claim
     v_to_approve integer[];       -- the intents whose tool needs approval
+    v_held      integer[];        -- the intents that may repeat an effect of an earlier run
     v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
 BEGIN
     IF (cardinality(p_i_item) + cardinality(p_i_operation_id) + cardinality(p_i_step) + cardinality(p_i_version)
@@ -218,6 +219,7 @@ BEGIN
         wait_until = CASE WHEN v_end[k.n] IS NULL
                           THEN coalesce(p_wait_until[k.n], t + coalesce(p_retry_ms[k.n], p_wait_ms[k.n]) * interval '1 millisecond') END,
         woke_reason = NULL,
+        diverged = CASE WHEN p_journals[k.n] IS NULL AND (p_retry_ms[k.n] IS NOT NULL OR p_finish[k.n] = 'failed') THEN r.diverged END,
         succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND p_epochs[k.n] = 1 AND r.started_by = p_owners[k.n]
                                  AND t <= r.created_at + @schema@.short_run() THEN t END,
         commit_id = p_commit_ids[k.n], commit_epoch = p_epochs[k.n], commit_revision = r.revision + 1,
@@ -235,6 +237,11 @@ BEGIN
         SELECT array_agg(g.n) INTO v_to_approve FROM generate_series(1, cardinality(p_i_item)) AS g(n)
         WHERE @schema@.declares_approval(p_i_declaration[g.n])
            OR p_i_tool[g.n] = ANY (ARRAY(SELECT a.tool_name FROM @schema@.approval_rules a WHERE a.tool_name = ANY (p_i_tool)));
+        IF NOT i.o_ordinary THEN
+            v_held := @schema@.intents_to_hold(p_run_ids, v_write, v_end, p_i_item, p_i_step, p_i_tool, p_i_digest, p_i_capability,
+                                               p_i_declaration, p_i_compensates, i.o_verdict, i.o_adopted);
+            v_to_approve := v_to_approve || v_held;
+        END IF;
         IF v_claims AND v_gate_open THEN
             FOR n IN 1 .. coalesce(cardinality(v_to_approve), 0) LOOP
                 p_i_claim_ms[v_to_approve[n]] := 0;
@@ -244,7 +251,11 @@ BEGIN
         END IF;
         followups := @schema@.register_intents(t, p_run_ids, p_epochs, p_revisions, p_commit_ids, v_write, f.o_priorities, p_i_item,
             p_i_operation_id, p_i_step, p_i_version, p_i_tool, p_i_digest, p_i_body, p_i_capability, p_i_declaration,
-            p_i_compensates, i.o_verdict, i.o_replaces, i.o_after, i.o_adopted, i.o_key, v_claimed, p_i_claim_ms);
+            p_i_compensates, i.o_verdict, i.o_replaces, i.o_after, i.o_adopted, i.o_key, v_claimed, p_i_claim_ms, v_held);
+        IF NOT i.o_ordinary THEN
+            followups := @schema@.release_calls(t, array_agg(DISTINCT p_run_ids[u.n])) OR followups
+            FROM unnest(p_i_item) AS u(n) WHERE v_write[u.n] AND v_end[u.n] IS NULL;
+        END IF;
         IF v_to_approve IS NOT NULL THEN
             PERFORM @schema@.request_approvals(t, array_agg(p_i_operation_id[k.n])) FROM unnest(v_to_approve) AS k(n)
             WHERE i.o_verdict[k.n] = 'new' AND v_write[p_i_item[k.n]] AND v_end[p_i_item[k.n]] IS NULL;

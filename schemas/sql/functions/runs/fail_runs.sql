@@ -46,7 +46,8 @@ BEGIN
            array_agg(l.epoch) AS epochs, array_agg(r.revision) AS revisions,
            array_agg(NULL::text) AS owners, array_agg(NULL::uuid) AS commits,
            array_agg(jsonb_build_object('reason', u.reason)) AS details,
-           array_agg(jsonb_build_object('failure', @schema@.system_failure(u.reason))) AS bodies
+           array_agg(jsonb_build_object('failure', @schema@.system_failure(u.reason))
+                     || CASE WHEN r.prev_run_id IS NULL THEN '{}' ELSE @schema@.left_over(r.run_id, r.first_run_id) END) AS bodies
     INTO h
     FROM unnest(p_run_ids, p_reasons) AS u(run_id, reason)
     JOIN @schema@.agent_runs r ON r.run_id = u.run_id

@@ -72,12 +72,12 @@ BEGIN
 END $$;
 
 -- register_intents: stores the new intents of the items in p_write. One with an element in p_claimed starts as claim_take() would
--- leave it. Returns whether follow-ups were queued.
+-- leave it, and those at the positions p_held are held (held_calls.sql). Returns whether follow-ups were queued.
 CREATE OR REPLACE FUNCTION @schema@.register_intents(t timestamptz, p_run_ids uuid[], p_epochs bigint[], p_revisions bigint[],
     p_commit_ids uuid[], p_write boolean[], p_priorities integer[], p_item integer[], p_operation_id text[], p_step text[],
     p_version integer[], p_tool text[], p_digest text[], p_body jsonb[], p_capability text[], p_declaration jsonb[],
     p_compensates text[], p_verdict text[], p_replaces text[], p_after text[], p_adopted text[], p_key text[],
-    p_claimed text[], p_claim_ms bigint[]) RETURNS boolean
+    p_claimed text[], p_claim_ms bigint[], p_held integer[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     IF p_replaces IS NOT NULL THEN
@@ -110,12 +110,16 @@ BEGIN
                jsonb_build_object('token', p_commit_ids[p_item[n]], 'until', t + p_claim_ms[n] * interval '1 millisecond')
         FROM generate_series(1, cardinality(p_item)) n WHERE p_claimed[n] IS NOT NULL;
     END IF;
+    IF p_held IS NOT NULL THEN
+        PERFORM @schema@.hold_calls(t, array_agg(p_operation_id[n])) FROM unnest(p_held) n;
+    END IF;
     IF ('holdfast.task' = ANY (p_tool)) IS NOT TRUE THEN
         RETURN false;
     END IF;
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT 'start_child', p_operation_id[n], split_part(p_operation_id[n], '/', 1) FROM generate_series(1, cardinality(p_item)) n
     WHERE p_tool[n] = 'holdfast.task' AND p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_write[p_item[n]]
+      AND (n = ANY (p_held)) IS NOT TRUE
     ORDER BY n;
     RETURN FOUND;
 END $$;

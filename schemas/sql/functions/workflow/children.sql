@@ -36,12 +36,14 @@ RETURNS TABLE (id bigint, operation_id text, status text, options jsonb, parent_
     fresh boolean, task_id text, last_run_id uuid, first_run_id uuid)
 LANGUAGE sql STABLE AS $$
     SELECT f.id, o.operation_id, o.status, o.declaration, r.run_id, r.tenant_id, r.priority, r.fresh,
-           @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version), c.run_id, c.first_run_id
+           n.task_id, c.run_id, c.first_run_id
     FROM @schema@.followups f
     LEFT JOIN @schema@.tool_operations o ON o.operation_id = f.subject
     LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
+    LEFT JOIN LATERAL (SELECT coalesce(CASE WHEN r.prev_run_id IS NOT NULL THEN @schema@.adopted_child(r.first_run_id, o.step_id, o.effect_version) END,
+                                       @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version)) OFFSET 0) AS n(task_id) ON true
     LEFT JOIN LATERAL (SELECT x.active_run_id FROM @schema@.agent_tasks x WHERE x.tenant_id = r.tenant_id
-                       AND x.task_id = @schema@.child_task_id(r.first_run_id, o.step_id, o.effect_version) OFFSET 0) k ON true
+                       AND x.task_id = n.task_id OFFSET 0) k ON true
     LEFT JOIN @schema@.agent_runs c ON c.run_id = k.active_run_id
     WHERE f.id = ANY (p_ids) OFFSET 0
 $$;

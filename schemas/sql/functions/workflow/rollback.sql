@@ -162,7 +162,8 @@ BEGIN
           FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) OFFSET 0) d
     WHERE CASE WHEN (d.status, d.policy) IN (('cancelled', 'cancel'), ('failed', 'failure'), ('cancelled', 'cancel_or_failure'),
                                              ('failed', 'cancel_or_failure'))
-               THEN NOT @schema@.rolling_back(d.run_id) AND NOT @schema@.parent_relies_on(d.run_id) END;
+               THEN NOT @schema@.rolling_back(d.run_id) AND NOT @schema@.parent_relies_on(d.run_id)
+                    AND NOT @schema@.follows_divergence(d.run_id) END;
     RETURN FOUND;
 END $$;
 

@@ -45,6 +45,7 @@ class RunInfo:
     labels: dict[str, str]
     created_at: datetime
     ended_at: datetime | None
+    rollback: Literal["in_progress", "ended", "child"] | None = None  # "child": only a child task was rolled back
 
 
 @dataclass(frozen=True)
@@ -70,6 +71,8 @@ class RunFilter(TypedDict, total=False):
     since: str
     """An RFC 3339 time, or an age such as "2h"."""
     until: str
+    rolled_back: bool
+    """Only runs with, or without, a rollback."""
 
 
 class ScheduleOptions(TypedDict, total=False):
@@ -124,13 +127,14 @@ class Api:
         while True:
             page = self.request(path, query=query)
             for item in page["items"]:
-                values = {f.name: item[f.name] for f in fields(kind)}
+                values = {f.name: item[f.name] for f in fields(kind) if f.name in item}
                 yield values | {k: datetime.fromisoformat(v) for k, v in values.items() if v and k.endswith("_at")}
             if page["next_cursor"] is None:
                 return
             query = query | {"cursor": page["next_cursor"]}
 
     def runs(self, query: Object) -> Iterator[RunInfo]:
+        query = {k: str(v).lower() if isinstance(v, bool) else v for k, v in query.items()}
         for values in self._items("runs", query, RunInfo):
             values["labels"] = values["labels"] or {}
             yield RunInfo(**values)

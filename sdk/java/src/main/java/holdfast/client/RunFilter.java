@@ -33,6 +33,11 @@ public final class RunFilter extends Options<RunFilter> {
         return with("label", List.of(labels));
     }
 
+    /** Only runs with, or without, a rollback. */
+    public RunFilter rolledBack(boolean rolledBack) {
+        return with("rolled_back", String.valueOf(rolledBack));
+    }
+
     public RunFilter since(Instant time) {
         return with("since", time.toString());
     }

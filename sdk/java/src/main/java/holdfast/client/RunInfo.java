@@ -12,6 +12,7 @@ import java.util.TreeMap;
  * @param handler the task's name
  * @param status "pending", "running", "succeeded", "failed" or "cancelled"
  * @param endedAt null while the run is active
+ * @param rollback null, "in_progress", "ended", or "child" if only a child task was rolled back
  */
 public record RunInfo(
         String taskId,
@@ -20,7 +21,20 @@ public record RunInfo(
         String status,
         Map<String, String> labels,
         Instant createdAt,
-        Instant endedAt) {
+        Instant endedAt,
+        String rollback) {
+    /** A run without a rollback. */
+    public RunInfo(
+            String taskId,
+            String runId,
+            String handler,
+            String status,
+            Map<String, String> labels,
+            Instant createdAt,
+            Instant endedAt) {
+        this(taskId, runId, handler, status, labels, createdAt, endedAt, null);
+    }
+
     static RunInfo of(JsonNode item) {
         Map<String, String> labels = new TreeMap<>();
         item.path("labels").forEachEntry((key, value) -> labels.put(key, value.asText()));
@@ -31,6 +45,7 @@ public record RunInfo(
                 item.get("status").asText(),
                 Collections.unmodifiableMap(labels),
                 Event.time(item.path("created_at")),
-                Event.time(item.path("ended_at")));
+                Event.time(item.path("ended_at")),
+                item.path("rollback").textValue());
     }
 }

@@ -1,0 +1,49 @@
+"""The guards that account for the effects of earlier runs."""
+
+from mutant import Mutant, sql, without
+
+
+def guard(name, harm, test, *edit):
+    tests = sql(f"workflow/test_earlier_effects.py::test_{test}")
+    return Mutant(f"effects_{name}", "earlier effects", harm, without(*edit), tests)
+
+
+RENAMED = "a_renamed_call_is_not_claimed_by_its_commit_or_later"
+ADOPTED = "an_adopted_effect_keeps_its_new_name_and_is_undone_once"
+CHILD = "a_renamed_child_is_held_and_keeps_its_effects"
+ENDING = "every_ending_reports_what_is_left_over"
+DIVERGENCE = "a_divergence_starts_no_rollback_in_its_family"
+
+EFFECTS = (
+    guard("hold", "a renamed call is sent again", RENAMED,
+          "register_intents", "IF p_held IS NOT NULL THEN", "IF false THEN"),
+    guard("commit_claim", "a commit claims a call that it holds", RENAMED,
+          "commit_step", "v_to_approve := v_to_approve || v_held;"),
+    guard("anyway", "an ordinary approval repeats an effect", "a_call_is_sent_only_if_the_operator_asks_for_that",
+          "decide_approval", "WHEN v_decision = 'approved' AND v_held", "WHEN false"),
+    guard("rival", "a call adopts an effect that it is not held for", ADOPTED,
+          "decide_approval", " x WHERE x.operation_id = p_query ->> 'from'", " x"),
+    guard("new_name", "an effect is compensated under both of its names", ADOPTED,
+          "earlier_effects", "e.kind = 'renamed'", "false"),
+    guard("order", "calls that arrive in another order are held",
+          "calls_that_an_earlier_run_made_side_by_side_pass_in_any_order",
+          "earlier_effects", "    INTO v_knew, v_same FROM @schema@.operations_of_chain(v_first, p_step) x",
+          "    INTO v_knew, v_same FROM @schema@.operations_of_chain(v_first, NULL) x"),
+    guard("release", "a call stays held although the run has adopted the effect",
+          "a_new_call_that_overtakes_an_adoption_is_released_by_it",
+          "held_calls", "CONTINUE WHEN o.status <> 'prepared' OR", "CONTINUE WHEN true OR"),
+    guard("announce", "a held call never reaches the inbox", "a_held_call_of_a_busy_run_is_listed_after_a_minute",
+          "sweep_approvals", "PERFORM @schema@.announce_held_calls(p_limit);"),
+    guard("child_start", "a held child starts", CHILD,
+          "register_intents", "AND (n = ANY (p_held)) IS NOT TRUE"),
+    guard("failed_child", "a renamed child repeats the effects of one that failed", CHILD,
+          "earlier_effects", " OR (v_child AND @schema@.child_has_effects(o.operation_id))"),
+    guard("report", "a run succeeds without reporting an effect", ENDING,
+          "commit_endings", "WHEN r.prev_run_id IS NULL THEN '{}'", "WHEN true THEN '{}'"),
+    guard("bulk", "a bulk retry repeats what was rolled back", "rollbacks_are_listed_and_left_out_of_a_bulk_retry",
+          "list_runs", "= 'retry' THEN false END", "= 'retry' THEN NULL::boolean END"),
+    guard("divergence", "an incompatible deploy refunds healthy orders", DIVERGENCE,
+          "divergence", "WHERE f.diverged OR", "WHERE false OR"),
+    guard("replayed", "a run that once diverged is never rolled back", DIVERGENCE,
+          "commit_step", "THEN r.diverged END", "THEN r.diverged ELSE r.diverged END"),
+)  # fmt: skip

@@ -1,0 +1,191 @@
+"""Retries after a change of code, on a pod that encrypts: held calls, rollbacks in lists, and patches that were rolled back."""
+
+import json
+import os
+import subprocess
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+import holdfast
+from tests.lib.stack import wait_until
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster, python_worker, replace_worker
+
+APP = """
+import os, pathlib, holdfast
+app = holdfast.App()
+D = pathlib.Path(os.environ["D"])
+
+def note(task, what):
+    with (D / f"{task}.effects").open("a") as file:
+        print(what, file=file)
+    return what
+
+def is_fixed(ctx):
+    return (D / f"{ctx.task_id}.fixed").exists()
+
+def depot(ctx):
+    if not is_fixed(ctx):
+        raise holdfast.Fail("no depot")
+
+@app.tool
+def refund(op, request: dict, result: str):
+    note(op.task_id, "refund")
+
+@app.tool(compensate=refund)
+def charge(op):
+    return note(op.task_id, "charge")
+
+@app.task
+async def order(ctx):
+    paid = await ctx.call(await ctx.step("name", lambda: "payment" if is_fixed(ctx) else "charge"), charge)
+    await ctx.step("depot", depot, ctx)
+    return paid
+
+@app.task
+async def guarded(ctx):
+    await ctx.call("charge", charge)
+    if not is_fixed(ctx) and ctx.patched("points"):
+        await ctx.step("points", int, 7)
+        await ctx.step("bonus", int, 8)
+    await ctx.step("mail", note, ctx.task_id, "mail")
+    await ctx.step("depot", depot, ctx)
+
+@app.task(rollback_on="failure")
+async def incompatible(ctx):
+    await ctx.call("charge", charge)
+    await ctx.step("new" if is_fixed(ctx) else "old", int, 1)
+    await ctx.signal("go")
+"""
+
+
+class Site(Cluster):
+    def cli(self, *words, code=0):
+        command = self.command(*words, settings={"postgres.dsn": self.db.dsn})
+        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=PATIENCE)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done
+
+    def until(self, task, condition):
+        query = (
+            "SELECT r.* FROM @schema@.agent_tasks k JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id "
+            f"WHERE k.task_id = %s AND ({condition})"
+        )
+        return wait_until(lambda: self.db.sql(query, task), PATIENCE, f"{task}: {condition}")[0]
+
+    def fail(self, handler, *tasks):
+        for task in tasks:
+            self.client.submit(handler, task_id=task)
+        for task in tasks:
+            self.until(task, "r.status = 'failed'")
+            Path(self.folder, f"{task}.fixed").touch()
+
+    def hold(self, task):
+        self.fail("order", task)
+        self.cli("retry", task, "--from", "name")
+        wait_until(lambda: self.client.approvals(task_id=task), PATIENCE, "a held call")
+        return json.loads(self.cli("approval", "list", "--task", task, "--json").stdout)
+
+    def effects(self, task):
+        return Path(self.folder, f"{task}.effects").read_text().split()
+
+    def post(self, held, verb, **fields):
+        url = f"{self.api}/api/v1/operations/{held['operation_id'].replace('/', '%2F')}/{verb}"
+        body = json.dumps({"reason": "checked", "request_digest": held["request_digest"]} | fields).encode()
+        try:
+            with urllib.request.urlopen(urllib.request.Request(url, body, {"Content-Type": "application/json"})) as got:
+                return got.status
+        except urllib.error.HTTPError as error:
+            with error:
+                return error.code
+
+
+@pytest.fixture(scope="module")
+def site(build, postgres, kafka, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("effects")
+    (folder / "app.py").write_text(APP)
+    (folder / "key").write_text(os.urandom(32).hex())
+    made = Site(build, postgres, kafka, folder, python_worker(ROOT / "sdk/python/src", folder / "app.py"))
+    made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1"}
+    made.pod = made.start()
+    serve = made.command("serve", settings={"postgres.dsn": made.db.dsn, "api.listen": "127.0.0.1:0"})
+    with subprocess.Popen(serve, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            made.api = server.stdout.readline().split()[-1].rstrip("/")
+            made.client.close()
+            made.client = holdfast.Client(kafka.bootstrap, topic_prefix=made.prefix, api=made.api)
+            yield made
+        finally:
+            server.terminate()
+            made.finish()
+
+
+@pytest.mark.parametrize("way", ["cli", "api"])
+def test_a_renamed_call_adopts_the_earlier_charge(site, way):
+    held = site.hold(way)
+    [earlier] = held["earlier_effects"]
+    assert (earlier["step_id"], earlier["same_request"]) == ("charge", True)
+    assert f"held for  {earlier['operation_id']} (the same request)" in site.cli("approval", "list").stdout
+    assert "may repeat" in site.cli("show", way).stdout
+    if way == "cli":
+        words = "--from", earlier["operation_id"], "--digest", held["request_digest"], "--reason", "renamed"
+        site.cli("approval", "adopt", held["operation_id"], *words)
+    else:
+        assert site.post(held, "approve") == 409
+        assert site.post(held, "adopt", **{"from": earlier["operation_id"]}) == 200
+    assert json.loads(site.cli("wait", way).stdout) == "charge"
+    assert "left over" not in site.cli("show", way).stdout
+    site.cli("rollback", way, "--reason", "returned")
+    site.until(way, "r.run_id IN (SELECT run_id FROM @schema@.rollbacks WHERE ended_at IS NOT NULL)")
+    assert site.effects(way) == ["charge", "refund"]
+
+
+def test_a_call_that_is_sent_anyway_leaves_the_earlier_charge_over(site):
+    held = site.hold("twice")
+    earlier = held["earlier_effects"][0]["operation_id"]
+    words = "approval", "approve", held["operation_id"], "--digest", held["request_digest"], "--reason", "a second one"
+    site.cli(*words, code=1)
+    site.cli(*words, "--anyway")
+    site.cli("wait", "twice")
+    assert site.effects("twice") == ["charge", "charge"]
+    assert f"has not adopted\n    {earlier} (tool charge)" in site.cli("show", "twice").stdout
+    preview = site.cli("retry", "twice", "--from", "name", "--dry-run").stdout
+    assert "under another name it is held" in preview
+
+
+def test_a_bulk_retry_takes_a_rolled_back_run_only_if_asked(site):
+    site.fail("order", "bulk-kept", "bulk-undone")
+    site.cli("rollback", "bulk-undone", "--reason", "withdrawn")
+    site.until("bulk-undone", "r.run_id IN (SELECT run_id FROM @schema@.rollbacks WHERE ended_at IS NOT NULL)")
+    assert "bulk-undone  (rolled back)" in site.cli("list", "--search", "bulk").stdout
+    found = site.client.list(status="failed", rolled_back=True)
+    assert [(run.task_id, run.rollback) for run in found] == [("bulk-undone", "ended")]
+    words = "bulk", "retry", "--search", "bulk", "--reason", "fixed"
+    said = site.cli(*words).stderr
+    assert "1 left out because of a rollback" in said and "1 retried" in said
+    site.cli("wait", "bulk-kept")
+    assert (site.effects("bulk-kept"), site.effects("bulk-undone")) == (["charge"], ["charge", "refund"])
+    site.cli(*words, "--rolled-back")
+    site.cli("wait", "bulk-undone")
+    assert site.effects("bulk-undone") == ["charge", "refund", "charge"]
+
+
+def test_replay_predicts_the_retries_after_a_deploy(site):
+    site.fail("guarded", "patched")
+    site.client.submit("incompatible", task_id="diverged")
+    site.until("diverged", "r.wait_signal = 'go'")
+    Path(site.folder, "diverged.fixed").touch()
+    replace_worker(site.pod)
+    site.client.signal("diverged", "go")
+    site.until("diverged", "r.status = 'failed'")
+    assert site.client.status("diverged").rollback is None
+
+    report = json.loads(site.cli("replay", "--failed", "--ended-since", "1h", "--json", code=1).stdout)
+    [group] = report["groups"]
+    assert (report["checked"], group["step"], group["run_id"]) == (2, "old", site.client.status("diverged").run_id)
+    site.cli("bulk", "retry", "--all", "--reason", "rolled back")
+    site.cli("wait", "patched")
+    assert "replay_diverged" in site.cli("wait", "diverged", "--json", code=1).stdout
+    assert (site.effects("patched"), site.effects("diverged")) == (["charge", "mail"], ["charge"])

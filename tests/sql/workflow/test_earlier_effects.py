@@ -1,0 +1,380 @@
+"""Across the runs of a task, every effect is adopted, compensated or reported as left over."""
+
+import random
+
+import pytest
+from database import intent, item
+from retention_calls import call, start
+from verbs import answered, compensate, told, undo_due
+from workflow_calls import claim, commit, declare, drain
+
+CHILD = {"tool": "holdfast.task", "declaration": {"handler": "plan"}}
+UNDOABLE = {"declaration": {"compensate_tool": "refund"}}
+
+
+def plan(db, run, *steps, **fields):
+    """Registers the calls in one commit. Each has a request of its own unless a digest is given."""
+    intents = [intent(run, step, **{"digest": f"sha256:{step}"} | fields) for step in steps]
+    commit(db, run, intents=intents)
+    return [one["operation_id"] for one in intents]
+
+
+def send(db, operation, verdict="succeeded"):
+    [got] = db.dispatch("d1", operation)
+    assert got.outcome == "claimed", got
+    answered(db, got, verdict)
+
+
+def effects(db, run, *steps, **fields):
+    operations = plan(db, run, *steps, **fields)
+    for operation in operations:
+        send(db, operation)
+    return operations
+
+
+def retry(db, run, **options):
+    commit(db, run, finish="failed")
+    drain(db)
+    assert db.retry(task="t", **options)[0].outcome == "created"
+    return claim(db)[0]
+
+
+def is_held(db, operation):
+    return db.operation(operation).approval == "pending"
+
+
+def inbox(db):
+    db.sweep()
+    items = call(db, "admin_approvals")["items"]
+    return {one["step_id"]: [e["step_id"] for e in one["earlier_effects"] or ()] for one in items}
+
+
+def decide(db, operation, decision, **fields):
+    digest = db.operation(operation).request_digest
+    query = {"operation": operation, "decision": decision, "digest": digest, "by": "ann", "reason": "checked"}
+    return call(db, "admin_decide_approval", **query | fields)["outcome"]
+
+
+def adopt(db, operation, earlier):
+    return decide(db, operation, "adopted", **{"from": earlier})
+
+
+def left_over(db, run):
+    """The steps that the run's last event lists. The run's details must agree."""
+    body = db.one(
+        "SELECT body FROM @schema@.outbox_events WHERE run_id = %s AND type LIKE 'run.%%' ORDER BY seq DESC LIMIT 1",
+        run.run_id,
+    )
+    assert call(db, "admin_run_details", runs=[str(run.run_id)])[str(run.run_id)].get("left_over") == body.get(
+        "left_over"
+    )
+    return [one["step_id"] for one in body.get("left_over", ())]
+
+
+def renamed(db, **fields):
+    first = start(db)
+    [charge] = effects(db, first, "charge", **UNDOABLE)
+    run = retry(db, first)
+    [payment] = plan(db, run, "payment", **UNDOABLE | fields)
+    return run, charge, payment
+
+
+def test_a_renamed_call_is_not_claimed_by_its_commit_or_later(db):
+    first = start(db)
+    effects(db, first, "charge")
+    run = retry(db, first)
+    payment, mail = intent(run, "payment", claim_ms=5000), intent(run, "mail", tool="mail", claim_ms=5000)
+    [done] = db.commit(item(run, "pod", intents=[payment, mail]), dispatcher="d")
+    assert done.claimed == [mail["operation_id"]]
+    assert db.dispatch("d1", payment["operation_id"])[0].outcome == "not_ready"
+
+
+def test_a_held_call_is_listed_once_its_run_can_do_nothing_else(db):
+    run, charge, payment = renamed(db)
+    [mail] = plan(db, run, "mail", tool="mail")
+    assert inbox(db) == {}
+    commit(db, run, waits=[payment, mail], wait_mode="all")
+    assert (inbox(db), told(db, payment)) == ({}, [])
+    send(db, mail)
+    assert (inbox(db), inbox(db)) == ({"payment": ["charge"]},) * 2
+    assert told(db, payment) == ["operation.approval_requested"]
+    assert charge in call(db, "admin_run_details", runs=[str(run.run_id)])[str(run.run_id)]["waiting"]["message"]
+    assert adopt(db, payment, charge) == "ok"
+    assert db.run(run.run_id).ready
+
+
+def test_a_held_call_of_a_busy_run_is_listed_after_a_minute(db):
+    renamed(db)
+    db.sql("UPDATE @schema@.tool_operations SET created_at = created_at - interval '61 s'")
+    assert inbox(db) == {"payment": ["charge"]}
+
+
+def test_an_adopted_effect_keeps_its_new_name_and_is_undone_once(db):
+    run, charge, payment = renamed(db)
+    assert [adopt(db, payment, other) for other in (payment, "none", None)] == ["not_allowed"] * 3
+    assert [adopt(db, payment, charge), adopt(db, payment, charge)] == ["ok", "ok"]
+    assert decide(db, payment, "approved", anyway=True) == "not_allowed"
+    got = db.operation(payment)
+    assert (got.status, got.attempts, got.result) == ("succeeded", 0, db.operation(charge).result)
+
+    run = retry(db, run)
+    [again] = plan(db, run, "payment", **UNDOABLE)
+    assert db.operation(again).adopted_from == charge
+    assert compensate(db, {"operation_id": charge, "tool": "refund"})[0].outcome == "not_allowed"
+    commit(db, run, finish="failed")
+    assert left_over(db, run) == []
+    [refund] = compensate(db, {"operation_id": again, "tool": "refund"})
+    assert compensate(db, {"operation_id": charge, "tool": "refund"})[0].outcome == "not_allowed"
+    send(db, refund.operation_id)
+    db.retry(task="t")
+    effects(db, claim(db)[0], "payment")
+
+
+def test_a_rollback_rewinds_to_the_new_name(db):
+    declare(db, kind="worker")
+    run, charge, payment = renamed(db)
+    adopt(db, payment, charge)
+    commit(db, run, finish="failed")
+    db.sql("INSERT INTO @schema@.run_journal (run_id, revision, entries) VALUES (%s, 1, '[]')", run.run_id)
+    db.sql("SELECT @schema@.rewind_journal(%s, '{charge}')", run.run_id)
+    [entry] = db.one("SELECT entries FROM @schema@.run_journal ORDER BY revision DESC LIMIT 1")
+    assert entry["steps"] == ["charge", "payment"]
+
+
+def test_one_effect_is_adopted_by_one_call(db):
+    run, charge, payment = renamed(db)
+    [tip] = plan(db, run, "tip")
+    assert is_held(db, tip)
+    adopt(db, payment, charge)
+    assert adopt(db, tip, charge) == "not_allowed"
+    send(db, tip)
+
+
+@pytest.mark.parametrize("option", ["anyway", "leave_earlier"])
+def test_a_call_is_sent_only_if_the_operator_asks_for_that(db, option):
+    run, _, payment = renamed(db)
+    assert decide(db, payment, "approved") == "not_allowed"
+    assert decide(db, payment, "approved", **{option: True}) == "ok"
+    send(db, payment)
+    assert is_held(db, *plan(db, run, "tip")) == (option == "anyway")
+    commit(db, run, finish="failed")
+    assert left_over(db, run) == ["charge"]
+
+
+@pytest.mark.parametrize("resume", [False, True])
+def test_a_denied_call_is_held_again_in_the_next_retry(db, resume):
+    run, _, payment = renamed(db)
+    db.sql(
+        "INSERT INTO @schema@.run_journal (run_id, revision, entries) VALUES (%s, 1, '[]')",
+        run.run_id,
+    )
+    assert decide(db, payment, "denied") == "ok"
+    assert db.operation(payment).status == "failed_final"
+    assert is_held(db, *plan(db, retry(db, run, resume=resume), "payment"))
+
+
+@pytest.mark.parametrize("ending", ["succeeded", "failed", "cancelled", "expired"])
+def test_every_ending_reports_what_is_left_over(db, ending):
+    first = start(db)
+    _, undone, _ = effects(db, first, "kept", "undone", "dropped", **UNDOABLE)
+    send(db, *plan(db, first, "refused"), "failed_final")
+    run = retry(db, first)
+    send(db, compensate(db, {"operation_id": undone, "tool": "refund"})[0].operation_id)
+    plan(db, run, "kept")
+    if ending == "cancelled":
+        db.cancel(task="t")
+    elif ending == "expired":
+        db.sql("SELECT @schema@.fail_runs(now(), %s, '{deadline_exceeded}')", [run.run_id])
+    else:
+        commit(db, run, finish=ending)
+    assert left_over(db, run) == ["dropped"]
+
+
+def test_the_report_has_a_limit(db):
+    first = start(db)
+    plan(db, first, *map(str, range(101)))
+    db.sql("UPDATE @schema@.tool_operations SET status = 'dispatching'")
+    db.sql("UPDATE @schema@.tool_operations SET status = 'succeeded'")
+    run = retry(db, first)
+    commit(db, run, finish="succeeded")
+    assert len(left_over(db, run)) == 100
+    assert call(db, "admin_run_details", runs=[str(run.run_id)])[str(run.run_id)]["left_over_truncated"]
+
+
+def test_calls_that_an_earlier_run_made_side_by_side_pass_in_any_order(db):
+    first = start(db)
+    effects(db, first, "a", "b", digest="sha256:equal")
+    send(db, *plan(db, first, "c", digest="sha256:equal"), "failed_final")
+    plan(db, first, "d")
+    run = retry(db, first)
+    effects(db, run, "d")
+    effects(db, run, "c", digest="sha256:equal")
+    assert not any(is_held(db, one) for one in plan(db, run, "new", "b", "a", digest="sha256:equal"))
+
+
+def test_a_known_name_with_the_request_of_another_call_is_held(db):
+    first = start(db)
+    effects(db, first, "a")
+    send(db, *plan(db, first, "b"), "failed_final")
+    assert is_held(db, *plan(db, retry(db, first), "b", digest="sha256:a"))
+
+
+@pytest.mark.parametrize("approval", [{}, {"approval": "required"}])
+def test_a_new_call_that_overtakes_an_adoption_is_released_by_it(db, approval):
+    run, _, payment = renamed(db, declaration=approval)
+    plan(db, run, "charge")
+    assert told(db, payment) == ["operation.approval_requested"] * len(approval)
+    if approval:
+        assert is_held(db, payment) and decide(db, payment, "approved") == "ok"
+    send(db, payment)
+
+
+def test_what_was_asked_for_or_is_harmless_is_not_held(db):
+    first = start(db)
+    effects(db, first, "charge")
+    effects(db, first, "search", tool="search", capability="safe_to_repeat")
+    run = retry(db, first)
+    effects(db, run, "find", tool="search", capability="safe_to_repeat")
+    effects(db, run, "charge", version=2, digest="sha256:more")
+    effects(db, run, "tip")
+    run = retry(db, run, fresh=True)
+    effects(db, run, "payment")
+    run = retry(db, run)
+    plan(db, run, "payment")
+    effects(db, run, "later")
+
+
+@pytest.mark.parametrize("ending", ["succeeded", "failed"])
+def test_a_renamed_child_is_held_and_keeps_its_effects(db, ending):
+    declare(db)
+    first = start(db)
+    [old] = plan(db, first, "old", **CHILD)
+    [child] = claim(db)
+    [charge] = effects(db, child, "charge")
+    commit(db, child, finish=ending)
+    drain(db)
+    run = retry(db, first)
+    [new] = plan(db, run, "new", **CHILD)
+    assert claim(db) == []
+    assert adopt(db, new, old) == "ok"
+    if ending == "failed":
+        for _ in range(2):  # a later retry of the parent finds the same task
+            [again] = claim(db)
+            assert again.task_id == child.task_id
+            assert db.operation(*plan(db, again, "charge")).adopted_from == charge
+            commit(db, again, finish="failed")
+            drain(db)
+            run = retry(db, run)
+            [new] = plan(db, run, "new", **CHILD)
+        commit(db, claim(db)[0], finish="succeeded")
+    assert claim(db) == []
+    assert db.operation(new).status == "succeeded"
+    commit(db, run, finish="succeeded")
+    assert left_over(db, run) == []
+
+
+@pytest.mark.parametrize("charged", [False, True])
+def test_a_failed_child_counts_if_it_had_an_effect(db, charged):
+    declare(db)
+    first = start(db)
+    plan(db, first, "old", **CHILD)
+    [child] = claim(db)
+    effects(db, child, *["charge"] * charged)
+    commit(db, child, finish="failed")
+    drain(db)
+    run = retry(db, first)
+    [new] = plan(db, run, "new", **CHILD)
+    assert is_held(db, new) == charged
+    if charged:
+        assert decide(db, new, "approved", anyway=True) == "ok"
+    assert claim(db)[0].task_id != child.task_id
+    commit(db, run, finish="failed")
+    assert left_over(db, run) == ["old"] * charged
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_no_order_or_renaming_repeats_or_hides_an_effect(db, seed):
+    """The operator knows which item each call pays for, and adopts if it has been paid."""
+    rng, paid, names = random.Random(seed), {}, {n: f"pay{n}" for n in range(6)}
+    run = start(db)
+    for turn in range(4):
+        names |= {n: f"pay{n}.{turn}" for n in names if rng.random() < 0.25}
+        items = rng.sample(list(names), rng.randint(1, 6))
+        for n in items:
+            [operation] = plan(db, run, names[n], digest=f"sha256:{n}")
+            if is_held(db, operation):
+                outcome = adopt(db, operation, paid[n]) if n in paid else decide(db, operation, "approved", anyway=True)
+                assert outcome == "ok"
+            if db.operation(operation).status == "prepared":
+                assert n not in paid
+                send(db, operation)
+                paid[n] = operation
+        commit(db, run, finish="failed")
+        assert set(left_over(db, run)) == {db.operation(paid[n]).step_id for n in paid if n not in items}
+        db.retry(task="t")
+        [run] = claim(db)
+
+
+def listed(db, **query):
+    return {one["task_id"]: one["rollback"] for one in call(db, "admin_runs", status="failed", **query)["items"]}
+
+
+def test_rollbacks_are_listed_and_left_out_of_a_bulk_retry(db):
+    declare(db)
+    for task in ("kept", "undone", "undoing"):
+        run = start(db, task)
+        effects(db, run, *["charge"] * (task == "undoing"), **UNDOABLE)
+        commit(db, run, finish="failed")
+    parent = start(db, "parent")
+    plan(db, parent, "child", **CHILD)
+    [child] = claim(db)
+    commit(db, child, finish="failed")
+    drain(db)
+    commit(db, parent, finish="failed")
+    for task in ("undone", "undoing", child.task_id):
+        assert call(db, "admin_rollback", task=task, by="ann")["outcome"] == "ok"
+    drain(db)
+    marked = {"undone": "ended", "undoing": "in_progress", "parent": "child"}
+    assert listed(db) == marked | {"kept": None, child.task_id: "ended"}
+    assert listed(db, bulk="retry") == listed(db, rolled_back=False) == {"kept": None}
+    assert listed(db, bulk="retry", rolled_back=True) == marked
+
+
+def diverge(db, run, **query):
+    db.sql("UPDATE @schema@.worker_leases SET owner = 'pod' WHERE run_id = %s", run.run_id)
+    call(db, "give_back_run", run=str(run.run_id), owner="pod", epoch=run.epoch, **query)
+    return claim(db)[0]
+
+
+@pytest.mark.parametrize("ending", ["attempts", "crash loop", "replayed"])
+def test_a_divergence_starts_no_rollback_in_its_family(db, ending):
+    declare(db, rollback_on="cancel_or_failure")
+    parent = start(db)
+    effects(db, parent, "charge", **UNDOABLE)
+    plan(db, parent, "a", "b", **CHILD)
+    child, sibling = claim(db)
+    effects(db, sibling, "charge", **UNDOABLE)
+    child = diverge(db, child)
+    if ending == "crash loop":
+        db.sql("SELECT @schema@.fail_runs(now(), %s, '{attempts_exhausted}')", [child.run_id])
+    else:
+        if ending == "replayed":
+            commit(db, child, checkpoint={"n": 1})
+        db.sql("UPDATE @schema@.agent_runs SET max_attempts = 1")
+        commit(db, child, retry_ms=1)
+    drain(db)
+    commit(db, parent, finish="failed")
+    drain(db)
+    drain(db)
+    assert db.run(sibling.run_id).status == "cancelled"
+    assert bool(undo_due(db)) == bool(db.sql("SELECT 1 AS n FROM @schema@.rollbacks")) == (ending == "replayed")
+
+
+def test_a_changed_request_starts_no_rollback(db):
+    first = start(db)
+    effects(db, first, "charge", **UNDOABLE)
+    run = retry(db, first)
+    declare(db, rollback_on="failure")
+    assert db.commit(item(run, "pod", intents=[intent(run, "charge")]))[0].outcome == "intent_conflict"
+    commit(db, run, finish="failed")
+    assert db.sql("SELECT 1 AS n FROM @schema@.rollbacks") == []
