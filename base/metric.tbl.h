@@ -25,6 +25,7 @@ METRIC(COUNTER, SUBMIT, "holdfast_submit_total", "outcome", "Submissions by outc
 METRIC(COUNTER, DUPLICATES_DIFFERING, "holdfast_duplicates_differing_total", "topic", "Records dropped because their task ID had already run with different content.")
 METRIC(COUNTER, CONTROL, "holdfast_control_total", "verb,outcome", "Cancel, retry, signal, signal_or_start and event requests by outcome.")
 METRIC(COUNTER, EVENTS_UNCLAIMED, "holdfast_events_unclaimed_total", "name", "Keyed events and completions that expired without reaching a run or operation.")
+METRIC(COUNTER, TIMEOUTS_FORCED, "holdfast_timeouts_forced_total", "topic", "Timeouts that fired although a topic that can satisfy their wait was not known to be read.")
 METRIC(COUNTER, DEAD_LETTERS, "holdfast_dead_letters_total", "reason", "Records dead-lettered, by reason.")
 METRIC(HISTOGRAM, SUBMIT_BATCH_SECONDS, "holdfast_submit_batch_seconds", "", "Duration of a submission statement.")
 METRIC(GAUGE, INGEST_BYTES, "holdfast_ingest_bytes", "", "Memory used by records that are read but not yet stored or dead-lettered.")

@@ -169,6 +169,7 @@ struct broker_consumer_options {
     /* For topics whose records must not be missed: exports lag, reports records removed unread, and
      * fails the consumer (broker_consumer_failed) when a topic is recreated. */
     bool monitored;
+    struct broker_sampler *sampler; /* kept up to date by a monitored consumer; may be NULL */
     /* For hints, which a poll of the database backs up: fetches less often while idle, and so takes
      * longer to start or resume a partition. A configured fetch.wait.max.ms takes precedence. */
     bool long_poll;

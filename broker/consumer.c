@@ -364,8 +364,8 @@ enum broker_result broker_consumer_open(struct broker *broker,
     result = subscribe(c, options, ret_error);
     if (result == BROKER_OK && options->monitored) {
         LOCK_SCOPE(&c->commit_lock); /* the new thread reads c->monitor */
-        c->monitor = broker_monitor_start(&c->client, c->rk, options, c->commit_interval_us,
-                                          commit_verified);
+        c->monitor = broker_monitor_start(&c->client, c->rk, options, c->offsets,
+                                          c->commit_interval_us, commit_verified);
         if (!c->monitor)
             result = broker_fail(ret_error, BROKER_RETRY, "cannot start the monitor thread");
     }

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "base/metric.h"
 #include "broker/offsets_int.h"
+#include "broker/sampler_int.h"
 
 enum { LAG_INTERVAL_MS = 5000, LAG_TIMEOUT_MS = 1000 };
 
@@ -34,6 +35,8 @@ struct broker_monitor {
     void (*commit)(struct broker_client *client);
     int64_t interval_us;
     char *group;
+    struct broker_sampler *sampler; /* may be NULL */
+    struct broker_offsets *offsets;
     bool topic_denied;
     pthread_t thread;
     struct lock lock; /* guards the fields below; never held during a request */
@@ -234,6 +237,19 @@ static void measure_lag(struct broker_monitor *m)
     }
 }
 
+static void sample_ends(struct broker_monitor *m)
+{
+    rd_kafka_topic_partition_list_t *list CLEANUP(list_drop) = assignment(m);
+
+    lock_take(&m->lock);
+    for (int i = 0; i < list->cnt; i++) {
+        const struct partition *p = partition_of(m, list->elems[i].topic, list->elems[i].partition);
+        list->elems[i].offset = p->verified && !p->recreated ? p->committed : OFFSET_NONE;
+    }
+    lock_drop(&m->lock);
+    broker_sampler_take(m->sampler, m->rk, m->offsets, list);
+}
+
 /* ---- Denied topics ---- */
 
 static void set_topic_denied(struct broker_monitor *m, bool denied)
@@ -282,6 +298,8 @@ static void *monitor_run(void *opaque)
 
     while (await_turn(m)) {
         m->commit(m->client);
+        if (m->sampler && broker_sampler_due(m->sampler))
+            sample_ends(m);
         if (clock_mono_us() >= next_lag_us) {
             measure_lag(m);
             check_topic_access(m);
@@ -294,7 +312,7 @@ static void *monitor_run(void *opaque)
 
 struct broker_monitor *broker_monitor_start(struct broker_client *client, rd_kafka_t *rk,
                                             const struct broker_consumer_options *options,
-                                            int64_t interval_us,
+                                            struct broker_offsets *offsets, int64_t interval_us,
                                             void (*commit)(struct broker_client *client))
 {
     struct broker_monitor *m = memory_new(1, sizeof *m);
@@ -303,6 +321,8 @@ struct broker_monitor *broker_monitor_start(struct broker_client *client, rd_kaf
                                  .rk = rk,
                                  .commit = commit,
                                  .group = memory_copy_text(options->group),
+                                 .sampler = options->sampler,
+                                 .offsets = offsets,
                                  .interval_us = interval_us,
                                  .next_commit_us = CLOCK_FOREVER};
     lock_init(&m->lock);

@@ -17,7 +17,7 @@ struct broker_monitor;
  * outlive the monitor. Returns NULL if the thread cannot start. */
 struct broker_monitor *broker_monitor_start(struct broker_client *client, rd_kafka_t *rk,
                                             const struct broker_consumer_options *options,
-                                            int64_t interval_us,
+                                            struct broker_offsets *offsets, int64_t interval_us,
                                             void (*commit)(struct broker_client *client));
 /* Joins the thread; the other functions remain usable. Call once, before broker_monitor_free. */
 void broker_monitor_stop(struct broker_monitor *m);

@@ -249,6 +249,14 @@ bool broker_offsets_done(struct broker_offsets *offsets, struct broker_part *par
     return true;
 }
 
+int64_t broker_offsets_position(struct broker_offsets *offsets, const char *topic,
+                                int32_t partition)
+{
+    LOCK_SCOPE(&offsets->lock);
+    const struct broker_part *part = find(offsets, topic, partition);
+    return part && part->assigned ? part->position : OFFSET_NONE;
+}
+
 size_t broker_offsets_outstanding(struct broker_offsets *offsets)
 {
     LOCK_SCOPE(&offsets->lock);

@@ -48,6 +48,9 @@ void broker_offsets_end(struct broker_offsets *offsets, struct broker_part *part
 bool broker_offsets_done(struct broker_offsets *offsets, struct broker_part *part,
                          uint64_t generation, int64_t offset);
 
+/* Every record below it is done. OFFSET_NONE: unknown, or the partition is not assigned. */
+int64_t broker_offsets_position(struct broker_offsets *offsets, const char *topic,
+                                int32_t partition);
 size_t broker_offsets_outstanding(struct broker_offsets *offsets);
 /* Waits until none of these partitions has a record out; false: the time has passed first. */
 bool broker_offsets_wait_done(struct broker_offsets *offsets, struct broker_part *const *parts,

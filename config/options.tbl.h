@@ -99,6 +99,8 @@ OPTION(ingest, dedup_topics, TEXT, "", 0, 0, "", 0,
 OPTION(ingest, ignore_unknown_fields, BOOL, "false", 0, 0, "", 0,
        "Ignore unknown top-level fields of a task record instead of rejecting it. Misspelled fields are then ignored too")
 OPTION(ingest, group, TEXT, "holdfast-pods", 0, 0, "", 0, "Consumer group of the pods")
+OPTION(ingest, max_timeout_delay_ms, INT, "86400000", 0, 2592000000, "ms", 0,
+       "How long the timeout of a signal or event wait is held back for a topic that is behind. Time without a running pod does not count. 0: timeouts never wait")
 
 OPTION(sweep, enabled, BOOL, "true", 0, 0, "", 0, "Allow this pod to run the sweep, which expires leases and fires timers. One pod runs it at a time")
 OPTION(sweep, interval_ms, INT, "500", 20, 60000, "ms", 0, "Interval between sweeps")

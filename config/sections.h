@@ -71,6 +71,7 @@ struct config_ingest {
     const char *dedup_topics;
     bool ignore_unknown_fields;
     const char *group;
+    int64_t max_timeout_delay_ms;
 };
 
 /* [source.NAME] */

@@ -145,6 +145,11 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Partitions of {{ $labels.topic }} are waiting for the Schema Registry: see schema_registry.failed in the log"
+      - alert: HoldfastTimeoutsForced
+        expr: sum by (topic) (increase(holdfast_timeouts_forced_total[15m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Timeouts fired although {{ $labels.topic }} was not read: see timeout.forced in the log"
       - alert: HoldfastKafkaLag
         expr: sum by (topic) (holdfast_kafka_consumer_lag) > 100000
         for: 15m

@@ -12,6 +12,7 @@
 #include "fence/prefilter.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
+#include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 
@@ -100,6 +101,7 @@ static void make_shared(struct pool *p)
     const struct config *cfg = p->cfg;
     lock_init(&p->sleep_lock);
     p->peers = peers_new(p->cfg);
+    p->progress = progress_new(p);
     condition_init(&p->wake_sleepers);
     p->intents_topic = topic_of(cfg, "intents");
     p->wakeups_topic = topic_of(cfg, "wakeups");
@@ -276,6 +278,7 @@ static void free_shared(struct pool *p)
     queue_free(p->steps);
     condition_destroy(&p->wake_sleepers);
     peers_free(p->peers);
+    progress_free(p->progress);
     lock_destroy(&p->sleep_lock);
     free(p->intents_topic);
     free(p->wakeups_topic);

@@ -52,6 +52,7 @@ struct pool {
     struct plugin *plugins;
     struct dead_letters *dead;
     struct peers *peers;
+    struct progress *progress;
     _Atomic size_t record_bytes; /* memory of records between Kafka and their durable end */
 
     /* Why partitions are paused. */

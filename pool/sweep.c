@@ -9,6 +9,7 @@
 #include "fence/calls/presence.h"
 #include "fence/poll_filter.h"
 #include "pool/event_expiry_int.h"
+#include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/pool_int.h"
 #include "pool/report_int.h"
@@ -267,6 +268,7 @@ void *sweep_run(void *pool)
         if (fence_connect(s.fence, CLOCK_SECOND) == OUTCOME_OK) {
             report_pod(p, &s.report, s.arena);
             look(&s);
+            progress_report(p->progress, s.fence);
             acknowledge(&s);
             if (takes_part(&s)) {
                 recheck_us = expire_dead_pods(&s);
@@ -281,7 +283,8 @@ void *sweep_run(void *pool)
         }
         int64_t next_us = clock_deadline_us(p->cfg->sweep.interval_ms * CLOCK_MS);
         if (!more)
-            pool_sleep_until(p, wakes, recheck_us < next_us ? recheck_us : next_us);
+            progress_sleep_until(p->progress, s.fence, wakes,
+                                 recheck_us < next_us ? recheck_us : next_us);
     }
     struct fence_service row;
     if (s.epoch != 0 && fence_is_connected(s.fence) &&

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "pool/handlers/event_names_int.h"
 #include "pool/handlers/exec_int.h"
+#include "pool/handlers/open_waits_int.h"
 #include "pool/handlers/signals_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/codec/rfc3339.h"
@@ -74,6 +75,7 @@ static bool read_journal(struct reading *r)
         return refuse(r, "\"journal\" must be an array, not %s", json_kind_name(json_kind(v)));
     if (json_count(v) > 0)
         r->d->journal.text = json_write(v, r->arena);
+    r->d->open_waits.text = open_waits_changes(r->session, v, r->arena);
     return true;
 }
 

@@ -12,6 +12,7 @@
 #include "pool/ingest/held_int.h"
 #include "pool/ingest/ingest.h"
 #include "pool/ingest/peers_int.h"
+#include "pool/ingest/progress_int.h"
 #include "pool/ingest/record_int.h"
 #include "pool/ingest/registry.h"
 #include "pool/pool_int.h"
@@ -258,6 +259,7 @@ static bool open_consumer(struct ingest *in)
         .topics = topics,
         .topic_count = ingest_topics(p->cfg, topics, arena),
         .monitored = true,
+        .sampler = progress_sampler(p->progress),
         .callbacks = {.opaque = in, .assigned = assigned, .revoked = revoked},
     };
     struct broker_error error;

@@ -218,6 +218,18 @@ static void note_differing_duplicate(const struct task_record *r,
               LOG_INT("partition", r->raw->partition), LOG_INT("offset", r->raw->offset));
 }
 
+/* Gives the dead letter the database's reason, which names both handlers. */
+static void note_handler_mismatch(struct task_record *r, const struct fence_submit_result *row)
+{
+    struct span failure = row->detail.text;
+    if (span_is_null(failure) || !span_is_null(r->reject) ||
+        !span_eq_text(decision_failure_field(failure, "reason", r->arena), "handler_mismatch"))
+        return;
+    r->reject = arena_dup(r->arena, failure);
+    r->dead_reason = DEAD_INVALID;
+    r->dead_detail = decision_failure_field(failure, "detail", r->arena);
+}
+
 static enum outcome offer_submits(struct submit *s, struct task_record **records, size_t n)
 {
     struct fence_submit_item *items = arena_array(s->call, n, sizeof(*items));
@@ -237,6 +249,7 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         metric_add(METRIC_SUBMIT, LABELS(outcome_word(rows[i].outcome)), 1);
         log_answer(records[i], rows[i].outcome, rows[i].run_id);
         note_differing_duplicate(records[i], &rows[i]);
+        note_handler_mismatch(records[i], &rows[i]);
         if (rows[i].due)
             hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, items[i].handler);
         else if (!span_is_null(items[i].concurrency_key))

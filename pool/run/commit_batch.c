@@ -155,6 +155,7 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .wait_mode = d->wait_mode,
         .wait_signal = d->wait_signal,
         .listen = d->listen,
+        .open_waits = d->open_waits,
         .wait_until = d->wait_until,
         .wait_ms = d->wait_ms,
         .retry_ms = d->retry_ms,

@@ -21,6 +21,7 @@ struct decision {
     bool reload; /* write nothing: the handler needs a full context */
     struct span wait_mode, wait_signal;
     struct span listen; /* the keyed events that the run waits for, separated by spaces */
+    struct json_span open_waits; /* derived from the journal; see open_waits_changes() */
     struct db_time wait_until;
     struct db_int wait_ms; /* in place of wait_until */
     struct db_int retry_ms;

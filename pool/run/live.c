@@ -12,6 +12,7 @@
 #define SCAN_US (50 * CLOCK_MS)
 #define WINDOW_US (200 * CLOCK_MS)
 #define AGAIN_US (5 * CLOCK_MS)
+#define HELD_US (500 * CLOCK_MS)
 enum {
     /* An acquisition enforces the limit on a run's history, so a growing run must meet one. */
     MAX_LEASE_BYTES = 16 << 20,
@@ -105,6 +106,14 @@ static void set_due(struct session *s, int64_t at_us, int64_t database_now_us)
                                                 : clock_deadline_us(at_us - database_now_us);
 }
 
+/* as_of stands still while a timeout waits for intake, and no notice says when it moves again. */
+static void poll_if_held(struct live *l, struct session *s, int64_t as_of_us)
+{
+    int64_t poll_us = clock_deadline_us(HELD_US);
+    if (as_of_us < pool_database_now_us(l->pool) - HELD_US && poll_us < s->live.due_us)
+        s->live.due_us = poll_us;
+}
+
 static void mark_stale(struct live *l, struct session *s)
 {
     s->live.stale = true;
@@ -180,7 +189,8 @@ void live_listen(struct live *l, struct session *s, live_listener *listener, voi
     s->live.listener = listener;
     s->live.opaque = opaque;
     s->live.seen_at_us = s->as_of_us;
-    if (s->live.stale)
+    poll_if_held(l, s, s->as_of_us);
+    if (s->live.stale || s->live.due_us != CLOCK_FOREVER)
         watch(l, s);
 }
 
@@ -263,8 +273,10 @@ static void deliver(struct session *s, void *argument)
         watch(l, s);
     } else if (state->mode == LIVE_LISTENING) {
         /* Otherwise the step meets the problem when it next waits. */
-        if (row->outcome == OUTCOME_OK && row->sealed == SEAL_OPENED)
+        if (row->outcome == OUTCOME_OK && row->sealed == SEAL_OPENED) {
             update_listener(s, d->update);
+            poll_if_held(l, s, row->as_of.us);
+        }
         watch(l, s);
     } else if (row->outcome != OUTCOME_OK ||
                (row->revision == s->revision && !span_is_null(row->woke_reason))) {
@@ -273,6 +285,8 @@ static void deliver(struct session *s, void *argument)
         l->woken++;
     } else if (requested && state->due_at_us != INT64_MAX) {
         int64_t left_us = state->due_at_us - row->as_of.us;
+        if (left_us < -HELD_US) /* overdue and not woken: the timeout waits for intake */
+            left_us = HELD_US;
         state->due_us = clock_deadline_us(left_us > AGAIN_US ? left_us : AGAIN_US);
         watch(l, s);
     }

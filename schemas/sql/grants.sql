@@ -27,6 +27,8 @@ DECLARE
 
         "signal_or_start": "wo", "store_events": "wo", "expire_events": "w", "admin_events": "wov",
 
+        "intake_report": "w",
+
         "retention_policy": "wov", "retention_set": "o", "retention_sweep": "w",
         "purge_plan": "o", "purge_export": "o", "purge_apply": "o", "erase_task": "o",
 

@@ -28,7 +28,7 @@ EVENTS = (
           "expire_events", " AND NOT @schema@.is_awaited(x)"),
     guard("event_beats_timer", "a run times out although its event came in time",
           "an_event_in_the_queue_beats_the_timeout",
-          "wake_runs", "@schema@.match_late_events(p_t, v_run.run_id)", "false"),
+          "timeouts", "@schema@.match_late_events(t, p_run_id)", "false"),
     guard("start_atomic", "a run is started without its signal", "signal_or_start_does_both_or_neither",
           "signal_or_start", "NOT @schema@.bad_signal(p_signal_id[g.n], p_name[g.n], p_payload[g.n], c.max_body_bytes)",
           "true"),

@@ -7,6 +7,7 @@ from guards_events import EVENTS
 from guards_failover import FAILOVER
 from guards_approval import APPROVAL
 from guards_effects import EFFECTS
+from guards_intake import INTAKE
 from guards_ledger import LEDGER
 from guards_pod import POD
 from guards_retention import RETENTION
@@ -127,6 +128,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + EFFECTS + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + ROLLBACK + APPROVAL
+GUARDS = LISTED + EFFECTS + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

@@ -158,6 +158,7 @@ class Database:
             plain.append({"commit_id": uuid.uuid4(), "digest": "d"} | item)
         stay = [item.pop("stay", None) for item in plain]
         listen = [item.pop("listen", None) for item in plain]
+        open_waits = [wrap(item.pop("open_waits", None), "jsonb") for item in plain]
         parameters = arrays(COMMIT_ITEM, plain)
         intents = [dict(part) for _, part in groups["i"]]
         claim_ms = [part.pop("claim_ms", None) for part in intents]
@@ -171,6 +172,8 @@ class Database:
         parameters["p_e_body"] = ([wrap(part[1], "jsonb") for _, part in groups["e"]], "jsonb[]")
         if dispatcher is None:
             return self.call("commit", **parameters)
+        if any(open_waits):
+            parameters["p_open_waits"] = (open_waits, "jsonb[]")
         return self.call("commit_step", **parameters, p_dispatcher=(dispatcher, "text"),
                          p_stay=(stay, "boolean[]"), p_listen=(listen, "text[]"),
                          p_i_claim_ms=(claim_ms, "bigint[]"))

@@ -74,6 +74,9 @@ HoldfastDuplicatesDiffer:
 HoldfastWaitingForSchema:
   fires: {'holdfast_schema_waiting_partitions{topic="orders"}': 0x30 1x10}
   quiet: {'holdfast_schema_waiting_partitions{topic="orders"}': 0x38 1x1}
+HoldfastTimeoutsForced:
+  fires: {'holdfast_timeouts_forced_total{topic="payments"}': 0x30 1+1x10}
+  quiet: {'holdfast_timeouts_forced_total{topic="payments"}': 0x40}
 HoldfastRecordsLost:
   fires: {'holdfast_kafka_records_lost_total{topic="tasks"}': _x30 7x10}
   quiet: {'holdfast_kafka_records_lost_total{topic="tasks"}': 0x40}

@@ -17,6 +17,8 @@ BOUNDED = {
     "fixed by the release": "schema_version run_transition operation_transition",
     "pending work": "ready timers deadlines followups outbox_events run_notices build_waits pending_approvals",
     "one row per shard or service": "relay_positions relay_routes service_leases",
+    "one row per topic or partition": "intake_topics intake_partitions",
+    "until the topic is read, or an hour": "held_timeouts forced_timeouts",
     "one row per recent pod": "relay_pods pod_presence pod_reports",
     "one row per handler, tool or schedule": "registry handler_limits tool_limits tool_pauses approval_rules schedules",
     "one hour of samples": "claim_durations",

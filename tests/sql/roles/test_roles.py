@@ -57,6 +57,8 @@ TABLES += ["keyed_events", "event_claims", "event_waits", "unclaimed_events", "r
 WORKER |= {"require_approval", "admin_approvals"}
 OPERATOR |= {"admin_decide_approval", "admin_lift_approval", "admin_approvals"}
 VIEWER |= {"admin_approvals"}
+WORKER |= {"intake_report"}
+TABLES += ["intake_topics", "intake_partitions", "held_timeouts", "forced_timeouts"]
 TABLES += ["approval_rules", "pending_approvals"]
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 

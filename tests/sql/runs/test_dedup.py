@@ -3,7 +3,10 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from psycopg.errors import InvalidParameterValue
+from retention_calls import call, finish, publish, purge, start
 from run_calls import commit, held
+from workflow_calls import declare
 
 
 @pytest.mark.parametrize("finish", [None, "succeeded", "failed"])
@@ -41,3 +44,29 @@ def test_concurrent_submissions_create_one_run(db):
         session.close()
     assert sorted(d.outcome for d in done) == ["created"] + ["duplicate"] * 5
     assert len({d.run_id for d in done}) == 1
+
+
+@pytest.mark.parametrize("state", ["active", "ended", "purged"])
+def test_a_duplicate_for_another_handler_is_refused_by_name(db, state):
+    run = start(db, "t1")
+    if state != "active":
+        finish(db, run)
+    if state == "purged":
+        publish(db)
+        assert purge(db) == 1
+    record = {"task": "t1", "handler": "other", "dedup": True, "key": "k", "own_key": True, "source": "s"}
+    first, again = db.submit(record) + db.submit(record)
+    assert (first.outcome, first.run_id, again.first_outcome, again.detail) == (
+        "invalid",
+        None,
+        "invalid",
+        first.detail,
+    )
+    failure = db.one("SELECT body FROM @schema@.outbox_events WHERE type = 'submission.rejected'")["failure"]
+    assert (failure["reason"], failure["request_id"]) == ("handler_mismatch", "k")
+    assert 'with handler "plan", not "other"' in failure["detail"]
+    assert not (call(db, "admin_lookup", task="t1")["run"] or {}).get("superseded")  # its own waiters are not affected
+    declare(db, "other")
+    with pytest.raises(InvalidParameterValue, match="already exists with handler"):
+        db.sql("SELECT @iface@.enqueue('other', task_id => 't1')")
+    assert db.submit(task="t1", dedup=True)[0].outcome == "duplicate"

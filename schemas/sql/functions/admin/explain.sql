@@ -79,7 +79,9 @@ DECLARE
     r       record;
 BEGIN
     SELECT * INTO r FROM @schema@.runs_view v WHERE v.run_id = p_run;
-    IF r.condition = 'ended' OR (r.condition = 'held' AND (r.wait_mode IS NULL OR r.woke_reason IS NOT NULL)) THEN
+    IF r.condition IN ('held', 'parked') AND @schema@.explain_intake(p_run) IS NOT NULL THEN
+        RETURN @schema@.explain_intake(p_run);
+    ELSIF r.condition = 'ended' OR (r.condition = 'held' AND (r.wait_mode IS NULL OR r.woke_reason IS NOT NULL)) THEN
         RETURN NULL;
     ELSIF r.condition = 'parked' AND @schema@.explain_build(p_run) IS NOT NULL THEN
         RETURN @schema@.explain_build(p_run);

@@ -6,7 +6,7 @@
 --   purged    true if only a tombstone of the run or task remains
 -- With "operation", the document is {body, result_schema}: that operation's stored request, or null unless the login is an operator,
 -- and its tool's current schema. With "tool", it is {declaration}: what the pods last registered.
--- run.superseded: an invalid submission came after the run's last change.
+-- run.superseded: an invalid submission came after the run's last change, and was meant for the run's handler.
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_lookup(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -56,7 +56,8 @@ BEGIN
                'purged', v_run IS NULL AND (@schema@.remembered_run(v_tenant, p_query ->> 'task') IS NOT NULL OR EXISTS (
                              SELECT FROM @schema@.purged_runs p WHERE p.run_id = @schema@.as_uuid(p_query ->> 'run'))),
                'run', (SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id, 'status', r.status,
-                                                 'superseded', q.created_at > r.updated_at AND q.outcome = 'invalid')
+                                                 'superseded', q.created_at > r.updated_at AND q.outcome = 'invalid'
+                                                               AND NOT coalesce(q.detail @> '{"reason": "handler_mismatch"}', false))
                          FROM @schema@.agent_runs r WHERE r.run_id = v_run),
                'request', CASE WHEN q.outcome IS NOT NULL THEN jsonb_build_object('outcome', q.outcome, 'run_id', q.run_id,
                               'tenant_id', q.tenant_id, 'task_id', q.task_id, 'detail', q.detail ->> 'detail') END);

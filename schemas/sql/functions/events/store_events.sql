@@ -57,9 +57,9 @@ BEGIN
         array_agg(p_source[n]), array_agg(''::text), NULL, array_agg(v_outcome[n]), NULL, array_agg(p_by[n]))
     FROM unnest(array_positions(v_outcome, 'recorded')) n;
     WITH stored AS (
-        INSERT INTO @schema@.keyed_events (seq, tenant_id, name, signal_id, payload, verdict, source, received_at, expires_at)
+        INSERT INTO @schema@.keyed_events (seq, tenant_id, name, signal_id, payload, verdict, source, received_at, expires_at, sent_at)
         SELECT nextval('@schema@.keyed_event_seq'), p_tenant[n], v_names[n], p_signal_id[n], p_payload[n], p_verdict[n], p_source[n],
-               t, t + p_keep_ms[n] * interval '1 millisecond'
+               t, t + p_keep_ms[n] * interval '1 millisecond', @schema@.sent_time(p_source[n], t)
         FROM unnest(array_positions(v_outcome, 'recorded')) n
         RETURNING seq)
     SELECT array_agg(s.seq) INTO v_seqs FROM stored s;

@@ -10,3 +10,15 @@ BEGIN
                                   WHERE a.created_at = f.created_at AND a.run_id = f.run_id AND a.outcome = 'created' OFFSET 0) q
              WHERE r.run_id = p_run_id AND q.digest <> p_digest LIMIT 1);
 END $$;
+
+-- handler_mismatch: the failure of a submission whose task ID belongs to a run, present or purged, of another handler. As a
+-- duplicate it would get that run's output. NULL if the handler is the same or unknown. Internal.
+CREATE OR REPLACE FUNCTION @schema@.handler_mismatch(p_run_id uuid, p_task text, p_handler text) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_handler text := coalesce((SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = p_run_id),
+                               (SELECT p.handler FROM @schema@.purged_runs p WHERE p.run_id = p_run_id));
+BEGIN
+    RETURN CASE WHEN v_handler <> p_handler THEN jsonb_build_object('reason', 'handler_mismatch', 'detail',
+        format('task "%s" already exists with handler "%s", not "%s"; use another task ID', p_task, v_handler, p_handler)) END;
+END $$;

@@ -85,8 +85,9 @@ BEGIN
 
     -- Write.
     PERFORM @schema@.forget_tasks(v_lock.o_made_tenants, v_lock.o_made_tasks);
-    INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, run_id, name, payload, created_at)
-    SELECT p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n], p_run_id[g.n], p_name[g.n], p_payload[g.n], t
+    INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, run_id, name, payload, created_at, sent_at, sent_via)
+    SELECT p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n], p_run_id[g.n], p_name[g.n], p_payload[g.n], t,
+           @schema@.sent_time(p_source[g.n], t), @schema@.partition_of(p_source[g.n])
     FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] = 'delivered'
     ORDER BY p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n];
     PERFORM @schema@.keep_requests(t, 'signal', array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_keys[g.n] ORDER BY g.n),

@@ -8,7 +8,8 @@
 --                      (p_allow_unsettled: all the same; kept with p_by and p_reason, which a pod of
 --                      before has none of)
 --   p_dedup            if the task already has a run, in any status, the record is a duplicate whatever its key and content:
---                      run_id is the task's last run, and submission.duplicate is emitted once
+--                      run_id is the task's last run, and submission.duplicate is emitted once. If that run has another
+--                      handler, the record is invalid, with the reason handler_mismatch
 --   p_concurrency_key, p_concurrency_limit   the run waits until fewer than that many (default 1) with its key are active
 --   p_owner, p_ttl_ms, p_attempt   workers only: lease a new task's run as it is created, in epoch 1 and revision 1. p_attempt is
 --                      1 for a free slot, 0 to prefetch, NULL for no lease. A run that has to wait, or would overtake a
@@ -202,7 +203,8 @@ BEGIN
                                           ELSE d.known_detail END
                WHEN 'request_conflict'
                    THEN jsonb_build_object('detail', 'this request_id was already used with different content; use a new ID')
-               WHEN 'invalid' THEN coalesce(p_reject[d.n], jsonb_build_object('reason', 'invalid', 'detail', v_bad[d.n]))
+               WHEN 'invalid' THEN CASE WHEN v_bad[d.n] IS NULL THEN @schema@.handler_mismatch(d.dedup_run_id, p_task[d.n], p_handler[d.n])
+                                        ELSE coalesce(p_reject[d.n], jsonb_build_object('reason', 'invalid', 'detail', v_bad[d.n])) END
                WHEN 'task_active' THEN jsonb_build_object('run_id', d.active_run_id)
                WHEN 'unsettled_operations' THEN jsonb_build_object('run_id', d.active_run_id, 'operations', to_jsonb(d.doubt))
                WHEN 'created' THEN CASE WHEN d.active_run_id IS NOT NULL OR p_reason[d.n] IS NOT NULL
@@ -222,6 +224,7 @@ BEGIN
               WHEN b.first_outcome IS NOT NULL THEN CASE WHEN b.same THEN 'duplicate' ELSE 'request_conflict' END
               WHEN @schema@.record_too_old(p_source[b.n], v_oldest) THEN 'too_old'
               WHEN v_bad[b.n] IS NOT NULL THEN 'invalid'
+              WHEN b.dedup_run_id IS NOT NULL AND @schema@.handler_mismatch(b.dedup_run_id, p_task[b.n], p_handler[b.n]) IS NOT NULL THEN 'invalid'
               WHEN b.dedup_run_id IS NOT NULL THEN 'duplicate'
               WHEN b.active_run_id IS NOT NULL AND NOT coalesce(p_cancel_previous[b.n], false) THEN 'task_active'
               WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'

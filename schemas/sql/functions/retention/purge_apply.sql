@@ -20,6 +20,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_runs  uuid[];
     v_tasks tid[]; -- stable, because the rows are locked
+    v_handlers jsonb;
     t       timestamptz := clock_timestamp();
     g       record;
 BEGIN
@@ -48,11 +49,12 @@ BEGIN
     DELETE FROM @schema@.run_journal x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_data x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.worker_leases x WHERE x.run_id = ANY (v_runs);
-    DELETE FROM @schema@.agent_runs x WHERE x.run_id = ANY (v_runs);
+    WITH gone AS (DELETE FROM @schema@.agent_runs x WHERE x.run_id = ANY (v_runs) RETURNING x.run_id, x.handler)
+    SELECT jsonb_object_agg(x.run_id, x.handler) INTO v_handlers FROM gone x;
     WITH gone AS (DELETE FROM @schema@.agent_tasks k WHERE k.ctid = ANY (v_tasks)
                   RETURNING k.active_run_id, @schema@.task_key(k.tenant_id, k.task_id) AS task)
-    INSERT INTO @schema@.purged_runs (run_id, task)
-    SELECT u.run_id, max(u.task) FROM (SELECT * FROM gone UNION ALL SELECT unnest(v_runs), NULL) AS u(run_id, task)
+    INSERT INTO @schema@.purged_runs (run_id, task, handler)
+    SELECT u.run_id, max(u.task), v_handlers ->> u.run_id::text FROM (SELECT * FROM gone UNION ALL SELECT unnest(v_runs), NULL) AS u(run_id, task)
      GROUP BY 1 ORDER BY 1 ON CONFLICT DO NOTHING;
     RETURN cardinality(v_runs);
 END $$;

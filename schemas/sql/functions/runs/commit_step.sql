@@ -13,6 +13,7 @@
 --   p_stay                    a waiting run keeps its lease if may_stay_live() allows it; otherwise it parks
 --   p_listen                  every keyed event that the run waits for from now on, separated by spaces; a failed attempt
 --                             changes nothing
+--   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
 --   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
 --   p_s_*  consumed signals. Each row names its item by its 1-based position in the batch.
@@ -49,7 +50,8 @@ CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_s_item integer[], p_s_signal_id text[],
     p_wait_ms bigint[] DEFAULT NULL, p_journals jsonb[] DEFAULT NULL,
     p_stay boolean[] DEFAULT NULL, p_i_claim_ms bigint[] DEFAULT NULL, p_dispatcher text DEFAULT NULL,
-    p_listen text[] DEFAULT NULL)
+    p_listen text[] DEFAULT NULL,
+    p_open_waits jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
     code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
@@ -218,6 +220,9 @@ BEGIN
                               THEN coalesce(r.wait_signal, r.awaited_signal) END,
         wait_until = CASE WHEN v_end[k.n] IS NULL
                           THEN coalesce(p_wait_until[k.n], t + coalesce(p_retry_ms[k.n], p_wait_ms[k.n]) * interval '1 millisecond') END,
+        open_waits = CASE WHEN v_end[k.n] IS NULL AND num_nonnulls(r.open_waits, p_open_waits[k.n]) > 0
+                          THEN @schema@.track_waits(r.open_waits, p_open_waits[k.n], v_waits[k.n] AND p_retry_ms[k.n] IS NULL,
+                               p_wait_signal[k.n], coalesce(p_wait_until[k.n], t + p_wait_ms[k.n] * interval '1 millisecond'), t) END,
         woke_reason = NULL,
         diverged = CASE WHEN p_journals[k.n] IS NULL AND (p_retry_ms[k.n] IS NOT NULL OR p_finish[k.n] = 'failed') THEN r.diverged END,
         succeeded_at = CASE WHEN v_end[k.n] = 'succeeded' AND p_epochs[k.n] = 1 AND r.started_by = p_owners[k.n]

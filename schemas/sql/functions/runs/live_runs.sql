@@ -42,6 +42,7 @@ BEGIN
     FOR r IN
         SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.first_run_id, a.prev_run_id, a.woke_reason, a.wait_operations,
                coalesce(a.wait_signal, a.awaited_signal) AS awaited,
+               @schema@.is_overdue(a.open_waits, a.wait_signal, a.wait_until, t) AS overdue,
                @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
                a.revision >= 16 OR a.prev_run_id IS NOT NULL
                    OR EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = a.run_id OFFSET 0) AS deferred,
@@ -74,6 +75,9 @@ BEGIN
                 END IF;
             END IF;
         END IF;
+        IF r.overdue AND r.woke_reason IS NOT NULL THEN -- only an acquisition can give an as_of before t
+            SELECT c.signals, r.may_stay AND c.as_of = t INTO signals, r.may_stay FROM @schema@.timely_context(r.run_id, t, signals) c;
+        END IF;
         may_stay := r.may_stay AND v_gate_open AND v_bytes <= @schema@.max_context_bytes();
         operations := CASE WHEN may_stay THEN to_jsonb(v_contexts) END;
         RETURN NEXT;
@@ -101,13 +105,15 @@ DECLARE
                             cardinality(p_epochs), cardinality(p_since), cardinality(p_from)]);
     v_locked uuid[];
     v_total  bigint := 0;
+    t        timestamptz;
     r        record;
 BEGIN
     v_locked := ARRAY(SELECT a.run_id FROM @schema@.agent_runs a WHERE a.run_id = ANY (p_run_ids)
                       ORDER BY a.run_id FOR NO KEY UPDATE SKIP LOCKED);
-    as_of := clock_timestamp();
+    t := clock_timestamp();
     FOR n IN 1 .. v_n LOOP
-        SELECT a.revision, a.tenant_id, a.task_id,
+        as_of := t;
+        SELECT a.revision, a.tenant_id, a.task_id, @schema@.is_overdue(a.open_waits, a.wait_signal, a.wait_until, t) AS overdue,
                CASE WHEN a.status <> 'running' THEN 'terminal'
                     WHEN (l.owner = p_owners[n] AND l.epoch = p_epochs[n] AND l.expires_at > as_of) IS NOT TRUE THEN 'lost'
                     WHEN a.run_id <> ALL (v_locked) OR v_total > @schema@.max_context_bytes() THEN 'busy'
@@ -129,6 +135,9 @@ BEGIN
         ELSIF outcome = 'ok' THEN
             SELECT s.o_outcome, s.o_operations, s.o_signals, coalesce(s.o_from, r.revision + 1) INTO outcome, operations, signals, next_from
             FROM @schema@.recorded_since(p_run_ids[n], r.tenant_id, r.task_id, least(p_since[n], as_of), p_from[n]) s;
+            IF r.overdue THEN
+                SELECT c.as_of, c.signals INTO as_of, signals FROM @schema@.timely_context(p_run_ids[n], t, signals) c;
+            END IF;
         END IF;
         v_total := v_total + coalesce(pg_column_size(operations), 0) + coalesce(pg_column_size(signals), 0);
         RETURN NEXT;

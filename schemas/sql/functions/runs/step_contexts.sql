@@ -19,7 +19,8 @@ BEGIN
            r.checkpoint, d.input, r.woke_reason,
            (SELECT jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version)
             FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND NOT x.deferred),
-           CASE WHEN EXISTS (SELECT FROM @schema@.signals s
+           CASE WHEN y.as_of IS NOT NULL THEN y.signals
+                WHEN EXISTS (SELECT FROM @schema@.signals s
                              WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL OFFSET 0)
                 THEN @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, coalesce(r.wait_signal, r.awaited_signal)) END,
            CASE WHEN r.prev_run_id IS NULL THEN NULL
@@ -27,12 +28,15 @@ BEGIN
                 WHEN x.deferred THEN (SELECT jsonb_agg(jsonb_build_object('run_id', h.run_id))
                                       FROM @schema@.chain_of(r.first_run_id) AS h(run_id))
                 ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END,
-           r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate, x.deferred, v_as_of
+           r.deadline, r.first_run_id, r.prev_run_id, d.traceparent, d.tracestate, x.deferred, coalesce(y.as_of, v_as_of)
     FROM unnest(p_items, p_run_ids, p_outcomes, p_takeovers, p_takeover_ms, p_started)
          AS u(item, run_id, outcome, takeover, takeover_ms, started)
     LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id
     LEFT JOIN @schema@.agent_runs r ON r.run_id = u.run_id AND u.outcome = 'acquired'
     LEFT JOIN @schema@.run_data d ON d.run_id = u.run_id AND u.outcome = 'acquired'
+    LEFT JOIN LATERAL (SELECT * FROM @schema@.timely_context(r.run_id, v_as_of,
+                           @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, coalesce(r.wait_signal, r.awaited_signal)))
+                       WHERE @schema@.is_overdue(r.open_waits, r.wait_signal, r.wait_until, v_as_of) OFFSET 0) y ON true
     CROSS JOIN LATERAL (SELECT p_defer AND @schema@.defers_history(r.revision, r.first_run_id, r.prev_run_id) OFFSET 0) AS x(deferred);
 END $$;
 

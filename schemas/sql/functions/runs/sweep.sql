@@ -84,6 +84,7 @@ BEGIN
     SELECT array_agg(x.run_id) INTO v_parked
     FROM (SELECT m.run_id FROM @schema@.timers m JOIN @schema@.agent_runs r ON r.run_id = m.run_id
           WHERE m.at <= t ORDER BY m.at LIMIT p_limit FOR NO KEY UPDATE OF r SKIP LOCKED) x;
+    v_parked := v_parked || @schema@.release_timeouts(t, p_limit - coalesce(cardinality(v_parked), 0));
     t := clock_timestamp();
 
     IF p_careful THEN

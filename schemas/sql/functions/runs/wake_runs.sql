@@ -5,6 +5,7 @@
 --   operations  all / any of the named ones are settled
 --   signal      one of the names (separated by spaces) has come for the task (or this run) and nobody has consumed it
 --   timeout     wait_until was reached        deadline  the run's deadline was reached
+-- The timeout of a wait for signals is held back while Kafka may hold one that was sent in time (intake/timeouts.sql).
 -- A run whose lease has an owner does not become ready. Its holder gets a notice if the run woke or is executing a step, unless
 -- the holder is the process p_caller.
 CREATE OR REPLACE FUNCTION @schema@.wake_runs(p_run_ids uuid[], p_t timestamptz, p_caller text DEFAULT NULL) RETURNS uuid[]
@@ -20,7 +21,8 @@ BEGIN
     END IF;
 
     FOR v_run IN
-          SELECT r.run_id, l.owner, r.wait_signal, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits, CASE
+          SELECT r.run_id, l.owner, r.wait_mode IS NOT NULL AND r.woke_reason IS NULL AS waits,
+                 r.wait_until <= p_t AND r.failures = 0 AND @schema@.is_overdue(r.open_waits, r.wait_signal, r.wait_until, p_t) AS overdue, CASE
               WHEN r.wait_mode = 'all' AND cardinality(r.wait_operations) > 0 AND NOT EXISTS (
                   SELECT 1 FROM unnest(r.wait_operations) AS w(operation_id)
                   LEFT JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
@@ -40,10 +42,10 @@ BEGIN
           WHERE r.run_id = ANY (p_run_ids) AND r.status IN ('pending', 'running') ORDER BY r.run_id
     LOOP
         IF v_run.waits THEN
-            CONTINUE WHEN v_run.reason IS NULL;
-            IF v_run.reason = 'timeout' AND v_run.wait_signal LIKE '%@%' AND @schema@.match_late_events(p_t, v_run.run_id) THEN
-                v_run.reason := 'signal';
+            IF v_run.overdue THEN
+                v_run.reason := @schema@.reason_after_intake(v_run.run_id, v_run.reason, p_t);
             END IF;
+            CONTINUE WHEN v_run.reason IS NULL;
             v_ids := v_ids || v_run.run_id;
             v_reasons := v_reasons || v_run.reason;
             v_ready := CASE WHEN v_run.owner IS NULL THEN v_ready || v_run.run_id ELSE v_ready END;

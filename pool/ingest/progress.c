@@ -1,0 +1,199 @@
+/* Reports the progress of intake; see progress_int.h. */
+#include "pool/ingest/progress_int.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/memory.h"
+#include "base/metric.h"
+#include "broker/sampler.h"
+#include "fence/calls/documents.h"
+#include "pool/ingest/ingest.h"
+
+#define LOOK_US (500 * CLOCK_MS)
+/* A sample waits this long for its records to be stored. Reported earlier, it would count only at
+ * the next report. */
+#define SETTLE_US (400 * CLOCK_MS)
+#define QUIET_US (5 * CLOCK_SECOND) /* between reports without a new sample */
+
+struct progress {
+    struct pool *pool;
+    struct arena *arena;
+    const char *topics[INGEST_TOPICS_MAX];
+    struct span routes[INGEST_TOPICS_MAX]; /* JSON arrays */
+    size_t topic_count;
+    struct broker_sampler *sampler;
+    int64_t started_us, reported_us, sample_us;
+    bool failing; /* already logged */
+};
+
+/* The waits that a topic can satisfy, as routes_of() names them; SPAN_NULL if there are none. */
+static struct span routes_of(const struct config *cfg, const char *topic, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *routes = json_new_array(b);
+    bool is_source = false;
+    bool any = false;
+    for (size_t i = 0; i < cfg->n_sources; i++) {
+        const struct config_topic_source *s = &cfg->sources[i];
+        if (strcmp(s->topic, topic) != 0)
+            continue;
+        is_source = true;
+        bool is_event = s->action == ACTION_EVENT;
+        if (!is_event && s->action != ACTION_SIGNAL && s->action != ACTION_SIGNAL_OR_START)
+            continue;
+        const char *route = arena_printf(arena, "%s/%s%s", s->tenant,
+                                         is_event ? s->event : s->signal, is_event ? "@" : "");
+        json_push(b, routes, json_new_text(b, span_of(route)));
+        any = true;
+    }
+    const char *control = cfg->ingest.control_topic;
+    if (!is_source && (control[0] == '\0' || strcmp(control, topic) == 0)) {
+        struct span tenant = tenant_of(cfg, span_of(topic));
+        const char *route =
+            span_is_null(tenant) ? "*" : arena_printf(arena, "%.*s/*", SPAN_ARG(tenant));
+        json_push(b, routes, json_new_text(b, span_of(route)));
+        any = true;
+    }
+    return any ? json_build(b, routes) : SPAN_NULL;
+}
+
+struct progress *progress_new(struct pool *pool)
+{
+    struct progress *progress = memory_new(1, sizeof(*progress));
+    progress->pool = pool;
+    progress->arena = arena_new();
+    progress->started_us = clock_mono_us();
+    size_t n = ingest_topics(pool->cfg, progress->topics, progress->arena);
+    for (size_t i = 0; i < n && pool->cfg->ingest.enabled; i++) {
+        struct span routes = routes_of(pool->cfg, progress->topics[i], progress->arena);
+        if (span_is_null(routes))
+            continue;
+        metric_add(METRIC_TIMEOUTS_FORCED, LABELS(progress->topics[i]), 0);
+        progress->routes[progress->topic_count] = routes;
+        progress->topics[progress->topic_count++] = progress->topics[i];
+    }
+    progress->sampler = broker_sampler_new(progress->topics, progress->topic_count);
+    return progress;
+}
+
+void progress_free(struct progress *progress)
+{
+    broker_sampler_free(progress->sampler);
+    arena_free(progress->arena);
+    free(progress);
+}
+
+struct broker_sampler *progress_sampler(const struct progress *progress)
+{
+    return progress->sampler;
+}
+
+static bool is_caught_up(const struct broker_topic_ends *topics, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        for (size_t p = 0; p < topics[i].end_count; p++)
+            if (topics[i].ends[p].end > 0 && topics[i].ends[p].position < topics[i].ends[p].end)
+                return false;
+    return true;
+}
+
+static void put_known(struct json_builder *b, struct json_node *object, const char *key,
+                      int64_t value)
+{
+    if (value >= 0)
+        json_put_integer(b, object, key, value);
+}
+
+/* `sample` is NULL if there is no new one. */
+static struct json_node *describe_topics(const struct progress *progress,
+                                         const struct broker_topic_ends *sample,
+                                         struct json_builder *b)
+{
+    struct json_node *topics = json_new_array(b);
+    for (size_t i = 0; i < progress->topic_count; i++) {
+        struct json_node *topic = json_new_object(b);
+        struct json_node *partitions = json_new_array(b);
+        json_put_text(b, topic, "topic", span_of(progress->topics[i]));
+        json_put_raw(b, topic, "routes", progress->routes[i]);
+        put_known(b, topic, "count", sample != NULL ? sample[i].count : -1);
+        for (size_t p = 0; sample != NULL && p < sample[i].end_count; p++) {
+            struct json_node *partition = json_new_object(b);
+            json_put_integer(b, partition, "partition", sample[i].ends[p].partition);
+            put_known(b, partition, "end", sample[i].ends[p].end);
+            put_known(b, partition, "position", sample[i].ends[p].position);
+            json_push(b, partitions, partition);
+        }
+        json_put_node(b, topic, "partitions", partitions);
+        json_push(b, topics, topic);
+    }
+    return topics;
+}
+
+static void log_forced(struct span reply, struct arena *arena)
+{
+    const struct json_value *document = NULL;
+    struct json_error error;
+    if (!json_parse(reply, NULL, arena, &document, &error))
+        return;
+    for (struct json_iter it = json_iter(json_get(document, "forced")); json_next(&it);) {
+        const char *topic = arena_dup_text(arena, json_text(json_get(it.value, "topic")));
+        metric_add(METRIC_TIMEOUTS_FORCED, LABELS(topic), 1);
+        log_event(LOG_WARN, "timeout.forced",
+                  LOG_SPAN("run_id", json_text(json_get(it.value, "run_id"))),
+                  LOG_TEXT("topic", topic),
+                  LOG_TEXT("detail", "the topic may hold an unread signal or event for this run"));
+    }
+}
+
+void progress_report(struct progress *progress, struct fence *fence)
+{
+    const struct pool *p = progress->pool;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    int64_t sample_us = 0;
+    const struct broker_topic_ends *sample =
+        broker_sampler_read(progress->sampler, arena, &sample_us);
+    int64_t now_us = clock_mono_us();
+    bool is_new = sample_us != progress->sample_us &&
+                  (now_us - sample_us >= SETTLE_US || is_caught_up(sample, progress->topic_count));
+    if (!fence_is_connected(fence) ||
+        (!is_new && progress->reported_us != 0 && now_us - progress->reported_us < QUIET_US))
+        return;
+    progress->reported_us = now_us;
+
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *report = json_new_object(b);
+    if (p->cfg->ingest.enabled)
+        json_put_node(b, report, "topics", describe_topics(progress, is_new ? sample : NULL, b));
+    if (is_new) {
+        progress->sample_us = sample_us;
+        json_put_integer(b, report, "at_ms",
+                         (pool_database_now_us(p) - (clock_mono_us() - sample_us)) / CLOCK_MS);
+    }
+    json_put_integer(b, report, "uptime_ms", (now_us - progress->started_us) / CLOCK_MS);
+    json_put_integer(b, report, "max_delay_ms", p->cfg->ingest.max_timeout_delay_ms);
+    const struct document_in in = {{json_build(b, report)}};
+    struct document_row *rows = NULL;
+    size_t n = 0;
+    enum outcome o = fence_call(fence, &record_intake, &in, NULL, arena, (void *)&rows, &n);
+    if (o == OUTCOME_OK && n == 1)
+        log_forced(rows->document.text, arena);
+    else if (!progress->failing && fence_is_connected(fence))
+        log_event(LOG_WARN, "ingest.report_failed", LOG_OUTCOME(o),
+                  LOG_TEXT("detail", fence_error(fence)));
+    progress->failing = o != OUTCOME_OK;
+}
+
+void progress_sleep_until(struct progress *progress, struct fence *fence, uint64_t wakes,
+                          int64_t deadline_us)
+{
+    while (deadline_us > clock_deadline_us(LOOK_US)) {
+        pool_sleep_until(progress->pool, wakes, clock_deadline_us(LOOK_US));
+        if (pool_wakes(progress->pool) != wakes)
+            return;
+        progress_report(progress, fence);
+    }
+    pool_sleep_until(progress->pool, wakes, deadline_us);
+}
