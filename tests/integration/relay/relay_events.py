@@ -14,18 +14,34 @@ QUICK = "[relay]\nlanes = 2\nshard_ttl_ms = 500"
 _turns = itertools.count()
 
 
-def task_of(house, shard):
-    """A new name of a task whose events are that shard's."""
+def partition_of(key, partitions):
+    """Where the relay's partitioner, murmur2, puts a record."""
+    def times(value):
+        return value * 0x5BD1E995 & 0xFFFFFFFF
+    data = key.encode()
+    whole, state = len(data) // 4 * 4, 0x9747B28C ^ len(data)
+    for at in range(0, whole, 4):
+        word = times(int.from_bytes(data[at:at + 4], "little"))
+        state = times(state) ^ times(word ^ word >> 24)
+    if data[whole:]:
+        state = times(state ^ int.from_bytes(data[whole:], "little"))
+    state = times(state ^ state >> 13)
+    return ((state ^ state >> 15) & 0x7FFFFFFF) % partitions
+
+
+def task_of(house, shard, partition):
+    """A new name of a task whose events are that shard's, and go to that partition of two."""
     while True:
         task = f"task-{uuid.uuid4().hex[:8]}"
-        if house.db.one("SELECT @schema@.shard_of('default', %s, %s)", task, SHARDS) == shard:
+        if partition_of(task, 2) == partition and house.db.one("SELECT @schema@.shard_of('default', %s, %s)", task, SHARDS) == shard:
             return task
 
 
 def runs(house, count, steps=3):
-    """Finished runs, each with some events of its own, of the shards in turn."""
+    """Finished runs, each with some events of its own, of the shards in turn. A shard's runs alternate between the partitions."""
     for n in range(count):
-        got = house.run_of(task_of(house, next(_turns) % SHARDS))
+        turn = next(_turns)
+        got = house.run_of(task_of(house, turn % SHARDS, turn // SHARDS % 2))
         for step in range(steps):
             [done] = house.db.commit(item(got, "test/1", checkpoint={"step": step}, events=[("step.done", {"step": step})]))
             assert done.outcome == "ok", done
