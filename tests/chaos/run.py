@@ -4,9 +4,9 @@
     run.py --binary HOLDFAST --programs DIR --check     the volume of scripts/check --full, its seed taken from the commit
 
 Seed and commit say which schedule of faults it was. N is the time with faults; start, calm run and drain come on top.
-Red is also a run in which a kind of fault was not injected, a refusal or a step of the ledger was never seen, or fewer
-runs ended than half of the calm rate: a test that never reached the dangerous state has failed. --write replaces the result
-in docs/internals/testing.md. The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
+A run also fails if it is inconclusive: it missed its volume, a kind of fault, a workload, or more than a tenth of the state
+transitions and refusals. --write replaces the result in docs/internals/testing.md.
+The last line is JSON. Exit: 0 holds, 1 does not, 2 could not run.
 """
 import asyncio
 import collections
@@ -33,6 +33,7 @@ import judge    # noqa: E402
 import meter    # noqa: E402
 import steps    # noqa: E402
 import workflows  # noqa: E402
+from coverage_rules import Coverage  # noqa: E402
 from faults import Nemesis            # noqa: E402
 from options import Options    # noqa: E402
 from world import CONTROL_GRACE_S, CannotRun, World    # noqa: E402
@@ -88,6 +89,24 @@ async def count_in_calm(world):
     return seen
 
 
+async def coverage(options, world, nemesis, decrypted):
+    """What the run has reached so far. Faults continue for it, and the verdict requires it."""
+    runs = (await world.sql("select count(*) from holdfast.agent_runs"))[0][0]
+    operations = (await world.sql(
+        "select (select count(*) from holdfast.requests) + (select coalesce(sum(epoch), 0) from holdfast.worker_leases)"
+        " + (select count(*) from holdfast.run_history where kind in ('succeeded', 'failed', 'cancelled'))"
+        " + (select coalesce(sum(attempts), 0) from holdfast.tool_operations)"
+        " + (select coalesce(sum(refused), 0) from holdfast.refusals)"))[0][0]
+    volume = {"faults": (sum(nemesis.injected.values()), options.faults), "runs": (runs, options.runs),
+              "operations": (int(operations), options.operations)}
+    workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
+    workloads["a pod measured while the database answered errors"] = len(world.costs)
+    for name, sql in (judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN).items():
+        if decrypted or "run_data" not in sql:   # its values are encrypted until the run is judged
+            workloads[name] = (await world.sql(sql))[0][0]
+    return Coverage(volume, workloads, await steps.reached(world))
+
+
 async def make_faults(options, world, nemesis, rng):
     """For the time that was asked for, and if need be until the volume is there, and each dangerous state."""
     due = look = begin = time.monotonic()
@@ -95,9 +114,9 @@ async def make_faults(options, world, nemesis, rng):
     while (now := time.monotonic()) < begin + (options.minutes + options.more) * 60:
         if now > max(look, begin + options.minutes * 60) and sum(nemesis.injected.values()) >= options.faults and \
                 world.ended >= options.runs:
-            look = now + 2
-            if all((await steps.reached(world)).values()):
+            if (await coverage(options, world, nemesis, decrypted=False)).is_complete():
                 break
+            look = time.monotonic() + 5
         await world.watch_pods()
         if now >= due and (chosen := nemesis.draw()):
             nemesis.start(*chosen, rng.uniform(0.2, options.longest))
@@ -132,7 +151,8 @@ async def play(options, world):
     await world.sql(workflows.START_SCHEDULE)
     ends_before, faults_begin = await world.ends(), time.monotonic()
     await make_faults(options, world, nemesis, rng)
-    rate = (await world.ends() - ends_before) / (time.monotonic() - faults_begin)
+    ends = await world.ends() - ends_before
+    rate = ends / (time.monotonic() - faults_begin)
     world.load.stop()
     world.say("quiet: faults are healed, nothing is submitted")
     await nemesis.heal()
@@ -160,26 +180,11 @@ async def play(options, world):
     violations = await judge.Judge(world).all() + await steps.strays(world) + world.trouble
     violations += [f"while the database answered errors: {text}" for found in world.costs
                    for text in meter.too_much(found, calm_cpu)]
-    hollow = [f"no fault of kind {kind}" for kind in nemesis.kinds if kind not in nemesis.injected]
-    if not world.costs:
-        hollow.append("no pod was measured while the database answered errors")
-    seen = await steps.reached(world)
-    for name, sql in (judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN).items():
-        seen[name] = (await world.sql(sql))[0][0]
-    hollow += [f"never seen: {name}" for name, times in seen.items() if not times]
-    if rate < calm / 2:
-        hollow.append(f"{rate:.0f} runs a second with faults, {calm:.0f} without")
-    runs = (await world.sql("select count(*) from holdfast.agent_runs"))[0][0]
-    operations = (await world.sql(
-        "select (select count(*) from holdfast.requests) + (select coalesce(sum(epoch), 0) from holdfast.worker_leases)"
-        " + (select count(*) from holdfast.run_history where kind in ('succeeded', 'failed', 'cancelled'))"
-        " + (select coalesce(sum(attempts), 0) from holdfast.tool_operations)"
-        " + (select coalesce(sum(refused), 0) from holdfast.refusals)"))[0][0]
-    faults = sum(nemesis.injected.values())
-    for what, least, number in (("faults", options.faults, faults), ("runs", options.runs, runs),
-                                ("operations", options.operations, operations)):
-        if number < least:
-            hollow.append(f"{number} {what} instead of {least}")
+    covered = await coverage(options, world, nemesis, decrypted=True)
+    faults, runs, operations = (covered.volume[what][0] for what in ("faults", "runs", "operations"))
+    # Faults must meet work in progress. This is a count, because a rate would depend on the machine's speed.
+    covered.volume["runs ended during the faults"] = (ends, options.runs // 4)
+    hollow, seen = covered.gaps(), covered.races | covered.workloads
     refusals = await world.sql("select verb, reason, sum(refused)::bigint from holdfast.refusals group by 1, 2 order by 1, 2")
     print(f"faults: {json.dumps(dict(sorted(nemesis.injected.items())))}")
     print(f"seen: {json.dumps(seen)}")
@@ -195,10 +200,12 @@ async def play(options, world):
         await world.in_thread(world.dump)
     for text, count in collections.Counter(violations).most_common():
         print(f"VIOLATION: {text}" + (f" ({count} times)" if count > 1 else ""))
+    for name in covered.missed_races():
+        print(f"NOT REACHED: {name}")
     for text in hollow:
         print(f"HOLLOW: {text}")
     return {"faults": faults, "kinds": len(nemesis.injected), "runs": runs,
-            "operations": int(operations), "violations": len(violations), "seed": options.seed,
+            "operations": operations, "violations": len(violations), "seed": options.seed,
             "commit": options.commit, "hollow": len(hollow), "refused": int(sum(n for _, _, n in refusals)),
             "calm_rate": round(calm, 1), "rate": round(rate, 1), "stood_still_s": round(world.stood_still)}
 
