@@ -20,6 +20,9 @@ LEASES_PER_POD, HEARTBEAT_S, CONNECTIONS_PER_POD = 1000, 5, 15
 # The example workload that the page describes.
 ACTIVE = (30_000, 300_000, 3_000_000)
 DURATION_S, STEPS, CALLS, EXECUTING = 600, 5, 2, 0.1
+# CPU milliseconds that bench/run cost measured at ordinary load, where batches are small (docs/reference/benchmarks.md).
+EMPTY_RUN_AT_20 = 23.5  # of PostgreSQL, the pod and Kafka together
+ONE_STEP_RUN_AT_100 = (5.1, 4.6, 5.1)  # of each of them
 
 Costs = dict[str, list[float]]
 
@@ -59,6 +62,16 @@ def unit_costs(options: argparse.Namespace) -> Costs:
         return costs | {"Lease renewal": renewal_cost(system)}
 
 
+def at_ordinary_load(batched: Costs) -> Costs:
+    """Replaces the CPU costs for a pod that gets about 20 runs a second. Renewals are batched at any load."""
+    costs = {unit: list(cost) for unit, cost in batched.items()}
+    for column, measured in enumerate(ONE_STEP_RUN_AT_100[:2]):
+        costs["Run"][column] = EMPTY_RUN_AT_20 * measured / sum(ONE_STEP_RUN_AT_100)
+        for unit in ("Recorded step", "Tool call"):
+            costs[unit][column] *= measured / (batched["Run"][column] + batched["Recorded step"][column])
+    return costs
+
+
 def two_digits(value: float) -> str:
     return f"{float(f'{value:.2g}'):,g}"
 
@@ -86,15 +99,22 @@ def estimate(costs: Costs, active: int) -> dict[str, str]:
     }
 
 
-def measure(options: argparse.Namespace) -> int:
-    costs = unit_costs(options)
-    estimates = [estimate(costs, active) for active in ACTIVE]
+def tables(costs: Costs) -> dict[str, str]:
+    """The page's tables, by their first heading."""
+    ordinary = at_ordinary_load(costs)
+    estimates = [estimate(ordinary, active) for active in ACTIVE]
     rows = [[name, *(each[name] for each in estimates)] for name in estimates[0]]
-    tables = {
+    cpu = [[unit, *map(two_digits, cost[:2])] for unit, cost in ordinary.items()]
+    return {
         "Unit": report.table(["Unit", *COLUMNS], [[unit, *map(two_digits, cost)] for unit, cost in costs.items()]),
+        "At 20 runs/s per pod": report.table(["At 20 runs/s per pod", *COLUMNS[:2]], cpu),
         "Active runs": report.table(["Active runs", *(f"{active:,}" for active in ACTIVE)], rows),
     }
-    for heading, table in tables.items():
+
+
+def measure(options: argparse.Namespace) -> int:
+    costs = unit_costs(options)
+    for heading, table in tables(costs).items():
         print(table, end="\n\n")
         if options.write:
             PAGE.write_text(re.sub(rf"^\| {heading} \|.*(\n\|.*)*", table, PAGE.read_text(), flags=re.M))
