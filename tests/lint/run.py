@@ -32,6 +32,8 @@ JAVA_FORMAT = (
 
 
 def language(path):
+    if path.startswith("schemas/sql/") and path.endswith(".sql"):
+        return "sql"
     if Path(path).suffix:
         return LANGUAGES.get(Path(path).suffix)
     with open(path, "rb") as file:
@@ -155,6 +157,8 @@ def lint(options):
         commands += js_commands(files["js"])
     if files["go"]:
         commands += go_commands(files["go"])
+    if files["sql"]:
+        commands.append([sys.executable, "-m", "tests.lint.sql", *files["sql"]])
     if files["c"]:
         commands += c_commands(files["c"], everything, not options.no_analyzer)
     with ThreadPoolExecutor(os.cpu_count()) as pool:
