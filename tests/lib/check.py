@@ -231,6 +231,15 @@ def postgres_stage(version, full, selection):
     return stage
 
 
+def newest_runtimes_stage():
+    deps = pathlib.Path(os.environ.get("HOLDFAST_DEPS", f"{ROOT}/.deps")).resolve()
+    stage = Stage("sdk newest", f"{deps}/newest-python/venv/bin/python -m pytest -q --tb=short "
+                  "-m 'not servers and not go and not java' tests/sdk", count=count_summary, limit=2400, full=True,
+                  environment={"PATH": f"{deps}/newest-node/bin{os.pathsep}{os.environ['PATH']}"})
+    stage.available = all((deps / name / "installed").exists() for name in ("newest-python", "newest-node"))
+    return stage
+
+
 def stages(full):
     asan = {"HOLDFAST_BUILD": os.path.join(ROOT, "build", "asan"),
             "HOLDFAST_TEST_BINARY": os.path.join(ROOT, "build", "asan", "cli", "holdfast-test"),
@@ -269,6 +278,7 @@ def stages(full):
               ["build asan"], count_tap, 900, environment=asan, slots=2),
         Stage("unit asan", unit("asan"), ["build asan"], count_cmocka, 900, environment=asan),
         *(postgres_stage(version, full, selection) for version in (16, 17, 18)),
+        newest_runtimes_stage(),
         Stage("unit tsan", unit("tsan"), ["build tsan"], count_cmocka, 1200, full=True),
         Stage("threads", f"{PYTHON} tests/scenario/run.py --binary build/tsan/cli/holdfast-test {THREADS}", ["build tsan"],
               count_summary, 1200, environment={"HOLDFAST_BUILD": os.path.join(ROOT, "build", "tsan")}, full=True),
@@ -339,7 +349,7 @@ def main():
     picked = [stage for stage in ALL.values() if stage.name in chosen and (stage.available or arguments.only)]
     run(list(picked))
     for name in sorted(chosen - {stage.name for stage in picked}):
-        say(f"== {name}: skipped, because scripts/deps could not install its server with micromamba")
+        say(f"== {name}: skipped, because scripts/deps could not install what it needs with micromamba")
     print(f"\n{'stage':16} {'passed':>7} {'failed':>7} {'seconds':>8} {'CPU':>6}")
     for stage in picked:
         print(f"{stage.name:16} {stage.passed:7} {stage.failed:7} {stage.seconds:8.0f} {stage.cpu:6.0f}")

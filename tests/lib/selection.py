@@ -31,6 +31,11 @@ def pytest_pycollect_makeitem():
     return made
 
 
+def pytest_itemcollected(item):
+    if {"build", "kafka", "postgres", "redis"} & set(getattr(item, "fixturenames", ())):
+        item.add_marker(pytest.mark.servers)
+
+
 class Durations:
     def __init__(self, path):
         self.path, self.seconds = path, collections.Counter()

@@ -19,17 +19,17 @@ CARD = "4242-0000-1111"
 
 
 @pytest.mark.parametrize(
-    "words", [["./..."], pytest.param(["-race", ".", "./holdfasttest"], marks=pytest.mark.full)], ids=["plain", "race"]
+    "words", [["./..."], pytest.param(["-race", "./..."], marks=pytest.mark.full)], ids=["plain", "race"]
 )
 def test_unit_tests_and_examples(words):
     printed = run("go", "test", "-count=1", "-vet=off", *words, cwd=ROOT / "sdk/go")
     assert printed.count("ok ") >= 2
 
 
-@pytest.fixture(scope="module")
-def client_tests(tmp_path_factory):
+@pytest.fixture(scope="module", params=["plain", pytest.param("race", marks=pytest.mark.full)])
+def client_tests(request, tmp_path_factory):
     binary = tmp_path_factory.mktemp("client") / "test"
-    run("go", "test", "-c", "-vet=off", "-o", binary, cwd=MODULE / "clienttest")
+    run("go", "test", "-c", f"-race={request.param == 'race'}", "-vet=off", "-o", binary, cwd=MODULE / "clienttest")
 
     def execute(skip, **environment):
         printed = run(
