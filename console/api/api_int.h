@@ -100,11 +100,7 @@ void api_log_refusal(struct api_call *call, struct api_refusals *refusals,
 // request.c. Sets operation, params and body.
 MUST_CHECK bool api_parse_request(struct api_call *call);
 
-// validate.c. Returns what is wrong with the value, or NULL. Writes no response.
-const char *api_validate(const struct json_value *spec, const struct json_value *schema,
-                         const struct json_value *value, const char *name, struct arena *arena);
-
-// Names a request schema of the document that api_validate() would not enforce fully, or is NULL.
+// check_spec.c. Names a request schema of the document that may not be enforced fully, or is NULL.
 const char *api_check_spec(const struct json_value *spec, struct arena *arena);
 
 // routes.c. Runs the operation with call->admin and writes the response.

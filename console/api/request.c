@@ -3,6 +3,8 @@
 
 #include <strings.h>
 
+#include "schemas/codec/json_schema.h"
+
 enum { MAX_ARGUMENTS = 64 };
 
 // Matches a path against a template with at most one {parameter}, which is returned undecoded.
@@ -65,7 +67,7 @@ static bool find_operation(struct api_call *call, struct http_argument *ret_para
 static bool check(struct api_call *call, const struct json_value *schema,
                   const struct json_value *value, const char *name)
 {
-    const char *error = api_validate(call->spec, schema, value, name, call->arena);
+    const char *error = json_schema_request_problem(call->spec, schema, value, name, call->arena);
     return error == NULL || api_problem(call, 400, "invalid", "%s", error);
 }
 

@@ -1,11 +1,14 @@
 #include "schemas/codec/json_schema.h"
 
+#include "base/text.h"
+#include "base/uuid.h"
 #include "schemas/codec/canon.h"
 
 enum { MAX_DEPTH = 4 * JSON_MAX_DEPTH, MAX_CHECKS = 1000000 };
 
 struct checker {
     const struct json_value *root;
+    const struct json_value *request; /* the whole value, if it is part of an API request */
     struct arena *arena;
     int depth, checks;
 };
@@ -13,7 +16,8 @@ struct checker {
 static const char *check(struct checker *c, const struct json_value *schema,
                          const struct json_value *value, const char *path);
 
-static bool has_type(const struct json_value *value, const struct json_value *type)
+static bool has_type(const struct checker *c, const struct json_value *value,
+                     const struct json_value *type)
 {
     static const char *const names[] = {
         [JSON_NULL] = "null",     [JSON_BOOL] = "boolean", [JSON_NUMBER] = "number",
@@ -21,7 +25,8 @@ static bool has_type(const struct json_value *value, const struct json_value *ty
     const double safe = (double)JSON_SAFE_INTEGER;
     int64_t n;
     if (span_eq_text(json_text(type), "integer"))
-        return json_integer(value, &n) || json_number(value) > safe || json_number(value) < -safe;
+        return json_integer(value, &n) ||
+               (c->request == NULL && (json_number(value) > safe || json_number(value) < -safe));
     return span_eq_text(json_text(type), names[json_kind(value)]);
 }
 
@@ -37,9 +42,9 @@ static const char *check_kind(const struct checker *c, const struct json_value *
 {
     const struct json_value *type = json_get(schema, "type"), *constant = json_get(schema, "const");
     const struct json_value *choices = json_get(schema, "enum");
-    bool typed = type == NULL || has_type(value, type), listed = choices == NULL;
+    bool typed = type == NULL || has_type(c, value, type), listed = choices == NULL;
     for (struct json_iter it = json_iter(type); json_next(&it);)
-        typed |= has_type(value, it.value);
+        typed |= has_type(c, value, it.value);
     for (struct json_iter it = json_iter(choices); !listed && json_next(&it);)
         listed = equal(it.value, value, c->arena);
     if (!typed)
@@ -50,16 +55,20 @@ static const char *check_kind(const struct checker *c, const struct json_value *
                             json_write(choices, c->arena).p);
     if (constant != NULL && !equal(constant, value, c->arena))
         return arena_printf(c->arena, "%s must be %s", path, json_write(constant, c->arena).p);
+    struct uuid id;
+    if (c->request != NULL && span_eq_text(json_text(json_get(schema, "format")), "uuid") &&
+        !uuid_parse(json_text(value), &id))
+        return arena_printf(c->arena, "%s must be a UUID", path);
     return NULL;
 }
 
 static const char *check_bounds(const struct checker *c, const struct json_value *schema,
                                 const struct json_value *value, const char *path)
 {
-    static const char *const keywords[JSON_OBJECT + 1][2] = {
-        [JSON_NUMBER] = {"minimum", "maximum"},
-        [JSON_STRING] = {"minLength", "maxLength"},
-        [JSON_ARRAY] = {"minItems", "maxItems"}};
+    static const char *const keywords[JSON_OBJECT + 1][3] = {
+        [JSON_NUMBER] = {"minimum", "maximum", ""},
+        [JSON_STRING] = {"minLength", "maxLength", "the length of "},
+        [JSON_ARRAY] = {"minItems", "maxItems", "the number of items in "}};
     const char *const *bounds = keywords[json_kind(value)];
     double size = json_number(value) + (double)json_count(value);
     struct span text = json_text(value);
@@ -69,8 +78,8 @@ static const char *check_bounds(const struct checker *c, const struct json_value
         const struct json_value *bound = json_get(schema, bounds[i]);
         if (json_is(bound, JSON_NUMBER) &&
             (i == 0 ? size < json_number(bound) : size > json_number(bound)))
-            return arena_printf(c->arena, "%s violates %s %s", path, bounds[i],
-                                json_write(bound, c->arena).p);
+            return arena_printf(c->arena, "%s%s must be at %s %s", bounds[2], path,
+                                i == 0 ? "least" : "most", json_write(bound, c->arena).p);
     }
     return NULL;
 }
@@ -87,22 +96,31 @@ static const struct json_value *schema_of_part(const struct json_value *schema,
     return json_get(schema, is_item ? "items" : "additionalProperties");
 }
 
+static const char *field_path(const struct checker *c, const struct json_value *object,
+                              const char *path, struct span key)
+{
+    char *field = object == c->request ? arena_printf(c->arena, "%.100s", key.p)
+                                       : arena_printf(c->arena, "%.200s.%.100s", path, key.p);
+    text_make_utf8(field);
+    return field;
+}
+
 static const char *check_parts(struct checker *c, const struct json_value *schema,
                                const struct json_value *value, const char *path)
 {
     for (struct json_iter it = json_iter(json_get(schema, "required")); json_next(&it);) {
         struct span key = json_text(it.value);
         if (json_is(value, JSON_OBJECT) && !span_is_null(key) && json_get_span(value, key) == NULL)
-            return arena_printf(c->arena, "%s.%s is required", path, key.p);
+            return arena_printf(c->arena, "%s is required", field_path(c, value, path, key));
     }
     const char *problem = NULL;
     for (struct json_iter it = json_iter(value); problem == NULL && json_next(&it);) {
         const struct json_value *inner = schema_of_part(schema, &it);
         if (inner != NULL)
-            problem = check(c, inner, it.value,
-                            span_is_null(it.key)
-                                ? arena_printf(c->arena, "%.200s[%zu]", path, it.index)
-                                : arena_printf(c->arena, "%.200s.%.100s", path, it.key.p));
+            problem =
+                check(c, inner, it.value,
+                      span_is_null(it.key) ? arena_printf(c->arena, "%.200s[%zu]", path, it.index)
+                                           : field_path(c, value, path, it.key));
     }
     return problem;
 }
@@ -159,5 +177,14 @@ const char *json_schema_problem(const struct json_value *schema, const struct js
                                 const char *name, struct arena *arena)
 {
     struct checker c = {.root = schema, .arena = arena};
+    return check(&c, schema, value, name);
+}
+
+const char *json_schema_request_problem(const struct json_value *document,
+                                        const struct json_value *schema,
+                                        const struct json_value *value, const char *name,
+                                        struct arena *arena)
+{
+    struct checker c = {.root = document, .request = value, .arena = arena};
     return check(&c, schema, value, name);
 }

@@ -33,9 +33,11 @@ static void each_keyword_accepts_and_refuses(void **state)
         {"{'required':['id']}", "{'id':null}", "{}", "r.id is required"},
         {"{'properties':{'a':true},'additionalProperties':false}", "{'a':1}", "{'b':1}",
          "r.b is not allowed"},
-        {"{'prefixItems':[{}],'items':{'minimum':0}}", "[-1,0]", "[0,-1]", "r[1] violates minimum"},
-        {"{'maxLength':1,'maximum':0}", "'\xc3\xa9'", "'ab'", "r violates maxLength 1"},
-        {"{'anyOf':[{'minItems':1,'type':'array'},{'type':'null'}]}", "null", "[]", "r violates"},
+        {"{'prefixItems':[{}],'items':{'minimum':0}}", "[-1,0]", "[0,-1]",
+         "r[1] must be at least 0"},
+        {"{'maxLength':1,'maximum':0}", "'\xc3\xa9'", "'ab'", "the length of r must be at most 1"},
+        {"{'anyOf':[{'minItems':1,'type':'array'},{'type':'null'}]}", "null", "[]",
+         "the number of"},
         {"{'allOf':[{'$ref':'#/$defs/n'}],'$defs':{'n':{'type':'array','items':{'$ref':'#'}}}}",
          "[[[]]]", "[[1]]", "r[0][0] must be of type"},
         {"{'items':{'$ref':'#/items'},'format':7}", "[]", "[1]", "the schema is circular"},
@@ -48,6 +50,32 @@ static void each_keyword_accepts_and_refuses(void **state)
         const char *problem = json_schema_problem(schema, parse(cases[i][2], arena), "r", arena);
         assert_non_null(problem);
         assert_memory_equal(problem, cases[i][3], strlen(cases[i][3]));
+    }
+}
+
+static void a_request_needs_exact_integers_and_uuids(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {"{'n':1,'in':{'id':'00000000-0000-0000-0000-000000000001'}}", ""},
+        {"[]", "the body must be of type \"object\", not "},
+        {"{}", "n is required"},
+        {"{'n':12345678901234567890}", "n must be of type \"integer\""},
+        {"{'n':1,'in':{'id':'7'}}", "in.id must be a UUID"},
+        {"{'n':1,'typo':1}", "typo is not allowed"},
+    };
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *document =
+        parse("{'body':{'type':'object','required':['n'],'additionalProperties':false,'properties':"
+              "{'n':{'type':'integer'},'in':{'properties':{'id':{'format':'uuid'}}}}}}",
+              arena);
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        const char *problem =
+            json_schema_request_problem(document, parse("{'$ref':'#/body'}", arena),
+                                        parse(cases[i][0], arena), "the body", arena);
+        assert_int_equal(problem == NULL, i == 0);
+        if (problem != NULL)
+            assert_true(span_starts_with(span_of(problem), span_of(cases[i][1])));
     }
 }
 
@@ -125,6 +153,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_keyword_accepts_and_refuses),
         cmocka_unit_test(a_retry_forgets_only_what_a_patch_guarded),
+        cmocka_unit_test(a_request_needs_exact_integers_and_uuids),
         cmocka_unit_test(a_rewind_forgets_the_step_and_what_began_later),
         cmocka_unit_test(an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to),
     };
