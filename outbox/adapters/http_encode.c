@@ -1,22 +1,9 @@
 #include "outbox/adapters/http_encode_int.h"
 
+#include "base/url.h"
 #include "schemas/codec/json.h"
 
 enum { MAX_URL_BYTES = 16 * 1024, MAX_FORM_BYTES = 4 * 1024 * 1024 };
-
-void url_add_escaped(struct text *t, struct span value)
-{
-    static const char plain[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
-    static const char hex[] = "0123456789ABCDEF";
-    for (size_t i = 0; i < value.n; i++) {
-        unsigned char c = (unsigned char)value.p[i];
-        if (c != '\0' && strchr(plain, c) != NULL)
-            text_add_char(t, (char)c);
-        else
-            text_add(t, (char[]){'%', hex[c >> 4U], hex[c & 15U]}, 3);
-    }
-}
 
 // Encoding "/" is not enough: some servers decode a path before they resolve "." and "..".
 static bool url_stays_in_path(struct span value)

@@ -14,7 +14,4 @@ struct http_encoded {
 const char *http_encode(const struct config_tool *tool, struct span request, struct arena *arena,
                         struct http_encoded *ret);
 
-// Appends `value` with every byte percent-encoded except RFC 3986's unreserved characters.
-void url_add_escaped(struct text *t, struct span value);
-
 #endif

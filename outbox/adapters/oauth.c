@@ -8,16 +8,13 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "outbox/adapters/adapter.h"
-#include "outbox/adapters/http_encode_int.h"
-#include "schemas/protect/seal.h"
+#include "schemas/messages/oauth_token.h"
 
 enum {
     TIMEOUT_MS = 10000,
     RETRY_MS = 1000,
     RETRY_MAX_MS = 30000,
     MAX_RESPONSE_BYTES = 65536,
-    DEFAULT_LIFETIME_S = 3600,
-    MAX_LIFETIME_S = 86400,
 };
 
 struct token {
@@ -41,28 +38,6 @@ struct oauth {
     size_t n;
     struct token tokens[];
 };
-
-static int64_t lifetime_us(const struct json_value *expires_in, struct arena *arena)
-{
-    double seconds = json_is(expires_in, JSON_STRING)
-                         ? strtod(arena_dup_text(arena, json_text(expires_in)), NULL)
-                         : json_number(expires_in);
-    if (!(seconds >= 1))
-        seconds = DEFAULT_LIFETIME_S;
-    return (seconds < MAX_LIFETIME_S ? (int64_t)seconds : MAX_LIFETIME_S) * CLOCK_SECOND;
-}
-
-// Only standard error codes are repeated: other parts of the response may echo the secret.
-static const char *error_code(struct span error)
-{
-    static const char *const codes[] = {
-        "invalid_request",     "invalid_client",         "invalid_grant", "invalid_scope",
-        "unauthorized_client", "unsupported_grant_type", "invalid_target"};
-    for (size_t i = 0; i < COUNT_OF(codes); i++)
-        if (span_eq_text(error, codes[i]))
-            return codes[i];
-    return "no access_token";
-}
 
 // Some providers omit token_type. Another type, such as DPoP, needs more than sending the token.
 static bool is_usable_type(const struct token *t, struct span type)
@@ -89,21 +64,17 @@ static void note_failure(struct token *t, const struct http_answer *answer, cons
 static void on_response(void *opaque, const struct http_answer *answer)
 {
     struct token *t = opaque;
-    const struct json_value *body = NULL;
-    struct json_error error;
-    if (answer->fault != HTTP_FAULT_NONE ||
-        !json_parse(answer->body, NULL, t->request, &body, &error))
-        body = NULL;
-    struct span value = json_text(json_get(body, "access_token"));
+    struct oauth_response response = oauth_response_of(
+        answer->status, answer->fault == HTTP_FAULT_NONE ? answer->body : SPAN_LIT(""), t->request);
     LOCK_SCOPE(&t->oauth->lock);
-    if (answer->status / 100 != 2 || value.n == 0) {
-        note_failure(t, answer, error_code(json_text(json_get(body, "error"))));
-    } else if (!is_usable_type(t, json_text(json_get(body, "token_type")))) {
+    if (response.problem != NULL) {
+        note_failure(t, answer, response.problem);
+    } else if (!is_usable_type(t, response.type)) {
         note_failure(t, answer, "token_type is neither Bearer nor the tool's credential_prefix");
     } else {
-        int64_t lifetime = lifetime_us(json_get(body, "expires_in"), t->request);
+        int64_t lifetime = response.lifetime_s * CLOCK_SECOND;
         text_reset(&t->value);
-        text_add_span(&t->value, value);
+        text_add_span(&t->value, response.token);
         t->received_us = clock_mono_us();
         t->expires_us = t->received_us + lifetime;
         t->renew_us = t->expires_us - lifetime / 4;
@@ -111,23 +82,6 @@ static void on_response(void *opaque, const struct http_answer *answer)
     }
     arena_drop(&t->request);
     condition_broadcast(&t->oauth->fetched);
-}
-
-static void add_field(struct text *form, const char *name, const char *value)
-{
-    if (value[0] != '\0') {
-        text_addf(form, "&%s=", name);
-        url_add_escaped(form, span_of(value));
-    }
-}
-
-static const char *basic_authorization(const char *id, const char *secret, struct arena *arena)
-{
-    struct text pair CLEANUP(text_free) = TEXT_EMPTY;
-    url_add_escaped(&pair, span_of(id));
-    text_add_char(&pair, ':');
-    url_add_escaped(&pair, span_of(secret));
-    return arena_printf(arena, "Basic %s", to_base64(text_span(&pair), arena).p);
 }
 
 // MCP requires the server's address, and RFC 8707 forbids a fragment in it.
@@ -145,28 +99,25 @@ static void fetch(struct token *t)
     const struct config_tool *tool = t->tool;
     t->request = arena_new();
     const char *secret = config_tool_credential(tool, t->request);
-    struct http_header headers[4] = {{"Content-Type", "application/x-www-form-urlencoded"},
-                                     {"Accept", "application/json"},
-                                     {"User-Agent", "holdfast/" HOLDFAST_VERSION}};
-    size_t headers_n = 3;
-    struct text form CLEANUP(text_free) = TEXT_EMPTY;
-    text_add_str(&form, "grant_type=client_credentials");
-    add_field(&form, "scope", tool->oauth_scope);
-    add_field(&form, "audience", tool->oauth_audience);
-    add_field(&form, "resource", resource_of(tool, t->request));
-    if (tool->oauth_auth == OAUTH_BASIC && secret[0] != '\0') {
-        headers[headers_n++] = (struct http_header){
-            "Authorization", basic_authorization(tool->oauth_client_id, secret, t->request)};
-    } else {
-        add_field(&form, "client_id", tool->oauth_client_id);
-        add_field(&form, "client_secret", secret);
-    }
+    const struct oauth_client client = {
+        .id = tool->oauth_client_id,
+        .secret = secret,
+        .scope = tool->oauth_scope,
+        .audience = tool->oauth_audience,
+        .resource = resource_of(tool, t->request),
+        .basic = tool->oauth_auth == OAUTH_BASIC && secret[0] != '\0',
+    };
+    struct oauth_request post = oauth_request_of(&client, t->request);
+    const struct http_header headers[] = {{"Content-Type", OAUTH_CONTENT_TYPE},
+                                          {"Accept", "application/json"},
+                                          {"User-Agent", "holdfast/" HOLDFAST_VERSION},
+                                          {"Authorization", post.authorization}};
     const struct http_request request = {
         .method = "POST",
         .url = tool->oauth_token_url,
         .headers = headers,
-        .headers_n = headers_n,
-        .body = arena_dup(t->request, text_span(&form)),
+        .headers_n = COUNT_OF(headers) - (post.authorization == NULL ? 1 : 0),
+        .body = post.form,
         .connect_timeout_ms = tool->connect_timeout_ms,
         .timeout_ms = TIMEOUT_MS,
         .send_before_us = CLOCK_FOREVER,

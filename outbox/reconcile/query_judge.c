@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "outbox/adapters/http_encode_int.h"
+#include "base/url.h"
 #include "schemas/codec/canon.h"
 
 const char *finding_word(enum finding finding)

@@ -1,10 +1,11 @@
 #include "pool/ingest/registry_fetch_int.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/url.h"
 #include "config/secret.h"
+#include "schemas/messages/oauth_token.h"
 #include "schemas/protect/seal.h"
 
 enum {
@@ -56,13 +57,7 @@ static PRINTF_LIKE(3, 4) void give_up(struct fetch *f, enum fetch_result result,
 static const char *escaped(struct span text, struct arena *arena)
 {
     struct text out CLEANUP(text_free) = TEXT_EMPTY;
-    for (size_t i = 0; i < text.n; i++) {
-        unsigned char c = (unsigned char)text.p[i];
-        if (isalnum(c) || c == '-' || c == '.' || c == '_')
-            text_add_char(&out, (char)c);
-        else
-            text_addf(&out, "%%%02X", c);
-    }
+    url_add_escaped(&out, text);
     return arena_dup_text(arena, text_span(&out));
 }
 
@@ -94,7 +89,7 @@ static void request(struct fetch *f, const char *url, const char *form, http_don
     if (f->authorization != NULL)
         headers[n++] = (struct http_header){"Authorization", f->authorization};
     if (form != NULL)
-        headers[n++] = (struct http_header){"Content-Type", "application/x-www-form-urlencoded"};
+        headers[n++] = (struct http_header){"Content-Type", OAUTH_CONTENT_TYPE};
     struct span item;
     for (const char *list = r->headers; form == NULL && config_next_item(&list, &item);) {
         char *name = arena_dup_text(f->arena, item), *value = strchr(name, '=') + 1;
@@ -250,12 +245,12 @@ static void get_schema(struct fetch *f)
 static void on_token(void *opaque, const struct http_answer *answer)
 {
     struct fetch *f = opaque;
-    struct span token = json_text(json_get(parse_body(f, answer), "access_token"));
-    if (answer->status != 200 || token.n == 0) {
+    struct oauth_response response = oauth_response_of(answer->status, answer->body, f->arena);
+    if (answer->fault != HTTP_FAULT_NONE || response.problem != NULL) {
         request_failed(f, answer);
         return;
     }
-    f->authorization = arena_printf(f->arena, "Bearer %s", token.p);
+    f->authorization = arena_printf(f->arena, "Bearer %s", response.token.p);
     get_schema(f);
 }
 
@@ -279,13 +274,11 @@ void fetch_start(const struct config *cfg, struct http_client *http, struct span
         give_up(f, FETCH_FAILED, "schema_registry.url is not set");
     } else if (*r->oauth_token_url) {
         /* Schemas are fetched too rarely for a cached token to be worth its renewal. */
-        f->authorization =
-            basic(escaped(span_of(r->username), arena), escaped(span_of(password), arena), arena);
-        request(f, r->oauth_token_url,
-                arena_printf(arena, "grant_type=client_credentials%s%s",
-                             *r->oauth_scope ? "&scope=" : "",
-                             escaped(span_of(r->oauth_scope), arena)),
-                on_token);
+        const struct oauth_client client = {
+            .id = r->username, .secret = password, .scope = r->oauth_scope, .basic = true};
+        struct oauth_request post = oauth_request_of(&client, arena);
+        f->authorization = post.authorization;
+        request(f, r->oauth_token_url, arena_dup_text(arena, post.form), on_token);
     } else {
         if (*r->username)
             f->authorization = basic(r->username, password, arena);
