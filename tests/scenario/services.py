@@ -2,6 +2,7 @@
 import os
 import re
 import socket
+import tempfile
 
 import stack
 from clock import Clock
@@ -26,7 +27,10 @@ class Services:
     def __init__(self, directory, binary):
         self.binary = binary
         self.clock = Clock()
-        self.stack = stack.Stack("pg", "kafka", folder=os.path.join(directory, "stack"), pg={"clock": self.clock})
+        # Most of the broker's CPU time goes into creating and syncing the files of each scenario's topics.
+        self.kafka_data = tempfile.TemporaryDirectory(prefix="holdfast-kafka-", dir=stack.memory_folder())
+        self.stack = stack.Stack("pg", "kafka", folder=os.path.join(directory, "stack"), pg={"clock": self.clock},
+                                 kafka={"settings": {"log.dirs": self.kafka_data.name}})
         self.redis_servers, self.templates = {}, {}
         self.psql = os.path.join(stack.Postgres.bindir(), "psql")
 
@@ -39,6 +43,7 @@ class Services:
             server.close()
         self.stack.kafka.discard()
         self.stack.close()
+        self.kafka_data.cleanup()
         self.clock.close()
 
     def template(self, binary):
