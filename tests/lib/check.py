@@ -234,7 +234,7 @@ def postgres_stage(version, full, selection):
 def newest_runtimes_stage():
     deps = pathlib.Path(os.environ.get("HOLDFAST_DEPS", f"{ROOT}/.deps")).resolve()
     stage = Stage("sdk newest", f"{deps}/newest-python/venv/bin/python -m pytest -q --tb=short "
-                  "-m 'not servers and not go and not java' tests/sdk", count=count_summary, limit=2400, full=True,
+                  "--no-servers -m 'not full and not go and not java' tests/sdk", count=count_summary, limit=2400, full=True,
                   environment={"PATH": f"{deps}/newest-node/bin{os.pathsep}{os.environ['PATH']}"})
     stage.available = all((deps / name / "installed").exists() for name in ("newest-python", "newest-node"))
     return stage

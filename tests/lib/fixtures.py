@@ -14,7 +14,7 @@ from tests.lib.stack import ROOT
 
 
 @pytest.fixture(scope="session")
-def build():
+def build(_servers):
     folder = os.environ.get("HOLDFAST_BUILD", os.path.join(ROOT, "build", "debug"))
     if not os.path.isdir(folder):
         pytest.fail(f"{folder} is not there: build first, or set HOLDFAST_BUILD")
@@ -22,7 +22,7 @@ def build():
 
 
 @pytest.fixture(scope="session")
-def kafka():
+def kafka(_servers):
     # Most of the broker's CPU time goes into creating and syncing the files of each test's topics.
     with (
         tempfile.TemporaryDirectory(prefix="holdfast-kafka-", dir=stack.memory_folder()) as data,
@@ -32,14 +32,14 @@ def kafka():
 
 
 @pytest.fixture(scope="session")
-def postgres():
+def postgres(_servers):
     # Autovacuum would visit the database of every finished test once a minute.
     with stack.Postgres(settings={"autovacuum_naptime": "1d"}) as server:
         yield server
 
 
 @pytest.fixture(scope="session")
-def redis():
+def redis(_servers):
     with stack.Redis() as server:
         yield server
 

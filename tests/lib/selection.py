@@ -31,9 +31,11 @@ def pytest_pycollect_makeitem():
     return made
 
 
-def pytest_itemcollected(item):
-    if {"build", "kafka", "postgres", "redis"} & set(getattr(item, "fixturenames", ())):
-        item.add_marker(pytest.mark.servers)
+@pytest.fixture(scope="session")
+def _servers(pytestconfig):
+    """A dependency of every server's fixture. A marker would miss the tests that request one while they run."""
+    if pytestconfig.option.no_servers:
+        pytest.skip("needs a server")
 
 
 class Durations:
@@ -50,6 +52,7 @@ class Durations:
 
 
 def pytest_addoption(parser):
+    parser.addoption("--no-servers", action="store_true", help="skip the tests that need the binary or a server")
     parser.addoption("--durations-file", type=Path, help="write each test's seconds, including fixtures, to this file")
 
 
