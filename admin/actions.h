@@ -46,6 +46,11 @@ struct span admin_preview_code(struct span selection, struct arena *arena);
 struct admin_reply admin_pause(struct admin *a, struct admin_actor who, bool is_tool,
                                struct span name, bool paused);
 
+// Replays signals of a task, or sets waiting ones aside. `request` has task_id, and optionally
+// tenant_id, signal_ids, run_id and reason. Returns {"outcome", "detail", "moved", "run_id"}.
+struct admin_reply admin_move_signals(struct admin *a, struct admin_actor who, bool replay,
+                                      const struct json_value *request);
+
 // Sends a dead letter, or `corrected` if not NULL, to its original topic, and waits five seconds
 // for the outcome. Repeating a replay that succeeded gives OUTCOME_DUPLICATE.
 struct admin_reply admin_replay(struct admin *a, struct span id,

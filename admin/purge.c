@@ -7,7 +7,7 @@
 #include "fence/calls/retention.h"
 #include "fence/streams/erase.h"
 
-static const char *const reasons[] = {"active", "unsettled", "recent", "related"};
+static const char *const reasons[] = {"active", "unsettled", "recent", "related", "signals"};
 
 struct purge {
     struct admin *admin;

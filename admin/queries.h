@@ -10,6 +10,7 @@ struct admin_reply admin_runs(struct admin *a, const struct json_value *query);
 struct admin_reply admin_operations(struct admin *a, const struct json_value *query);
 struct admin_reply admin_failed_compensations(struct admin *a, const struct json_value *query);
 struct admin_reply admin_actions(struct admin *a, const struct json_value *query);
+struct admin_reply admin_signals(struct admin *a, const struct json_value *query);
 struct admin_reply admin_events(struct admin *a, const struct json_value *query);
 struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *query);
 

@@ -17,7 +17,8 @@ struct rekey {
 };
 
 // Values that become signals come before "signal", because their ciphertext is copied.
-static const char *const parts[] = {"input",          "output",      "failure",  "checkpoint",
+static const char *const parts[] = {"start_input", // before "input", likewise
+                                    "input",          "output",      "failure",  "checkpoint",
                                     "request",        "result",      "evidence", "waiting_payload",
                                     "waiting_record", "keyed_event", "signal",   "event",
                                     "journal",        "schedule",    "reason"};

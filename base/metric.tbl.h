@@ -69,6 +69,8 @@ METRIC(GAUGE, OUTBOX_OLDEST_AGE, "holdfast_outbox_oldest_age_seconds", "", "Age 
 METRIC(GAUGE, SCHEDULE_FAILING, "holdfast_schedule_failing", "tenant,schedule", "1 for a schedule that an error has paused, or whose time zone no longer exists.")
 METRIC(GAUGE, SCHEDULE_SKIPPED, "holdfast_schedule_skipped_firings", "tenant,schedule", "Firings skipped for overlap since the schedule was created; at most 100 schedules.")
 METRIC(GAUGE, SCHEDULE_MISSED, "holdfast_schedule_missed_firings", "tenant,schedule", "Missed firings that were dropped since the schedule was created; at most 100 schedules.")
+METRIC(GAUGE, MAILBOXES_STALLED, "holdfast_mailboxes_stalled", "", "Tasks whose last run failed or was cancelled while signals still wait for it.")
+METRIC(GAUGE, SIGNALS_SET_ASIDE, "holdfast_signals_set_aside", "reason", "Stored signals that no run consumed and that can be replayed, counted up to 100,000.")
 METRIC(GAUGE, FOLLOWUPS_FAILING, "holdfast_followups_failing", "kind", "Child starts, results and cancellations, and concurrency key admissions, that fail with an error.")
 METRIC(GAUGE, GATE_OPEN, "holdfast_gate_open", "", "1 while the failover gate is open.")
 

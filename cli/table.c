@@ -225,6 +225,33 @@ const struct command command_table[] = {
      EXAMPLES_AND_JSON({"holdfast signal invoice-2041 approved --signal-id approval-2041 "
                         "--payload '{\"by\": \"ann\"}'",
                         "wake a run that waits for approval"})},
+    {"mailbox list", "[TASK]", 0, 1, command_mailbox_list, "list signals and their states",
+     "A signal is waiting, consumed by a run, or set aside. Without a task, lists those that need\n"
+     "an operator: the signals that were set aside, and those that wait after a run has failed.",
+     OPTIONS({"state", 0, "STATE", "only waiting, consumed or set_aside"},
+             {"run", 0, "RUN", "only those that this run consumed"},
+             {"tenant", 't', "NAME", "the task's tenant; without a task, only this tenant"},
+             {"name", 0, "NAME", "only this signal name"},
+             {"limit", 'n', "N", "at most N (default: 50)"},
+             {"cursor", 0, "CURSOR", "continue an earlier list"}),
+     EXAMPLES_AND_JSON({"holdfast mailbox list", "find signals that no run will receive"},
+                       {"holdfast mailbox list account-7 --state waiting", "show a task's queue"})},
+    {"mailbox replay", "TASK [SIGNAL_ID...]", 1, 1001, command_mailbox_replay,
+     "deliver signals to a task again (operator)",
+     "Replays the named signals, or else all that were set aside. A consumed signal can be replayed\n"
+     "if its run failed or was cancelled. If the task has no active run, its oldest waiting\n"
+     "signal_or_start signal starts one. Needs --reason.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY,
+             {"run", 0, "RUN", "replay every signal that this run consumed, also those that it finished"}),
+     EXAMPLES_AND_JSON({"holdfast mailbox replay account-7 entry-91 --reason 'parser fixed'",
+                        "process an event that made a run fail"})},
+    {"mailbox set-aside", "TASK [SIGNAL_ID...]", 1, 1001, command_mailbox_set_aside,
+     "take waiting signals out of a mailbox (operator)",
+     "Sets aside the named signals, or else all that wait. They stay listed and can be replayed.\n"
+     "The task must have no active run. Needs --reason.",
+     OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast mailbox set-aside order-42 --reason 'order closed'",
+                        "give up on a failed task's signals"})},
     {"event list", "", 0, 0, command_event_list, "list keyed events that expired unclaimed",
      "Lists the newest first, without payloads. Completions appear as TOOL/key or TOOL/remote_id.",
      OPTIONS({"kept", 0, NULL, "list the events that have not expired instead"},

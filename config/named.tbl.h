@@ -168,6 +168,8 @@ NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")
 NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", 0,
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the invocation after a wait_signal for its name. next_decision: by the first invocation that sees it")
+NAMED(handler, signal_window, INT, "100000", 1, 100000, "", 0,
+      "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](../guides/handlers.md#consuming-signals) cheap. The SDKs set it themselves")
 NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", 0,
       "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/sdk.md#changing-code)")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", 0,

@@ -361,6 +361,7 @@ enum config_handler_kind {
     HANDLER_COMMAND,
     HANDLER_WORKER
 };
+enum { CONFIG_MAX_SIGNAL_WINDOW = 100000 };
 enum config_signals { SIGNALS_NEXT_DECISION, SIGNALS_UNTIL_WAITED };
 enum config_rollback_on {
     ROLLBACK_NEVER,
@@ -374,6 +375,7 @@ struct config_handler {
     enum config_handler_kind kind;
     const char *worker; /* that declares it; "" before config_extend() */
     enum config_signals signals;
+    int64_t signal_window;
     enum config_on_diverged on_diverged;
     enum config_rollback_on rollback_on;
     const char *command;

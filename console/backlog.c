@@ -7,6 +7,7 @@
 #include "base/metric.h"
 #include "console/console_int.h"
 #include "fence/calls/admin.h"
+#include "fence/calls/mailbox.h"
 #include "fence/fence.h"
 #include "schemas/codec/json.h"
 
@@ -19,6 +20,8 @@ struct answer {
     size_t handler_count;
     struct problem_row *problems;
     size_t problem_count;
+    struct mailbox_stats_row *mailboxes;
+    size_t mailbox_count;
     struct fence_gate gate;
     bool gate_known;
 };
@@ -38,7 +41,8 @@ struct backlog {
 
 enum outcome console_check(struct fence *lane)
 {
-    const struct db_call *const calls[] = {&call_stats, &call_handlers, &call_problems};
+    const struct db_call *const calls[] = {&call_stats, &call_handlers, &call_problems,
+                                           &call_mailbox_stats};
     return fence_check(lane, calls, COUNT_OF(calls));
 }
 
@@ -58,6 +62,9 @@ static void ask(struct fence *lane, struct answer *ret)
     if (fence_call(lane, &call_problems, NULL, NULL, ret->arena, &ret->problems,
                    &ret->problem_count) != OUTCOME_OK)
         ret->problem_count = 0;
+    if (fence_call(lane, &call_mailbox_stats, NULL, NULL, ret->arena, &ret->mailboxes,
+                   &ret->mailbox_count) != OUTCOME_OK)
+        ret->mailbox_count = 0;
     ret->gate_known = fence_gate_status(lane, ret->arena, &ret->gate) == OUTCOME_OK;
 }
 
@@ -86,7 +93,7 @@ static void *backlog_run(void *opaque)
 /* ---- telling ---- */
 
 /* The first WITHOUT_LABELS have one series each, the others one a tool or handler. */
-enum { WITHOUT_LABELS = 7 };
+enum { WITHOUT_LABELS = 8 };
 static const enum metric_id gauges[] = {
     METRIC_RUNS_DUE,
     METRIC_RUNS_HELD_ALL,
@@ -95,6 +102,8 @@ static const enum metric_id gauges[] = {
     METRIC_OUTBOX_ROWS,
     METRIC_OUTBOX_OLDEST_AGE,
     METRIC_GATE_OPEN,
+    METRIC_MAILBOXES_STALLED,
+    METRIC_SIGNALS_SET_ASIDE,
     METRIC_OPERATIONS_UNKNOWN,
     METRIC_TOOL_OPERATION_UNKNOWN_OLDEST_AGE,
     METRIC_OPERATIONS_CONTRADICTED,
@@ -184,6 +193,14 @@ static void set_gauges(const struct answer *answer)
     }
     for (size_t i = 0; i < answer->problem_count; i++)
         set_problem(&answer->problems[i], arena);
+    for (size_t i = 0; i < answer->mailbox_count; i++) {
+        const struct mailbox_stats_row *m = &answer->mailboxes[i];
+        if (span_is_null(m->reason))
+            metric_set(METRIC_MAILBOXES_STALLED, NO_LABELS, (double)m->count);
+        else
+            metric_set(METRIC_SIGNALS_SET_ASIDE, LABELS(arena_dup_text(arena, m->reason)),
+                       (double)m->count);
+    }
     if (answer->gate_known)
         metric_set(METRIC_GATE_OPEN, NO_LABELS, answer->gate.open ? 1 : 0);
 }

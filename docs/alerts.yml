@@ -117,6 +117,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A child task or concurrency key is stuck in {{ $labels.kind }}: holdfast doctor"
+      - alert: HoldfastMailboxStalled
+        expr: max(holdfast_mailboxes_stalled) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Signals are waiting for a task that has failed: holdfast mailbox list"
       - alert: HoldfastClockJumped
         expr: max(max_over_time(holdfast_db_clock_offset_seconds[15m]) - min_over_time(holdfast_db_clock_offset_seconds[15m])) > 5
         labels: {severity: ticket}

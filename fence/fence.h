@@ -334,6 +334,7 @@ struct fence_commit_item {
     struct span wait_mode, wait_signal;
     struct span listen; /* the keyed events that the run waits for, separated by spaces */
     struct json_span open_waits; /* as track_waits() takes its changes; NULL: none */
+    struct json_span mailbox; /* see commit_step.sql */
     struct db_time wait_until;
     struct db_int wait_ms;  /* in place of wait_until: from the write on, by the database's clock */
     struct db_int retry_ms; /* not NULL: the attempt failed; due again after this time */

@@ -15,11 +15,13 @@ static struct json_node *describe(struct pool *p, const char *worker, struct jso
     struct json_node *handlers = json_new_array(b);
     struct json_node *waits = json_new_array(b);
     struct json_node *tools = json_new_array(b);
+    struct json_node *windows = json_new_object(b);
     for (size_t i = 0; cfg->pool.enabled && i < cfg->n_handlers; i++) {
         const struct config_handler *h = &cfg->handlers[i];
         if (h->kind != HANDLER_WORKER || strcmp(h->worker, worker) != 0)
             continue;
         json_push(b, handlers, json_new_text(b, span_of(h->name)));
+        json_put_integer(b, windows, h->name, h->signal_window);
         if (h->on_diverged == ON_DIVERGED_WAIT)
             json_push(b, waits, json_new_text(b, span_of(h->name)));
     }
@@ -34,6 +36,7 @@ static struct json_node *describe(struct pool *p, const char *worker, struct jso
     json_put_node(b, o, "handlers", handlers);
     json_put_node(b, o, "waits", waits);
     json_put_node(b, o, "tools", tools);
+    json_put_node(b, o, "signal_windows", windows);
     return o;
 }
 

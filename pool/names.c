@@ -62,6 +62,9 @@ static struct span handler_declaration(const struct config_handler *handler, str
     }
     if (handler->rate_burst > 0)
         json_put_integer(b, d, "rate_burst", handler->rate_burst);
+    /* A worker's is reported with its build. */
+    if (handler->kind != HANDLER_WORKER && handler->signal_window < CONFIG_MAX_SIGNAL_WINDOW)
+        json_put_integer(b, d, "signal_window", handler->signal_window);
     static const char *const endings[] = {[ROLLBACK_ON_CANCEL] = "cancel",
                                           [ROLLBACK_ON_FAILURE] = "failure",
                                           [ROLLBACK_ON_CANCEL_OR_FAILURE] = "cancel_or_failure"};

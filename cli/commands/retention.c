@@ -58,6 +58,7 @@ static void print_purge(const struct admin_reply *reply)
         {"unsettled", "a tool call or compensation is not settled; see holdfast op list"},
         {"recent", "the run, a retry or a tool call changed after that time"},
         {"related", "the parent task or an earlier run of the task is kept"},
+        {"signals", "signals wait for another run of the task; see holdfast mailbox list"},
         {"busy", "locked or changed during the purge; run it again"},
     };
     printf("%s %lld run(s) that ended before %.19sZ\n", purge_verb(reply->value),

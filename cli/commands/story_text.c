@@ -276,6 +276,18 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     add_refusals(t, run);
 }
 
+static void add_mailbox(struct text *t, const struct json_value *mailbox)
+{
+    if (number_of(mailbox, "waiting") + number_of(mailbox, "set_aside") == 0)
+        return;
+    text_addf(t, "mailbox: %lld waiting, %lld consumed, %lld set aside\n",
+              number_of(mailbox, "waiting"), number_of(mailbox, "consumed"),
+              number_of(mailbox, "set_aside"));
+    if (has(mailbox, "stalled_since"))
+        text_add_str(t, "  No run is receiving the waiting signals. holdfast retry continues with them, and\n"
+                        "  holdfast mailbox replay starts the next run for signal_or_start signals.\n");
+}
+
 static void add_signals(struct text *t, const struct json_value *story)
 {
     struct json_iter it = json_iter(json_get(story, "signals"));
@@ -290,9 +302,13 @@ static void add_signals(struct text *t, const struct json_value *story)
         add_text(t, text_of(it.value, "signal_id"));
         if (has(it.value, "consumed_by"))
             text_addf(t, ": consumed by run %.*s", SPAN_ARG(text_of(it.value, "consumed_by")));
+        else if (has(it.value, "reason"))
+            text_addf(t, ": not consumed, set aside (%.*s)", SPAN_ARG(text_of(it.value, "reason")));
         else
             text_add_str(t, ": not consumed");
-        if (has(it.value, "consumed_revision")) {
+        if (span_eq_text(text_of(it.value, "consumed_decision"), "input")) {
+            text_add_str(t, " as its input");
+        } else if (has(it.value, "consumed_revision")) {
             text_addf(t, " at revision %lld, by the step that decided ",
                       number_of(it.value, "consumed_revision"));
             add_text(t, text_of(it.value, "consumed_decision"));
@@ -331,6 +347,7 @@ void story_text(const struct json_value *story, struct arena *arena, struct text
               SPAN_ARG(text_of(story, "tenant_id")));
     size_t runs = json_count(json_get(story, "runs"));
     text_addf(t, ", %zu run%s (all times UTC)\n", runs, runs == 1 ? "" : "s");
+    add_mailbox(t, json_get(story, "mailbox"));
     struct json_iter it = json_iter(json_get(story, "runs"));
     while (json_next(&it))
         add_run(t, it.value, arena);

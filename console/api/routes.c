@@ -128,6 +128,14 @@ static struct admin_reply request(struct api_call *c)
     return sent;
 }
 
+static struct admin_reply move_signals(struct api_call *c)
+{
+    const struct json_value *request =
+        value_with(c->arena, c->body, "task_id", json_get(c->params, "task_id"));
+    request = value_with(c->arena, request, "tenant_id", json_get(c->params, "tenant"));
+    return admin_move_signals(c->admin, c->who, operation_starts_with(c, "replay"), request);
+}
+
 static struct admin_reply get_state(struct api_call *c)
 {
     return admin_state(c->admin, value_text(c->params, "tenant"), value_text(c->params, "task_id"),
@@ -357,6 +365,9 @@ static const struct route {
     {"adoptOperation", .run = decide_approval},
     {"denyOperation", .run = decide_approval},
     {"liftApproval", .run = lift_approval},
+    {"listSignals", .query = admin_signals},
+    {"replaySignals", .run = move_signals},
+    {"setAsideSignals", .run = move_signals},
     {"listUnclaimedEvents", .query = admin_events},
     {"listDeadLetters", .query = admin_dead_letters},
     {"getDeadLetter", .run = get_dead_letter},

@@ -25,6 +25,7 @@ static const struct {
     {"listOperations", SCOPE_LIST},
     {"listFailedCompensations", SCOPE_LIST},
     {"exportOperations", SCOPE_LIST},
+    {"listSignals", SCOPE_LIST},
     {"listUnclaimedEvents", SCOPE_LIST},
     {"listApprovals", SCOPE_LIST},
     {"listSchedules", SCOPE_LIST},

@@ -12,9 +12,14 @@ static enum outcome call_batch(struct fence *f, const struct db_call *call, cons
     return o == OUTCOME_OK && row_n != n ? OUTCOME_DB_BUG : o;
 }
 
-#define RECORD(name) DB_ITEM_AS(#name, 0, struct fence_start_item, signal.of.name)
-#define SIGNAL(name) DB_ITEM_AS(#name, 0, struct fence_start_item, signal.name)
-#define START(name) DB_ITEM_AS(#name, 0, struct fence_start_item, start.name)
+struct start_item {
+    struct fence_signal_item signal;
+    struct fence_submit_item start;
+    bool is_input; /* which the database cannot tell from encrypted values */
+};
+#define RECORD(name) DB_ITEM_AS(#name, 0, struct start_item, signal.of.name)
+#define SIGNAL(name) DB_ITEM_AS(#name, 0, struct start_item, signal.name)
+#define START(name) DB_ITEM_AS(#name, 0, struct start_item, start.name)
 static const struct db_param start_params[] = {
     RECORD(tenant),
     RECORD(task),
@@ -38,6 +43,7 @@ static const struct db_param start_params[] = {
     START(tracestate),
     START(concurrency_key),
     START(concurrency_limit),
+    DB_ITEM(0, struct start_item, is_input),
     DB_SCALAR(struct fence_session, task_wait_ms),
 };
 #define STARTED(name) DB_COLUMN(struct fence_signal_result, name)
@@ -50,12 +56,13 @@ static const struct db_call call_start = DB_CALL("signal_or_start", start_params
 enum outcome fence_signal_or_start(struct fence *f, const struct fence_start_item *items, size_t n,
                                    struct arena *arena, struct fence_signal_result **ret_results)
 {
-    struct fence_start_item *sealed = arena_array(arena, n + 1, sizeof(*sealed));
+    struct start_item *sealed = arena_array(arena, n + 1, sizeof(*sealed));
     for (size_t i = 0; i < n; i++) {
         struct fence_signal_item signal = items[i].signal;
         signal.record.text = SPAN_NULL; /* it never waits for its task */
         sealed[i].signal = *sealed_signal(fence_seal(f), &signal, 1, arena);
         sealed[i].start = *sealed_submit(fence_seal(f), &items[i].start, 1, arena);
+        sealed[i].is_input = span_eq(items[i].start.input.text, signal.payload.text);
     }
     const struct fence_session in = {.task_wait_ms = fence_task_wait_ms(f, n)};
     return call_batch(f, &call_start, &in, sealed, n, arena, (void *)ret_results);

@@ -6,7 +6,7 @@
 #include "fence/calls/documents.h"
 #include "fence/fence.h"
 
-/* The two parts describe the same record. At most one item per task and per request key. */
+/* The two parts describe the same record. At most one item per signal and per request key. */
 struct fence_start_item {
     struct fence_signal_item signal;
     struct fence_submit_item start;

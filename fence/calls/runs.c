@@ -88,6 +88,7 @@ static const struct db_param commit_params[] = {
     COMMIT("wait_signal", wait_signal),
     COMMIT("listen", listen),
     COMMIT("open_waits", open_waits),
+    COMMIT("mailbox", mailbox),
     COMMIT("wait_until", wait_until),
     COMMIT("wait_ms", wait_ms),
     COMMIT("retry_ms", retry_ms),

@@ -1,68 +1,217 @@
 #include "pool/handlers/signals_int.h"
 
+#include <string.h>
+
+#include "schemas/messages/journal.h"
+
 static bool until_waited(const struct session *s)
 {
     return s->config != NULL && s->config->signals == SIGNALS_UNTIL_WAITED;
 }
 
-struct span signals_awaited(const struct session *s, struct arena *arena)
+static bool is_worker(const struct session *s)
+{
+    return s->config != NULL && s->config->kind == HANDLER_WORKER;
+}
+
+/* NULL if there is no text or it is not JSON. */
+static const struct json_value *parse(struct span text, struct arena *arena)
 {
     const struct json_limits limits = {.any_number = true};
-    const struct json_value *signals;
+    const struct json_value *value;
     struct json_error error;
-    if (!until_waited(s) || span_is_null(s->signals) ||
-        !json_parse(s->signals, &limits, arena, &signals, &error))
+    return !span_is_null(text) && json_parse(text, &limits, arena, &value, &error) ? value : NULL;
+}
+
+struct span signals_awaited(const struct session *s, struct arena *arena)
+{
+    if (!until_waited(s))
         return SPAN_NULL;
-    struct json_iter it = json_iter(signals);
+    struct json_iter it = json_iter(parse(s->signals, arena));
     while (json_next(&it))
         if (json_bool(json_get(it.value, "awaited")))
             return json_text(json_get(it.value, "signal_id"));
     return SPAN_NULL;
 }
 
-/* Narrows d->consume, which holds every signal of the step context, to those in the list. */
-static bool keep_listed(const struct json_value *list, struct arena *arena, struct decision *d,
-                        struct span *ret_why)
+static bool has_signal(const struct json_value *signals, const char *field, struct span value)
+{
+    for (struct json_iter it = json_iter(signals); json_next(&it);)
+        if (span_eq(json_text(json_get(it.value, field)), value))
+            return true;
+    return false;
+}
+
+/* ---- signals in an SDK's journal ---- */
+
+struct tally {
+    struct span *names;
+    int64_t *counts;
+    size_t n;
+};
+
+static struct tally tally_new(size_t capacity, struct arena *arena)
+{
+    return (struct tally){arena_array(arena, capacity + 1, sizeof(struct span)),
+                          arena_array(arena, capacity + 1, sizeof(int64_t)), 0};
+}
+
+static void tally_add(struct tally *tally, struct span name)
+{
+    size_t i = tally->n;
+    while (i > 0 && !span_eq(tally->names[i - 1], name))
+        i--;
+    if (i > 0) {
+        tally->counts[i - 1]++;
+        return;
+    }
+    tally->names[tally->n] = name;
+    tally->counts[tally->n++] = 1;
+}
+
+/* {field: {name: count}}, for p_mailbox of commit_step(). */
+static struct span tally_write(const struct tally *tally, const char *field, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *mailbox = json_new_object(b), *counts = json_new_object(b);
+    for (size_t i = 0; i < tally->n; i++)
+        json_put_integer(b, counts, arena_dup_text(arena, tally->names[i]), tally->counts[i]);
+    json_put_node(b, mailbox, field, counts);
+    return json_build(b, mailbox);
+}
+
+/* The name of the signal that a journal entry received, or the null span. An action's name has a
+ * number after '#' if it is repeated; an event's key may contain '#' too, so `shown` decides. */
+static struct span received_by(const struct json_value *entry, const struct json_value *shown)
+{
+    const struct span prefix = SPAN_LIT("$signal:");
+    struct span name = json_text(json_get(entry, "name"));
+    if (!span_eq_text(json_text(json_get(entry, "type")), "done") ||
+        !span_starts_with(name, prefix) || json_get(entry, "error") != NULL)
+        return SPAN_NULL;
+    name = (struct span){name.p + prefix.n, name.n - prefix.n};
+    const char *mark = memrchr(name.p, '#', name.n);
+    if (mark != NULL && (memchr(name.p, '@', name.n) == NULL || !has_signal(shown, "name", name)))
+        name.n = (size_t)(mark - name.p);
+    return name;
+}
+
+/* SDKs before 0.4.0 omit "consume" from their last decision. */
+static void count_received(const struct json_value *shown, struct arena *arena, struct decision *d)
+{
+    const struct json_value *entries = parse(d->journal.text, arena);
+    struct tally received = tally_new(json_count(entries), arena);
+    for (struct json_iter it = json_iter(entries); json_next(&it);) {
+        struct span name = received_by(it.value, shown);
+        if (!span_is_null(name))
+            tally_add(&received, name);
+    }
+    if (received.n > 0)
+        d->mailbox.text = tally_write(&received, "received", arena);
+}
+
+bool signals_rewind(const struct session *s, struct arena *arena, struct decision *ret)
+{
+    if (!is_worker(s) || s->prev_run_id.is_null || s->revision != 1)
+        return false;
+    const struct json_value *rows = parse(s->journal, arena);
+    size_t received = 0, n = 0;
+    for (struct json_iter row = json_iter(rows); json_next(&row);)
+        for (struct json_iter it = json_iter(json_get(row.value, "entries")); json_next(&it);)
+            received += !span_is_null(received_by(it.value, NULL));
+    if (received == 0)
+        return false;
+    const struct journal_entry *entries = journal_entries(rows, SPAN_NULL, arena, &n);
+    struct tally kept = tally_new(received, arena);
+    for (size_t i = 0; i < n; i++) {
+        struct span name = entries[i].kept ? received_by(entries[i].value, NULL) : SPAN_NULL;
+        if (span_is_null(name))
+            continue;
+        tally_add(&kept, name);
+        received--;
+    }
+    *ret = decision_empty("rewind");
+    ret->by_pool = true;
+    ret->release = true;
+    ret->mailbox.text = tally_write(&kept, "kept", arena);
+    return received > 0;
+}
+
+/* ---- decisions ---- */
+
+/* An SDK may have taken a signal from an earlier list than the session's. */
+static bool consume_listed(const struct session *s, const struct json_value *list,
+                           struct arena *arena, struct decision *d, struct span *ret_why)
 {
     if (!json_is(list, JSON_ARRAY)) {
         *ret_why = SPAN_LIT("\"consume\" must be an array of signal ids");
         return false;
     }
-    struct span *listed = arena_array(arena, json_count(list) + 1, sizeof(*listed));
-    struct json_iter it = json_iter(list);
-    while (json_next(&it)) {
-        size_t i = 0;
-        while (i < d->consume_n && !span_eq(d->consume[i], json_text(it.value)))
-            i++;
-        if (i == d->consume_n) {
+    bool checked = !is_worker(s) && json_count(list) > 0;
+    const struct json_value *shown = checked ? parse(s->signals, arena) : NULL;
+    d->consume = arena_array(arena, json_count(list) + 1, sizeof(*d->consume));
+    for (struct json_iter it = json_iter(list); json_next(&it);) {
+        struct span id = json_text(it.value);
+        if (span_is_null(id) || (checked && !has_signal(shown, "signal_id", id))) {
             *ret_why = span_of(arena_printf(
                 arena, "\"consume\": item %zu is not the signal_id of a signal in the step context",
                 it.index));
             return false;
         }
-        listed[it.index] = d->consume[i];
+        d->consume[d->consume_n++] = id;
     }
-    d->consume = listed;
-    d->consume_n = json_count(list);
     return true;
+}
+
+static struct span offered(const struct json_value *shown, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *mailbox = json_new_object(b), *ids = json_new_array(b);
+    for (struct json_iter it = json_iter(shown); json_next(&it);)
+        json_push(b, ids, json_new_copy(b, json_get(it.value, "signal_id")));
+    json_put_node(b, mailbox, "offered", ids);
+    return json_build(b, mailbox);
 }
 
 bool signals_consume(const struct session *s, const struct json_value *list, struct arena *arena,
                      struct decision *d, struct span *ret_why)
 {
-    decision_consume(d, s->signals, arena);
     if (list != NULL)
-        return keep_listed(list, arena, d, ret_why);
-    /* No task code has seen the signals, and a retry with other code needs them. */
-    if (d->consume_n > 0 && !d->retry_ms.is_null &&
-        span_eq_text(decision_failure_field(d->output.text, "reason", arena), "replay_diverged"))
-        d->consume_n = 0;
-    /* A run that ends consumes everything, or a leftover approval would approve the task's next
-     * run. For a failed attempt, the database consumes only if it was the last attempt. */
-    bool may_end = !span_is_null(d->finish) || !d->retry_ms.is_null;
-    if (until_waited(s) && !may_end && d->consume_n > 0) {
-        d->consume[0] = signals_awaited(s, arena);
-        d->consume_n = span_is_null(d->consume[0]) ? 0 : 1;
+        return consume_listed(s, list, arena, d, ret_why);
+    const struct json_value *shown = parse(s->signals, arena);
+    bool fails = span_eq_text(d->finish, "failed") || !d->retry_ms.is_null;
+    if (is_worker(s)) {
+        count_received(shown, arena, d);
+        return true;
     }
+    /* A failure keeps the mailbox, except for the signal that the invocation was woken for. The
+     * database consumes that one only if this was the last attempt. */
+    d->consume = arena_array(arena, json_count(shown) + 1, sizeof(*d->consume));
+    for (struct json_iter it = json_iter(shown); json_next(&it);) {
+        bool awaited = json_bool(json_get(it.value, "awaited"));
+        if (until_waited(s) ? awaited && d->consume_n == 0 : !fails)
+            d->consume[d->consume_n++] = json_text(json_get(it.value, "signal_id"));
+    }
+    if (until_waited(s) && json_count(shown) > d->consume_n && span_eq_text(d->finish, "succeeded"))
+        d->mailbox.text = offered(shown, arena);
     return true;
+}
+
+/* ---- windows ---- */
+
+bool signals_are_partial(struct span signals)
+{
+    static const char mark[] = "\"more\"";
+    return signals.n > 0 && memmem(signals.p, signals.n, mark, sizeof(mark) - 1) != NULL;
+}
+
+bool signals_exhausted(const struct session *s, const struct decision *d, struct arena *arena)
+{
+    if (d->consume_n == 0 || !signals_are_partial(s->signals))
+        return false;
+    for (struct json_iter it = json_iter(parse(s->signals, arena)); json_next(&it);)
+        for (size_t i = 0; json_bool(json_get(it.value, "more")) && i < d->consume_n; i++)
+            if (span_eq(d->consume[i], json_text(json_get(it.value, "signal_id"))))
+                return true;
+    return false;
 }

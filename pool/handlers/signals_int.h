@@ -14,4 +14,13 @@ struct span signals_awaited(const struct session *s, struct arena *arena);
 MUST_CHECK bool signals_consume(const struct session *s, const struct json_value *list,
                                 struct arena *arena, struct decision *d, struct span *ret_why);
 
+/* True if this is the start of an SDK task's retry that has forgotten signals of earlier runs. Then
+ * *ret must be committed, in place of an invocation, to put them back. */
+MUST_CHECK bool signals_rewind(const struct session *s, struct arena *arena, struct decision *ret);
+
+/* A quick test of a context's signals: false if the mailbox has no others. */
+bool signals_are_partial(struct span signals);
+/* Whether `d` consumes the last signal shown of a name that has more. */
+bool signals_exhausted(const struct session *s, const struct decision *d, struct arena *arena);
+
 #endif

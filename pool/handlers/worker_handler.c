@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/handlers/signals_int.h"
 #include "pool/run/resume_int.h"
 #include "pool/run/stream_int.h"
 #include "schemas/codec/rfc3339.h"
@@ -94,7 +95,7 @@ static void saved(void *argument)
         return;
     }
     resume_note_write(s, r);
-    if (r->adopted.n > 0)
+    if (r->adopted.n > 0 || signals_exhausted(s, &r->decision, s->step))
         live_refresh(step->pool->live, s);
     if (r->decision.intent_n + r->decision.event_n > 0)
         step_hints(step->pool, s, r);
@@ -142,7 +143,7 @@ struct delivery {
     struct step *step;
     struct arena *arena;
     struct span operations, signals;
-    int64_t as_of_us;
+    int64_t as_of_us, revision;
 };
 
 static void deliver(void *argument)
@@ -152,7 +153,9 @@ static void deliver(void *argument)
     if (!step->finished) {
         char as_of[RFC3339_SIZE];
         rfc3339_format(d->as_of_us, as_of);
-        /* A decision may consume only signals that the session knows. */
+        /* A save since this was read may have consumed the last signal that it shows. */
+        if (d->revision < step->session->revision && signals_are_partial(d->signals))
+            live_refresh(step->pool->live, step->session);
         session_replace(step->session, &step->session->signals, d->signals);
         session_note_operations(step->session, d->operations);
         step->session->live.bytes += d->operations.n;
@@ -173,7 +176,7 @@ static void on_update(void *opaque, const struct fence_acquired *update)
     struct arena *arena = arena_new();
     struct delivery *d = arena_alloc(arena, sizeof(*d));
     *d = (struct delivery){step, arena, arena_dup(arena, update->operations.text),
-                           arena_dup(arena, update->signals.text), update->as_of.us};
+                           arena_dup(arena, update->signals.text), update->as_of.us, update->revision};
     atomic_fetch_add(&step->references, 1);
     workers_post(step->pool->sdk_workers, deliver, d);
 }

@@ -80,8 +80,8 @@ size_t dead_in_vain(struct dead_letters *d);
 /* ---- rounds (submit_batch.c) ---- */
 
 /* Moves to the front, in order, at most the limits' worth of records of which no two speak of the
- * same task, request or run, and none of one that those set aside speak of; the rest keeps its
- * order behind them. No later record of a task passes an earlier one; one that names a run without
+ * same task, request or run, except consecutive signals of one type, and none of one that those
+ * set aside speak of; the rest keeps its order behind them. No later record of a task passes an earlier one; one that names a run without
  * its task passes none of its partition, and none there passes it. Returns how many; at least one,
  * if nothing is set aside. */
 size_t round_pick(struct task_record **records, size_t n, const struct aside *aside,

@@ -29,6 +29,7 @@ struct submit {
     size_t pending_n, pending_room;
     size_t again; /* the first so many of them were set aside, and are tried by themselves */
     size_t held;  /* the first so many of them wait for what is set aside */
+    size_t put_back; /* the first so many of them were taken out of this round again */
     size_t max;   /* of the others and what is set aside */
     struct aside aside;
     struct batch_lease lease;   /* of the round */
@@ -277,6 +278,18 @@ static enum outcome offer_cancels(struct submit *s, struct task_record **records
     return o;
 }
 
+static void announce_signal(struct submit *s, const struct fence_signal_result *rows, size_t i)
+{
+    if (i > 0 && rows[i - 1].woke && uuid_eq(rows[i - 1].run_id, rows[i].run_id))
+        return;
+    if (rows[i].woke)
+        hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
+    else if (rows[i].outcome == OUTCOME_CREATED)
+        followups_announce(s->pool); /* it may wait for its concurrency key */
+    else
+        (void)live_notice(s->pool->live, rows[i].run_id);
+}
+
 static enum outcome offer_signals(struct submit *s, struct task_record **records, size_t n)
 {
     struct fence_signal_item *items = arena_array(s->call, n, sizeof(*items));
@@ -290,10 +303,7 @@ static enum outcome offer_signals(struct submit *s, struct task_record **records
         enum outcome answer = rows[i].outcome;
         metric_add(METRIC_CONTROL, LABELS("signal", outcome_word(answer)), 1);
         log_answer(records[i], answer, rows[i].run_id);
-        if (rows[i].woke)
-            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
-        else
-            (void)live_notice(s->pool->live, rows[i].run_id);
+        announce_signal(s, rows, i);
         finish_record(s, records[i], answer, rows[i].first_outcome);
     }
     return o;
@@ -313,12 +323,7 @@ static enum outcome offer_starts(struct submit *s, struct task_record **records,
         log_answer(records[i], answer, rows[i].run_id);
         if (answer == OUTCOME_CREATED)
             trace_submission(records[i], answer);
-        if (rows[i].woke)
-            hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, SPAN_NULL);
-        else if (answer == OUTCOME_CREATED)
-            followups_announce(s->pool); /* it may wait for its concurrency key */
-        else
-            (void)live_notice(s->pool->live, rows[i].run_id);
+        announce_signal(s, rows, i);
         finish_record(s, records[i], answer, rows[i].first_outcome);
     }
     return o;
@@ -398,10 +403,39 @@ static bool any_was_aside(struct task_record *const *records, size_t n)
     return false;
 }
 
+static bool follows_aside(const struct submit *s, const struct task_record *r)
+{
+    for (size_t i = 0; !r->was_aside && !span_is_null(r->message.task_id) && i < s->aside.n; i++) {
+        const struct message *other = &((const struct task_record *)s->aside.things[i])->message;
+        if (span_eq(other->task_id, r->message.task_id) &&
+            span_eq(other->tenant_id, r->message.tenant_id))
+            return true;
+    }
+    return false;
+}
+
+/* A round may have several signals of a task. If an earlier one was set aside while the round was
+ * being split, the later ones return to the queue, in order. Returns how many records remain. */
+static size_t put_back_followers(struct submit *s, struct task_record **records, size_t n)
+{
+    size_t left = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (!follows_aside(s, records[i])) {
+            records[left++] = records[i];
+            continue;
+        }
+        struct task_record **at = s->pending + s->put_back;
+        memmove(at + 1, at, (s->pending_n++ - s->put_back++) * sizeof(struct task_record *));
+        *at = records[i];
+    }
+    return left;
+}
+
 static void offer_all(struct submit *s, const struct verb *verb, struct task_record **records,
                       size_t n)
 {
     int bugs = 0;
+    n = put_back_followers(s, records, n);
     while (n > 0) {
         if (s->given_up) {
             for (size_t i = 0; i < n; i++)
@@ -469,7 +503,7 @@ static size_t verb_of(const struct task_record *r)
     return 0;
 }
 
-/* The first n pending ones: no two of one task, so that the order of the verbs does not matter. */
+/* The first n pending ones: those of one task have one verb, so the order of the verbs does not matter. */
 static void submit_round(struct submit *s, size_t n)
 {
     static const struct verb verbs[] = {
@@ -489,6 +523,7 @@ static void submit_round(struct submit *s, size_t n)
     }
     s->lease = (struct batch_lease){0};
     s->pending_n -= n;
+    s->put_back = 0;
     memmove(s->pending, s->pending + n, s->pending_n * sizeof(struct task_record *));
     for (size_t v = 0; v < COUNT_OF(verbs); v++)
         offer_all(s, &verbs[v], records[v], counts[v]);

@@ -40,6 +40,27 @@ static uint64_t mark_of(char kind, struct span a, struct span b)
     return h ^ (h >> 31);
 }
 
+/* A signal that may share a statement with earlier ones of its task and type. */
+static bool is_task_signal(const struct task_record *r)
+{
+    const struct message *m = &r->message;
+    return (m->type == MESSAGE_SIGNAL || m->type == MESSAGE_SIGNAL_OR_START) && !m->has_run &&
+           span_is_null(r->reject);
+}
+
+static uint64_t task_mark(char kind, const struct task_record *r)
+{
+    return mark_of(kind, r->message.tenant_id, r->message.task_id);
+}
+
+/* Whether all earlier records of its task are in the round, and are signals of its type. */
+static bool extends_signals(const struct marks *set, const struct task_record *r)
+{
+    char type = r->message.type == MESSAGE_SIGNAL ? 's' : 'S';
+    return is_task_signal(r) && *slot_of(set, task_mark(type, r)) != 0 &&
+           *slot_of(set, task_mark('w', r)) == 0;
+}
+
 /* All its marks are set, also those of a record that must wait: what comes after it must not pass
  * it. */
 static bool first_of_all(struct marks *set, const struct task_record *r)
@@ -47,7 +68,7 @@ static bool first_of_all(struct marks *set, const struct task_record *r)
     const struct message *m = &r->message;
     bool first = add_mark(set, mark_of('r', m->tenant_id, m->request_key));
     if (!span_is_null(m->task_id))
-        first &= add_mark(set, mark_of('t', m->tenant_id, m->task_id));
+        first &= add_mark(set, task_mark('t', r)) || extends_signals(set, r);
     if (m->has_run) {
         struct span run = {(const char *)m->run_id.b, sizeof(m->run_id.b)};
         first &= add_mark(set, mark_of('n', m->tenant_id, run));
@@ -73,6 +94,7 @@ static uint64_t place_of(char kind, const struct task_record *r)
 static void must_wait(struct marks *set, const struct task_record *r)
 {
     (void)add_mark(set, place_of(names_no_task(r) ? 'a' : 'o', r));
+    (void)add_mark(set, task_mark('w', r));
 }
 
 /* What was set aside had nothing before it then: there is no order among such records. */
@@ -101,7 +123,7 @@ size_t round_pick(struct task_record **records, size_t n, const struct aside *as
                   const struct fence_limits *limits, struct arena *arena)
 {
     struct marks set = {NULL, 7};
-    while (set.mask < (n + aside->n) * 8)
+    while (set.mask < (n + aside->n) * 12)
         set.mask = set.mask * 2 + 1;
     set.slots = arena_array(arena, set.mask + 1, sizeof(*set.slots));
     for (size_t i = 0; i < aside->n; i++) {
@@ -118,6 +140,8 @@ size_t round_pick(struct task_record **records, size_t n, const struct aside *as
         if (first_of_all(&set, r) && may_pass(&set, r) && fits) {
             bytes += size;
             records[picked++] = r;
+            if (is_task_signal(r))
+                (void)add_mark(&set, task_mark(r->message.type == MESSAGE_SIGNAL ? 's' : 'S', r));
         } else {
             must_wait(&set, r);
             rest[rest_n++] = r;

@@ -26,20 +26,6 @@ struct decision decision_retry(struct span failure, int64_t retry_ms)
     return d;
 }
 
-void decision_consume(struct decision *d, struct span signals, struct arena *arena)
-{
-    const struct json_value *list;
-    struct json_error error;
-    struct json_limits limits = {.any_number = true};
-    if (span_is_null(signals) || !json_parse(signals, &limits, arena, &list, &error) ||
-        json_count(list) == 0)
-        return;
-    d->consume = arena_array(arena, json_count(list), sizeof(*d->consume));
-    struct json_iter it = json_iter(list);
-    while (json_next(&it))
-        d->consume[d->consume_n++] = json_text(json_get(it.value, "signal_id"));
-}
-
 struct span decision_failure(struct arena *arena, const char *reason, struct span detail)
 {
     struct json_builder *b = json_builder_new(arena);

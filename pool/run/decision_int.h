@@ -35,6 +35,7 @@ struct decision {
     size_t detach_n;
     struct span *consume;
     size_t consume_n;
+    struct json_span mailbox; /* p_mailbox of commit_step() */
 };
 
 static inline struct decision decision_empty(const char *word)
@@ -55,9 +56,6 @@ struct decision decision_fail(struct span failure);
 /* The attempt failed: given back, due again after retry_ms; at the limit of attempts the run fails
  * with it. */
 struct decision decision_retry(struct span failure, int64_t retry_ms);
-/* The signals that the step was shown, JSON as acquire answers it, are consumed with it; those of a
- * failed attempt only if the run ends. */
-void decision_consume(struct decision *d, struct span signals, struct arena *arena);
 /* {"reason","detail"} */
 struct span decision_failure(struct arena *arena, const char *reason, struct span detail);
 /* A string field of such a failure, or SPAN_NULL. "detail" may quote a payload. */

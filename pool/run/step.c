@@ -9,6 +9,7 @@
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
+#include "pool/handlers/signals_int.h"
 #include "pool/run/calls_int.h"
 #include "pool/run/followups_int.h"
 #include "pool/run/give_back_int.h"
@@ -116,6 +117,9 @@ void step_hints(struct pool *p, const struct session *s, const struct commit_req
         followups_announce(p);
     if (r->due)
         hint_run(p, s->run_id, s->epoch + 1, s->handler);
+    struct uuid next;
+    if (span_eq_text(r->code, "next_run") && uuid_parse(r->detail, &next))
+        hint_run(p, next, 1, SPAN_NULL);
 }
 
 /* ---- refusals ---- */
@@ -220,7 +224,8 @@ static void fail_attempt(struct pool *p, struct session *s, struct span failure)
     struct decision d = decision_retry(failure, clock_backoff_ms(s->failures, first_ms, last_ms));
     d.word = "attempt_failed";
     d.by_pool = true;
-    decision_consume(&d, s->signals, s->step);
+    struct span why;
+    CHECK(signals_consume(s, NULL, s->step, &d, &why));
     log_event(LOG_WARN, "step.failed", LOG_UUID("run_id", s->run_id), LOG_SPAN("task_id", s->task),
               LOG_SPAN("handler", s->handler), LOG_SPAN("owner", s->owner),
               LOG_INT("epoch", s->epoch), LOG_INT("failures", s->failures + 1),
@@ -334,7 +339,11 @@ void step_decide(struct pool *p, struct session *s, const struct decision *d)
 static void start_handler(struct pool *p, struct session *s)
 {
     s->step_started_us = clock_mono_us();
-    handler_kind_of(s->config)->start(p, s);
+    struct decision rewind;
+    if (!s->prev_run_id.is_null && signals_rewind(s, session_step(s), &rewind))
+        step_commit(p, s, &rewind, answered);
+    else
+        handler_kind_of(s->config)->start(p, s);
 }
 
 /* ---- the worker ---- */

@@ -116,10 +116,10 @@ HOLDER = (
            without("wake_runs", "                    AND s.consumed_by IS NULL AND", "                    AND"),
            sql(SIGNAL + "consumed_by_the_commit_that_answers_it_and_by_no_other", LIFE + "parking_on_a_signal_and_consuming_it")),
     Mutant("signal_run", "signals", "a signal for one run wakes the next one",
-           without("wake_runs", " AND coalesce(s.run_id, r.run_id) = r.run_id OFFSET 0) THEN 'signal'", ") THEN 'signal'"),
+           without("wake_runs", " AND coalesce(s.run_id, r.run_id) = r.run_id ORDER BY", " ORDER BY"),
            sql(LIFE + "a_signal_for_another_run_wakes_nobody")),
-    Mutant("signal_shown", "signals", "a signal for one run is shown to the next one",
-           without("step_contexts", "AND coalesce(s.run_id, p_run_id) = p_run_id"),
+    Mutant("signal_shown", "signals", "a signal for one run is left waiting for the next one",
+           without("close", "ELSIF s.run_id IS NOT NULL THEN", "ELSIF false THEN"),
            sql(SIGNAL + "a_signal_for_one_run_is_not_shown_to_the_next")),
 )
 

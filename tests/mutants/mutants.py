@@ -9,6 +9,7 @@ from guards_approval import APPROVAL
 from guards_effects import EFFECTS
 from guards_intake import INTAKE
 from guards_ledger import LEDGER
+from guards_mailbox import MAILBOX
 from guards_pod import POD
 from guards_retention import RETENTION
 from guards_live import LIVE
@@ -128,6 +129,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + EFFECTS + RUN + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
+GUARDS = LISTED + EFFECTS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

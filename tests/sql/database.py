@@ -157,6 +157,7 @@ class Database:
                 groups[key] += [(number, part) for part in item.pop(name, [])]
             plain.append({"commit_id": uuid.uuid4(), "digest": "d"} | item)
         stay = [item.pop("stay", None) for item in plain]
+        mailbox = [wrap(item.pop("mailbox", None), "jsonb") for item in plain]
         listen = [item.pop("listen", None) for item in plain]
         open_waits = [wrap(item.pop("open_waits", None), "jsonb") for item in plain]
         parameters = arrays(COMMIT_ITEM, plain)
@@ -175,7 +176,7 @@ class Database:
         if any(open_waits):
             parameters["p_open_waits"] = (open_waits, "jsonb[]")
         return self.call("commit_step", **parameters, p_dispatcher=(dispatcher, "text"),
-                         p_stay=(stay, "boolean[]"), p_listen=(listen, "text[]"),
+                         p_stay=(stay, "boolean[]"), p_listen=(listen, "text[]"), p_mailbox=(mailbox, "jsonb[]"),
                          p_i_claim_ms=(claim_ms, "bigint[]"))
 
     def dispatch(self, owner, *operation_ids, token=None, ttl_ms=60000, limit=10, tools=None, verb="claim_operations"):

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "pool/handlers/exec_int.h"
+#include "pool/handlers/signals_int.h"
 
 #define RUN "0190a000-0000-7000-8000-000000000001"
 
@@ -231,6 +232,51 @@ static void a_step_that_consumes_the_awaited_signal_sees_no_timeout(void **state
     same(d.consume[0], "s2");
 }
 
+static void a_failure_consumes_only_the_awaited_signal(void **state)
+{
+    (void)state;
+    static const struct config_handler waits = {.signals = SIGNALS_UNTIL_WAITED};
+    session.signals = SPAN_LIT("[{\"signal_id\":\"s1\"},{\"signal_id\":\"s2\",\"awaited\":true}]");
+    assert_int_equal(read("{\"decision\":\"fail\"}").consume_n, 0);
+    assert_int_equal(read("{\"decision\":\"succeed\"}").consume_n, 2);
+    session.config = &waits;
+    assert_int_equal(read("{\"decision\":\"fail\"}").consume_n, 1);
+    struct decision d = read("{\"decision\":\"succeed\"}");
+    assert_int_equal(d.consume_n, 1);
+    same(d.mailbox.text, "{\"offered\":[\"s1\",\"s2\"]}");
+}
+
+#define DONE(name) "{\"type\":\"done\",\"kind\":\"signal\",\"name\":\"$signal:" name "\"}"
+
+static void a_released_sdk_consumes_the_signals_of_its_last_entries(void **state)
+{
+    (void)state;
+    static const struct config_handler worker = {.kind = HANDLER_WORKER};
+    session.config = &worker;
+    session.signals = SPAN_LIT("[{\"signal_id\":\"s1\",\"name\":\"paid@a#1\"}]");
+    struct decision d =
+        read("{\"decision\":\"succeed\",\"journal\":[" DONE("go") "," DONE("paid@a#1") ","
+             DONE("go#2") ",{\"type\":\"done\",\"name\":\"$signal:go#3\",\"error\":\"{}\"}]}");
+    assert_int_equal(d.consume_n, 0);
+    same(d.mailbox.text, "{\"received\":{\"go\":2,\"paid@a#1\":1}}");
+}
+
+static void a_retry_reports_the_signals_that_it_keeps_if_it_forgets_any(void **state)
+{
+    (void)state;
+    static const struct config_handler worker = {.kind = HANDLER_WORKER};
+    struct session retry = {.config = &worker, .revision = 1};
+    struct decision d;
+    retry.journal = SPAN_LIT("[{\"run_id\":\"a\",\"entries\":[" DONE("go") "," DONE("go#2") "]}]");
+    assert_false(signals_rewind(&retry, arena, &d));
+    retry.journal = SPAN_LIT("[{\"run_id\":\"a\",\"entries\":[" DONE("go") "," DONE("go#2")
+                             ",{\"type\":\"reset\",\"names\":[\"$signal:go#2\"]}]}]");
+    assert_true(signals_rewind(&retry, arena, &d));
+    same(d.mailbox.text, "{\"kept\":{\"go\":1}}");
+    retry.revision = 2;
+    assert_false(signals_rewind(&retry, arena, &d));
+}
+
 static void what_is_not_known_is_refused_by_name(void **state)
 {
     (void)state;
@@ -287,6 +333,9 @@ int main(void)
         CASE(a_plan_that_cannot_be_is_told),
         CASE(events_and_detached_operations),
         CASE(signals_that_were_shown_are_consumed),
+        CASE(a_failure_consumes_only_the_awaited_signal),
+        CASE(a_released_sdk_consumes_the_signals_of_its_last_entries),
+        CASE(a_retry_reports_the_signals_that_it_keeps_if_it_forgets_any),
         CASE(a_consume_list_must_name_signals_of_the_context),
         CASE(a_step_that_consumes_the_awaited_signal_sees_no_timeout),
         CASE(what_is_not_known_is_refused_by_name),

@@ -64,6 +64,21 @@ static void one_record_a_task_and_round_in_order(void **state)
     order_is(records + 3 + n, 3 - n, "4");
 }
 
+static void consecutive_signals_of_a_task_share_a_round(void **state)
+{
+    (void)state;
+    struct task_record *records[] = {record("x", "1"), record("y", "2"), record("x", "3"),
+                                     record("y", "4"), record("x", "5"), record("x", "6"),
+                                     record("y", "7")};
+    for (size_t i = 0; i < COUNT_OF(records); i++)
+        records[i]->message.type = MESSAGE_SIGNAL_OR_START;
+    records[3]->message.type = MESSAGE_SIGNAL;
+    records[4]->message.type = MESSAGE_CANCEL;
+    size_t n = round_pick(records, 7, &nothing, &many, arena);
+    order_is(records, n, "123");
+    order_is(records + n, 7 - n, "4567");
+}
+
 static void a_request_key_is_a_domain_too(void **state)
 {
     (void)state;
@@ -363,6 +378,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(one_record_a_task_and_round_in_order),
+        CASE(consecutive_signals_of_a_task_share_a_round),
         CASE(a_request_key_is_a_domain_too),
         CASE(the_limit_keeps_the_order_of_a_task),
         CASE(bytes_are_a_limit_too_and_a_large_one_goes_alone),

@@ -23,6 +23,7 @@ import { h } from "../dom.js";
 import { capitalize, clock, count, dateTime, duration } from "../format.js";
 import { eventsOf, finalEntry } from "../history.js";
 import { liveCards } from "../live.js";
+import { mailboxNotices, signalState } from "../mailbox.js";
 import { rollbackCard, stepsCard } from "../repair.js";
 import { runActions } from "../run-actions.js";
 import { CHILD_TOOL, timeline } from "../timeline.js";
@@ -109,6 +110,12 @@ function lists(route, task, run) {
       Status: (child) => badge(child.status === "dispatching" ? "running" : child.status),
       Task: (child) => child.remote_id && taskLink({ tenant_id: task.tenant_id, task_id: child.remote_id }),
     }),
+    list("Signals not consumed", task.signals.filter(({ state }) => state !== "consumed"), {
+      Name: ({ name }) => name,
+      ID: ({ signal_id }) => code(signal_id),
+      State: signalState,
+      Received: ({ at }) => time(at),
+    }),
     list("Events", eventsOf(task, run), {
       Event: ({ text, tone }) => [h("i.swatch", { class: tone }), text],
       By: ({ by }) => by,
@@ -162,7 +169,7 @@ export async function runPage(route) {
     actions: runActions(task, run),
     body: [
       summary(task, run),
-      h("div.stack", {}, notices(task, run), rollbackCard(task, run), failure),
+      h("div.stack", {}, notices(task, run), mailboxNotices(task), rollbackCard(task, run), failure),
       liveCards(run),
       timeline(task, run),
       stepsCard(route, run),

@@ -35,22 +35,14 @@ BEGIN
                             WHERE a.tenant_id = k.tenant_id AND a.task_id = k.task_id
                               AND (p_run IS NULL OR a.run_id = p_run)
                             ORDER BY a.created_at DESC, a.run_id DESC LIMIT 50) r), '[]'),
-               'signals', coalesce((
-                   SELECT jsonb_agg(jsonb_build_object(
-                              'signal_id', s.signal_id, 'name', s.name, 'at', s.created_at, 'run_id', s.run_id,
-                              'consumed_by', s.consumed_by, 'consumed_at', s.consumed_at,
-                              'consumed_revision', s.consumed_revision, 'consumed_decision', s.consumed_decision)
-                              ORDER BY s.created_at, s.signal_id)
-                     FROM @schema@.signals s
-                    WHERE s.tenant_id = k.tenant_id AND s.task_id = k.task_id
-                      AND (p_run IS NULL OR coalesce(s.consumed_by, s.run_id, k.active_run_id) = p_run)), '[]'),
                'requests', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(
                               'request_key', q.request_key, 'verb', q.verb, 'outcome', q.outcome, 'run_id', q.run_id,
                               'source', q.source, 'by', q.requested_by, 'at', q.created_at, 'detail', q.detail)
                               ORDER BY q.created_at)
-                     FROM @schema@.requests_of_task(k.tenant_id, k.task_id) q
-                    WHERE p_run IS NULL OR q.run_id = p_run), '[]'))
+                     FROM (SELECT * FROM @schema@.requests_of_task(k.tenant_id, k.task_id) x
+                            WHERE p_run IS NULL OR x.run_id = p_run ORDER BY x.created_at DESC LIMIT 2000) q), '[]'))
+           || @schema@.mailbox_story(k, p_run)
       FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = v_task;
     IF NOT FOUND THEN
         RETURN QUERY SELECT NULL::jsonb;

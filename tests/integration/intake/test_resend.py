@@ -160,5 +160,6 @@ def test_early_signals(shop):
     for task, (_, _, seen) in cases.items():
         assert shop.ended(task, "succeeded")["output"] == seen, task
     signals = json.loads(shop.cli("show", "kept", "--json"))["signals"]
-    assert [s["consumed_decision"] for s in signals] == ["succeed", "wait_signal approved", "sleep"]
+    assert [s["consumed_decision"] for s in signals] == [None, "wait_signal approved", "sleep"]
+    assert signals[0]["reason"] == "unconsumed"
     assert "at revision 2, by the step that decided plan pay" in shop.cli("show", "legacy")

@@ -61,6 +61,9 @@ HoldfastScheduleFailing:
 HoldfastFollowupsFailing:
   fires: {'holdfast_followups_failing{kind="start_child"}': _x30 1x10}
   quiet: {'holdfast_followups_failing{kind="start_child"}': _x38 1x2}
+HoldfastMailboxStalled:
+  fires: {holdfast_mailboxes_stalled: 0x30 1x10}
+  quiet: {holdfast_mailboxes_stalled: 0x38 1x1}
 HoldfastClockJumped:
   fires: {holdfast_db_clock_offset_seconds: 0x34 -3600 0x4}
   quiet: {'holdfast_db_clock_offset_seconds{pod="a"}': 0+0.01x40, 'holdfast_db_clock_offset_seconds{pod="b"}': 9x40}

@@ -108,7 +108,7 @@ def test_an_ended_run_is_told_nothing(db):
     db.cancel(task="t1")
     [done] = signal(db, task="t1")
     assert (done.outcome, done.run_id, done.woke) == ("terminal", got.run_id, False)
-    assert db.one("SELECT count(*) FROM @schema@.signals") == 0
+    assert db.one("SELECT array_agg(set_aside) FROM @schema@.signals") == ["run_ended"]
     # A callback names its run: the run that retries it is not told what was meant for the old one.
     [new] = db.retry(task="t1")
     assert signal(db, task="t1", run_id=got.run_id)[0].outcome == "terminal"
@@ -124,6 +124,7 @@ def test_a_signal_for_one_run_is_not_shown_to_the_next(db):
     db.retry(task="t1")
     [b] = db.claim("b")
     assert [s["signal_id"] for s in b.signals] == ["anyone"]
+    assert db.one("SELECT set_aside FROM @schema@.signals WHERE signal_id = 'mine'") == "unconsumed"
 
 
 def test_it_waits_for_its_task_and_is_applied_by_the_submission(db):
@@ -149,7 +150,7 @@ def test_waiting_controls_are_applied_in_the_order_in_which_they_came(db):
     assert db.run(made.run_id).status == "cancelled"
     got = {q.request_key: q.outcome for q in db.sql("SELECT request_key, outcome FROM @schema@.requests WHERE verb = 'signal'")}
     assert got == {"r:before": "delivered", "r:after": "terminal"}
-    assert [s.signal_id for s in db.sql("SELECT signal_id FROM @schema@.signals")] == ["before"]
+    assert db.one("SELECT jsonb_object_agg(signal_id, set_aside) FROM @schema@.signals") == {"before": None, "after": "run_ended"}
 
 
 def test_one_that_waits_in_vain_is_missing_and_comes_out_of_the_sweep(db):
@@ -185,7 +186,7 @@ def test_a_bad_item_is_invalid_and_its_neighbours_are_not(db, bad):
 
 def test_what_is_a_bug_of_the_caller(db):
     parked(db)
-    for items in ([{"task": "t1"}, {"task": "t1"}], [{"task": "t1", "signal_id": "s"}, {"task": "t2", "signal_id": "s"}]):
+    for items in ([{"task": "t1", "signal_id": "s", "key": k} for k in "ab"], [{"task": "t1", "signal_id": "s"}, {"task": "t2", "signal_id": "s"}]):
         with pytest.raises(psycopg.errors.InvalidParameterValue):
             signal(db, *items)
     big = {"x": "y" * 2000000}

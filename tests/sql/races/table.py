@@ -62,6 +62,7 @@ GATE = {"gate_close", "gate_open", "audit_adopt"}
 ELSEWHERE = {
     "signal_or_start": "workflow/test_keyed_events.py", "store_events": "workflow/test_keyed_events.py: no run's rows",
     "expire_events": "workflow/test_keyed_events.py: no run's rows", "admin_events": "reads",
+    "admin_signals": "reads", "mailbox_stats": "reads", "admin_move_signals": "workflow/test_mailbox.py",
     "step_history": "reads",
     "commit_step": "is what commit calls",
     "run_updates": "never waits for a row; effects/test_live.py races it against record_result",

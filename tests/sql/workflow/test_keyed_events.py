@@ -5,6 +5,7 @@ import uuid
 
 import pytest
 from database import Database, arrays, intent, item
+from mailbox_calls import START, shown
 from psycopg.types.json import Jsonb
 from retention_calls import call, dump, publish, purge
 from stack import wait_until
@@ -17,18 +18,6 @@ EVENT = {
         "boolean": "own_key",
         "jsonb": "payload",
         "bigint": "keep_ms",
-    }.items()
-    for name in names.split()
-}
-START = {
-    name: ("p_" + name, kind)
-    for kind, names in {
-        "text": "tenant task key digest source by signal_id name handler traceparent tracestate concurrency_key",
-        "boolean": "own_key",
-        "uuid": "run_id",
-        "jsonb": "payload input labels",
-        "integer": "priority max_attempts concurrency_limit",
-        "timestamptz": "not_before deadline",
     }.items()
     for name in names.split()
 }
@@ -457,7 +446,7 @@ def test_signal_or_start_races(db):
     second = race(db, signal_or_start, signal_or_start)
     assert (second.outcome, count(db, "agent_runs")) == ("delivered", 1)
     run = take(db, second)
-    third = race(db, lambda db: step(db, run, finish="succeeded", output={}), signal_or_start)
+    third = race(db, lambda db: step(db, run, finish="succeeded", output={}, signals=shown(run)), signal_or_start)
     assert (third.outcome, count(db, "agent_runs")) == ("created", 2)
 
 

@@ -62,8 +62,10 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('admin_reply_rows');
     IF v_run IS NULL THEN
-        SELECT s.consumed_by, coalesce(s.consumed_revision - 1, 0),
-               (SELECT r.status NOT IN ('pending', 'running') FROM @schema@.agent_runs r WHERE r.run_id = coalesce(s.run_id, k.active_run_id))
+        SELECT CASE WHEN s.set_aside IS NULL THEN s.consumed_by END, coalesce(s.consumed_revision - 1, 0),
+               s.set_aside IS NOT NULL
+               OR (SELECT r.status NOT IN ('pending', 'running') AND NOT (r.status = 'succeeded' AND @schema@.holds_signals(r))
+                   FROM @schema@.agent_runs r WHERE r.run_id = coalesce(s.run_id, k.active_run_id))
         INTO v_run, v_after, v_ended
         FROM @schema@.agent_tasks k
         LEFT JOIN LATERAL (SELECT x.* FROM @schema@.signals x

@@ -66,15 +66,18 @@ BEGIN
             FROM unnest(p_ids::bigint[], p_marks, p_values) AS u(id, mark, value)
             WHERE e.evidence_id = u.id AND @schema@.digest_of(e.detail::text) = u.mark RETURNING e.evidence_id::text AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
-    WHEN 'signal' THEN
+    WHEN 'signal', 'start_input' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.signals s
              ON s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
             AND s.signal_id = @schema@.id_part(u.id, 3)
         ORDER BY s.tenant_id, s.task_id, s.signal_id FOR NO KEY UPDATE OF s;
         WITH done AS (
-            UPDATE @schema@.signals s SET payload = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
+            UPDATE @schema@.signals s SET payload = CASE p_part WHEN 'signal' THEN u.value ELSE s.payload END,
+                                          start_input = CASE p_part WHEN 'signal' THEN s.start_input ELSE u.value END
+            FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
-              AND s.signal_id = @schema@.id_part(u.id, 3) AND @schema@.digest_of(s.payload::text) = u.mark RETURNING u.id)
+              AND s.signal_id = @schema@.id_part(u.id, 3)
+              AND @schema@.digest_of((CASE p_part WHEN 'signal' THEN s.payload ELSE s.start_input END)::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'waiting_payload', 'waiting_record' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.requests q

@@ -91,12 +91,14 @@ BEGIN
         RETURN QUERY SELECT e.evidence_id::text, e.operation_id, e.detail
             FROM @schema@.operation_evidence e WHERE p_after IS NULL OR e.evidence_id > p_after::bigint
             ORDER BY e.evidence_id LIMIT p_limit;
-    WHEN 'signal' THEN
+    WHEN 'signal', 'start_input' THEN
         RETURN QUERY SELECT concat_ws('/', s.tenant_id, @schema@.escape_id(s.task_id), @schema@.escape_id(s.signal_id)),
-                            'signal/' || s.tenant_id || '/' || s.signal_id, s.payload
+                            CASE p_part WHEN 'signal' THEN 'signal/' || s.tenant_id || '/' || s.signal_id
+                                        ELSE 'run/' || (s.start ->> 'run_id') || '/input' END,
+                            CASE p_part WHEN 'signal' THEN s.payload ELSE s.start_input END
             FROM @schema@.signals s
-            WHERE p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
-                  > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2), @schema@.id_part(p_after, 3))
+            WHERE (p_part = 'signal' OR s.start_input IS NOT NULL) AND (p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
+                  > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2), @schema@.id_part(p_after, 3)))
             ORDER BY s.tenant_id, s.task_id, s.signal_id LIMIT p_limit;
     WHEN 'waiting_payload', 'waiting_record' THEN
         RETURN QUERY SELECT q.tenant_id || '/' || @schema@.escape_id(q.request_key COLLATE "default"),
@@ -148,6 +150,7 @@ BEGIN
           UNION ALL SELECT 'result', o.result FROM @schema@.tool_operations o WHERE o.result IS NOT NULL
           UNION ALL SELECT 'evidence', e.detail FROM @schema@.operation_evidence e
           UNION ALL SELECT 'signal', s.payload FROM @schema@.signals s WHERE s.payload IS NOT NULL
+          UNION ALL SELECT 'start_input', s.start_input FROM @schema@.signals s WHERE s.start_input IS NOT NULL
           UNION ALL SELECT 'waiting', q.payload FROM @schema@.requests q WHERE q.payload IS NOT NULL
           UNION ALL SELECT 'waiting', q.record FROM @schema@.requests q WHERE q.record IS NOT NULL
           UNION ALL SELECT 'keyed_event', e.payload FROM @schema@.keyed_events e WHERE e.payload IS NOT NULL

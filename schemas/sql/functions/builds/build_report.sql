@@ -36,7 +36,7 @@ END $$;
 
 -- build_report(p_query) → document                                      interface; worker
 --
--- Records that the pod {token, pod} runs {workers: [{worker, build, handlers, tools, waits}]} for ttl_ms (0: it is stopping),
+-- Records that the pod {token, pod} runs {workers: [{worker, build, handlers, tools, waits, signal_windows}]} for ttl_ms (0: it is stopping),
 -- and resumes work that waited for a new build. Returns {waiting: {handler or tool: runs}}.
 -- Errors: 25001, 55P03. Locks: the process (advisory), its rows of pod_builds, then those of resume_build_waits().
 CREATE OR REPLACE FUNCTION @iface@.build_report(p_query jsonb)
@@ -59,7 +59,8 @@ BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended('holdfast builds @schema@ ' || v_process, 0));
     t := clock_timestamp();
     v_until := t + (p_query ->> 'ttl_ms')::bigint * interval '1 ms';
-    FOR w IN SELECT * FROM jsonb_to_recordset(p_query -> 'workers') AS x(worker text, build text, handlers text[], tools text[], waits text[])
+    FOR w IN SELECT * FROM jsonb_to_recordset(p_query -> 'workers') AS x(worker text, build text, handlers text[], tools text[], waits text[],
+                                                                          signal_windows jsonb)
     LOOP
         SELECT * INTO v_last FROM @schema@.pod_builds b WHERE b.process_id = v_process AND b.worker = w.worker ORDER BY b.since DESC LIMIT 1;
         -- An outage that silenced this pod may have silenced the others, so they get time to report again.
@@ -71,9 +72,10 @@ BEGIN
         UPDATE @schema@.pod_builds b SET seen_at = t, expires_at = CASE WHEN b.build = w.build THEN v_until ELSE t END
          WHERE b.process_id = v_process AND b.worker = w.worker AND b.since = v_last.since;
         IF v_last.build IS DISTINCT FROM w.build THEN
-            INSERT INTO @schema@.pod_builds (process_id, worker, since, pod, build, handlers, tools, waits, seen_at, expires_at)
+            INSERT INTO @schema@.pod_builds (process_id, worker, since, pod, build, handlers, tools, waits, seen_at, expires_at,
+                                             signal_windows)
             VALUES (v_process, w.worker, greatest(t, v_last.since + interval '1 us'), p_query ->> 'pod', w.build, w.handlers,
-                    w.tools, w.waits, t, v_until);
+                    w.tools, w.waits, t, v_until, w.signal_windows);
             DELETE FROM @schema@.pod_builds WHERE ctid = ANY (ARRAY(
                 SELECT b.ctid FROM @schema@.pod_builds b WHERE b.expires_at < t - interval '1 year' FOR UPDATE SKIP LOCKED));
         END IF;

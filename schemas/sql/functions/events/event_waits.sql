@@ -31,6 +31,7 @@ BEGIN
         ON CONFLICT (tenant_id, task_id, signal_id) DO UPDATE
         SET run_id = excluded.run_id, payload = excluded.payload, created_at = excluded.created_at, purged_at = NULL,
             sent_at = excluded.sent_at, sent_via = excluded.sent_via,
+            seq = excluded.seq, set_aside = NULL,
             consumed_by = NULL, consumed_at = NULL, consumed_revision = NULL, consumed_decision = NULL),
     claimed AS (
         INSERT INTO @schema@.event_claims (seq)
@@ -73,7 +74,7 @@ DECLARE
     v_continued uuid[] := @schema@.continued_runs(r.run_id);
 BEGIN
     UPDATE @schema@.signals s
-    SET run_id = r.run_id, consumed_by = NULL, consumed_at = NULL, consumed_revision = NULL, consumed_decision = NULL
+    SET run_id = r.run_id, set_aside = NULL, consumed_by = NULL, consumed_at = NULL, consumed_revision = NULL, consumed_decision = NULL
     WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.name = ANY (p_names) AND s.run_id <> r.run_id
       AND s.run_id = ANY (ARRAY(SELECT @schema@.chain_of(r.first_run_id)))
       AND (s.run_id <> ALL (v_continued) OR coalesce(s.consumed_decision, 'fail') = 'fail');

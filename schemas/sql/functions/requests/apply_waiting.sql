@@ -25,12 +25,14 @@ BEGIN
         RETURN;
     END IF;
     PERFORM @schema@.cancel_runs(p_t, h.cancelled, h.reasons, h.bys);
-    INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, payload, created_at)
-    SELECT q.tenant_id, q.task_id, q.detail ->> 'signal_id', q.detail ->> 'name', q.payload, q.created_at
-    FROM unnest(h.tenants, h.keys, h.outcomes) AS u(tenant_id, request_key, outcome)
+    INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, payload, created_at, set_aside, consumed_by, consumed_at)
+    SELECT q.tenant_id, q.task_id, q.detail ->> 'signal_id', q.detail ->> 'name', q.payload, q.created_at,
+           CASE WHEN u.outcome = 'terminal' THEN 'run_ended' END, CASE WHEN u.outcome = 'terminal' THEN u.run_id END,
+           CASE WHEN u.outcome = 'terminal' THEN p_t END
+    FROM unnest(h.tenants, h.keys, h.outcomes, h.run_ids) AS u(tenant_id, request_key, outcome, run_id)
     JOIN @schema@.requests q ON q.tenant_id = u.tenant_id AND q.request_key = u.request_key
-    WHERE u.outcome = 'delivered'
-    ORDER BY q.tenant_id, q.task_id, q.detail ->> 'signal_id'
+    WHERE u.outcome IN ('delivered', 'terminal')
+    ORDER BY q.created_at, (q.detail ->> 'position')::integer NULLS FIRST, q.request_key
     ON CONFLICT DO NOTHING;
     UPDATE @schema@.requests q
     SET outcome = u.outcome, run_id = u.run_id, record = NULL, payload = NULL, waiting_until = NULL

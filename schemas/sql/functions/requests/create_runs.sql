@@ -57,6 +57,9 @@ BEGIN
         SELECT p_t, p_tenants[n], p_tasks[n], p_run_ids[n], 'created', 'pending', 0, 0, p_details[n]
         FROM unnest(v_items) n WHERE p_details[n] IS NOT NULL;
     END IF;
+    IF NOT p_new_tasks THEN
+        PERFORM @schema@.reopen_mailboxes(p_t, array_agg(p_run_ids[n])) FROM unnest(v_items) n;
+    END IF;
     IF v_leased > 0 THEN
         PERFORM @schema@.emit(p_t, array_agg(p_run_ids[n]), array_agg(p_tenants[n]), array_agg(p_tasks[n]),
                               array_agg('run.started'::text), array_agg(1::bigint), array_agg(1::bigint), NULL)

@@ -8,20 +8,23 @@
 --   p_record          the record itself, kept while it waits for a task that is not there yet
 --   p_task_wait_ms    as in submit
 --   p_keep_ms         if positive, how long it waits for that task, in place of control_grace
+--   p_start, p_start_input   for signal_or_start(): the run that the signal starts if it is left waiting
+-- A batch may have several signals of one task, with different IDs. They are stored in order.
 --
--- Outcomes: delivered (stored; shown in every step context until a commit consumes it); terminal (the run has ended);
+-- Outcomes: delivered (it waits in the task's mailbox); terminal (the run has ended; the signal is set aside);
 --           run_mismatch (the run is not this task's); missing; waiting (no such task yet: applied by the submission that
 --           makes it within control_grace, else missing); duplicate (first_outcome), request_conflict; too_old; invalid.
 -- woke: the run became ready by this call (asked again: is ready); epoch: of its lease, it would get the next one. A run
 -- that is held finds the signal when it parks; one that woke for another reason keeps that reason.
 -- Errors: 22023, 25001; 55P03; 40001 as in submit.
--- Locks: tasks, runs, then inserts of signals and requests in key order; ready, timers by wake_runs(). Signals are added
+-- Locks: tasks, runs, then inserts of signals, and of requests in key order; ready, timers by wake_runs(). Signals are added
 --        under their task's lock. A task that is not there is inserted and deleted again: lock_controls().
 -- Tables: control, requests, agent_tasks, agent_runs, worker_leases, signals, tool_operations, ready, timers.
 CREATE OR REPLACE FUNCTION @iface@.signal(
     p_tenant text[], p_task text[], p_key text[], p_own_key boolean[], p_digest text[], p_source text[], p_by text[],
     p_run_id uuid[], p_signal_id text[], p_name text[], p_payload jsonb[], p_record jsonb[],
-    p_task_wait_ms bigint DEFAULT NULL, p_keep_ms bigint[] DEFAULT NULL)
+    p_task_wait_ms bigint DEFAULT NULL, p_keep_ms bigint[] DEFAULT NULL, p_start jsonb[] DEFAULT NULL,
+    p_start_input jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, woke boolean, epoch bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -45,7 +48,7 @@ DECLARE
     t         timestamptz;
     v_oldest  timestamptz;
 BEGIN
-    PERFORM @schema@.check_records('signal', p_tenant, v_tasks, v_keys);
+    PERFORM @schema@.check_signal_records('signal', p_tenant, v_tasks, p_signal_id, v_keys);
     SELECT * INTO STRICT c FROM @schema@.control k WHERE k.the_one;
     v_bad := @schema@.bad_controls(p_tenant, v_tasks, v_keys, p_digest, p_run_id, p_source, p_by, '{}', p_record);
     SELECT coalesce(array_agg(v_bad[g.n] OR @schema@.bad_signal(p_signal_id[g.n], p_name[g.n], p_payload[g.n], c.max_body_bytes)
@@ -72,8 +75,10 @@ BEGIN
                   THEN CASE WHEN k.active_run_id IS NULL THEN 'missing' ELSE 'run_mismatch' END
               WHEN r.run_id IS NULL THEN 'waiting'
               WHEN r.tenant_id <> p_tenant[g.n] OR r.task_id <> v_tasks[g.n] THEN 'run_mismatch'
-              WHEN s.signal_id IS NOT NULL THEN 'duplicate' -- under another request key
-              WHEN r.status NOT IN ('pending', 'running') THEN 'terminal'
+              WHEN s.signal_id IS NOT NULL AND (s.set_aside = 'run_ended' AND s.purged_at IS NULL) IS NOT TRUE
+                  THEN 'duplicate' -- under another request key
+              WHEN r.status NOT IN ('pending', 'running')
+                   AND (p_run_id[g.n] IS NOT NULL OR NOT @schema@.outlives_run(r, p_source[g.n])) THEN 'terminal'
               ELSE 'delivered' END AS outcome
           FROM generate_series(1, v_n) AS g(n)
           LEFT JOIN @schema@.requests q ON q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n]
@@ -85,16 +90,28 @@ BEGIN
 
     -- Write.
     PERFORM @schema@.forget_tasks(v_lock.o_made_tenants, v_lock.o_made_tasks);
-    INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, run_id, name, payload, created_at, sent_at, sent_via)
-    SELECT p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n], p_run_id[g.n], p_name[g.n], p_payload[g.n], t,
+    INSERT INTO @schema@.signals AS s (tenant_id, task_id, signal_id, run_id, name, payload, created_at, start, start_input, started_run,
+                                       set_aside, consumed_by, consumed_at, sent_at, sent_via)
+    SELECT p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n], p_run_id[g.n], p_name[g.n], p_payload[g.n], t, p_start[g.n], p_start_input[g.n],
+           CASE WHEN p_start[g.n] ->> 'run_id' = v_run[g.n]::text THEN v_run[g.n] END,
+           CASE WHEN e.ended THEN 'run_ended' END, CASE WHEN e.ended THEN v_run[g.n] END, CASE WHEN e.ended THEN t END,
            @schema@.sent_time(p_source[g.n], t), @schema@.partition_of(p_source[g.n])
-    FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] = 'delivered'
-    ORDER BY p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n];
+    FROM generate_series(1, v_n) AS g(n), LATERAL (SELECT v_outcome[g.n] = 'terminal') AS e(ended)
+    WHERE v_outcome[g.n] IN ('delivered', 'terminal')
+    ORDER BY g.n
+    -- The sender was told that the run had ended, and has sent the signal again.
+    ON CONFLICT (tenant_id, task_id, signal_id) DO UPDATE
+    SET (run_id, name, payload, created_at, seq, start, start_input, started_run, set_aside, consumed_by, consumed_at, sent_at, sent_via) =
+        (excluded.run_id, excluded.name, excluded.payload, t, excluded.seq, excluded.start, excluded.start_input, excluded.started_run,
+         excluded.set_aside, excluded.consumed_by, excluded.consumed_at, excluded.sent_at, excluded.sent_via);
+    PERFORM @schema@.note_stalled(t, r) FROM @schema@.agent_runs r
+    WHERE r.run_id = ANY (ARRAY(SELECT v_run[n] FROM unnest(array_positions(v_outcome, 'delivered')) n)) AND r.status = 'failed';
     PERFORM @schema@.keep_requests(t, 'signal', array_agg(p_tenant[g.n] ORDER BY g.n), array_agg(v_keys[g.n] ORDER BY g.n),
         array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n),
         array_agg(coalesce(v_tasks[g.n], '') ORDER BY g.n), array_agg(v_run[g.n] ORDER BY g.n),
         array_agg(v_outcome[g.n] ORDER BY g.n),
-        array_agg(jsonb_build_object('signal_id', p_signal_id[g.n], 'name', p_name[g.n]) ORDER BY g.n),
+        array_agg(jsonb_build_object('signal_id', p_signal_id[g.n], 'name', p_name[g.n])
+                  || CASE WHEN v_outcome[g.n] = 'waiting' AND g.n > 1 THEN jsonb_build_object('position', g.n) ELSE '{}' END ORDER BY g.n),
         array_agg(p_by[g.n] ORDER BY g.n), array_agg(p_record[g.n] ORDER BY g.n),
         t + c.control_grace_ms * interval '1 millisecond')
     FROM generate_series(1, v_n) AS g(n) WHERE v_outcome[g.n] NOT IN ('invalid', 'duplicate', 'request_conflict', 'too_old');
@@ -114,4 +131,24 @@ BEGIN
            l.epoch
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.worker_leases l ON l.run_id = v_run[g.n];
+END $$;
+
+-- check_signal_records: check_records() for batches that may name a task several times. Internal.
+CREATE OR REPLACE FUNCTION @schema@.check_signal_records(p_verb text, p_tenants text[], p_tasks text[], p_signal_ids text[], p_keys text[])
+RETURNS void LANGUAGE plpgsql IMMUTABLE AS $$
+BEGIN
+    IF cardinality(p_tenants) > 1 THEN
+        PERFORM @schema@.check_records(p_verb, p_tenants, array_agg(@schema@.task_key(u.task, u.id)), p_keys)
+        FROM unnest(p_tasks, p_signal_ids) AS u(task, id);
+    END IF;
+END $$;
+
+-- outlives_run: whether a signal for the task waits although its last run r has ended. It does if the next run is about to
+-- start. After a failure, a Kafka record does too: its producer cannot be told, and a retry needs the events in order. Internal.
+CREATE OR REPLACE FUNCTION @schema@.outlives_run(r @schema@.agent_runs, p_source text) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE r.status WHEN 'failed' THEN coalesce(p_source ~ '/[0-9]+/[0-9]+/-?[0-9]+$', false) AND NOT @schema@.is_erased(r.run_id)
+                         WHEN 'succeeded' THEN (@schema@.next_starter(r)).seq IS NOT NULL
+                         ELSE false END;
 END $$;

@@ -1,10 +1,11 @@
 -- signals_of_run: the signals that are purged with a run. Those that no run consumed belong to the task's latest run. Internal.
 CREATE OR REPLACE FUNCTION @schema@.signals_of_run(p_tenant text, p_task text, p_run_id uuid) RETURNS SETOF @schema@.signals
 LANGUAGE sql STABLE AS $$
+    SELECT * FROM (SELECT * FROM @schema@.signals s WHERE s.consumed_by = p_run_id OFFSET 0) c WHERE c.purged_at IS NULL
+    UNION ALL
     SELECT * FROM @schema@.signals s
-     WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.purged_at IS NULL
-       AND p_run_id = coalesce(s.consumed_by, s.run_id, (SELECT k.active_run_id FROM @schema@.agent_tasks k
-                                                          WHERE k.tenant_id = p_tenant AND k.task_id = p_task))
+     WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.consumed_by IS NULL
+       AND p_run_id = (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = p_tenant AND k.task_id = p_task)
     OFFSET 0
 $$;
 

@@ -7,7 +7,7 @@ LANGUAGE sql STABLE AS $$
      CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = h.run_id OFFSET 0) r
 $$;
 
--- chain_blockers: for each chain that exists, why it must stay (active, recent, unsettled), or NULL.
+-- chain_blockers: for each chain that exists, why it must stay (active, recent, unsettled, signals), or NULL.
 CREATE OR REPLACE FUNCTION @schema@.chain_blockers(p_chains uuid[], p_before timestamptz)
 RETURNS TABLE (chain uuid, blocker text)
 LANGUAGE sql STABLE AS $$
@@ -17,6 +17,7 @@ LANGUAGE sql STABLE AS $$
                WHEN bool_or(o.unsettled) THEN 'unsettled'
                WHEN bool_or((SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = r.run_id)) THEN 'unsettled'
                WHEN bool_or(o.child_active) THEN 'active'
+               WHEN bool_or(@schema@.holds_signals(r)) THEN 'signals'
                WHEN max(greatest(r.updated_at, o.changed_at)) >= p_before THEN 'recent' END
       FROM @schema@.runs_of_chains(p_chains) r
      CROSS JOIN LATERAL (

@@ -46,6 +46,7 @@ BEGIN
     PERFORM @schema@.history(p_t, h.run_ids, h.tenants, h.tasks, h.kinds, h.befores, h.kinds, h.epochs, h.revisions,
                              h.owners, h.commits, h.details);
     PERFORM @schema@.emit(p_t, h.run_ids, h.tenants, h.tasks, h.types, h.epochs, h.revisions, h.bodies);
+    PERFORM @schema@.close_mailboxes(p_t, h.run_ids);
 END $$;
 
 -- undo_is_open(o): a person has to say whether the effect is gone or stands (close_undo), and has not yet. What was to undo it

@@ -3,10 +3,11 @@
 CREATE OR REPLACE FUNCTION @schema@.lock_signals(p_run_ids uuid[], p_items integer[], p_signal_ids text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    PERFORM 1 FROM unnest(p_items, p_signal_ids) AS u(item, signal_id)
-    JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[u.item]
-    JOIN @schema@.signals s ON s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.signal_id = u.signal_id
-    ORDER BY s.tenant_id, s.task_id, s.signal_id FOR NO KEY UPDATE OF s;
+    -- OFFSET 0: as a plain join, the whole mailbox could be read for each run.
+    PERFORM FROM (SELECT r.tenant_id, r.task_id, u.signal_id FROM unnest(p_items, p_signal_ids) AS u(item, signal_id)
+                  JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[u.item] ORDER BY 1, 2, 3 OFFSET 0) k
+    CROSS JOIN LATERAL (SELECT FROM @schema@.signals s WHERE s.tenant_id = k.tenant_id AND s.task_id = k.task_id
+                          AND s.signal_id = k.signal_id FOR NO KEY UPDATE) s;
 END $$;
 
 -- consume_signals: called after the runs' rows are written, because it records their decision.
@@ -25,9 +26,24 @@ BEGIN
             ELSE 'continue' END
     FROM unnest(p_items, p_signal_ids) AS u(item, signal_id)
     JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[u.item]
-    -- The status is tested in a form that no partial index matches, so the signal is found by its key.
-    WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.signal_id = u.signal_id
+    WHERE s.ctid = (SELECT x.ctid FROM @schema@.signals x
+                    WHERE x.tenant_id = r.tenant_id AND x.task_id = r.task_id AND x.signal_id = u.signal_id)
       AND num_nulls(s.consumed_by) = 1 AND coalesce(s.run_id, r.run_id) = r.run_id AND p_write[u.item]
       -- A failed attempt consumes nothing unless it ends the run.
       AND (p_retry_ms[u.item] IS NULL OR p_end[u.item] IS NOT NULL);
+END $$;
+
+-- received_signals: the signals that "received" in p_mailbox stands for. SDKs before 0.4.0 name none in their last decision, so
+-- the pod counts them in its journal entries. A run takes the signals of one name in order.
+CREATE OR REPLACE FUNCTION @schema@.received_signals(p_run_ids uuid[], p_mailbox jsonb[]) RETURNS TABLE (item integer, signal_id text)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT u.n::integer, s.signal_id FROM unnest(p_run_ids, p_mailbox) WITH ORDINALITY AS u(run_id, mailbox, n)
+    CROSS JOIN LATERAL jsonb_each_text(u.mailbox -> 'received') AS e(name, count)
+    CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
+    CROSS JOIN LATERAL (SELECT x.signal_id FROM @schema@.signals x
+                        WHERE x.tenant_id = r.tenant_id AND x.task_id = r.task_id AND x.consumed_by IS NULL AND x.name = e.name
+                          AND coalesce(x.run_id, u.run_id) = u.run_id
+                        ORDER BY x.seq, x.created_at, x.signal_id LIMIT e.count::integer) s;
 END $$;

@@ -14,6 +14,8 @@
 --   p_listen                  every keyed event that the run waits for from now on, separated by spaces; a failed attempt
 --                             changes nothing
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
+--   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
+--                             rewind_signals() and close_mailboxes()
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
 --   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
 --   p_s_*  consumed signals. Each row names its item by its 1-based position in the batch.
@@ -29,7 +31,8 @@
 --   revision_conflict checkpoint has the stored state
 --   intent_conflict, effect_in_doubt, open_operations, event_too_large
 -- code: changed_request for an intent_conflict in which a retry changes the request of a call that succeeded;
---       paused for an ok item whose handler is paused, so that its holder starts nothing more.
+--       paused for an ok item whose handler is paused, so that its holder starts nothing more;
+--       next_run if waiting signals have started the task's next run, whose ID is in detail.
 -- adopted: intents that an earlier run of the submission has answered; they are not sent.
 -- claimed, claimed_at, timeline: the intents that the caller now has to send, and when and on which timeline they were claimed.
 -- current_owner: the pod of the lease's owner, without its token.
@@ -51,7 +54,8 @@ CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_wait_ms bigint[] DEFAULT NULL, p_journals jsonb[] DEFAULT NULL,
     p_stay boolean[] DEFAULT NULL, p_i_claim_ms bigint[] DEFAULT NULL, p_dispatcher text DEFAULT NULL,
     p_listen text[] DEFAULT NULL,
-    p_open_waits jsonb[] DEFAULT NULL)
+    p_open_waits jsonb[] DEFAULT NULL,
+    p_mailbox jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
     code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
@@ -74,6 +78,7 @@ DECLARE
     c           record;
     t           timestamptz;
     f           record;           -- commit_fence()
+    m           record;           -- close_mailboxes()
     i           record;           -- commit_intents()
     -- By item.
     v_outcome   text[];
@@ -90,6 +95,7 @@ DECLARE
     v_parked    uuid[];
     v_ready     uuid[];
     v_listening uuid[];
+    v_next      uuid[];           -- by item: the run that its mailbox started
     v_claimed   text[];           -- by intent: the owner of its claim
     v_to_approve integer[];       -- the intents whose tool needs approval
     v_held      integer[];        -- the intents that may repeat an effect of an earlier run
@@ -133,6 +139,10 @@ BEGIN
     PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) ORDER BY r.run_id FOR NO KEY UPDATE;
     IF num_nonnulls(VARIADIC p_finish) + num_nonnulls(VARIADIC p_retry_ms) + cardinality(p_d_item) > 0 OR 1 < ANY (p_i_version) THEN
         v_has_open := @schema@.lock_open_operations(p_run_ids, p_finish, p_retry_ms, p_i_item, p_i_version, p_d_item);
+    END IF;
+    IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
+        SELECT p_s_item || array_agg(x.item), p_s_signal_id || array_agg(x.signal_id) INTO p_s_item, p_s_signal_id
+        FROM @schema@.received_signals(p_run_ids, p_mailbox) x;
     END IF;
     IF cardinality(p_s_item) > 0 THEN
         PERFORM @schema@.lock_signals(p_run_ids, p_s_item, p_s_signal_id);
@@ -275,12 +285,19 @@ BEGIN
     IF cardinality(p_s_item) > 0 THEN
         PERFORM @schema@.consume_signals(t, p_run_ids, v_write, v_end, p_retry_ms, p_i_item, p_i_step, p_s_item, p_s_signal_id);
     END IF;
+    IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
+        PERFORM @schema@.rewind_signals(t, r, p_mailbox[k.n] -> 'kept')
+        FROM unnest(v_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n] WHERE p_mailbox[k.n] ? 'kept';
+    END IF;
     IF cardinality(p_e_item) > 0 THEN
         PERFORM @schema@.emit_step_events(t, p_run_ids, p_epochs, v_write, p_e_item, p_e_type, p_e_body);
     END IF;
     IF v_ended IS NOT NULL THEN
         followups := @schema@.commit_endings(t, v_ended, p_run_ids, p_owners, p_epochs, v_end, p_outputs,
                                              v_has_open OR cardinality(p_i_item) > 0) OR followups;
+        m := @schema@.close_mailboxes(t, p_run_ids, p_mailbox, v_ended);
+        v_next := m.o_next;
+        followups := followups OR m.o_queued;
     END IF;
     IF v_retried IS NOT NULL THEN
         UPDATE @schema@.run_data d SET failure = p_outputs[k.n] FROM unnest(v_retried) AS k(n) WHERE d.run_id = p_run_ids[k.n];
@@ -315,6 +332,10 @@ BEGIN
         current_owner := @schema@.pod_of(f.o_owners[n]);
         detail := coalesce(f.o_details[n], v_problem[n] ->> 'detail');
         code := CASE WHEN v_outcome[n] = 'ok' AND f.o_paused[n] THEN 'paused' ELSE v_problem[n] ->> 'code' END;
+        IF v_next[n] IS NOT NULL THEN
+            code := 'next_run';
+            detail := v_next[n];
+        END IF;
         due := v_write[n] AND p_release[n] IS TRUE AND NOT v_waits[n] AND v_end[n] IS NULL;
         live := v_live[n];
         checkpoint := NULL;

@@ -3,7 +3,7 @@
 --
 -- One answer holds 48 MB of bodies, as text; so does the context of one run. PostgreSQL makes no jsonb array larger than
 -- 256 MB, which may be four times as large as its text; and one run's context must not keep others from being acquired.
-CREATE OR REPLACE FUNCTION @schema@.context_limits(p_run_ids uuid[], p_defer boolean DEFAULT false) RETURNS text[]
+CREATE OR REPLACE FUNCTION @schema@.context_limits(p_run_ids uuid[], p_defer boolean DEFAULT false, p_owner text DEFAULT NULL) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_max    constant bigint := @schema@.max_context_bytes();
@@ -16,9 +16,6 @@ BEGIN
         SELECT (SELECT coalesce(@schema@.body_bytes(r.checkpoint), 0) + coalesce(@schema@.body_bytes(d.input), 0)
                        + coalesce((SELECT sum(@schema@.body_bytes(o.result)) FROM @schema@.tool_operations o
                                    WHERE o.run_id = r.run_id AND NOT f.deferred), 0)
-                       + coalesce((SELECT sum(@schema@.body_bytes(s.payload)) FROM @schema@.signals s
-                                   WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL
-                                     AND coalesce(s.run_id, r.run_id) = r.run_id), 0)
                        + CASE WHEN r.prev_run_id IS NULL OR f.deferred THEN 0 ELSE coalesce((
                              SELECT sum(coalesce(@schema@.body_bytes(e.output), 0) + coalesce((
                                         SELECT sum(@schema@.body_bytes(o.result)) FROM @schema@.tool_operations o
@@ -29,14 +26,19 @@ BEGIN
                 FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
                 CROSS JOIN LATERAL (SELECT p_defer AND @schema@.defers_history(r.revision, r.first_run_id, r.prev_run_id)
                                     OFFSET 0) AS f(deferred)
-                WHERE r.run_id = u.run_id) AS bytes
+                WHERE r.run_id = u.run_id) AS bytes,
+               (SELECT @schema@.signal_bytes(r.run_id, r.tenant_id, r.task_id, r.handler, p_owner) FROM @schema@.agent_runs r
+                WHERE r.run_id = u.run_id
+                  AND EXISTS (SELECT FROM @schema@.signals s
+                              WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL OFFSET 0)) AS signals
         FROM unnest(p_run_ids) AS u(run_id)
     LOOP
         IF x.bytes > v_max THEN
             v_limits := v_limits || 'context_too_large'::text;
             CONTINUE;
         END IF;
-        v_total := v_total + coalesce(x.bytes, 0);
+        -- Signals have a limit of their own, so they can fill an answer but never fail a run.
+        v_total := v_total + least(coalesce(x.bytes, 0) + coalesce(x.signals, 0), v_max);
         EXIT WHEN v_total > v_max;
         v_limits := v_limits || NULL::text;
     END LOOP;
@@ -46,14 +48,6 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.max_context_bytes() RETURNS bigint
 LANGUAGE sql IMMUTABLE
 RETURN 48 * 1024 * 1024;
-
--- signal_bytes: the size of the payloads that pending_signals() would return.
-CREATE OR REPLACE FUNCTION @schema@.signal_bytes(p_run_id uuid, p_tenant text, p_task text) RETURNS bigint
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT coalesce(sum(@schema@.body_bytes(s.payload)), 0) FROM @schema@.signals s
-            WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.consumed_by IS NULL AND coalesce(s.run_id, p_run_id) = p_run_id);
-END $$;
 
 -- body_bytes(p_body) → bytes of a stored body as it is read; what is stored may be compressed.
 CREATE OR REPLACE FUNCTION @schema@.body_bytes(p_body jsonb) RETURNS bigint

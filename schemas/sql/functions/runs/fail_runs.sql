@@ -55,6 +55,7 @@ BEGIN
     PERFORM @schema@.history(p_t, h.run_ids, h.tenants, h.tasks, h.kinds, h.befores, h.afters, h.epochs, h.revisions,
                              h.owners, h.commits, h.details);
     PERFORM @schema@.emit(p_t, h.run_ids, h.tenants, h.tasks, h.types, h.epochs, h.revisions, h.bodies);
+    PERFORM @schema@.close_mailboxes(p_t, p_run_ids);
 END $$;
 
 -- The failure of a run that no handler ended, in the form of a handler's.

@@ -68,11 +68,9 @@ BEGIN
                 EXIT WHEN v_bytes > @schema@.max_context_bytes();
                 v_contexts := v_contexts || @schema@.operation_context(o);
             END LOOP;
-            IF r.signalled THEN
-                v_bytes := v_bytes + @schema@.signal_bytes(r.run_id, r.tenant_id, r.task_id);
-                IF v_bytes <= @schema@.max_context_bytes() THEN
-                    signals := @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, r.awaited);
-                END IF;
+            IF r.signalled AND v_bytes <= @schema@.max_context_bytes() THEN
+                signals := @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id, r.awaited);
+                v_bytes := v_bytes + coalesce(pg_column_size(signals), 0);
             END IF;
         END IF;
         IF r.overdue AND r.woke_reason IS NOT NULL THEN -- only an acquisition can give an as_of before t
@@ -161,7 +159,7 @@ BEGIN
           UNION ALL
           SELECT * FROM @schema@.tool_operations x
           WHERE p_from > 16 AND x.run_id = p_run_id AND x.run_revision > 16 AND x.run_revision >= p_from OFFSET 0) o;
-    IF v_bytes + @schema@.signal_bytes(p_run_id, p_tenant, p_task) > @schema@.max_context_bytes() THEN
+    IF v_bytes > @schema@.max_context_bytes() THEN
         o_outcome := 'context_too_large';
         RETURN;
     END IF;

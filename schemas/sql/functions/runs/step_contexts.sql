@@ -40,19 +40,6 @@ BEGIN
     CROSS JOIN LATERAL (SELECT p_defer AND @schema@.defers_history(r.revision, r.first_run_id, r.prev_run_id) OFFSET 0) AS x(deferred);
 END $$;
 
--- pending_signals: a run's unconsumed signals, as a step context shows them. p_awaited: the names that it waited for.
-CREATE OR REPLACE FUNCTION @schema@.pending_signals(p_run_id uuid, p_tenant text, p_task text, p_awaited text) RETURNS jsonb
-LANGUAGE plpgsql STABLE AS $$
-BEGIN
-    RETURN (SELECT jsonb_agg(jsonb_build_object('signal_id', s.signal_id, 'name', s.name, 'payload', s.payload, 'at', s.created_at)
-                             || CASE WHEN s.name = ANY (string_to_array(p_awaited, ' ')) AND s.nth = 1
-                                     THEN jsonb '{"awaited": true}' ELSE '{}' END ORDER BY s.created_at, s.signal_id)
-            FROM (SELECT s.*, row_number() OVER (PARTITION BY s.name ORDER BY s.created_at, s.signal_id) AS nth
-                  FROM @schema@.signals s
-                  WHERE s.tenant_id = p_tenant AND s.task_id = p_task AND s.consumed_by IS NULL
-                    AND coalesce(s.run_id, p_run_id) = p_run_id) s);
-END $$;
-
 -- The other runs of a retry chain, as a step context shows them.
 CREATE OR REPLACE FUNCTION @schema@.earlier_runs(p_run_id uuid, p_first_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$

@@ -49,7 +49,7 @@ BEGIN
                            (SELECT @schema@.builds_seen_by(p_owner, 'handler')) -> r.handler) THEN 'not_ready'
                       WHEN r.handler = ANY (v_queued) THEN 'not_ready'
                       ELSE coalesce(i.too_much, 'acquired') END AS outcome
-          FROM unnest(p_run_ids, @schema@.context_limits(p_run_ids, p_defer)) WITH ORDINALITY AS i(run_id, too_much, ord)
+          FROM unnest(p_run_ids, @schema@.context_limits(p_run_ids, p_defer, p_owner)) WITH ORDINALITY AS i(run_id, too_much, ord)
           LEFT JOIN @schema@.worker_leases l ON l.run_id = i.run_id
           LEFT JOIN @schema@.agent_runs r ON r.run_id = i.run_id
           LEFT JOIN @schema@.ready y ON y.run_id = i.run_id

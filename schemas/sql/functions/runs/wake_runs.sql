@@ -32,9 +32,9 @@ BEGIN
                   JOIN LATERAL (SELECT x.status FROM @schema@.tool_operations x WHERE x.operation_id = w.operation_id OFFSET 0) o ON true
                   WHERE o.status IN ('succeeded', 'failed_final', 'cancelled')) THEN 'operations'
               WHEN r.wait_signal IS NOT NULL AND EXISTS (
-                  SELECT 1 FROM @schema@.signals s
-                  WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.name = ANY (string_to_array(r.wait_signal, ' '))
-                    AND s.consumed_by IS NULL AND coalesce(s.run_id, r.run_id) = r.run_id OFFSET 0) THEN 'signal'
+                  SELECT FROM unnest(string_to_array(r.wait_signal, ' ')) AS w(name), LATERAL (SELECT FROM @schema@.signals s
+                  WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.name = w.name
+                    AND s.consumed_by IS NULL AND coalesce(s.run_id, r.run_id) = r.run_id ORDER BY s.seq LIMIT 1) x) THEN 'signal'
               WHEN r.wait_until <= p_t THEN 'timeout'
               WHEN r.deadline <= p_t THEN 'deadline'
           END AS reason

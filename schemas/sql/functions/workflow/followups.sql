@@ -94,6 +94,10 @@ BEGIN
             value := coalesce((SELECT d.input FROM @schema@.run_data d WHERE d.run_id = f.subject::uuid), 'null');
             from_place := 'run/' || f.subject || '/input';
             to_place := from_place;
+        ELSIF f.kind = 'next_run' THEN
+            SELECT coalesce(s.start_input, 'null'), 'run/' || (s.start ->> 'run_id') || '/input',
+                   CASE WHEN s.start_input IS NOT NULL THEN 'run/' || followups_due.run_id || '/input' END INTO value, from_place, to_place
+            FROM (SELECT) x LEFT JOIN @schema@.starter_of_followup(f.subject) s ON true;
         ELSIF f.kind = 'settle_child' THEN
             SELECT coalesce(d.output, d.failure, 'null'), 'run/' || c.run_id || '/output', 'operation/' || f.subject || '/result'
             INTO value, from_place, to_place
@@ -129,6 +133,8 @@ BEGIN
         r := @schema@.complete_operations(p_ids, p_values);
     WHEN 'deliver_event' THEN
         r := @schema@.deliver_events(p_ids);
+    WHEN 'next_run' THEN
+        r := @schema@.start_next_runs(p_ids, p_run_ids, p_places, p_values);
     WHEN 'rollback' THEN
         SELECT @schema@.advance_rollbacks(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
     WHEN 'settle_child' THEN

@@ -1,0 +1,42 @@
+"""The guards that keep every signal waiting, consumed or set aside."""
+
+from mutant import Mutant, sql, unit, without
+
+
+def guard(name, harm, test, *edit):
+    return Mutant(name, "mailbox", harm, without(*edit), sql(f"workflow/test_mailbox.py::test_{test}"))
+
+
+def pod_guard(name, harm, test, *edit):
+    return Mutant(name, "mailbox", harm, (edit,), unit(test))
+
+
+MAILBOX = (
+    guard("mailbox_next_run", "signals that a run leaves get no run", "leftover_signals_start_the_next_run_in_the_same_transaction",
+          "next_run", "        IF s.seq IS NULL THEN", "        IF true THEN"),
+    guard("mailbox_uses_up", "an event that was a run's input counts as unconsumed",
+          "a_task_that_reads_only_its_input_runs_once_for_each_signal", "close", "ELSIF s.is_input THEN", "ELSIF false THEN"),
+    guard("mailbox_not_received", "a payload that no function saw counts as consumed",
+          "a_payload_that_no_function_received_is_not_consumed", "close", "ELSIF s.is_input THEN", "ELSIF true THEN"),
+    guard("mailbox_reader", "a run uses up a signal that it had not reached", "a_run_that_takes_an_older_signal_leaves_its_own",
+          "close", "ELSIF @schema@.reads_signal(r.first_run_id, s.name) THEN", "ELSIF false THEN"),
+    guard("mailbox_leftover", "a leftover approval approves the next run",
+          "plain_signals_reach_only_a_run_that_was_asked_for_before_them", "next_run", "IF r.status = 'succeeded' THEN", "IF false THEN"),
+    guard("mailbox_poison", "an input that fails is run again for every later signal",
+          "an_input_that_always_fails_does_not_block_later_signals", "next_run", "s.started_run IS NULL OR", "true OR"),
+    guard("mailbox_purge", "retention deletes signals that wait", "a_failure_keeps_the_mailbox",
+          "purge_plan", "               WHEN bool_or(@schema@.holds_signals(r)) THEN 'signals'\n"),
+    guard("mailbox_retry", "a retry lacks the signals that it has forgotten", "a_retry_gets_back_what_it_has_forgotten",
+          "create_runs", "PERFORM @schema@.reopen_mailboxes(p_t, array_agg(p_run_ids[n]))", "PERFORM"),
+    guard("mailbox_replay", "an operator replays an event that a healthy run has processed",
+          "what_a_failed_run_consumed_can_be_replayed_after_a_newer_run_has_started",
+          "move_signals", "v_last.status NOT IN ('failed', 'cancelled')", "false"),
+    guard("mailbox_locked_task", "a run that ends while its task is locked leaves its signals without a run",
+          "a_follow_up_starts_the_next_run_if_the_task_was_locked",
+          "followups", "r := @schema@.start_next_runs(p_ids, p_run_ids, p_places, p_values);",
+          "SELECT p_ids AS o_done, NULL::uuid[] AS o_runs INTO r;"),
+    pod_guard("mailbox_failure", "a failure discards the queue", "pool_answer_test",
+              "pool/handlers/signals.c", "d->consume_n == 0 : !fails)", "d->consume_n == 0 : (fails || true))"),
+    pod_guard("mailbox_batch_order", "a signal passes an earlier record of its task", "pool_batch_test",
+              "pool/ingest/submit_batch.c", "*slot_of(set, task_mark('w', r)) == 0", "true"),
+)  # fmt: skip
