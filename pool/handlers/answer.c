@@ -8,6 +8,7 @@
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/open_waits_int.h"
 #include "pool/handlers/signals_int.h"
+#include "pool/handlers/undos_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/intent.h"
@@ -283,7 +284,8 @@ static bool intent_fields_fit(struct reading *r, const struct json_value *v)
                                           {"request", 7},
                                           {"effect_version", 14},
                                           {"after_settled", 13},
-                                          {"compensates", 11}};
+                                          {"compensates", 11},
+                                          {"undo", 4}};
     static const struct span of_child[] = {
         {"id", 2},       {"handler", 7},       {"input", 5},    {"effect_version", 14},
         {"priority", 8}, {"max_attempts", 12}, {"detached", 8}, {"concurrency_key", 15},
@@ -320,7 +322,11 @@ static bool read_intent(struct reading *r, const struct json_value *v, size_t in
     }
     if (span_is_null(name))
         return refuse(r, "intent %zu needs \"tool\"", index);
-    const struct plan_tool *tool = tool_named(r->pool, name);
+    const struct plan_tool rollback = {.name = SPAN_LIT(INTENT_ROLLBACK_TOOL),
+                                       .capability = SPAN_LIT("none"),
+                                       .declaration = SPAN_LIT("{}")};
+    bool is_rollback = span_eq(name, rollback.name);
+    const struct plan_tool *tool = is_rollback ? &rollback : tool_named(r->pool, name);
     if (tool == NULL)
         return unknown_tool(r, index, name);
     struct span body = request != NULL ? canon_write(request, r->arena) : SPAN_LIT("{}");
@@ -356,6 +362,73 @@ static bool read_intents(struct reading *r)
         if (!read_intent(r, it.value, it.index, &r->d->intents[r->d->intent_n]))
             return false;
         r->d->intent_n++;
+    }
+    return true;
+}
+
+/* Appends the registration of {"tool", "request"}. `undo` has its step and version. */
+static bool add_undo(struct reading *r, const struct json_value *v, struct fence_intent undo,
+                     struct span call)
+{
+    struct span name = json_text(json_get(v, "tool"));
+    const struct json_value *request = json_get(v, "request");
+    if (span_is_null(name) || (request != NULL && json_is(request, JSON_NULL)))
+        return refuse(r, "undo \"%.*s\" needs \"tool\", and a \"request\" that is not null",
+                      SPAN_ARG(undo.step));
+    const struct plan_tool *tool = tool_named(r->pool, name);
+    if (tool == NULL)
+        return refuse(r, "undo \"%.*s\": this pod declares no tool \"%.*s\"", SPAN_ARG(undo.step),
+                      SPAN_ARG(name));
+    undo.operation_id = intent_operation_id(r->session->tenant, r->session->run_id, undo.step,
+                                            undo.version, r->arena);
+    undo.tool = tool->name;
+    undo.body.text = request != NULL ? canon_write(request, r->arena) : SPAN_LIT("{}");
+    undo.digest = digest_canonical(undo.body.text, r->arena);
+    undos_register(&undo, call, r->arena);
+    r->d->intents[r->d->intent_n++] = undo;
+    return true;
+}
+
+/* Follows the decision's own fields, so that its wait does not include the undos. */
+static bool read_undos(struct reading *r)
+{
+    static const struct span fields[] = {{"tool", 4}, {"request", 7}, {"id", 2}};
+    const struct json_value *undos = optional(r->line, "undos");
+    struct decision *d = r->d;
+    if (undos != NULL && (!json_is(undos, JSON_ARRAY) || json_count(undos) > INTENTS_MAX))
+        return refuse(r, "\"undos\" must be an array of at most %d objects", INTENTS_MAX);
+    size_t n = json_count(undos);
+    for (struct json_iter it = json_iter(optional(r->line, "intents")); json_next(&it);)
+        n += optional(it.value, "undo") != NULL;
+    if (n == 0)
+        return true;
+    struct fence_intent *intents = arena_array(r->arena, d->intent_n + n, sizeof(*intents));
+    for (size_t i = 0; i < d->intent_n; i++)
+        intents[i] = d->intents[i];
+    d->intents = intents;
+    for (struct json_iter it = json_iter(optional(r->line, "intents")); json_next(&it);) {
+        const struct json_value *v = optional(it.value, "undo");
+        struct fence_intent *call = &intents[it.index];
+        if (v == NULL)
+            continue;
+        if (intent_is_built_in(call->tool))
+            return refuse(r, "intent %zu: a rollback cannot have an undo", it.index);
+        struct fence_intent undo = {
+            .step = span_of(arena_printf(r->arena, "%.*s.undo", SPAN_ARG(call->step))),
+            .version = call->version};
+        if (!known_fields(r, v, "undo", fields, 2) || !add_undo(r, v, undo, call->step))
+            return false;
+        undos_drop_declared(call, r->arena);
+    }
+    for (struct json_iter it = json_iter(undos); json_next(&it);) {
+        struct span id = json_text(json_get(it.value, "id"));
+        if (span_is_null(id) || !identifier_valid(id, MESSAGE_MAX_STEP))
+            return refuse(r, "undo %zu needs \"id\": 1 to %d characters out of A-Z a-z 0-9 _ . : -",
+                          it.index, MESSAGE_MAX_STEP);
+        struct fence_intent undo = {.step = arena_dup(r->arena, id), .version = 1};
+        if (!known_fields(r, it.value, "undo", fields, COUNT_OF(fields)) ||
+            !add_undo(r, it.value, undo, SPAN_NULL))
+            return false;
     }
     return true;
 }
@@ -423,7 +496,7 @@ static bool decide_plan(struct reading *r)
         return true;
     }
     if (none && d->intent_n == 0 && span_is_null(d->checkpoint.text) && d->event_n == 0 &&
-        d->detach_n == 0 && span_is_null(d->journal.text))
+        d->detach_n == 0 && span_is_null(d->journal.text) && optional(r->line, "undos") == NULL)
         return refuse(r,
                       "an empty \"plan\" would repeat the step forever");
     d->release = true;
@@ -547,10 +620,10 @@ static const struct kind {
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 9] = {
+    struct span names[FIELDS_MAX + 10] = {
         {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7},
-        {"journal", 7}, {"keep", 4}, {"publish", 7}, {"listen", 6}};
-    size_t n = 9;
+        {"journal", 7}, {"keep", 4}, {"publish", 7}, {"listen", 6}, {"undos", 5}};
+    size_t n = 10;
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
     return known_fields(r, r->line, kind->word.p, names, n);
@@ -568,7 +641,7 @@ static bool read_decision(struct reading *r)
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
                read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
-               read_listen(r) &&
+               read_listen(r) && read_undos(r) &&
                signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));

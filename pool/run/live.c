@@ -153,7 +153,7 @@ bool live_wanted(struct live *l, struct session *s, const struct decision *d)
 static bool has_queued_call(const struct decision *d)
 {
     for (size_t i = 0; i < d->intent_n; i++)
-        if (!d->intents[i].sent && !span_eq_text(d->intents[i].tool, INTENT_CHILD_TOOL))
+        if (!d->intents[i].sent && !intent_is_built_in(d->intents[i].tool))
             return true;
     return false;
 }

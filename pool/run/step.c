@@ -98,8 +98,7 @@ void step_hints(struct pool *p, const struct session *s, const struct commit_req
         pool_tell_events(p);
     for (size_t i = 0; i < r->decision.intent_n; i++) {
         const struct fence_intent *from = &r->decision.intents[i];
-        if (from->sent || is_adopted(r, from->operation_id) ||
-            span_eq_text(from->tool, INTENT_CHILD_TOOL))
+        if (from->sent || is_adopted(r, from->operation_id) || intent_is_built_in(from->tool))
             continue;
         struct intent intent = {
             .kind = INTENT_REGISTERED,

@@ -180,3 +180,9 @@ struct span intent_operation_id(struct span tenant, struct uuid run, struct span
     return span_of(arena_printf(arena, "%.*s/%s/%.*s/%d", SPAN_ARG(tenant), uuid_format(run, text),
                                 SPAN_ARG(step), (int)version));
 }
+
+bool intent_is_built_in(struct span tool)
+{
+    return span_eq_text(tool, INTENT_CHILD_TOOL) || span_eq_text(tool, INTENT_UNDO_TOOL) ||
+           span_eq_text(tool, INTENT_ROLLBACK_TOOL);
+}

@@ -68,5 +68,11 @@ struct span intent_operation_id(struct span tenant, struct uuid run, struct span
 
 /* The built-in tool of operations that stand for a child task. */
 #define INTENT_CHILD_TOOL "holdfast.task"
+/* Those of a registered undo and of a request for a rollback. */
+#define INTENT_UNDO_TOOL "holdfast.undo"
+#define INTENT_ROLLBACK_TOOL "holdfast.rollback"
+
+/* Whether the database settles the tool's operations, so that no pod sends them. */
+bool intent_is_built_in(struct span tool);
 
 #endif

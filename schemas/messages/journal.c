@@ -17,6 +17,11 @@ static bool is_type(const struct json_value *entry, const char *type)
     return span_eq_text(json_text(json_get(entry, "type")), type);
 }
 
+static bool is_kind(const struct json_value *entry, const char *kind)
+{
+    return span_eq_text(json_text(json_get(entry, "kind")), kind);
+}
+
 static bool is_inheritable(const struct json_value *entry)
 {
     return is_type(entry, "start") || is_type(entry, "done") || is_type(entry, "lost") ||
@@ -56,12 +61,6 @@ static void forget(struct walk *w, struct names names)
         w->entries[i].kept &= !has(names, w->entries[i].name);
 }
 
-static void apply_reset(struct walk *w)
-{
-    forget(w, names_of(w->reset, w->arena));
-    w->reset = NULL;
-}
-
 /* An action that began before the step cannot depend on it, so it keeps its result. */
 static void rewind_to(struct walk *w, struct names steps)
 {
@@ -79,6 +78,19 @@ static void rewind_to(struct walk *w, struct names steps)
         w->entries[i].kept &= has(before, w->entries[i].name);
 }
 
+/* Adds the steps of the named undos. An undo that new code registered during a replay follows its
+ * step in the journal. */
+static struct names with_undone_steps(const struct walk *w, struct names names)
+{
+    struct names all = {arena_array(w->arena, names.n + w->n + 1, sizeof(*all.v)), names.n};
+    memcpy(all.v, names.v, names.n * sizeof(*all.v));
+    for (size_t i = 0; i < w->n; i++)
+        if (is_kind(w->entries[i].value, "undo") && has(names, w->entries[i].name))
+            all.v[all.n++] = json_text(json_get(w->entries[i].value, "value"));
+    qsort(all.v, all.n, sizeof(*all.v), compare);
+    return all;
+}
+
 /* Forgets the failures after which the function began nothing. An earlier failure stands, because
  * later actions may be the response to it. A step has no start, so its result counts as one. */
 static void forget_last_failures(struct walk *w)
@@ -86,13 +98,15 @@ static void forget_last_failures(struct walk *w)
     struct names failed = {arena_array(w->arena, w->n + 1, sizeof(*failed.v)), 0};
     for (size_t i = w->n; i-- > 0;) {
         const struct json_value *entry = w->entries[i].value;
+        if (is_type(entry, "response"))
+            break;
         if (!is_inheritable(entry))
             continue;
         if (!is_type(entry, "done"))
             break;
         if (json_get(entry, "error") != NULL)
             failed.v[failed.n++] = w->entries[i].name;
-        else if (span_eq_text(json_text(json_get(entry, "kind")), "step"))
+        else if (is_kind(entry, "step"))
             break;
     }
     qsort(failed.v, failed.n, sizeof(*failed.v), compare);
@@ -135,6 +149,30 @@ static void unguard(struct walk *w, struct span action)
         forget(w, (struct names){&action, 1});
 }
 
+/* SDKs before 0.4.0 also reset a step or event with which the function responded to the failure.
+ * That may have undone earlier work, so the failure has to stand. */
+static bool resets_a_response(const struct walk *w, struct names names)
+{
+    for (size_t i = 0; names.n > 0 && i < w->n; i++) {
+        const struct json_value *entry = w->entries[i].value;
+        bool is_work =
+            is_kind(entry, "event") || (is_kind(entry, "step") && json_get(entry, "error") == NULL);
+        if (is_work && has(names, w->entries[i].name))
+            return true;
+    }
+    return false;
+}
+
+static void apply_reset(struct walk *w)
+{
+    struct names names = names_of(w->reset, w->arena);
+    if (resets_a_response(w, names))
+        forget_last_failures(w);
+    else
+        forget(w, names);
+    w->reset = NULL;
+}
+
 static void next_run(struct walk *w, struct span run)
 {
     apply_reset(w);
@@ -159,7 +197,7 @@ static bool read_row(struct walk *w, const struct json_value *row)
         rewound = is_type(it.value, "rewind");
         if (rewound) {
             apply_reset(w);
-            rewind_to(w, names_of(json_get(it.value, "steps"), w->arena));
+            rewind_to(w, with_undone_steps(w, names_of(json_get(it.value, "steps"), w->arena)));
             if (json_bool(json_get(it.value, "interrupted")))
                 forget_last_failures(w);
             if (json_is(json_get(it.value, "unguard"), JSON_STRING))
@@ -194,9 +232,14 @@ struct journal_entry *journal_entries(const struct json_value *rows, struct span
     return w.entries;
 }
 
-static struct json_node *reset_entries(const struct walk *w, struct json_builder *b)
+/* The row's entries without a rewind, followed by a reset that names all forgotten actions. */
+static struct json_node *reset_entries(const struct walk *w, const struct json_value *row,
+                                       struct json_builder *b)
 {
     struct json_node *entries = json_new_array(b), *reset = json_new_object(b);
+    for (struct json_iter it = json_iter(json_get(row, "entries")); json_next(&it);)
+        if (!is_type(it.value, "rewind"))
+            json_push(b, entries, json_new_copy(b, it.value));
     struct json_node *names = json_new_array(b);
     for (size_t i = 0; i < w->n; i++)
         if (!w->entries[i].kept && is_inheritable(w->entries[i].value))
@@ -207,13 +250,24 @@ static struct json_node *reset_entries(const struct walk *w, struct json_builder
     return entries;
 }
 
+/* Whether the next row belongs to another run, or there is none. */
+static bool ends_run(struct json_iter rows)
+{
+    struct span run = json_text(json_get(rows.value, "run_id"));
+    return !json_next(&rows) || !span_eq(run, json_text(json_get(rows.value, "run_id")));
+}
+
+static bool mentions(struct span text, const char *word)
+{
+    return memmem(text.p, text.n, word, strlen(word)) != NULL;
+}
+
 struct span journal_for_sdk(struct span rows, struct arena *arena)
 {
-    static const char mark[] = "\"rewind\"";
     const struct json_limits limits = {.any_number = true};
     const struct json_value *parsed;
     struct json_error error;
-    if (span_is_null(rows) || memmem(rows.p, rows.n, mark, sizeof(mark) - 1) == NULL ||
+    if (span_is_null(rows) || !(mentions(rows, "\"rewind\"") || mentions(rows, "\"reset\"")) ||
         !json_parse(rows, &limits, arena, &parsed, &error))
         return rows;
     struct walk w = walk_for(parsed, arena);
@@ -221,8 +275,13 @@ struct span journal_for_sdk(struct span rows, struct arena *arena)
     struct json_node *result = json_new_array(b);
     for (struct json_iter it = json_iter(parsed); json_next(&it);) {
         struct json_node *row = json_new_copy(b, it.value);
-        if (read_row(&w, it.value) && json_count(json_get(it.value, "entries")) == 1)
-            json_set(b, row, SPAN_LIT("entries"), reset_entries(&w, b));
+        bool replaced = read_row(&w, it.value) && json_count(json_get(it.value, "entries")) == 1;
+        if (resets_a_response(&w, names_of(w.reset, arena)) && ends_run(it)) {
+            apply_reset(&w);
+            replaced = true;
+        }
+        if (replaced)
+            json_set(b, row, SPAN_LIT("entries"), reset_entries(&w, it.value, b));
         json_push(b, result, row);
     }
     return json_build(b, result);

@@ -21,7 +21,8 @@ struct journal_entry {
 struct journal_entry *journal_entries(const struct json_value *rows, struct span from,
                                       struct arena *arena, size_t *ret_n);
 
-/* The text of `rows` for an SDK: each rewind becomes a reset that names all forgotten actions. */
+/* The text of `rows` for an SDK: each rewind becomes a reset that names all forgotten actions, and
+ * a reset that would forget the response to a failure is followed by one that does not. */
 struct span journal_for_sdk(struct span rows, struct arena *arena);
 
 #endif

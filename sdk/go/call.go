@@ -13,6 +13,8 @@ import (
 type CallOpts struct {
 	// EffectVersion is 1 by default. A higher one lets a retried task send a changed request under the same name.
 	EffectVersion int
+	// Undo is sent if the call has succeeded and the run fails, is cancelled or rolls back.
+	Undo *Undo
 }
 
 // Call causes a side effect through the ledger. It waits while the outcome is unknown, because a fallback could pay
@@ -27,6 +29,9 @@ func Call[Req, Res any](ctx *Context, name string, tool *Tool[Req, Res], request
 func StartCall[Req, Res any](ctx *Context, name string, tool *Tool[Req, Res], request Req, opts ...CallOpts) *Future[Res] {
 	text, err := jsonvalue.Encode(fmt.Sprintf("the request of %.80q", name), request)
 	intent := &wire.Intent{Tool: tool.name, Request: text, EffectVersion: only(opts).EffectVersion}
+	if undo := only(opts).Undo; undo != nil {
+		intent.Undo, err = &undo.call, cmp.Or(err, undo.err)
+	}
 	return startEffect[Res](ctx, "call", name, intent, cmp.Or(err, names.Identifier("tool", tool.name)))
 }
 
@@ -85,8 +90,8 @@ func startEffect[T any](ctx *Context, kind, name string, intent *wire.Intent, er
 	intent.ID = names.Operation(name)
 	sent := requestOf(intent)
 	return begin[T](ctx, err, func(r *run, b *branch) (*node, error) {
-		if r.named[intent.ID] != nil { // numbering an effect would hide a repeated one
-			return nil, fmt.Errorf("the name %q is used twice; add a key, as in %q", name, name+":42")
+		if err := r.mayStartEffect(name, intent.ID); err != nil {
+			return nil, err
 		}
 		action := r.create(b, kind, intent.ID)
 		r.addCall(action, intent, sent)

@@ -251,10 +251,10 @@ func (r *run) fail(v verdict) {
 		r.journal.discard()
 		return
 	}
-	// A retry repeats the action that failed, unless the function responded with an effect such as a refund.
+	// A retry repeats the action that failed, unless the function responded with work such as a refund.
 	cut := len(r.actions)
 	if c := v.cause; c != nil && r.named[c.name] == c &&
-		!slices.ContainsFunc(r.actions[c.position:], func(n *node) bool { return n.intent != nil }) {
+		!slices.ContainsFunc(r.actions[c.position:], func(n *node) bool { return n.intent != nil || n.kind == "step" || n.kind == "event" }) {
 		cut = c.position
 	}
 	reset := &wire.Entry{Type: "reset", Names: []string{}}

@@ -32,6 +32,7 @@ type record struct {
 type work struct {
 	entry   *wire.Entry
 	intent  *wire.Intent
+	undo    *wire.Undo
 	event   *wire.Event
 	message *wire.Message
 	consume string
@@ -169,7 +170,7 @@ func sameEntry(a, b *wire.Entry) bool {
 }
 
 func (j *journal) add(w work) {
-	w.size = len(jsonvalue.Must([]any{w.entry, w.intent, w.event, w.message, w.consume}))
+	w.size = len(jsonvalue.Must([]any{w.entry, w.intent, w.undo, w.event, w.message, w.consume}))
 	j.unsaved = append(j.unsaved, w)
 }
 
@@ -179,7 +180,7 @@ func (j *journal) discard() { j.unsaved, j.state = nil, nil }
 func (j *journal) take() wire.Batch {
 	batch, total := wire.Batch{Consume: []string{}}, 0
 	for len(j.unsaved) > 0 && (total == 0 || total+j.unsaved[0].size <= maxBatchBytes) &&
-		len(batch.Journal) < maxEntries && len(batch.Intents) < maxIntents &&
+		len(batch.Journal) < maxEntries && len(batch.Intents) < maxIntents && len(batch.Undos) < maxIntents &&
 		len(batch.Events) < maxEvents && len(batch.Publish) < maxEvents {
 		w := j.unsaved[0]
 		j.unsaved[0], j.unsaved, total = work{}, j.unsaved[1:], total+w.size
@@ -188,6 +189,9 @@ func (j *journal) take() wire.Batch {
 		}
 		if w.intent != nil {
 			batch.Intents = append(batch.Intents, w.intent)
+		}
+		if w.undo != nil {
+			batch.Undos = append(batch.Undos, w.undo)
 		}
 		if w.event != nil {
 			batch.Events = append(batch.Events, *w.event)

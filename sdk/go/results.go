@@ -56,6 +56,7 @@ func (r *run) give(action *node, entry *wire.Entry) {
 	delete(r.unregistered, action.name)
 	switch {
 	case entry.Error != "":
+		r.unanswered = true
 		action.failWith(errorKinds[action.kind], parseFailure(entry.Error))
 	case action.kind == "call":
 		action.value = string(jsonvalue.Restored(r.operations[action.name].Result))

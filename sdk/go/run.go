@@ -51,6 +51,9 @@ type run struct {
 	unregistered map[string]*node // those whose intent is needed
 	waits        []*node          // sleeps and signal waits, oldest first
 	steps        steps
+	undoable     []*node // steps with an undo
+	rollbacks    []*node
+	unanswered   bool // the function has received a failure, and started no step since
 	listener     listener
 	refused      []*node       // futures that failed before they started
 	unfollowed   []*wire.Entry // unsaved patch entries that lack next
@@ -109,7 +112,7 @@ func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 	r.caughtUp = start.Failures > 0 || !slices.ContainsFunc(start.Journal, func(row wire.Row) bool { return row.RunID == start.RunID })
 	for _, row := range start.Journal {
 		ended := slices.ContainsFunc(row.Entries, func(e *wire.Entry) bool { return e != nil && e.Type == "reset" })
-		r.failedBefore = r.failedBefore || ended && row.RunID == start.RunID
+		r.failedBefore = r.failedBefore || ended
 	}
 	input := start.Input
 	r.root = &branch{source: task.source, fn: func() (err error) {

@@ -24,6 +24,8 @@ type StepOpts struct {
 	Delay, MaxDelay time.Duration
 	// Timeout limits each attempt. Default: the task's timeout.
 	Timeout time.Duration
+	// Undo is sent if the run fails, is cancelled or rolls back.
+	Undo *Undo
 }
 
 // Step executes fn and records its result. Use it for reads and computation: fn executes again if a crash comes
@@ -61,8 +63,20 @@ func StartStep[T any](ctx *Context, name string, fn func(context.Context) (T, er
 	if o := s.opts; o.Attempts < 0 || o.Delay < 0 || o.MaxDelay < 0 || o.Timeout < 0 || max(o.Delay, o.MaxDelay) > maxDelay {
 		err = fmt.Errorf("the options of step %q must not be negative, and its delays at most 366 days", name)
 	}
+	if s.opts.Undo != nil {
+		err = cmp.Or(err, s.opts.Undo.err)
+	}
 	return begin[T](ctx, err, func(r *run, b *branch) (*node, error) {
 		s.action = r.create(b, "step", name)
+		if s.opts.Undo != nil {
+			if err := r.registerUndo(b, s.action, s.opts.Undo.call); err != nil {
+				return nil, err
+			}
+		}
+		if r.unanswered && !r.journal.replaying() {
+			r.journal.add(work{entry: &wire.Entry{Type: "response", Name: s.action.name}})
+		}
+		r.unanswered = false
 		r.steps.queued = append(r.steps.queued, s)
 		return s.action, nil
 	})

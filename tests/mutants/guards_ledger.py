@@ -210,7 +210,7 @@ PERSONS = (
 
 UNDOING = (
     Mutant("undo_ended", "compensation", "an effect is undone while its run counts on it",
-           without("compensate", "               WHEN r.status IN ('pending', 'running') THEN 'its run has not ended'\n"),
+           without("compensate", "WHEN r.status IN ('pending', 'running') AND (i.kind", "WHEN false AND (i.kind"),
            sql(UNDO + "only_of_a_run_that_has_ended")),
     Mutant("undo_succeeded", "compensation", "what never happened is compensated",
            without("compensate", "WHEN i.kind = 'compensate' AND o.status <> 'succeeded' THEN", "WHEN false THEN"),

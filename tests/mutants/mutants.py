@@ -15,6 +15,7 @@ from guards_retention import RETENTION
 from guards_live import LIVE
 from guards_rollback import ROLLBACK
 from guards_run import RUN
+from guards_sagas import SAGAS
 from guards_scenes import scenes
 from guards_streams import STREAMS
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
@@ -129,6 +130,6 @@ LISTED = (
            sql("roles/test_roles.py::test_owner")),
 )
 
-GUARDS = LISTED + EFFECTS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
+GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

@@ -13,11 +13,14 @@
 
 #define RUN "0190a000-0000-7000-8000-000000000001"
 
+#define CARD "{\"on_cancel\":\"compensate\",\"compensate_tool\":\"payments\",\"timeout_ms\":5}"
+
 static struct arena *arena;
 static struct pool pool;
 static struct session session;
 static struct plan_tool tools[] = {
     {{"payments", 8}, {"idempotency_key", 15}, {"{\"kind\":\"http\"}", 15}, true},
+    {{"card", 4}, {"none", 4}, {CARD, sizeof(CARD) - 1}, false},
 };
 
 static int64_t noon(void)
@@ -30,7 +33,7 @@ static int set_up(void **state)
     (void)state;
     arena = arena_new();
     pool.tools = tools;
-    pool.tool_n = 1;
+    pool.tool_n = COUNT_OF(tools);
     session.tenant = SPAN_LIT("acme");
     assert_true(uuid_parse(SPAN_LIT(RUN), &session.run_id));
     session.first_run_id = session.run_id;
@@ -321,6 +324,36 @@ static void children_and_combined_waits(void **state)
     refused("{\"decision\":\"reload\"}", "this one is complete");
 }
 
+#define CALL "{\"decision\":\"plan\",\"intents\":[{\"id\":\"pay\",\"tool\":"
+#define UNDOS "{\"decision\":\"continue\",\"undos\":"
+
+static void undos_become_operations_that_nothing_waits_for(void **state)
+{
+    (void)state;
+    struct decision d = read(CALL "\"card\",\"undo\":{\"tool\":\"payments\",\"request\":[1]}}],"
+                                  "\"undos\":[{\"id\":\"hold.undo\",\"tool\":\"card\"}]}");
+    assert_int_equal(d.intent_n, 3);
+    assert_int_equal(d.wait_n, 1);
+    same(d.intents[0].declaration.text, "{\"timeout_ms\":5}");
+    same(d.intents[1].operation_id, "acme/" RUN "/pay.undo/1");
+    same(d.intents[1].tool, "holdfast.undo");
+    same(d.intents[1].body.text, "[1]");
+    assert_non_null(strstr(d.intents[1].declaration.text.p, "\"call\":\"pay\""));
+    assert_non_null(strstr(d.intents[2].declaration.text.p, "\"compensate_tool\":\"card\""));
+    assert_null(strstr(d.intents[2].declaration.text.p, "\"call\""));
+    assert_int_equal(read(CALL "\"holdfast.rollback\"}]}").wait_n, 1);
+
+    refused(CALL "\"holdfast.undo\"}]}", "declares no tool");
+    refused(CALL "\"holdfast.rollback\",\"undo\":{\"tool\":\"card\"}}]}", "cannot have an undo");
+    refused(CALL "\"card\",\"undo\":\"payments\"}]}", "needs \"tool\"");
+    refused(CHILD ",\"undo\":{}}]}", "unknown field \"undo\"");
+    refused(UNDOS "{}}", "must be an array");
+    refused(UNDOS "[7]}", "needs \"id\"");
+    refused(UNDOS "[{\"id\":\"u\",\"tool\":\"none\"}]}", "declares no tool \"none\"");
+    refused(UNDOS "[{\"id\":\"u\",\"tool\":\"card\",\"request\":null}]}", "not null");
+    refused(UNDOS "[{\"id\":\"u\",\"tool\":\"card\",\"reqest\":1}]}", "did you mean");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -332,6 +365,7 @@ int main(void)
         CASE(an_identity_has_nothing_of_its_session),
         CASE(a_plan_that_cannot_be_is_told),
         CASE(events_and_detached_operations),
+        CASE(undos_become_operations_that_nothing_waits_for),
         CASE(signals_that_were_shown_are_consumed),
         CASE(a_failure_consumes_only_the_awaited_signal),
         CASE(a_released_sdk_consumes_the_signals_of_its_last_entries),

@@ -90,7 +90,8 @@ static const char *forgotten(const char *rows, struct arena *arena)
     struct span text = journal_for_sdk(json_write(parse(rows, arena), arena), arena);
     const struct json_value *result = parse(text.p, arena);
     const struct json_value *last = json_at(result, json_count(result) - 1);
-    const struct json_value *reset = json_at(json_get(last, "entries"), 0);
+    const struct json_value *reset =
+        json_at(json_get(last, "entries"), json_count(json_get(last, "entries")) - 1);
     assert_string_equal(json_text(json_get(reset, "type")).p, "reset");
     return json_write(json_get(reset, "names"), arena).p;
 }
@@ -141,11 +142,37 @@ static void an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to(v
         {INTERRUPTED(FAILED("a") FAILED("b") "{'type':'attempt','name':'c'},"), "[\"a\",\"b\"]"},
         {INTERRUPTED(FAILED("pay") START("refund") CHILD("refund")), "[]"},
         {INTERRUPTED(FAILED("a") STEP("next") FAILED("b")), "[\"b\"]"},
+        {INTERRUPTED(FAILED("pay") "{'type':'response','name':'release'},"), "[]"},
         {INTERRUPTED(FAILED("a") "{'type':'lost','name':'$race:1'},"), "[]"},
     };
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     for (size_t i = 0; i < COUNT_OF(cases); i++)
         assert_string_equal(forgotten(cases[i][0], arena), cases[i][1]);
+}
+
+#define ENDED(entries, names) "[" ROW("1", entries "{'type':'reset','names':[" names "]}") "]"
+
+static void a_reset_keeps_a_failure_that_work_responded_to(void **state)
+{
+    (void)state;
+    static const char *const cases[][2] = {
+        {ENDED(STEP("reserve") FAILED("pay"), "'pay'"), "[\"pay\"]"},
+        {ENDED(FAILED("pay") STEP("release"), "'pay','release'"), "[]"},
+        {ENDED(FAILED("pay") "{'type':'start','kind':'event','name':'e'},", "'pay','e'"), "[]"},
+        {ENDED(FAILED("pay") STEP("release") FAILED("log"), "'pay','release','log'"), "[\"log\"]"},
+        {ENDED(FAILED("pay") START("$now"), "'pay','$now'"), "[\"pay\",\"$now\"]"},
+    };
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; i < COUNT_OF(cases); i++)
+        assert_string_equal(forgotten(cases[i][0], arena), cases[i][1]);
+}
+
+static void a_rewind_forgets_the_step_of_an_undo_that_was_added_later(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+#define LATE ROW("1", STEP("a") STEP("b") "{'type':'start','kind':'undo','name':'u','value':'b'}")
+    assert_string_equal(forgotten("[" LATE REWIND("1", "u") "]", arena), "[\"b\",\"u\"]");
 }
 
 int main(void)
@@ -156,6 +183,8 @@ int main(void)
         cmocka_unit_test(a_request_needs_exact_integers_and_uuids),
         cmocka_unit_test(a_rewind_forgets_the_step_and_what_began_later),
         cmocka_unit_test(an_interrupted_run_forgets_the_failures_that_it_did_not_respond_to),
+        cmocka_unit_test(a_reset_keeps_a_failure_that_work_responded_to),
+        cmocka_unit_test(a_rewind_forgets_the_step_of_an_undo_that_was_added_later),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

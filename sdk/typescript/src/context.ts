@@ -10,6 +10,7 @@ import { race } from "./race.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
 import type { Retry } from "./steps.js";
+import { checkUndo, rollBack, type Undo } from "./undo.js";
 import { type Duration, identifier, milliseconds, optionalMs, plain, plainObject, snakeCase } from "./values.js";
 
 const MAX_EFFECT_VERSION = 1_000_000;
@@ -18,14 +19,18 @@ export interface StepOptions {
   retry?: Retry;
   /** For each attempt. It overrides the task's timeout. */
   timeout?: Duration;
+  /** Is sent if the run fails, is cancelled or rolls back. */
+  undo?: Undo;
 }
 
 export interface CallOptions {
   /** A higher version lets a retried task send a changed request under the same name. Default 1. */
   effectVersion?: number;
+  /** Is sent if the call has succeeded and the run fails, is cancelled or rolls back. */
+  undo?: Undo;
 }
 
-export interface ChildOptions extends CallOptions {
+export interface ChildOptions extends Omit<CallOptions, "undo"> {
   priority?: number;
   maxAttempts?: number;
   concurrencyKey?: string;
@@ -38,6 +43,7 @@ function intentOptions(options: CallOptions): Record<string, unknown> {
   const version = options.effectVersion ?? 1;
   if (!Number.isInteger(version) || version < 1 || version > MAX_EFFECT_VERSION)
     throw new RangeError(`effectVersion must be an integer from 1 to ${MAX_EFFECT_VERSION}, not ${version}`);
+  checkUndo(options.undo);
   return snakeCase(options);
 }
 
@@ -79,9 +85,10 @@ export class Context {
     const { retry = {} } = options;
     for (const delay of [retry.delay, retry.maxDelay]) optionalMs(delay ?? undefined); // throws here, not after a failure
     const ms = optionalMs(options.timeout);
+    checkUndo(options.undo);
     const wrapped = (signal: AbortSignal) =>
       around(stepMiddleware.get(this), { kind: "step", name }, this, () => execute(signal));
-    return this.run.begin(() => this.run.addStep(name, wrapped, retry, ms));
+    return this.run.begin(() => this.run.addStep(name, wrapped, retry, ms, options.undo));
   }
 
   /**
@@ -139,6 +146,15 @@ export class Context {
   ): Handle<unknown> {
     const detached = { ...options, detached: true };
     return this.child(name, task, input, detached);
+  }
+
+  /**
+   * Undoes what the task has done so far, newest first, and waits until that is complete. It first waits for unfinished
+   * calls, children and steps with an undo. Until it returns, other branches cannot start such work. If an undo fails,
+   * it waits for an operator's decision.
+   */
+  rollback(): Promise<void> {
+    return rollBack(this.run);
   }
 
   /** Waits for a duration, or until a time, without occupying a worker. */

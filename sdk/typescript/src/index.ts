@@ -33,4 +33,6 @@ export type { Handle } from "./action.js";
 export type { Retry } from "./steps.js";
 export { NoReply } from "./streams.js";
 export type { StreamEvent, StreamOptions } from "./streams.js";
+export { undo } from "./undo.js";
+export type { Undo } from "./undo.js";
 export type { Duration } from "./values.js";

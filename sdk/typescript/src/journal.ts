@@ -10,6 +10,7 @@ const MAX_ITEMS = [
   ["events", 100],
   ["publish", 100],
   ["intents", 1000],
+  ["undos", 1000],
   ["journal", 2000],
 ] as const;
 /** Leaves room for encryption under the default of max_body_bytes. */

@@ -46,6 +46,7 @@ export type Entry = { format?: number } & (
   | AttemptEntry
   | MarkEntry
   | { type: "listen"; name: string }
+  | { type: "response"; name: string }
   | { type: "timer"; name: string; until: number }
   | { type: "reset"; names: string[] }
 );
@@ -107,11 +108,13 @@ export interface Intent {
   max_attempts?: number;
   concurrency_key?: string;
   concurrency_limit?: number;
+  undo?: { tool: string; request: unknown };
 }
 
 export interface Batch {
   journal?: Entry[];
   intents?: Intent[];
+  undos?: { id: string; tool: string; request: unknown }[];
   events?: { type: string; body: unknown }[];
   publish?: Publication[];
   consume?: string[];

@@ -40,6 +40,7 @@ import { originOf } from "./logs.js";
 import { insideStep, scope } from "./scope.js";
 import { isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
+import { registerUndo, type Undo } from "./undo.js";
 
 type Send = (...message: Message) => void;
 interface Due {
@@ -82,6 +83,9 @@ export class Run {
   readonly actions = new Map<string, Action>();
   readonly strands = new Strands();
   races = 0;
+  /** Steps with an undo. */
+  readonly undoable: Action[] = [];
+  readonly rollbacks: Action[] = [];
   /** The task's timeout, which also applies to steps that have none. */
   timeoutMs = 300_000;
   /** When the journal last grew, on the clock of performance.now(). */
@@ -128,6 +132,9 @@ export class Run {
   /** The index of the first start that was not in the journal. */
   private firstNew = Infinity;
   private changed = false;
+  /** The function has received a failure, and started no step since. */
+  private unanswered = false;
+  private readonly failedBefore: boolean;
   /** The function was awaiting durable work when it was last idle. */
   private overlapped = false;
   private skippedTimers = 0;
@@ -158,6 +165,7 @@ export class Run {
       this.ending ? [] : [...this.waits].filter((action) => action.signal?.includes("@") && this.isWanted(action)),
     );
     this.caughtUp = Boolean(context.failures) || !context.journal?.some((row) => row.run_id === context.run_id);
+    this.failedBefore = context.journal?.some((row) => row.entries.some(({ type }) => type === "reset")) ?? false;
     queueMicrotask(() => void this.execute(body));
   }
 
@@ -255,10 +263,13 @@ export class Run {
 
   create<T>(kind: string, base: string): Action<T> {
     this.checkCaller(kind);
+    const isEffect = kind === "call" || kind === "child" || kind === "undo";
+    if (isEffect && this.rollbacks.at(-1)?.done === false)
+      throw new Fail(`"${base}" cannot start while another branch waits for a rollback`, { reason: "invalid_use" });
     let name = base;
     while (this.actions.has(name)) {
       // Numbering an effect would hide a repeated one.
-      if (kind === "call" || kind === "child")
+      if (isEffect)
         throw new Fail(`the name "${name}" is used twice; add a key, as in "${name}:42"`, { reason: "invalid_use" });
       this.names.set(base, (this.names.get(base) ?? 1) + 1);
       name = `${base}#${this.names.get(base)}`;
@@ -304,8 +315,12 @@ export class Run {
     return this.actions.get(name)?.value === true;
   }
 
-  addStep<T>(name: string, execute: Step["execute"], retry: Retry, timeoutMs?: number): Action<T> {
+  addStep<T>(name: string, execute: Step["execute"], retry: Retry, timeoutMs?: number, undo?: Undo): Action<T> {
     const action = this.create<T>("step", name);
+    if (undo) registerUndo(this, action, undo);
+    if (this.unanswered && !this.journal.replaying && !this.ending)
+      this.journal.add({ type: "response", name: action.name });
+    this.unanswered = false;
     const caller = new AsyncResource("holdfast.Step");
     this.steps.queued.set(action.name, { action, execute, retry, timeoutMs, caller });
     return action;
@@ -459,10 +474,11 @@ export class Run {
       this.journal.discard();
       return;
     }
-    // A retry repeats the action that failed, unless the function responded with an effect such as a refund.
+    // A retry repeats the action that failed, unless the function responded with work such as a refund.
     const actions = [...this.actions.values()];
     const cause = this.causeOf(error);
-    const cut = cause && !actions.slice(cause.position).some((a) => a.intent) ? cause.position : actions.length;
+    const isWork = (a: Action) => a.intent !== undefined || a.kind === "step" || a.kind === "event";
+    const cut = cause && !actions.slice(cause.position).some(isWork) ? cause.position : actions.length;
     this.journal.add({
       type: "reset",
       names: actions.filter((a, i) => i >= cut || (a.error && a.position >= cut)).map((a) => a.name),
@@ -472,7 +488,9 @@ export class Run {
   private diverge({ kind, name }: { kind: string; name: string }, problem = "was not reached", cause?: unknown): void {
     if (this.ending) return;
     const what = name.startsWith(PATCH) ? `patch "${name.slice(PATCH.length)}"` : `${kind} "${name}"`;
-    const detail = `replay diverged: recorded ${what} ${problem}; the code changed or is not deterministic`;
+    let detail = `replay diverged: recorded ${what} ${problem}; the code changed or is not deterministic`;
+    if (this.failedBefore)
+      detail += ", or an earlier attempt started this in response to an error, such as in `catch` or `finally`";
     this.journal.discard();
     this.divergence = { reason: "replay_diverged", step: name, detail, ...(cause !== undefined && { cause }) };
     this.ending = divergenceDecision(this.divergence);
@@ -529,6 +547,7 @@ export class Run {
     this.released = false;
     for (const unfinished of [this.calls, this.unregistered, this.waits]) unfinished.delete(action);
     this.steps.queued.delete(action.name);
+    this.unanswered ||= Boolean(result.error);
     if (result.error)
       action.error = new ERRORS[action.kind as keyof typeof ERRORS](action.name, parse(result.error));
     else

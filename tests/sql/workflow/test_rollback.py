@@ -5,67 +5,9 @@ import random
 import pytest
 from database import intent, item
 from retention_calls import call, publish, purge, race, start, transaction
-from verbs import answered, close_undo, compensate, resolve, sent, undo_due
+from rollback_calls import UNDOABLE, child, effect, end, endings, report, retry, rollback, undo_all, undo_next
+from verbs import answered, close_undo, compensate, resolve, sent
 from workflow_calls import claim, commit, declare, drain
-
-UNDOABLE = {"compensate_tool": "refund"}
-
-
-def effect(db, run, step, declaration=UNDOABLE, verdict="succeeded"):
-    """Plans a call and answers it, unless it is adopted."""
-    one = intent(run, step, declaration=declaration)
-    commit(db, run, intents=[one])
-    if verdict and db.operation(one["operation_id"]).status == "prepared":
-        answered(db, db.dispatch("d1", one["operation_id"])[0], verdict)
-    return one["operation_id"]
-
-
-def child(db, parent, step="child", **options):
-    commit(db, parent, intents=[intent(parent, step, tool="holdfast.task", declaration={"handler": "plan"} | options)])
-    [run] = claim(db)
-    return run
-
-
-def end(db, run, status="failed"):
-    commit(db, run, finish=status)
-    drain(db)
-
-
-def rollback(db, task="t", **query):
-    return call(db, "admin_rollback", task=task, by="ann", request_id=f"r-{task}", source="test", **query)
-
-
-def undo_next(db, verdict="succeeded"):
-    """What a pod does next. Returns the step that it compensated, or None."""
-    drain(db)
-    due = undo_due(db)
-    if not due:
-        return None
-    [one] = due
-    [made] = compensate(db, {"operation_id": one.operation_id, "tool": one.undo_tool, "by": "on_cancel"})
-    assert made.outcome == "registered", made
-    drain(db)
-    assert undo_due(db) == [], "the next effect waits for this compensation"
-    answered(db, db.dispatch("d1", made.operation_id)[0], verdict)
-    return one.step_id
-
-
-def undo_all(db):
-    return list(iter(lambda: undo_next(db), None))
-
-
-def report(db, run):
-    return call(db, "admin_run_details", runs=[str(run.run_id)])[str(run.run_id)]["rollback"]
-
-
-def endings(db):
-    rows = db.sql("SELECT body FROM @schema@.outbox_events WHERE type = 'submission.rolled_back' ORDER BY seq")
-    return [row.body["rollback"] for row in rows]
-
-
-def retry(db):
-    assert db.retry(task="t")[0].outcome == "created"
-    return claim(db)[0]
 
 
 @pytest.fixture

@@ -44,6 +44,7 @@ BEGIN
                     AND @schema@.was_manual(o.operation_id, 'cancel_operation', i.revision, i.who) THEN 'cancelled'
                WHEN o.status IN ('succeeded', 'failed_final', 'cancelled') THEN 'terminal'
                WHEN o.revision IS DISTINCT FROM i.revision THEN 'stale'
+               WHEN o.tool_name = 'holdfast.rollback' THEN 'not_allowed' -- the run would continue while its effects are undone
                WHEN v_lost OR o.status = 'dispatching' OR o.attempts <> o.attempts_not_sent THEN 'not_allowed'
                ELSE 'apply' END AS outcome
               FROM unnest(p_operation_ids, p_revisions, p_who) WITH ORDINALITY AS i(operation_id, revision, who, ord)

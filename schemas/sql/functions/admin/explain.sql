@@ -44,6 +44,9 @@ BEGIN
     ELSIF o.tool_name = 'holdfast.task' AND o.approval IS DISTINCT FROM 'pending' THEN
         RETURN @schema@.wait_reason('child', format('Step %s is waiting for child task %s.', o.step_id, coalesce(o.remote_id, 'creation')),
                                     'Inspect the child with holdfast show.');
+    ELSIF o.tool_name = 'holdfast.rollback' THEN
+        RETURN coalesce(@schema@.rollback_obstacle(@schema@.rollback_chains(o.run_id)),
+                        @schema@.wait_reason('compensation', 'The run is waiting for the rollback that it requested.'));
     ELSIF o.status = 'dispatching' THEN
         RETURN @schema@.wait_reason('operation', format('Step %s is waiting for the response of tool %s.', o.step_id, o.tool_name));
     ELSIF o.attempts > o.attempts_not_sent THEN

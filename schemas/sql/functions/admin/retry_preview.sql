@@ -39,7 +39,7 @@ BEGIN
                              FROM (SELECT DISTINCT ON (x.step_id) x.step_id, x.tool_name, x.status, x.attempts, x.attempts_not_sent,
                                           x.capability, x.created_at, @schema@.effect_remains(x) AS remains, @schema@.is_stale_child(x) AS stale
                                    FROM @schema@.operations_of_chain(r.first_run_id) x
-                                   WHERE NOT (x.compensates IS NOT NULL AND x.detached)
+                                   WHERE NOT (x.compensates IS NOT NULL AND x.detached) AND NOT @schema@.is_bookkeeping(x)
                                    ORDER BY x.step_id, x.status IN ('cancelled', 'failed_final'), x.effect_version DESC,
                                             remains DESC, x.created_at DESC) o))
         FROM @schema@.agent_runs r,

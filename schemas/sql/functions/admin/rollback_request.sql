@@ -4,7 +4,7 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT @schema@.rollback_summary(b.run_id) || jsonb_build_object(
                        'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
-                       'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.chain_family(b.run_id)) END)
+                       'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.rollback_chains(b.run_id)) END)
             FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);
 END $$;
 

@@ -19,7 +19,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.child_has_effects(p_operation_id text) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN EXISTS (SELECT FROM @schema@.child_runs c, @schema@.rollback_calls(@schema@.chain_family(c.run_id)) x
+    RETURN EXISTS (SELECT FROM @schema@.child_runs c, @schema@.rollback_effects(@schema@.chain_family(c.run_id)) x
                    WHERE c.operation_id = p_operation_id AND (x.status <> 'succeeded' OR @schema@.effect_remains(x)));
 END $$;
 

@@ -37,7 +37,7 @@ BEGIN
         RETURN;
     END IF;
     SELECT array_agg(o.operation_id) INTO v_ids FROM @schema@.tool_operations o
-    WHERE o.run_id = ANY (p_run_ids)
+    WHERE o.run_id = ANY (p_run_ids) AND NOT (o.detached AND o.compensates IS NOT NULL) -- a requested rollback outlives the run
       AND (o.status = 'prepared' OR (o.status = 'unknown' AND o.attempts = o.attempts_not_sent));
     PERFORM @schema@.cancel_operations(p_t, v_ids);
 END $$;

@@ -45,6 +45,9 @@ BEGIN
         cardinality(p_declaration), cardinality(p_external_key), cardinality(p_by)], p_body || p_declaration);
 
     t := clock_timestamp();
+    PERFORM @schema@.accept_own_compensation(t, i.operation_id, i.digest)
+       FROM unnest(p_operation_ids, p_kind, p_digest, p_by) AS i(operation_id, kind, digest, by)
+      WHERE i.kind = 'compensate' AND i.by = 'on_cancel';
     SELECT array_agg(d.name ORDER BY d.ord), array_agg(d.step ORDER BY d.ord),
            array_agg(CASE WHEN d.target IS NULL THEN 'missing'
                           WHEN d.why IS NOT NULL THEN 'not_allowed'
@@ -56,7 +59,11 @@ BEGIN
                    WHEN e.compensates IS DISTINCT FROM o.operation_id OR e.tool_name IS DISTINCT FROM i.tool
                         OR e.request_digest IS DISTINCT FROM i.digest
                        THEN n.name || ' is registered with another operation, tool or request' END
-               WHEN r.status IN ('pending', 'running') THEN 'its run has not ended'
+               WHEN r.status IN ('pending', 'running') AND (i.kind = 'compensate' AND o.undo = i.kind) IS NOT TRUE -- not chosen by a rollback
+                   THEN 'its run has not ended'
+               WHEN o.tool_name = 'holdfast.undo' AND o.undo_state IS NULL THEN 'a registered undo is sent only by a rollback'
+               WHEN EXISTS (SELECT FROM @schema@.call_undo(o) m WHERE i.kind = 'compensate')
+                   THEN 'it has a registered undo; use holdfast rollback'
                WHEN @schema@.is_erased(o.run_id) THEN 'its payloads were erased'
                WHEN o.compensates IS NOT NULL THEN 'a compensation or remote cancellation cannot itself be undone'
                WHEN coalesce(i.tool, '') = '' OR i.tool IS DISTINCT FROM o.declaration ->> (i.kind || '_tool')
@@ -71,6 +78,8 @@ BEGIN
                WHEN i.kind = 'compensate' AND EXISTS (SELECT FROM @schema@.same_effect(o) x
                                                        WHERE x.operation_id = ANY (p_operation_ids[:i.ord::integer - 1]))
                    THEN 'another item of this call names the same effect'
+               WHEN i.kind = 'compensate' AND p_by[i.ord] = 'on_cancel' AND @schema@.compensation_doubt(o) IS NOT NULL
+                   THEN @schema@.compensation_doubt(o)
                WHEN i.kind = 'compensate' AND u.run_id IS NOT NULL
                    THEN 'run ' || u.run_id || ' of the same submission depends on its effect'
                WHEN i.kind = 'remote_cancel' AND NOT (o.status = 'dispatching'
@@ -171,8 +180,8 @@ CREATE OR REPLACE FUNCTION @schema@.is_in_use(o @schema@.tool_operations) RETURN
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.later_names(o) x
-                     JOIN LATERAL (SELECT r.run_id, r.status FROM @schema@.agent_runs r WHERE r.run_id = x.run_id OFFSET 0) y
-                ON y.status IN ('pending', 'running'));
+                     JOIN LATERAL (SELECT r.status, r.created_at FROM @schema@.agent_runs r WHERE r.run_id = x.run_id OFFSET 0) y
+                ON y.status IN ('pending', 'running') AND NOT @schema@.rollback_overrides(o.operation_id, y.created_at));
 END $$;
 
 -- undo_due(p_limit, p_tools[], p_after_tool, p_after_operation) → rows       interface; worker, operator

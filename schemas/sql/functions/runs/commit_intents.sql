@@ -187,6 +187,7 @@ CREATE OR REPLACE FUNCTION @schema@.effect_remains(o @schema@.tool_operations) R
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT o.status = 'succeeded' AND NOT @schema@.is_stale_child(o)
+              AND NOT @schema@.is_bookkeeping(o)
               AND @schema@.compensated_by(o) IS NULL
               AND NOT EXISTS (SELECT 1 FROM @schema@.same_effect(o) x
                               WHERE @schema@.is_to_be_undone(x) OR coalesce(x.undo_state = 'gone', false))

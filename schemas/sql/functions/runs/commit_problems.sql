@@ -71,8 +71,10 @@ END $$;
 
 -- open_operation_problems: a run cannot succeed while an operation is unsent, or unsettled and not detached.
 -- p_verdicts, p_adopted and p_replaced come from commit_intents().
+DROP FUNCTION IF EXISTS @schema@.open_operation_problems;
 CREATE OR REPLACE FUNCTION @schema@.open_operation_problems(p_problems jsonb[], p_run_ids uuid[], p_finish text[],
-    p_i_items integer[], p_verdicts text[], p_adopted text[], p_replaced text[], p_d_items integer[], p_d_ids text[]) RETURNS jsonb[]
+    p_i_items integer[], p_verdicts text[], p_adopted text[], p_replaced text[], p_d_items integer[], p_d_ids text[],
+    p_tools text[]) RETURNS jsonb[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     n integer;
@@ -87,7 +89,7 @@ BEGIN
                     OR (o.status IN ('dispatching', 'unknown') AND NOT o.detached
                         AND o.operation_id NOT IN (SELECT p_d_ids[d] FROM unnest(array_positions(p_d_items, n)) d)))),
             (SELECT 'an intent of this commit' FROM unnest(array_positions(p_i_items, n)) g
-             WHERE p_verdicts[g] = 'new' AND p_adopted[g] IS NULL LIMIT 1)));
+             WHERE p_verdicts[g] = 'new' AND p_adopted[g] IS NULL AND p_tools[g] <> 'holdfast.undo' LIMIT 1)));
     END LOOP;
     RETURN p_problems;
 END $$;

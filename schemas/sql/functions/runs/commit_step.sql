@@ -179,7 +179,7 @@ BEGIN
     END IF;
     IF 'succeeded' = ANY (p_finish) AND (v_has_open OR cardinality(p_i_item) > 0) THEN
         v_problem := @schema@.open_operation_problems(v_problem, p_run_ids, p_finish, p_i_item, i.o_verdict, i.o_adopted,
-                                                      i.o_replaces, p_d_item, p_d_operation_id);
+                                                      i.o_replaces, p_d_item, p_d_operation_id, p_i_tool);
     END IF;
     FOR n IN 1 .. v_n LOOP
         IF v_write[n] AND v_problem[n] IS NOT NULL THEN

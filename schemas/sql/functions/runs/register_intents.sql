@@ -43,7 +43,7 @@ BEGIN
     FOR n IN 1 .. cardinality(p_item) LOOP
         CONTINUE WHEN (p_claim_ms[n] BETWEEN 1 AND p_max_claim_ms AND p_write[p_item[n]] AND p_end[p_item[n]] IS NULL
                        AND p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_after[n] IS NULL
-                       AND p_external_key[n] = p_operation_id[n] AND p_tool[n] <> 'holdfast.task') IS NOT TRUE;
+                       AND p_external_key[n] = p_operation_id[n] AND p_tool[n] NOT IN ('holdfast.task', 'holdfast.undo', 'holdfast.rollback')) IS NOT TRUE;
         k := array_position(v_tools, p_tool[n]);
         IF k IS NULL THEN
             v_tools := v_tools || p_tool[n];
@@ -92,8 +92,9 @@ BEGIN
         adopted_from, created_at, updated_at, run_revision, priority,
         dispatch_owner, dispatch_until, first_sent_at, escalate_at, revision, attempts, claimed_revision, claimed_attempt)
     SELECT p_operation_id[g.n], p_run_ids[p_item[g.n]], p_step[g.n], p_version[g.n], p_tool[g.n], p_digest[g.n], p_body[g.n],
-           CASE WHEN a.operation_id IS NOT NULL THEN 'succeeded' WHEN g.attempt = 1 THEN 'dispatching' ELSE 'prepared' END,
-           a.remote_id, a.result, CASE WHEN a.operation_id IS NOT NULL THEN t END,
+           CASE WHEN a.operation_id IS NOT NULL OR p_tool[g.n] = 'holdfast.undo' THEN 'succeeded'
+                WHEN g.attempt = 1 THEN 'dispatching' ELSE 'prepared' END,
+           a.remote_id, a.result, CASE WHEN a.operation_id IS NOT NULL OR p_tool[g.n] = 'holdfast.undo' THEN t END,
            coalesce(p_capability[g.n], 'none'), coalesce(p_declaration[g.n], '{}'),
            trunc(@schema@.declared(p_declaration[g.n], 'retention_ms')), p_key[g.n], p_after[g.n], p_compensates[g.n],
            a.operation_id, t, t, p_revisions[p_item[g.n]] + 1, p_priorities[p_item[g.n]],
@@ -113,13 +114,15 @@ BEGIN
     IF p_held IS NOT NULL THEN
         PERFORM @schema@.hold_calls(t, array_agg(p_operation_id[n])) FROM unnest(p_held) n;
     END IF;
-    IF ('holdfast.task' = ANY (p_tool)) IS NOT TRUE THEN
+    IF (p_tool && '{holdfast.task,holdfast.rollback}') IS NOT TRUE THEN
         RETURN false;
     END IF;
+    PERFORM @schema@.start_requested_rollbacks(t, array_agg(p_run_ids[p_item[n]])) FROM unnest(array_positions(p_tool, 'holdfast.rollback')) n
+    WHERE p_verdict[n] = 'new' AND p_write[p_item[n]] HAVING count(*) > 0;
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT 'start_child', p_operation_id[n], split_part(p_operation_id[n], '/', 1) FROM generate_series(1, cardinality(p_item)) n
     WHERE p_tool[n] = 'holdfast.task' AND p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_write[p_item[n]]
       AND (n = ANY (p_held)) IS NOT TRUE
     ORDER BY n;
-    RETURN FOUND;
+    RETURN FOUND OR 'holdfast.rollback' = ANY (p_tool);
 END $$;

@@ -136,7 +136,7 @@ BEGIN
     WHEN 'next_run' THEN
         r := @schema@.start_next_runs(p_ids, p_run_ids, p_places, p_values);
     WHEN 'rollback' THEN
-        SELECT @schema@.advance_rollbacks(p_ids) AS o_done, NULL::uuid[] AS o_runs INTO r;
+        r := @schema@.advance_rollbacks(p_ids);
     WHEN 'settle_child' THEN
         r := @schema@.settle_children(p_ids, p_values);
     WHEN 'start_child' THEN

@@ -22,6 +22,28 @@ BEGIN
                  SELECT f.chain FROM family f);
 END $$;
 
+-- rollback_chains: the part of chain_family() that a rollback of the run covers, its own chain first.
+CREATE OR REPLACE FUNCTION @schema@.rollback_chains(p_run_id uuid) RETURNS uuid[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_chain uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+    v_limit timestamptz := @schema@.rollback_limit(v_chain);
+BEGIN
+    IF v_limit = 'infinity' THEN
+        RETURN @schema@.chain_family(p_run_id);
+    END IF;
+    RETURN v_chain || ARRAY(SELECT DISTINCT unnest(@schema@.chain_family(l.child)) FROM @schema@.child_links(v_chain) l
+                            WHERE (SELECT o.created_at FROM @schema@.tool_operations o WHERE o.operation_id = l.operation_id) <= v_limit);
+END $$;
+
+-- rollback_operations: the operations that a rollback of these chains covers.
+CREATE OR REPLACE FUNCTION @schema@.rollback_operations(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT o.* FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o
+    WHERE o.tool_name <> 'holdfast.rollback'
+      AND (c.id <> p_chains[1] OR o.compensates IS NOT NULL OR o.created_at <= (SELECT @schema@.rollback_limit(p_chains[1])))
+$$;
+
 -- parent_operations: the operations that started a run of this chain as a child that is not detached.
 CREATE OR REPLACE FUNCTION @schema@.parent_operations(p_chain uuid) RETURNS SETOF @schema@.tool_operations
 LANGUAGE sql STABLE AS $$
@@ -41,7 +63,9 @@ BEGIN
                        SELECT (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = o.run_id)
                        FROM above a, @schema@.parent_operations(a.chain) o)
                    SELECT FROM above a, @schema@.chain_of(a.chain) AS h(run_id)
-                   WHERE (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = h.run_id));
+                   WHERE CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = h.run_id)
+                              THEN @schema@.rollback_limit(a.chain) = 'infinity' OR @schema@.rollback_chains(h.run_id)
+                                   @> ARRAY(SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) END);
 END $$;
 
 -- parent_relies_on: whether a parent has received, or is about to receive, a successful result of the run's chain.
@@ -60,19 +84,6 @@ BEGIN
     RETURN EXISTS (SELECT FROM @schema@.operation_evidence e
                    WHERE e.operation_id = p_operation_id AND e.kind = 'rollback' AND e.at > p_since);
 END $$;
-
--- rollback_calls: the calls of these chains that have or may have an effect, newest first. An effect that several runs share
--- appears once, as the operation that was sent.
-CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
-LANGUAGE sql STABLE AS $$
-    SELECT * FROM (SELECT DISTINCT ON (o.tool_name, o.external_key) o.*
-                   FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o
-                   WHERE o.adopted_from IS NULL AND o.compensates IS NULL
-                     AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
-                     AND (o.tool_name <> 'holdfast.task' OR o.detached OR o.declaration @> '{"detached": true}')
-                   ORDER BY o.tool_name, o.external_key, o.status <> 'succeeded', o.created_at) o
-    ORDER BY o.created_at DESC, o.settled_at DESC, o.operation_id DESC
-$$;
 
 -- rollback_state: how far a call of rollback_calls() is from being undone.
 --   unsettled  its outcome is not known yet          pending  it will be compensated      undoing  it is being compensated
@@ -101,6 +112,36 @@ BEGIN
                 ELSE 'pending' END;
 END $$;
 
+-- rollback_effects: the calls and undos of steps in these chains that have or may have an effect. An effect that several runs share
+-- appears once, as the operation that was sent.
+CREATE OR REPLACE FUNCTION @schema@.rollback_effects(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT DISTINCT ON (o.tool_name, o.external_key) o.* FROM @schema@.rollback_operations(p_chains) o
+    WHERE o.adopted_from IS NULL AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
+      AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
+      AND (o.tool_name <> 'holdfast.task' OR o.detached OR o.declaration @> '{"detached": true}')
+    ORDER BY o.tool_name, o.external_key, o.status <> 'succeeded', o.created_at
+$$;
+
+-- rollback_calls: rollback_effects(), newest first. A call's registered undo replaces it, unless something else has dealt with it.
+CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_undos boolean := EXISTS (SELECT FROM unnest(p_chains) AS c(id) WHERE @schema@.has_undos(c.id));
+    e       @schema@.tool_operations;
+    u       @schema@.tool_operations;
+BEGIN
+    FOR e IN SELECT * FROM @schema@.rollback_effects(p_chains) o ORDER BY o.created_at DESC, o.settled_at DESC, o.operation_id DESC LOOP
+        SELECT * INTO u FROM @schema@.call_undo(e) WHERE v_undos;
+        IF FOUND AND (u.undo_state IS NOT NULL
+                      OR (@schema@.rollback_state(e) IN ('kept', 'pending') AND e.undo_state IS DISTINCT FROM 'stands')) THEN
+            RETURN NEXT u;
+        ELSE
+            RETURN NEXT e;
+        END IF;
+    END LOOP;
+END $$;
+
 -- rollback_obstacle: {reason, message, advice} if the rollback of these chains must wait, or else NULL.
 CREATE OR REPLACE FUNCTION @schema@.rollback_obstacle(p_chains uuid[]) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
@@ -108,14 +149,20 @@ DECLARE
     v_task text;
     x      record;
 BEGIN
-    SELECT r.task_id INTO v_task FROM @schema@.runs_of_chains(p_chains) r WHERE r.status IN ('pending', 'running') LIMIT 1;
+    SELECT r.task_id INTO v_task FROM @schema@.runs_of_chains(p_chains) r
+    WHERE r.status IN ('pending', 'running') AND (r.first_run_id <> p_chains[1] OR @schema@.rollback_limit(p_chains[1]) = 'infinity')
+    LIMIT 1;
     IF FOUND THEN
         RETURN @schema@.wait_reason('child', format('Task %s has not ended.', v_task));
+    END IF;
+    v_task := @schema@.executing_task(p_chains);
+    IF v_task IS NOT NULL THEN
+        RETURN @schema@.wait_reason('step', format('A step of task %s may still be executing.', v_task));
     END IF;
     SELECT array_agg(o.operation_id) FILTER (WHERE o.status <> 'succeeded') AS open,
            min(o.operation_id) FILTER (WHERE o.status = 'succeeded' AND @schema@.undo_is_open(o)) AS failed,
            min(o.operation_id) FILTER (WHERE o.status = 'succeeded') AS due
-    INTO x FROM unnest(p_chains) AS c(id), @schema@.operations_of_chain(c.id) o
+    INTO x FROM @schema@.rollback_operations(p_chains) o
     WHERE CASE WHEN o.status IN ('prepared', 'dispatching', 'unknown')
                THEN o.tool_name <> 'holdfast.task' OR NOT (o.detached OR o.declaration @> '{"detached": true}')
                ELSE o.undo IS NOT NULL AND @schema@.is_to_be_undone(o) END;
@@ -139,7 +186,7 @@ BEGIN
                            ORDER BY s.n) FILTER (WHERE s.n <= 200), '[]'))
             FROM (SELECT o.operation_id, o.run_id, o.step_id, o.tool_name, @schema@.rollback_state(o) AS state,
                          nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, row_number() OVER () AS n
-                  FROM @schema@.rollback_calls(@schema@.chain_family(p_run_id)) o OFFSET 0) s);
+                  FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id)) o OFFSET 0) s);
 END $$;
 
 -- start_rollback: the caller holds the lock of the run, which has ended, and has checked that it is not rolling back.
@@ -152,14 +199,17 @@ BEGIN
     SELECT 'rollback', r.run_id, r.tenant_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
 END $$;
 
--- start_declared_rollbacks: applies the rollback_on option to locked runs that have just ended. True if it started any.
+-- start_declared_rollbacks: applies the rollback_on option to locked runs that have just ended. Registered undos imply
+-- cancel_or_failure. True if it started any.
 CREATE OR REPLACE FUNCTION @schema@.start_declared_rollbacks(p_t timestamptz, p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    PERFORM @schema@.start_rollback(p_t, d.run_id, NULL, 'rollback_on = ' || d.policy)
-    FROM (SELECT r.run_id, r.status, (SELECT g.declaration ->> 'rollback_on' FROM @schema@.registry g
-                                      WHERE g.kind = 'handler' AND g.name = r.handler) AS policy
-          FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) OFFSET 0) d
+    PERFORM @schema@.start_rollback(p_t, d.run_id, NULL, CASE WHEN d.undos THEN 'the task registered undos' ELSE 'rollback_on = ' || d.policy END)
+    FROM (SELECT r.run_id, r.status, u.undos,
+                 CASE WHEN u.undos THEN 'cancel_or_failure' ELSE (SELECT g.declaration ->> 'rollback_on' FROM @schema@.registry g
+                                                                  WHERE g.kind = 'handler' AND g.name = r.handler) END AS policy
+          FROM @schema@.agent_runs r, LATERAL (SELECT r.status <> 'succeeded' AND @schema@.has_undos(r.first_run_id) OFFSET 0) AS u(undos)
+          WHERE r.run_id = ANY (p_run_ids) OFFSET 0) d
     WHERE CASE WHEN (d.status, d.policy) IN (('cancelled', 'cancel'), ('failed', 'failure'), ('cancelled', 'cancel_or_failure'),
                                              ('failed', 'cancel_or_failure'))
                THEN NOT @schema@.rolling_back(d.run_id) AND NOT @schema@.parent_relies_on(d.run_id)
@@ -167,29 +217,40 @@ BEGIN
     RETURN FOUND;
 END $$;
 
--- finish_rollback: makes sure that a retry builds on nothing that was undone, and emits the event. The family is locked.
-CREATE OR REPLACE FUNCTION @schema@.finish_rollback(p_t timestamptz, p_run_id uuid, p_chains uuid[]) RETURNS void
-LANGUAGE plpgsql VOLATILE AS $$
-DECLARE
-    -- The undone calls, and the operations that started a child with such a call somewhere below it.
-    v_undone text[] := ARRAY(
+-- undone_operations: the undone effects of these chains, and the operations that started a child with one somewhere below it.
+CREATE OR REPLACE FUNCTION @schema@.undone_operations(p_chains uuid[]) RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN ARRAY(
         WITH RECURSIVE undone(operation_id, run_id) AS (
-            SELECT o.operation_id, o.run_id FROM @schema@.rollback_calls(p_chains) o WHERE @schema@.rollback_state(o) = 'undone'
+            SELECT o.operation_id, o.run_id FROM @schema@.rollback_effects(p_chains) o
+            WHERE @schema@.rollback_state(o) = 'undone'
+               OR EXISTS (SELECT FROM @schema@.call_undo(o) u WHERE @schema@.rollback_state(u) = 'undone')
             UNION
             SELECT o.operation_id, o.run_id FROM undone u
             CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
             CROSS JOIN LATERAL @schema@.parent_operations(r.first_run_id) o
             WHERE r.first_run_id <> p_chains[1])
         SELECT u.operation_id FROM undone u);
-    c record;
+END $$;
+
+-- finish_rollback: makes sure that a retry builds on nothing that was undone, and emits the event. The family is locked.
+CREATE OR REPLACE FUNCTION @schema@.finish_rollback(p_t timestamptz, p_run_id uuid, p_chains uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_undone text[] := @schema@.undone_operations(p_chains);
+    v_active boolean := @schema@.rollback_limit(p_chains[1]) < 'infinity';
+    c        record;
 BEGIN
     UPDATE @schema@.tool_operations o SET undo = 'compensate', undo_state = 'gone'
-    WHERE o.operation_id = ANY (v_undone) AND o.tool_name = 'holdfast.task' AND o.status = 'succeeded';
+    WHERE o.operation_id = ANY (v_undone) AND o.status = 'succeeded'
+      AND (o.tool_name = 'holdfast.task' OR EXISTS (SELECT FROM @schema@.call_undo(o)));
     FOR c IN SELECT @schema@.last_of_chain(r.first_run_id) AS run_id, array_agg(DISTINCT o.step_id) AS steps
              FROM @schema@.tool_operations o
              CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r
              WHERE o.operation_id = ANY (v_undone) GROUP BY r.first_run_id
     LOOP
+        CONTINUE WHEN v_active AND c.run_id = p_run_id; -- see requested_rewind()
         PERFORM @schema@.rewind_journal(c.run_id, c.steps);
         INSERT INTO @schema@.rollbacks (run_id, reason, started_at, advanced_at, ended_at)
         VALUES (c.run_id, 'its parent was rolled back', p_t, p_t, p_t) ON CONFLICT DO NOTHING;
@@ -200,6 +261,7 @@ BEGIN
                 ARRAY[(SELECT l.epoch FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)], ARRAY[r.revision],
                 ARRAY[jsonb_build_object('rollback', @schema@.rollback_summary(r.run_id))])
     FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
+    PERFORM @schema@.answer_rollback_requests(p_t, p_chains[1]);
 END $$;
 
 -- advance_rollback: marks the next effect as due, or finishes. True if the rollback has ended.
@@ -207,14 +269,14 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.advance_rollback(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    v_chains uuid[] := @schema@.chain_family(p_run_id);
+    v_chains uuid[] := @schema@.rollback_chains(p_run_id);
     o        @schema@.tool_operations;
     t        timestamptz;
 BEGIN
     IF @schema@.rollback_obstacle(v_chains) IS NOT NULL OR NOT @schema@.lock_chains(v_chains) @> v_chains THEN
         RETURN false;
     END IF;
-    IF NOT v_chains @> @schema@.chain_family(p_run_id) OR @schema@.rollback_obstacle(v_chains) IS NOT NULL THEN
+    IF NOT v_chains @> @schema@.rollback_chains(p_run_id) OR @schema@.rollback_obstacle(v_chains) IS NOT NULL THEN
         RETURN false; -- changed before the locks were taken
     END IF;
     t := clock_timestamp();
@@ -233,7 +295,9 @@ BEGIN
 END $$;
 
 -- advance_rollbacks: applies follow-ups that the caller has locked. o_done: those whose rollback has ended.
-CREATE OR REPLACE FUNCTION @schema@.advance_rollbacks(p_ids bigint[], OUT o_done bigint[])
+-- o_runs: the runs that it has woken.
+DROP FUNCTION IF EXISTS @schema@.advance_rollbacks;
+CREATE OR REPLACE FUNCTION @schema@.advance_rollbacks(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_until timestamptz := clock_timestamp() + interval '200 milliseconds'; -- the pod's thread also acquires runs
@@ -242,6 +306,7 @@ BEGIN
     FOR f IN SELECT x.id, x.subject::uuid AS run_id FROM @schema@.followups x WHERE x.id = ANY (p_ids) ORDER BY x.due_at, x.id LOOP
         IF @schema@.advance_rollback(f.run_id) THEN
             o_done := o_done || f.id;
+            o_runs := o_runs || ARRAY(SELECT y.run_id FROM @schema@.ready y WHERE y.run_id = f.run_id);
         ELSE
             UPDATE @schema@.followups x
             SET due_at = clock_timestamp() + least((clock_timestamp() - b.advanced_at) / 4, interval '5 seconds')

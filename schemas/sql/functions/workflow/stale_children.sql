@@ -43,7 +43,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.retry_rewind(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_steps       text[] := @schema@.stale_children(p_run_id);
+    v_steps       text[] := @schema@.stale_children(p_run_id) || @schema@.requested_rewind(p_run_id);
     v_interrupted boolean := (SELECT d.failure ->> 'reason' IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
                               FROM @schema@.run_data d WHERE d.run_id = p_run_id);
 BEGIN

@@ -102,6 +102,14 @@ type Intent struct {
 	ConcurrencyKey   string          `json:"concurrency_key,omitempty"`
 	ConcurrencyLimit int             `json:"concurrency_limit,omitempty"`
 	Detached         bool            `json:"detached,omitempty"`
+	Undo             *Undo           `json:"undo,omitempty"`
+}
+
+// Undo is the call that undoes a step or, without an ID, the intent that has it.
+type Undo struct {
+	ID      string          `json:"id,omitempty"`
+	Tool    string          `json:"tool"`
+	Request json.RawMessage `json:"request"`
 }
 
 // Event goes to the results topic.
@@ -139,6 +147,7 @@ type Decision struct {
 type Batch struct {
 	Journal []*Entry  `json:"journal,omitempty"`
 	Intents []*Intent `json:"intents,omitempty"`
+	Undos   []*Undo   `json:"undos,omitempty"`
 	Events  []Event   `json:"events,omitempty"`
 	Publish []Message `json:"publish,omitempty"`
 	Consume []string  `json:"consume,omitzero"`

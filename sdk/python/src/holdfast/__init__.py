@@ -7,6 +7,7 @@ from ._live import Request, write_chunk
 from ._logs import log_context
 from ._replay import Handle
 from ._tools import Accepted
+from ._undo import Undo
 from ._values import Duration
 from .api import ApiError, Approval, ResultGone, RunInfo, TaskNotFound
 from .app import App, Operation, Task, Tool
@@ -68,6 +69,7 @@ __all__ = [
     "TaskNotFound",
     "Tool",
     "ToolOptions",
+    "Undo",
     "events",
     "log_context",
     "register_converter",

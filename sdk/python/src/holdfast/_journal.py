@@ -10,7 +10,7 @@ from ._values import Object, dumps
 
 PATCH = "$patch:"
 _FORMAT = 2
-_MAX_ITEMS = {"events": 100, "publish": 100, "intents": 1000, "journal": 2000}
+_MAX_ITEMS = {"events": 100, "publish": 100, "intents": 1000, "undos": 1000, "journal": 2000}
 MAX_BATCH_BYTES = 500_000  # leaves room for encryption under the default of max_body_bytes
 _SMALL_ITEM_BYTES = 200
 

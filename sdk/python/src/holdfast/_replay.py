@@ -89,6 +89,10 @@ class Run:
         )
         self.actions: dict[str, Action] = {}
         self.races = 0
+        self.undoable: list[Action] = []  # steps with an undo
+        self.rollbacks: list[Action] = []
+        self._unanswered = False  # the function has received a failure, and started no step since
+        self._failed_before = any(e["type"] == "reset" for row in context.get("journal") or () for e in row["entries"])
         self.closed = False
         self.divergence: Object | None = None
         self.input_rejected = False  # or a signal's payload; another build may accept it
@@ -208,13 +212,15 @@ class Run:
 
     def create(self, kind: str, name: str) -> Action:
         scope = self._check_caller()
-        if kind not in ("call", "child"):  # numbering an effect would hide a repeated one
+        if kind not in ("call", "child", "undo"):  # numbering an effect would hide a repeated one
             base = name
             while name in self.actions:
                 self._names[base] += 1
                 name = f"{base}#{self._names[base] + 1}"
         elif name in self.actions:
             raise errors.Fail(f'the name "{name}" is used twice; add a key, as in "{name}:42"', reason="invalid_use")
+        elif self.rollbacks and not self.rollbacks[-1].done:
+            raise errors.Fail(f'"{name}" cannot start while another branch waits for a rollback', reason="invalid_use")
         while self._unfollowed and not name.startswith(PATCH):
             self._unfollowed.pop()["next"] = name
         action = self.actions[name] = Action(name, kind, len(self.actions), scope)
@@ -269,6 +275,9 @@ class Run:
     def add_step(
         self, action: Action, execute: Callable[[], Awaitable[Any]], retry: Retry, timeout_ms: int | None
     ) -> Handle[Any]:
+        if self._unanswered and not self.journal.replaying:
+            self.journal.add(journal={"type": "response", "name": action.name})
+        self._unanswered = False
         self._steps.queued[action.name] = Step(action, execute, retry, timeout_ms, _loop.context_for(None))
         return Handle(self, action)
 
@@ -291,6 +300,8 @@ class Run:
                 self._diverge(entry, request.difference(entry))
                 raise asyncio.CancelledError
         action.intent, action.size = {"id": action.name, **value, **options}, request.size
+        if "undo" in options:
+            action.size += len(dumps(options["undo"]).encode())
         self._calls[action.name] = action
         self._track(action)
         return Handle(self, action)
@@ -408,10 +419,11 @@ class Run:
         if self.journal.replaying:
             self.journal.discard()
             return
-        # A retry repeats the action that failed, unless the function responded with an effect such as a refund.
+        # A retry repeats the action that failed, unless the function responded with work such as a refund.
         actions = list(self.actions.values())
         cause = self.cause_of(error)
-        cut = cause.position if cause and not any(a.intent for a in actions[cause.position :]) else len(actions)
+        responded = cause and any(a.intent or a.kind in ("step", "event") for a in actions[cause.position :])
+        cut = cause.position if cause and not responded else len(actions)
         names = [a.name for i, a in enumerate(actions) if i >= cut or (a.error and a.position >= cut)]
         self.journal.add(journal={"type": "reset", "names": names})
 
@@ -419,6 +431,8 @@ class Run:
         what = "patch" if entry["name"].startswith(PATCH) else entry["kind"]
         name = entry["name"].removeprefix(PATCH)
         detail = f'replay diverged: recorded {what} "{name}" {problem}; the code changed or is not deterministic'
+        if self._failed_before:
+            detail += ", or an earlier attempt started this in response to an error, such as in `except` or `finally`"
         if not self._ending:
             self.journal.discard()
             self.divergence = {"reason": "replay_diverged", "step": entry["name"], "detail": detail, **more}
@@ -480,6 +494,7 @@ class Run:
         for unfinished in (self._calls, self._unregistered, self._waits, self._steps.queued):
             unfinished.pop(action.name, None)
         if "error" in entry:
+            self._unanswered = True
             action.error = _ERRORS[action.kind](action.name, json.loads(entry["error"]))
         elif action.payload:
             _inputs.receive(action, _json.parse(entry["value"]))

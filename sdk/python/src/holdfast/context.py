@@ -13,12 +13,13 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _annotations, _arguments, _live, _loop, _publish, _race
+from . import _annotations, _arguments, _live, _loop, _publish, _race, _undo
 from ._actions import Action, Retry
 from ._event_waits import EventKey, signal_name
 from ._live import Request
 from ._replay import Handle, Run
 from ._requests import operation_name
+from ._undo import Undo
 from ._values import Duration, epoch_ms, identifier, milliseconds, plain_object
 from .errors import Fail
 from .hooks import around_step
@@ -88,6 +89,7 @@ class Context(_Common):
         *args: *Args,
         retry: Retry = ...,
         timeout: Duration | None = ...,
+        undo: Undo = ...,
     ) -> Handle[T]: ...
     @overload
     def step(
@@ -97,6 +99,7 @@ class Context(_Common):
         *args: *Args,
         retry: Retry = ...,
         timeout: Duration | None = ...,
+        undo: Undo = ...,
     ) -> Handle[T]: ...
     @overload
     def step(
@@ -126,6 +129,7 @@ class Context(_Common):
         """Run `function(*args, **kwargs)` and record its result. Raises StepFailed.
 
         It can run again if a crash comes before the record. `timeout` limits each attempt and overrides the task's.
+        `undo=Undo(tool, ...)` is sent if the run fails, is cancelled or rolls back.
         """
         name = args[0] if args else kwargs.pop("name", None)
         function = args[1] if len(args) > 1 else kwargs.pop("function", None)
@@ -136,6 +140,8 @@ class Context(_Common):
         timeout_ms = None if timeout is None else milliseconds(timeout)
         action = self._run.create("step", name)
         action.function = function
+        if undo := _undo.take(kwargs):
+            _undo.register(self._run, action, undo)
         execute = functools.partial(_loop.invoke, function, *args[2:], **kwargs)
         return self._run.add_step(action, lambda: around_step(name, execute), retry, timeout_ms)
 
@@ -144,16 +150,21 @@ class Context(_Common):
     @overload
     def call(self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any) -> Handle[T]: ...
     @overload
+    def call(self, name: str, tool: Tool[..., T], /, *args: Any, undo: Undo, **kwargs: Any) -> Handle[T]: ...
+    @overload
     def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Handle[Any]: ...
     def call(self, name: str, tool: Tool[..., Any] | str, /, *args: Any, **kwargs: Any) -> Handle[Any]:
         """Cause a side effect through the ledger. Waits while the outcome is unknown. Raises CallFailed.
 
         `tool` is an @app.tool function or the name of a configured tool. `name` must be unique within the run.
         A higher `effect_version` lets a retried task send a changed request under the same name.
+        `undo=Undo(tool, ...)` is sent if the call has succeeded and the run fails, is cancelled or rolls back.
         """
         options = {}
         if "effect_version" in kwargs and not _takes_version(tool, args):
             options = _with_version({"effect_version": kwargs.pop("effect_version")})
+        if undo := _undo.take(kwargs):
+            options["undo"] = undo
         key = operation_name("a call name", name)
         request = _arguments.for_call(name, tool, args, kwargs, self._run.journal.starts.get(key))
         action = self._run.create("call", key)
@@ -184,6 +195,14 @@ class Context(_Common):
         action = self._run.create("child", key)
         action.function = None if isinstance(task, str) else task.function
         return self._run.add_call(action, request, {"input": input}, **options)
+
+    async def rollback(self) -> None:
+        """Undo what the task has done so far, newest first, and wait until that is complete.
+
+        It first waits for unfinished calls, children and steps with an undo. Until it returns, other branches cannot
+        start such work. If an undo fails, it waits for an operator's decision.
+        """
+        await _undo.roll_back(self._run)
 
     def sleep(self, time: Duration | datetime) -> Handle[None]:
         """Wait for a duration, or until a time, without occupying a worker."""
@@ -372,6 +391,7 @@ class SyncContext(_Common):
         *args: *Args,
         retry: Retry = ...,
         timeout: Duration | None = ...,
+        undo: Undo = ...,
     ) -> T: ...
     @overload
     def step(
@@ -392,6 +412,8 @@ class SyncContext(_Common):
     @overload
     def call(self, name: str, tool: Tool[..., T], /, *args: Any, effect_version: int, **kwargs: Any) -> T: ...
     @overload
+    def call(self, name: str, tool: Tool[..., T], /, *args: Any, undo: Undo, **kwargs: Any) -> T: ...
+    @overload
     def call(self, name: str, tool: str, request: object = ..., /, **fields: object) -> Any: ...
     def call(self, name: str, tool: Any, /, *args: Any, **kwargs: Any) -> Any:
         return self._on_loop(lambda ctx: ctx.call(name, tool, *args, **kwargs))
@@ -407,6 +429,9 @@ class SyncContext(_Common):
         self, name: str, task: Task[U, Any] | str, input: U | None = None, **options: Unpack[ChildOptions]
     ) -> None:
         self._on_loop(lambda ctx: ctx.spawn(name, task, input, **options))
+
+    def rollback(self) -> None:
+        self._on_loop(lambda ctx: ctx.rollback())
 
     def sleep(self, time: Duration | datetime) -> None:
         self._on_loop(lambda ctx: ctx.sleep(time))

@@ -72,6 +72,15 @@ public interface Context {
         start().step(name, options, work).get();
     }
 
+    /** Runs a step whose {@code undo} is sent if the run fails, is cancelled or rolls back. */
+    default <T> T step(String name, Class<T> type, Undo<?> undo, Callable<? extends T> function) {
+        return step(name, type, StepOptions.DEFAULT.undo(undo), function);
+    }
+
+    default void step(String name, Undo<?> undo, App.Work work) {
+        step(name, StepOptions.DEFAULT.undo(undo), work);
+    }
+
     /**
      * Causes a side effect through the ledger, and waits while its outcome is unknown.
      *
@@ -86,6 +95,18 @@ public interface Context {
     default <I, O> O call(String name, Tool<I, O> tool, I request, int effectVersion) {
         return start().call(name, tool, request, effectVersion).get();
     }
+
+    /** {@code undo} is sent if the call has succeeded and the run fails, is cancelled or rolls back. */
+    default <I, O> O call(String name, Tool<I, O> tool, I request, Undo<?> undo) {
+        return start().call(name, tool, request, undo).get();
+    }
+
+    /**
+     * Undoes what the task has done so far, newest first, and waits until that is complete. It first waits for
+     * unfinished calls, children and steps with an undo. Until it returns, other branches cannot start such work. If an
+     * undo fails, it waits for an operator's decision.
+     */
+    void rollback();
 
     /**
      * Runs another task exactly once. It is cancelled if this run fails or is cancelled.

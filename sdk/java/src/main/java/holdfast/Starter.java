@@ -30,7 +30,15 @@ public interface Starter {
         return step(name, StepOptions.DEFAULT, work);
     }
 
-    <I, O> Handle<O> call(String name, Tool<I, O> tool, I request, int effectVersion);
+    <I, O> Handle<O> call(String name, Tool<I, O> tool, I request, int effectVersion, Undo<?> undo);
+
+    default <I, O> Handle<O> call(String name, Tool<I, O> tool, I request, int effectVersion) {
+        return call(name, tool, request, effectVersion, null);
+    }
+
+    default <I, O> Handle<O> call(String name, Tool<I, O> tool, I request, Undo<?> undo) {
+        return call(name, tool, request, 1, undo);
+    }
 
     default <I, O> Handle<O> call(String name, Tool<I, O> tool, I request) {
         return call(name, tool, request, 1);

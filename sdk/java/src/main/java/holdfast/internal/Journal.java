@@ -21,7 +21,7 @@ final class Journal {
     static final int MAX_BATCH_BYTES = 500_000; // leaves room for encryption under the default of max_body_bytes
     private static final int SMALL_ITEM_BYTES = 200;
     private static final Map<String, Integer> MAX_ITEMS =
-            Map.of("events", 100, "publish", 100, "intents", 1000, "journal", 2000);
+            Map.of("events", 100, "publish", 100, "intents", 1000, "undos", 1000, "journal", 2000);
     private static final Set<String> INHERITED = Set.of("start", "done");
 
     /** One item for each named list of a decision. They are committed together. */

@@ -33,6 +33,7 @@ final class Replay {
     final Map<String, Action<?>> calls = new LinkedHashMap<>(); // unfinished calls and children
     final Map<String, Action<?>> waits = new LinkedHashMap<>(); // unfinished sleeps and signal waits
     final List<ObjectNode> unfollowedPatches = new ArrayList<>(); // unsaved entries that lack `next`
+    final Undos undos;
     ObjectNode ending; // the decision, once the function has ended
     ObjectNode divergence;
     boolean inputRejected; // or a signal's payload; another build may accept it
@@ -41,6 +42,7 @@ final class Replay {
     private final Run run;
     private final Journal journal;
     private final boolean masked;
+    private final boolean failedBefore;
     private final JsonNode earlier;
     private final Map<String, Integer> repeats = new HashMap<>();
     private final Map<String, JsonNode> operations = new HashMap<>();
@@ -53,11 +55,17 @@ final class Replay {
     private int firstNew = Integer.MAX_VALUE; // the index of the first start that was not in the journal
     private long sequence;
     private boolean caughtUp;
+    private boolean unanswered; // the function has received a failure, and started no step since
     private volatile boolean repeating;
 
     Replay(Run run, JsonNode context) {
         this.run = run;
         journal = run.journal;
+        undos = new Undos(run);
+        failedBefore = context.path("journal")
+                .valueStream()
+                .flatMap(row -> row.path("entries").valueStream())
+                .anyMatch(entry -> entry.path("type").asText().equals("reset"));
         masked = context.path("masked").asBoolean();
         earlier = run.mode == Run.Mode.CHECK ? context.path("earlier") : null;
         // After its last recorded result, the function has already run until it was next idle, unless it failed there.
@@ -176,9 +184,13 @@ final class Replay {
     // Requests from the function.
 
     <T> Action<T> create(Branch<?> owner, String kind, String wanted) {
+        boolean isEffect = kind.equals("call") || kind.equals("child") || kind.equals("undo");
+        if (isEffect && undos.isRollingBack()) {
+            throw Failures.invalidUse('"' + wanted + "\" cannot start while another branch waits for a rollback");
+        }
         String name = wanted;
         while (run.actions.containsKey(name)) {
-            if (kind.equals("call") || kind.equals("child")) { // numbering an effect would hide a repeated one
+            if (isEffect) { // numbering an effect would hide a repeated one
                 throw Failures.invalidUse(
                         "the name \"" + name + "\" is used twice; add a key, as in \"" + name + ":42\"");
             }
@@ -225,6 +237,14 @@ final class Replay {
             journal.add("journal", entry, list, item);
         }
         return entry.path("value");
+    }
+
+    /** A step has no start entry, so the first one after a failure says that the function has responded. */
+    void noteResponse(Action<?> step) {
+        if (unanswered && !journal.isReplaying()) {
+            journal.add("journal", Json.object("type", "response", "name", step.name));
+        }
+        unanswered = false;
     }
 
     boolean patched(Branch<?> owner, String change) {
@@ -422,6 +442,7 @@ final class Replay {
         waits.remove(action.name);
         run.steps.queued.remove(action.name);
         if (entry.has("error")) {
+            unanswered = true;
             action.failure = Json.parse(entry.get("error").asText());
         } else if (action.intent != null) {
             JsonNode result = Json.stored(operations.get(action.name).path("result"));
@@ -492,11 +513,14 @@ final class Replay {
         end(decision);
     }
 
-    /** A retry repeats the action that failed, unless the function responded with an effect such as a refund. */
+    /** A retry repeats the action that failed, unless the function responded with work such as a refund. */
     private List<String> toRepeat(Action<?> cause) {
         Collection<Action<?>> actions = run.actions.values();
-        boolean stands =
-                cause == null || actions.stream().skip(cause.position).anyMatch(action -> action.intent != null);
+        boolean stands = cause == null
+                || actions.stream()
+                        .skip(cause.position)
+                        .anyMatch(action ->
+                                action.intent != null || action.kind.equals("step") || action.kind.equals("event"));
         int cut = stands ? actions.size() : cause.position;
         return actions.stream()
                 .filter(action -> action.index >= cut || action.failure != null && action.position >= cut)
@@ -552,6 +576,9 @@ final class Replay {
                 : entry.get("kind").asText() + " \"" + name;
         String detail =
                 "replay diverged: recorded " + what + "\" " + problem + "; the code changed or is not deterministic";
+        if (failedBefore) {
+            detail += ", or an earlier attempt started this in response to an error, such as in `catch` or `finally`";
+        }
         divergence = Json.object("reason", "replay_diverged", "step", name, "detail", detail, "cause", cause);
         journal.unsaved.clear();
         end(Json.object("decision", "fail", "failure", divergence, "retry", true));

@@ -69,6 +69,11 @@ final class TaskContext implements Context {
     }
 
     @Override
+    public void rollback() {
+        run.asBranch(run.replay.undos::requestRollback).get();
+    }
+
+    @Override
     public <T> List<T> all(Collection<? extends Handle<? extends T>> handles) {
         List<Pending<?>> items = own(handles);
         int before = run.asBranch(branch -> {

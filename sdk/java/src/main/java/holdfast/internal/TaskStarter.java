@@ -11,6 +11,7 @@ import holdfast.Starter;
 import holdfast.StepOptions;
 import holdfast.Task;
 import holdfast.Tool;
+import holdfast.Undo;
 import java.lang.reflect.Type;
 import java.time.Duration;
 import java.time.Instant;
@@ -43,8 +44,13 @@ final class TaskStarter implements Starter {
         Objects.requireNonNull(options, "options");
         Objects.requireNonNull(function, "function");
         JavaType resultType = Values.type(type);
+        ObjectNode undo = options.undo() == null ? null : undoRequest(options.undo());
         return run.asBranch(branch -> {
             Action<T> step = run.replay.create(branch, "step", name);
+            if (undo != null) {
+                run.replay.undos.register(branch, step, undo);
+            }
+            run.replay.noteResponse(step);
             step.type = resultType;
             run.steps.queued.put(step.name, new Steps.Step(step, options, function));
             return step;
@@ -52,17 +58,27 @@ final class TaskStarter implements Starter {
     }
 
     @Override
-    public <I, O> Handle<O> call(String name, Tool<I, O> tool, I request, int effectVersion) {
+    public <I, O> Handle<O> call(String name, Tool<I, O> tool, I request, int effectVersion, Undo<?> undo) {
         long version = Names.effectVersion(effectVersion);
+        Map<String, Object> options = new TreeMap<>();
+        if (version != 1) {
+            options.put("effect_version", version);
+        }
+        if (undo != null) {
+            options.put("undo", undoRequest(undo));
+        }
+        return addCall("call", name, callRequest(name, tool, request), tool.outputType(), options);
+    }
+
+    private static ObjectNode callRequest(String name, Tool<?, ?> tool, Object request) {
         JsonNode json = request == null && Values.isVoid(tool.inputType())
                 ? Json.object()
                 : Values.encode("the request of \"" + name + '"', request, tool.inputType());
-        return addCall(
-                "call",
-                name,
-                Json.object("tool", tool.name(), "request", json),
-                tool.outputType(),
-                version == 1 ? Map.of() : Map.of("effect_version", version));
+        return Json.object("tool", tool.name(), "request", json);
+    }
+
+    private static ObjectNode undoRequest(Undo<?> undo) {
+        return callRequest("undo", undo.tool(), undo.request());
     }
 
     @Override

@@ -1,0 +1,38 @@
+/* Builds the declarations of registered undos, and of the calls that have one. */
+#include "pool/handlers/undos_int.h"
+
+#include "schemas/codec/json.h"
+#include "schemas/messages/intent.h"
+
+void undos_register(struct fence_intent *undo, struct span call, struct arena *arena)
+{
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *declaration = json_new_object(b);
+    json_put_bool(b, declaration, "declared", true);
+    json_put_text(b, declaration, "compensate_tool", undo->tool);
+    json_put_text(b, declaration, "compensate_request", SPAN_LIT("{\"$ref\":\"/request\"}"));
+    if (!span_is_null(call))
+        json_put_text(b, declaration, "call", call);
+    undo->declaration.text = json_build(b, declaration);
+    undo->tool = SPAN_LIT(INTENT_UNDO_TOOL);
+    undo->capability = SPAN_LIT("none");
+    undo->external_key = undo->operation_id;
+}
+
+void undos_drop_declared(struct fence_intent *call, struct arena *arena)
+{
+    const struct json_value *declared = NULL;
+    struct json_error error;
+    bool parsed = json_parse(call->declaration.text, NULL, arena, &declared, &error);
+    CHECK(parsed);
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *declaration = json_new_object(b);
+    for (struct json_iter it = json_iter(declared); json_next(&it);) {
+        bool compensates =
+            span_starts_with(it.key, SPAN_LIT("compensate_")) ||
+            (span_eq_text(it.key, "on_cancel") && span_eq_text(json_text(it.value), "compensate"));
+        if (!compensates)
+            json_put(b, declaration, it.key, json_new_copy(b, it.value));
+    }
+    call->declaration.text = json_build(b, declaration);
+}

@@ -1,0 +1,15 @@
+/* The ledger rows behind a decision's undos and rollback requests
+ * (schemas/sql/functions/workflow/undos.sql). Results live in the arena. Threads: any. */
+#ifndef HOLDFAST_POOL_HANDLERS_UNDOS_INT_H
+#define HOLDFAST_POOL_HANDLERS_UNDOS_INT_H
+
+#include "fence/fence.h"
+
+/* Turns an intent for the undo's tool and request into the undo's registration. `call` is the step
+ * of the call that it undoes, or the null span. */
+void undos_register(struct fence_intent *undo, struct span call, struct arena *arena);
+
+/* Removes the compensation from a call's declaration, because a registered undo replaces it. */
+void undos_drop_declared(struct fence_intent *call, struct arena *arena);
+
+#endif

@@ -1,0 +1,138 @@
+-- Undos that a task registers, and rollbacks that it requests while it runs. Internal.
+-- An undo is an operation on the built-in tool holdfast.undo that succeeds when it is registered. Its request is the undo's, and its
+-- declaration names the undo's tool as compensate_tool, so a rollback compensates it like any effect. The undo of a call is named
+-- CALL.undo, has the call's step in its declaration, and takes the call's place in a rollback.
+-- A request is an operation on holdfast.rollback. It stays `prepared` until the rollback has ended.
+
+CREATE OR REPLACE FUNCTION @schema@.has_undos(p_chain uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.undo');
+END $$;
+
+-- call_undo: the undo of a call, if any: the one that a rollback has chosen, or else that of the latest run with this effect.
+-- A corrected call has a higher version than its undo.
+CREATE OR REPLACE FUNCTION @schema@.call_undo(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT u.* FROM @schema@.same_effect(o) c
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = c.run_id AND x.step_id = c.step_id || '.undo'
+                          AND x.effect_version <= c.effect_version ORDER BY x.effect_version DESC LIMIT 1) u
+    WHERE u.tool_name = 'holdfast.undo' AND u.declaration ? 'call'
+    ORDER BY u.undo_state IS NULL, u.created_at DESC LIMIT 1;
+END $$;
+
+-- is_bookkeeping: the operation is no effect of its own, so a retry registers it again instead of adopting it.
+CREATE OR REPLACE FUNCTION @schema@.is_bookkeeping(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE sql IMMUTABLE AS $$
+    SELECT o.tool_name = 'holdfast.rollback' OR (o.tool_name = 'holdfast.undo' AND o.declaration ? 'call')
+$$;
+
+-- rollback_requests: the requests of a chain that wait for the end of a rollback.
+CREATE OR REPLACE FUNCTION @schema@.rollback_requests(p_chain uuid) RETURNS SETOF @schema@.tool_operations
+LANGUAGE sql STABLE AS $$
+    SELECT * FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.rollback' AND o.status IN ('prepared', 'unknown')
+$$;
+
+-- rollback_limit: the time up to which a rollback covers the chain's operations. A run that is still active goes on to rely on
+-- what it starts after its request.
+CREATE OR REPLACE FUNCTION @schema@.rollback_limit(p_chain uuid) RETURNS timestamptz
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce((SELECT max(o.created_at) FROM @schema@.rollback_requests(p_chain) o
+                     WHERE (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = o.run_id) = 'running'), 'infinity');
+END $$;
+
+-- start_requested_rollbacks: for locked runs that have just registered a request. One in progress covers the new request too.
+CREATE OR REPLACE FUNCTION @schema@.start_requested_rollbacks(p_t timestamptz, p_run_ids uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    PERFORM @schema@.start_rollback(p_t, u.run_id, NULL, 'the task requested it')
+    FROM (SELECT DISTINCT unnest(p_run_ids)) AS u(run_id)
+    WHERE (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = u.run_id) IS NOT TRUE;
+END $$;
+
+-- answer_rollback_requests: settles the requests of a locked chain, and so wakes its run.
+CREATE OR REPLACE FUNCTION @schema@.answer_rollback_requests(p_t timestamptz, p_chain uuid) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_ids text[] := ARRAY(SELECT o.operation_id FROM @schema@.rollback_requests(p_chain) o);
+BEGIN
+    UPDATE @schema@.tool_operations o SET status = 'dispatching', attempts = 1, first_sent_at = p_t, priority = coalesce(o.priority, 0)
+    WHERE o.operation_id = ANY (v_ids) AND o.status = 'prepared';
+    PERFORM @schema@.settle_operations(p_t, v_ids, array_fill('succeeded'::text, ARRAY[cardinality(v_ids)]), NULL, NULL, NULL);
+END $$;
+
+-- requested_rewind: what a retry of this ended run forgets because the run requested a rollback: the undone actions and the requests.
+-- The journal could not be rewound while the run was writing it.
+CREATE OR REPLACE FUNCTION @schema@.requested_rewind(p_run_id uuid) RETURNS text[]
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_steps  text[] := (SELECT array_agg(o.step_id) FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = p_run_id OFFSET 0) o
+                        WHERE o.tool_name = 'holdfast.rollback');
+    v_chains uuid[];
+BEGIN
+    IF v_steps IS NULL THEN
+        RETURN NULL;
+    END IF;
+    v_chains := @schema@.chain_family(p_run_id);
+    RETURN v_steps || ARRAY(SELECT DISTINCT unnest(@schema@.effect_steps(o.operation_id)) FROM @schema@.operations_of_chain(v_chains[1]) o
+                            WHERE o.operation_id IN (SELECT unnest(@schema@.undone_operations(v_chains))));
+END $$;
+
+-- executing_task: a task of these chains with an undo for a step, whose ended run may still be executing that step; or NULL.
+CREATE OR REPLACE FUNCTION @schema@.executing_task(p_chains uuid[]) RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN (SELECT r.task_id FROM @schema@.runs_of_chains(p_chains) r
+            WHERE CASE WHEN r.status IN ('failed', 'cancelled')
+                            AND (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp()
+                                 FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)
+                       THEN EXISTS (SELECT FROM @schema@.operations_of_chain(r.first_run_id) o
+                                    WHERE o.tool_name = 'holdfast.undo' AND NOT o.declaration ? 'call') END LIMIT 1);
+END $$;
+
+-- own_compensations: for an effect that a rollback has chosen, the later calls of its compensating tool that the tasks made themselves.
+CREATE OR REPLACE FUNCTION @schema@.own_compensations(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_root uuid := (SELECT e.detail ->> 'rollback_of' FROM @schema@.operation_evidence e
+                    WHERE e.operation_id = o.operation_id AND e.kind = 'rollback' ORDER BY e.at DESC LIMIT 1);
+BEGIN
+    RETURN QUERY
+    SELECT u.* FROM unnest(@schema@.chain_family(v_root)) AS c(id), @schema@.operations_of_chain(c.id) u
+    WHERE CASE WHEN u.tool_name = o.declaration ->> 'compensate_tool' AND u.created_at > o.created_at
+                    AND u.compensates IS NULL AND u.adopted_from IS NULL
+               THEN @schema@.effect_remains(u) AND NOT EXISTS (SELECT FROM @schema@.call_undo(u)) END
+    ORDER BY u.created_at, u.operation_id;
+END $$;
+
+-- accept_own_compensation: if a task has itself sent the request that would compensate a due effect, records that the two calls
+-- cancel out. Neither is then undone or adopted. The caller holds the locks of compensate().
+CREATE OR REPLACE FUNCTION @schema@.accept_own_compensation(p_t timestamptz, p_operation_id text, p_digest text) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_own text := (SELECT u.operation_id FROM @schema@.tool_operations o, @schema@.own_compensations(o) u
+                   WHERE o.operation_id = p_operation_id AND o.undo = 'compensate' AND o.undo_state = 'due'
+                     AND u.request_digest = p_digest LIMIT 1);
+BEGIN
+    IF v_own IS NULL THEN
+        RETURN;
+    END IF;
+    UPDATE @schema@.tool_operations o
+    SET undo = 'compensate', undo_state = 'gone', compensates = CASE o.operation_id WHEN v_own THEN p_operation_id END
+    WHERE o.operation_id IN (p_operation_id, v_own);
+    INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
+    VALUES (p_t, p_operation_id, 'undone_by', jsonb_build_object('kind', 'compensate', 'operation_id', v_own, 'by', 'on_cancel'));
+END $$;
+
+-- compensation_doubt: why a rollback must leave a due effect to an operator, or NULL. Another request to the compensating tool may be
+-- a full refund, a partial one or unrelated. The request of a registered undo is the task's own, so only an equal one counts there.
+CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',
+                          u.tool_name, u.operation_id)
+            FROM @schema@.own_compensations(o) u WHERE o.tool_name NOT IN ('holdfast.undo', u.tool_name) LIMIT 1);
+END $$;

@@ -1,0 +1,77 @@
+package holdfast
+
+// This file registers the undos of steps and calls, and requests rollbacks.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/names"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+const rollbackTool = "holdfast.rollback"
+
+// Undo is a tool call that undoes a step or call in a rollback. It is registered before the work starts.
+// The undo of a step must tolerate that the step had no effect.
+type Undo struct {
+	call wire.Undo
+	err  error
+}
+
+// UndoWith returns the value for [StepOpts].Undo or [CallOpts].Undo. An invalid request fails that step or call.
+func UndoWith[Req, Res any](tool *Tool[Req, Res], request Req) *Undo {
+	text, err := jsonvalue.Encode("the request of an undo", request)
+	return &Undo{wire.Undo{Tool: tool.name, Request: text}, cmp.Or(err, names.Identifier("tool", tool.name))}
+}
+
+// Rollback undoes what the task has done so far, newest first, and waits until that is complete.
+//
+// It first waits for unfinished calls, children and steps with an undo. Until it returns, other branches cannot start
+// such work. If an undo fails, it waits for an operator's decision.
+func (c *Context) Rollback() error {
+	_, err := begin[any](c, nil, func(r *run, b *branch) (*node, error) {
+		for slices.ContainsFunc(r.undoable, func(n *node) bool { return !n.done }) {
+			r.await(b, slices.Clone(r.undoable), false)
+		}
+		r.undoable = nil
+		if !r.rollingBack() {
+			intent := &wire.Intent{ID: fmt.Sprintf("%s:%d", rollbackTool, len(r.rollbacks)+1), Tool: rollbackTool, Request: []byte("{}")}
+			action := r.create(b, "call", intent.ID)
+			r.addCall(action, intent, requestOf(intent))
+			r.rollbacks = append(r.rollbacks, action)
+		}
+		return r.rollbacks[len(r.rollbacks)-1], nil
+	}).Wait()
+	return err
+}
+
+// The methods below need the run's lock.
+
+func (r *run) rollingBack() bool {
+	return len(r.rollbacks) > 0 && !r.rollbacks[len(r.rollbacks)-1].done
+}
+
+// mayStartEffect refuses a call, child or undo that the ledger could confuse with another, or undo too early.
+func (r *run) mayStartEffect(name, id string) error {
+	switch {
+	case r.named[id] != nil: // numbering an effect would hide a repeated one
+		return fmt.Errorf("the name %q is used twice; add a key, as in %q", name, name+":42")
+	case r.rollingBack():
+		return errors.New(`"` + name + `" cannot start while another branch waits for a rollback`)
+	}
+	return nil
+}
+
+func (r *run) registerUndo(b *branch, step *node, undo wire.Undo) error {
+	undo.ID = names.Operation(step.name + ".undo")
+	if err := r.mayStartEffect(undo.ID, undo.ID); err != nil {
+		return err
+	}
+	start(r, r.create(b, "undo", undo.ID), step.name, work{undo: &undo})
+	r.undoable = append(r.undoable, step)
+	return nil
+}

@@ -1,0 +1,19 @@
+package holdfast;
+
+import java.util.Objects;
+
+/**
+ * A tool call that undoes a step or call in a rollback. It is registered before the work starts. The undo of a step
+ * must tolerate that the step had no effect.
+ *
+ * @param <I> the tool's request
+ */
+public record Undo<I>(Tool<I, ?> tool, I request) {
+    public Undo {
+        Objects.requireNonNull(tool, "tool");
+    }
+
+    public static <I> Undo<I> of(Tool<I, ?> tool, I request) {
+        return new Undo<>(tool, request);
+    }
+}

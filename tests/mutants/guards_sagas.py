@@ -1,0 +1,55 @@
+"""The guards of registered undos, requested rollbacks and hand-written sagas."""
+
+from mutant import Mutant, sql, unit, without
+
+
+def guard(name, harm, test, *edit):
+    return Mutant(f"saga_{name}", "compensation", harm, without(*edit), sql(f"workflow/test_undos.py::test_{test}"))
+
+
+def journal(name, harm, text, replacement):
+    edits = (("schemas/messages/journal.c", text, replacement),)
+    return Mutant(f"saga_{name}", "compensation", harm, edits, unit("schemas_repair_test"))
+
+
+EARLIER = "a_requested_rollback_covers_only_earlier_work"
+OUTLIVES = "a_requested_rollback_outlives_the_run"
+ADOPTED = "a_retry_can_roll_back_what_it_has_adopted"
+ONCE = "a_call_with_an_undo_is_refunded_once"
+OWN = "a_refund_by_the_task_counts_for_one_charge"
+
+SAGAS = (
+    guard("automatic", "a failed saga keeps its effects", "every_bad_ending_runs_the_undos_newest_first",
+          "rollback", "CASE WHEN u.undos THEN 'cancel_or_failure'", "CASE WHEN false THEN ''"),
+    guard("executing", "an undo overtakes its step", "the_undo_of_a_step_waits_for_the_holder_of_a_cancelled_run",
+          "undos", "l.owner IS NOT NULL AND", "false AND"),
+    guard("refused_call", "a charge that failed is refunded", "the_undo_of_a_call_waits_for_its_outcome",
+          "rollback", " AND NOT @schema@.is_bookkeeping(o)"),
+    guard("second_refund", "a call is compensated beside its undo", ONCE,
+          "compensate", "m WHERE i.kind = 'compensate')", "m WHERE false)"),
+    guard("by_operator", "an undo is sent and a retry builds on its work", ONCE,
+          "compensate", "o.tool_name = 'holdfast.undo' AND o.undo_state IS NULL", "false"),
+    guard("call_gone", "a retry adopts a refunded charge", "a_retry_repeats_a_call_only_if_its_undo_took_effect",
+          "rollback", " OR EXISTS (SELECT FROM @schema@.call_undo(o)));", ");"),
+    guard("limit", "work after a requested rollback is undone", EARLIER,
+          "rollback", "(c.id <> p_chains[1] OR", "(true OR"),
+    guard("rewind", "a retry keeps a step that the task had undone", EARLIER,
+          "stale_children", " || @schema@.requested_rewind(p_run_id)"),
+    guard("outlives", "a cancellation withdraws an undo", OUTLIVES,
+          "cancel_operations", " AND NOT (o.detached AND o.compensates IS NOT NULL)"),
+    guard("request_cancelled", "a run continues during its rollback", OUTLIVES,
+          "cancel_operation", "o.tool_name = 'holdfast.rollback'", "false"),
+    guard("request_adopted", "a retry's rollback undoes nothing", ADOPTED,
+          "undos", "SELECT o.tool_name = 'holdfast.rollback' OR", "SELECT false OR"),
+    guard("own_refund", "a task's refund is repeated", OWN,
+          "undos", "AND u.request_digest = p_digest", "AND false"),
+    guard("earlier_refund", "a refund counts for a later charge", OWN,
+          "undos", " AND u.created_at > o.created_at"),
+    guard("other_refund", "a refund with another request is repeated", "another_refund_by_the_task_is_left_to_an_operator",
+          "undos", "WHERE o.tool_name NOT IN ('holdfast.undo', u.tool_name)", "WHERE false"),
+    journal("response", "a retry ships without the stock that a step released",
+            "if (is_work && has(", "if (!is_work && is_work && has("),
+    journal("interrupted", "a retry forgets a response that a cancellation interrupted",
+            'is_type(entry, "response")', 'is_type(entry, "")'),
+    journal("late_undo", "a retry keeps an undone step", 'is_kind(w->entries[i].value, "undo")', 'is_kind(w->entries[i].value, "")'),
+)  # fmt: skip

@@ -1,0 +1,111 @@
+"""Sagas. The input is the order's ID, and files named after it inject faults. sagas.mjs is the same application."""
+
+import os
+import time
+from pathlib import Path
+
+import holdfast
+from holdfast import Undo
+
+app = holdfast.App()
+
+
+def fault(id, name):
+    return Path(os.environ["D"], f"{id}.{name}").exists()
+
+
+def note(id, what):
+    with Path(os.environ["D"], f"{id}.effects").open("a") as file:
+        file.write(what + "\n")
+
+
+def tool(name, **options):
+    def send(op, id):
+        if fault(id, f"refuse-{name}"):
+            raise holdfast.Rejected("refused")
+        note(id, name)
+
+    return app.tool(name, **options)(send)
+
+
+release, charge, refund, ship, apologize = map(tool, ["release", "charge", "refund", "ship", "apologize"])
+
+
+def reserve(id):
+    note(id, "reserve")
+    if fault(id, "crash"):
+        os._exit(1)
+    if fault(id, "hold"):
+        while fault(id, "hold"):
+            time.sleep(0.02)
+        note(id, "reserved")
+
+
+@app.task
+async def order(ctx: holdfast.Context) -> None:
+    id = ctx.task_id
+    await ctx.step("reserve", reserve, id, undo=Undo(release, id))
+    await ctx.call("charge", charge, id, undo=Undo(refund, id))
+    await ctx.call("ship", ship, id)
+
+
+@app.task
+async def polite(ctx: holdfast.Context) -> None:
+    try:
+        await order.function(ctx)
+    except holdfast.CallFailed:
+        await ctx.rollback()
+        await ctx.call("apologize", apologize, ctx.task_id)
+
+
+@app.task
+def parallel(ctx: holdfast.SyncContext) -> None:
+    """Requests the rollback while a step is unfinished."""
+    ctx.start.step("reserve", reserve, ctx.task_id, undo=Undo(release, ctx.task_id))
+    ctx.rollback()
+
+
+@app.task
+async def manual(ctx: holdfast.Context) -> None:
+    await ctx.step("reserve", reserve, ctx.task_id)
+    try:
+        await ctx.call("ship", ship, ctx.task_id)
+    except holdfast.CallFailed:
+        await ctx.step("release", note_and_hold, ctx.task_id)
+        raise
+
+
+def note_and_hold(id):
+    note(id, "release")
+    while fault(id, "hold-release"):
+        time.sleep(0.02)
+
+
+@app.task
+async def cleanup(ctx: holdfast.Context) -> None:
+    """Its first attempt fails for a reason that is not recorded."""
+    id = ctx.task_id
+    try:
+        if not fault(id, "effects"):
+            raise RuntimeError("transient")
+        await ctx.call("ship", ship, id)
+    except RuntimeError:
+        await ctx.call("refund", refund, id)
+        raise
+
+
+@app.tool
+def repay(op, result):
+    note(op.task_id, f"repay {result}")
+
+
+@app.tool(compensate=repay)
+def pay(op):
+    note(op.task_id, "pay")
+    return "p1"
+
+
+@app.task(rollback_on="failure")
+async def twice(ctx: holdfast.Context) -> None:
+    await ctx.call("repay", repay, await ctx.call("pay", pay))
+    raise holdfast.Fail("out of stock")

@@ -1,0 +1,128 @@
+// The tasks of ../../apps/sagas.py in Go.
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"holdfast.local/holdfast"
+)
+
+type (
+	none = struct{}
+	// Order is the request of every tool.
+	Order struct{ ID string }
+)
+
+func (o Order) file(name string) string { return filepath.Join(os.Getenv("D"), o.ID+"."+name) }
+
+func (o Order) fault(name string) bool {
+	_, err := os.Stat(o.file(name))
+	return err == nil
+}
+
+func (o Order) note(what string) (none, error) {
+	file, err := os.OpenFile(o.file("effects"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return none{}, err
+	}
+	_, err = file.WriteString(what + "\n")
+	return none{}, errors.Join(err, file.Close())
+}
+
+func (o Order) hold(name string) {
+	for o.fault(name) {
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+func (o Order) reserve(context.Context) (none, error) {
+	_, err := o.note("reserve")
+	if o.fault("crash") {
+		os.Exit(1)
+	}
+	if !o.fault("hold") {
+		return none{}, err
+	}
+	o.hold("hold")
+	return o.note("reserved")
+}
+
+var (
+	app = holdfast.NewApp()
+
+	release, charge, refund, ship, apologize = tool("release"), tool("charge"), tool("refund"), tool("ship"), tool("apologize")
+)
+
+func tool(name string) *holdfast.Tool[Order, none] {
+	return holdfast.NewTool(app, name, func(_ context.Context, _ *holdfast.Operation, o Order) (none, error) {
+		if o.fault("refuse-" + name) {
+			return none{}, holdfast.Reject(errors.New("refused"))
+		}
+		return o.note(name)
+	})
+}
+
+func order(ctx *holdfast.Context, _ none) (none, error) {
+	o := Order{ctx.TaskID()}
+	if _, err := holdfast.Step(ctx, "reserve", o.reserve, holdfast.StepOpts{Undo: holdfast.UndoWith(release, o)}); err != nil {
+		return none{}, err
+	}
+	if _, err := holdfast.Call(ctx, "charge", charge, o, holdfast.CallOpts{Undo: holdfast.UndoWith(refund, o)}); err != nil {
+		return none{}, err
+	}
+	return holdfast.Call(ctx, "ship", ship, o)
+}
+
+func polite(ctx *holdfast.Context, _ none) (none, error) {
+	if _, err := order(ctx, none{}); !errors.Is(err, holdfast.ErrCallFailed) {
+		return none{}, err
+	}
+	if err := ctx.Rollback(); err != nil {
+		return none{}, err
+	}
+	return holdfast.Call(ctx, "apologize", apologize, Order{ctx.TaskID()})
+}
+
+func parallel(ctx *holdfast.Context, _ none) (none, error) {
+	o := Order{ctx.TaskID()}
+	holdfast.StartStep(ctx, "reserve", o.reserve, holdfast.StepOpts{Undo: holdfast.UndoWith(release, o)})
+	return none{}, ctx.Rollback()
+}
+
+func manual(ctx *holdfast.Context, _ none) (_ none, err error) {
+	o := Order{ctx.TaskID()}
+	if _, err = holdfast.Step(ctx, "reserve", o.reserve); err != nil {
+		return none{}, err
+	}
+	defer func() {
+		if err != nil {
+			_, _ = holdfast.Step(ctx, "release", func(context.Context) (none, error) {
+				defer o.hold("hold-release")
+				return o.note("release")
+			})
+		}
+	}()
+	return holdfast.Call(ctx, "ship", ship, o)
+}
+
+func cleanup(ctx *holdfast.Context, _ none) (none, error) {
+	o := Order{ctx.TaskID()}
+	if o.fault("effects") {
+		return holdfast.Call(ctx, "ship", ship, o)
+	}
+	_, _ = holdfast.Call(ctx, "refund", refund, o)
+	return none{}, errors.New("transient")
+}
+
+func main() {
+	holdfast.NewTask(app, "order", order)
+	holdfast.NewTask(app, "polite", polite)
+	holdfast.NewTask(app, "parallel", parallel)
+	holdfast.NewTask(app, "manual", manual)
+	holdfast.NewTask(app, "cleanup", cleanup)
+	app.Serve()
+}

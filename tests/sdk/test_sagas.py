@@ -1,0 +1,122 @@
+"""Registered undos, requested rollbacks and hand-written sagas: every SDK, on a pod that encrypts."""
+
+import os
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.lib.stack import wait_until
+from tests.sdk import languages
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster
+
+DONE = ["reserve", "charge", "ship"]
+UNDONE = ["reserve", "charge", "refund", "release"]
+
+
+class Shop(Cluster):
+    def file(self, task, name):
+        return Path(self.folder, f"{task}.{name}")
+
+    def begin(self, task, handler, *faults, **options):
+        for fault in faults:
+            self.file(task, fault).touch()
+        self.client.submit(handler, {}, task_id=task, **options)
+
+    def effects(self, task):
+        file = self.file(task, "effects")
+        return file.read_text().split() if file.exists() else []
+
+    def until(self, task, condition):
+        query = (
+            "SELECT r.*, b AS rollback FROM @schema@.agent_tasks k JOIN @schema@.agent_runs r ON r.run_id = k.active_run_id "
+            f"LEFT JOIN @schema@.rollbacks b ON b.run_id = r.run_id WHERE k.task_id = %s AND ({condition})"
+        )
+        return wait_until(lambda: self.db.sql(query, task), PATIENCE, f"{task}: {condition}")[0]
+
+    def rolled_back(self, task):
+        return self.until(task, "b.ended_at IS NOT NULL")
+
+    def retry(self, task):
+        """Removes the faults, and returns the status of the task's second run."""
+        for file in Path(self.folder).glob(f"{task}.*"):
+            if file.suffix != ".effects":
+                file.unlink()
+        self.client.retry(task)
+        return self.until(task, "r.prev_run_id IS NOT NULL AND r.status IN ('succeeded', 'failed')").status
+
+
+@pytest.fixture(scope="module", params=languages.LANGUAGES)
+def shop(request, build, postgres, kafka, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("sagas")
+    made = Shop(build, postgres, kafka, folder, languages.worker(request, request.param, "sagas"))
+    (folder / "key").write_text(os.urandom(32).hex())
+    made.settings |= {"key.k1.file": folder / "key", "encryption.write_key": "k1", "encryption.program_output": "false"}
+    made.start().await_events("worker.started", PATIENCE)
+    yield made
+    made.finish()
+
+
+def test_a_saga_that_succeeds_undoes_nothing(shop):
+    shop.begin("fine", "order")
+    assert shop.until("fine", "r.status = 'succeeded'").rollback is None
+    assert shop.effects("fine") == DONE
+
+
+def test_a_failure_runs_the_undos_and_a_retry_repeats_the_work(shop):
+    shop.begin("failed", "order", "refuse-ship")
+    shop.begin("declined", "order", "refuse-charge")
+    assert shop.rolled_back("failed").status == shop.rolled_back("declined").status == "failed"
+    assert (shop.effects("failed"), shop.effects("declined")) == (UNDONE, ["reserve", "release"])
+    assert shop.retry("failed") == shop.retry("declined") == "succeeded"
+    assert (shop.effects("failed"), shop.effects("declined")) == (UNDONE + DONE, ["reserve", "release", *DONE])
+
+
+def test_the_function_waits_for_the_rollback_that_it_requests(shop):
+    shop.begin("polite", "polite", "refuse-ship")
+    shop.begin("parallel", "parallel")
+    shop.begin("rude", "polite", "refuse-ship", "refuse-apologize")
+    shop.until("polite", "r.status = 'succeeded'")
+    assert shop.effects("polite") == [*UNDONE, "apologize"]
+    shop.until("parallel", "r.status = 'succeeded'")
+    assert shop.effects("parallel") == ["reserve", "release"]
+    shop.until("rude", "r.status = 'failed' AND b.ended_at IS NOT NULL")
+    assert shop.retry("rude") == "succeeded"
+    assert shop.effects("rude") == UNDONE + DONE
+
+
+def test_a_retry_does_not_forget_a_step_that_responded_to_the_failure(shop):
+    shop.begin("manual", "manual", "refuse-ship")
+    shop.begin("interrupted", "manual", "refuse-ship", "hold-release")
+    wait_until(lambda: "release" in shop.effects("interrupted"), PATIENCE, "the response")
+    shop.client.cancel("interrupted")
+    for task, status in ("manual", "failed"), ("interrupted", "cancelled"):
+        shop.until(task, f"r.status = '{status}'")
+        assert shop.retry(task) == "failed"
+        assert "ship" not in shop.effects(task)
+
+
+def test_a_divergence_names_cleanup_code(shop):
+    with pytest.raises(Exception, match="replay diverged.*an earlier attempt started this in response to an error"):
+        shop.client.submit("cleanup", {}, task_id="cleanup").result(PATIENCE)
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_a_refund_in_the_function_is_not_repeated_by_rollback_on(shop):
+    shop.begin("twice", "twice")
+    shop.rolled_back("twice")
+    assert shop.effects("twice") == ["pay", "repay", "p1"]
+
+
+@pytest.mark.full_except("python")
+def test_a_crash_after_the_effect_of_a_step_loses_no_undo(shop):
+    shop.begin("crashed", "order", "crash", max_attempts=1)
+    assert shop.rolled_back("crashed").status == "failed"
+    assert set(shop.effects("crashed")[:-1]) == {"reserve"} and shop.effects("crashed")[-1] == "release"
+
+
+def test_the_guide_shows_these_applications():
+    sources = ["apps/sagas.py", "apps/sagas.mjs", "go/sagas/main.go", "java/apps/Sagas.java"]
+    text = " ".join(" ".join((ROOT / "tests/sdk" / name).read_text().split()) for name in sources)
+    examples = re.findall(r"```\w+\n(.*?)```", (ROOT / "docs/guides/sagas.md").read_text(), re.DOTALL)
+    assert len(examples) == 5 and all(" ".join(example.split()) in text for example in examples)

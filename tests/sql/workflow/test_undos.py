@@ -1,0 +1,275 @@
+"""Undos that a task registers, rollbacks that it requests, and compensations that it sends itself."""
+
+import random
+
+import pytest
+from database import intent
+from retention_calls import call, start
+from rollback_calls import UNDOABLE, child, effect, end, endings, report, retry, rollback, undo_all, undo_next
+from verbs import answered, close_undo, compensate, resolve, sent, undo_due, undo_refused
+from workflow_calls import claim, commit, declare, drain
+
+
+@pytest.fixture
+def run(db):
+    declare(db, kind="worker")
+    return start(db)
+
+
+def undo(run, step, **declaration):
+    return intent(run, f"{step}.undo", tool="holdfast.undo", declaration={"compensate_tool": "release"} | declaration)
+
+
+def step(db, run, name):
+    commit(db, run, intents=[undo(run, name)], journal=[{"type": "start", "name": f"{name}.undo"}])
+    return undo(run, name)["operation_id"]
+
+
+def call_with_undo(db, run, name, verdict="succeeded", declaration=None, digest="sha256:1"):
+    one = intent(run, name, declaration=declaration or {}, digest=digest)
+    commit(db, run, intents=[one, undo(run, name, call=name) | {"digest": digest}])
+    if verdict and db.operation(one["operation_id"]).status == "prepared":
+        answered(db, db.dispatch("d1", one["operation_id"])[0], verdict)
+    return one["operation_id"]
+
+
+def request(db, run, number=1):
+    one = intent(run, f"holdfast.rollback:{number}", tool="holdfast.rollback")
+    commit(db, run, intents=[one])
+    return one["operation_id"]
+
+
+def cancel(db):
+    assert db.cancel(task="t")[0].outcome == "cancelled"
+
+
+def expire_leases(db):
+    db.sql("UPDATE @schema@.worker_leases SET expires_at = clock_timestamp() WHERE owner IS NOT NULL")
+
+
+def rewound(db, run):
+    rows = call(db, "admin_journal", run=str(run.run_id))["rows"]
+    return {name for row in rows for entry in row["entries"] for name in entry.get("steps", ())}
+
+
+@pytest.mark.parametrize("ending", ["failure", "cancellation", "deadline", "crash loop"])
+def test_every_bad_ending_runs_the_undos_newest_first(db, run, ending):
+    step(db, run, "reserve")
+    effect(db, run, "declared")
+    call_with_undo(db, run, "charge")
+    call_with_undo(db, run, "refused", "failed_final")
+    call_with_undo(db, run, "unsent", None)
+    if ending == "failure":
+        end(db, run)
+    elif ending == "cancellation":
+        cancel(db)
+        expire_leases(db)
+    else:
+        column = "deadline = now()" if ending == "deadline" else "attempts = max_attempts"
+        db.sql(f"UPDATE @schema@.agent_runs SET {column}")
+        expire_leases(db)
+        db.acquire("other", run.run_id)
+    assert undo_all(db) == ["charge.undo", "declared", "reserve.undo"]
+    assert [(one["total"], one["undone"]) for one in endings(db)] == [(3, 3)]
+    assert rewound(db, run) == {"charge", "declared", "reserve.undo"}
+
+
+def test_a_divergence_leaves_the_undos_to_a_later_run(db, run):
+    step(db, run, "reserve")
+    call(db, "give_back_run", run=str(run.run_id), owner="pod", epoch=run.epoch)
+    end(db, claim(db)[0])
+    assert undo_all(db) == []
+    end(db, retry(db))
+    assert undo_all(db) == ["reserve.undo"]
+
+
+def test_a_success_keeps_its_undos_for_an_operator(db, run):
+    commit(db, run, intents=[undo(run, "reserve")], finish="succeeded")
+    assert undo_all(db) == []
+    rollback(db)
+    assert undo_all(db) == ["reserve.undo"]
+
+
+def test_the_undo_of_a_step_waits_for_the_holder_of_a_cancelled_run(db, run):
+    step(db, run, "reserve")
+    cancel(db)
+    assert undo_all(db) == []
+    assert report(db, run)["waiting"]["reason"] == "step"
+    expire_leases(db)
+    assert undo_all(db) == ["reserve.undo"]
+
+
+@pytest.mark.parametrize(("verdict", "undone"), [("succeeded", ["charge.undo"]), ("failed_final", [])])
+def test_the_undo_of_a_call_waits_for_its_outcome(db, run, verdict, undone):
+    charge = call_with_undo(db, run, "charge", None)
+    sent(db, charge)
+    cancel(db)
+    assert undo_all(db) == [] and endings(db) == []
+    resolve(db, {"operation_id": charge, "revision": db.operation(charge).revision, "verdict": verdict})
+    assert undo_all(db) == undone and len(endings(db)) == 1
+
+
+def test_a_call_with_an_undo_is_refunded_once(db, run):
+    charge = call_with_undo(db, run, "charge", declaration=UNDOABLE)
+    end(db, run, "succeeded")
+    for operation, tool in (charge, "refund"), (undo(run, "charge")["operation_id"], "release"):
+        assert compensate(db, {"operation_id": operation, "tool": tool})[0].outcome == "not_allowed"
+    rollback(db)
+    assert undo_all(db) == ["charge.undo"]
+    assert rollback(db)["outcome"] == "exists"
+
+
+@pytest.mark.parametrize("said", ["gone", "stands"])
+def test_a_retry_repeats_a_call_only_if_its_undo_took_effect(db, run, said):
+    charge = call_with_undo(db, run, "charge")
+    end(db, run)
+    assert undo_next(db, "failed_final") == "charge.undo"
+    assert undo_all(db) == [] and endings(db) == []
+    close_undo(db, undo(run, "charge")["operation_id"], said)
+    assert undo_all(db) == []
+    again = retry(db)
+    assert db.operation(call_with_undo(db, again, "charge")).adopted_from == (charge if said == "stands" else None)
+    end(db, again)
+    assert undo_all(db) == ([] if said == "stands" else ["charge.undo"])
+
+
+def test_a_call_that_failed_may_change_its_undo_in_a_retry(db, run):
+    call_with_undo(db, run, "charge", "failed_final")
+    end(db, run)
+    again = retry(db)
+    call_with_undo(db, again, "charge", digest="sha256:2")
+    end(db, again)
+    drain(db)
+    assert [one.run_id for one in undo_due(db)] == [again.run_id]
+
+
+def test_a_retry_can_add_an_undo_to_a_call_that_it_adopts(db, run):
+    charge = effect(db, run, "charge", {})
+    end(db, run)
+    again = retry(db)
+    assert db.operation(call_with_undo(db, again, "charge")).adopted_from == charge
+    end(db, again)
+    assert undo_all(db) == ["charge.undo"]
+    assert db.operation(call_with_undo(db, retry(db), "charge")).adopted_from is None
+
+
+def test_a_child_undoes_itself_only_if_it_fails(db, run):
+    for name, status in ("good", "succeeded"), ("bad", "failed"):
+        below = child(db, run, name)
+        step(db, below, name)
+        end(db, below, status)
+    assert undo_all(db) == ["bad.undo"]
+    step(db, run, "parent")
+    end(db, run)
+    assert undo_all(db) == ["parent.undo", "good.undo"]
+
+
+def test_a_requested_rollback_covers_only_earlier_work(db, run):
+    step(db, run, "reserve")
+    below = child(db, run)
+    effect(db, below, "pay")
+    asked = request(db, run)
+    effect(db, run, "later")
+    later = child(db, run, "sibling")
+    step(db, later, "own")
+    commit(db, run, waits=[asked], wait_mode="any")
+    assert undo_all(db) == [] and report(db, run)["waiting"]["reason"] == "child"
+    end(db, later)
+    assert undo_all(db) == ["own.undo"]
+    end(db, below, "succeeded")
+    assert undo_all(db) == ["pay", "reserve.undo"]
+    assert db.operation(asked).status == "succeeded"
+    [run] = claim(db)
+    end(db, run, "succeeded")
+    assert undo_all(db) == []
+    retry(db)
+    assert rewound(db, run) == {"reserve.undo", "child", "sibling", "holdfast.rollback:1"}
+
+
+def test_a_requested_rollback_outlives_the_run(db, run):
+    effect(db, run, "reserve")
+    pay = effect(db, run, "pay")
+    asked = request(db, run)
+    drain(db)
+    revision = db.operation(asked).revision
+    refused = db.sql("SELECT * FROM @iface@.cancel_operation(%s, %s, '{ann}', '{stuck}', '{1}')", [asked], [revision])
+    assert refused[0].outcome == "not_allowed"
+    [made] = compensate(db, {"operation_id": pay, "tool": "refund", "by": "on_cancel"})
+    cancel(db)
+    answered(db, db.dispatch("d1", made.operation_id)[0])
+    assert undo_all(db) == ["reserve"] and len(endings(db)) == 1
+
+
+def test_a_retry_can_roll_back_what_it_has_adopted(db, run):
+    request(db, run)
+    assert undo_all(db) == []
+    pay = effect(db, run, "pay")
+    end(db, run)
+    again = retry(db)
+    assert db.operation(effect(db, again, "pay")).adopted_from == pay
+    asked = request(db, again)
+    assert undo_all(db) == ["pay"] and db.operation(asked).status == "succeeded"
+
+
+def refund(db, run, name, digest):
+    one = intent(run, name, tool="refund", digest=digest)
+    commit(db, run, intents=[one])
+    if db.operation(one["operation_id"]).status == "prepared":
+        answered(db, db.dispatch("d1", one["operation_id"])[0])
+    return one["operation_id"]
+
+
+def try_to_compensate(db):
+    drain(db)
+    [due] = undo_due(db)
+    [made] = compensate(db, {"operation_id": due.operation_id, "tool": due.undo_tool, "by": "on_cancel"})
+    assert made.outcome == "not_allowed"
+    undo_refused(db, {"operation_id": due.operation_id})
+    return made.detail
+
+
+def test_a_refund_by_the_task_counts_for_one_charge(db, run):
+    refund(db, run, "earlier", "sha256:u")
+    effect(db, run, "first")
+    effect(db, run, "second")
+    refund(db, run, "refund", "sha256:u")
+    end(db, run)
+    rollback(db)
+    try_to_compensate(db)
+    assert undo_all(db) == ["first"]
+    assert endings(db)[0]["undone"] == 2
+    again = retry(db)
+    assert db.operation(effect(db, again, "second")).adopted_from is None
+    assert db.operation(refund(db, again, "refund", "sha256:u")).adopted_from is None
+
+
+def test_another_refund_by_the_task_is_left_to_an_operator(db, run):
+    pay = effect(db, run, "pay")
+    refund(db, run, "partial", "sha256:other")
+    end(db, run)
+    rollback(db)
+    assert "the task called refund itself" in try_to_compensate(db)
+    assert undo_all(db) == [] and report(db, run)["waiting"]["reason"] == "compensation_failed"
+    assert compensate(db, {"operation_id": pay, "tool": "refund"})[0].outcome == "registered"
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_random_sagas_undo_each_effect_once_and_in_order(db, run, seed):
+    rng = random.Random(seed)
+    for _ in range(2):
+        standing = []
+        for n in range(8):
+            name, kind = f"a{n}", rng.choice(["step", "call", "declared", "refused", "request"])
+            if kind == "request":
+                request(db, run, n)
+                assert undo_all(db) == standing[::-1]
+                standing = []
+            elif kind == "refused":
+                call_with_undo(db, run, name, "failed_final")
+            else:
+                {"step": step, "call": call_with_undo, "declared": effect}[kind](db, run, name)
+                standing.append(name if kind == "declared" else f"{name}.undo")
+        step(db, run, "last")
+        end(db, run)
+        assert undo_all(db) == ["last.undo", *standing[::-1]]
+        run = retry(db)
