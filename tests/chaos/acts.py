@@ -14,15 +14,16 @@ QUERIES = {
         " (select from holdfast.agent_runs r where r.run_id = s.consumed_by and r.task_id = s.task_id)",
     "a signal was delivered to a run that had ended":
         "select q.request_key from holdfast.requests q join holdfast.run_history h using (run_id)"
-        " where q.verb = 'signal' and q.outcome = 'delivered' and h.kind in ('succeeded', 'failed', 'cancelled')"
+        " where q.verb = 'signal' and q.outcome = 'delivered' and h.kind in ('succeeded', 'cancelled')"
+        " and q.task_id !~ '^(entity|batcher)-'"   # their next run may be about to start
         " and greatest(q.created_at, (select min(at) from holdfast.run_history c where c.run_id = q.run_id)) > h.at",
     "a signal is terminal for a run that had not ended":
         "select q.request_key from holdfast.requests q left join holdfast.run_history h on h.run_id = q.run_id"
         " and h.kind in ('succeeded', 'failed', 'cancelled') where q.verb = 'signal' and q.outcome = 'terminal'"
         " and (h.at is null or h.at > q.created_at)",
-    "a delivered signal is not kept, or a signal was not delivered":
+    "an accepted signal is not kept, or one is kept that was not accepted":
         "select coalesce(q.request_key, s.signal_id) from (select * from holdfast.requests where verb = 'signal'"
-        " and outcome = 'delivered') q full join holdfast.signals s on 'r:' || s.signal_id = q.request_key"
+        " and outcome in ('delivered', 'terminal')) q full join holdfast.signals s on 'r:' || s.signal_id = q.request_key"
         " where q.request_key is null or s.signal_id is null",
     "a deadline was held against a run that has none, or before it":
         "select r.run_id, h.at, r.deadline from holdfast.agent_runs r join holdfast.run_history h using (run_id)"
@@ -123,7 +124,7 @@ class Acts:
             " where r.prev_run_id is null")
         consumed = collections.defaultdict(list)
         for run, signal in await self.world.sql(
-                "select consumed_by, signal_id from holdfast.signals where consumed_by is not null"):
+                "select consumed_by, signal_id from holdfast.signals where consumed_by is not null and set_aside is null"):
             consumed[run].append(signal)
         for run, task, status, output, failure, started, ended in rows:
             known = self.world.load.expected.get(task)

@@ -8,6 +8,7 @@ import subprocess
 from datetime import datetime
 
 import bulk
+import entities
 import workflows
 from acts import Acts
 
@@ -45,7 +46,7 @@ QUERIES = {
         " group by 1, 2 having count(distinct owner) > 1",
     "two runs of one submission":
         "select * from (select tenant_id, task_id, count(*) as runs from holdfast.agent_runs where prev_run_id is null"
-        " and task_id !~ '^(child|schedule):' group by 1, 2) r"
+        " and run_id not in (select run_id from holdfast.run_links) and task_id !~ '^(child|schedule):' group by 1, 2) r"
         " full join (select tenant_id, task_id, count(*) as accepted from holdfast.requests where verb = 'submit'"
         "            and outcome = 'created' group by 1, 2) q using (tenant_id, task_id) where runs is distinct from accepted",
     "two runs of one task at a time":
@@ -55,7 +56,8 @@ QUERIES = {
         " where created_at < before",
     "a run that no accepted request made":
         "select run_id from holdfast.agent_runs r where not exists (select from holdfast.requests q where q.run_id = r.run_id"
-        " and q.outcome = 'created' and q.verb in ('submit', 'retry')) and r.task_id !~ '^(child|schedule):'",
+        " and q.outcome = 'created' and q.verb in ('submit', 'retry')) and r.task_id !~ '^(child|schedule):'"
+        " and r.run_id not in (select run_id from holdfast.run_links)",
     "an accepted request without its run":
         "select request_key from holdfast.requests q where outcome = 'created' and not exists"
         " (select from holdfast.agent_runs r where r.run_id = q.run_id)",
@@ -112,6 +114,7 @@ class Judge:
         await self.effects()
         events = await self.results()
         await Acts(self.world, events, self.wrong).all()
+        await entities.judge(self.world, events, self.wrong)
         await self.leases()
         return self.violations
 
@@ -172,6 +175,8 @@ class Judge:
     async def results(self):
         events = [json.loads(value) for _, value, _ in await self.world.read_all("results")]
         self.world.events_read = len(events)
+        for e in events:   # the history has such a run as succeeded
+            e["type"] = "run.succeeded" if e["type"] == "run.continued" else e["type"]
         for identity, count in collections.Counter(e["event_id"] for e in events).items():
             if count > 1:
                 self.wrong(f"an event was read {count} times", identity)

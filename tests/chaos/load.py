@@ -7,11 +7,12 @@ import threading
 import time
 
 from bulk import BATCHES
+from entities import Feed
 
 MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("exec", 4), ("exec_call", 2), ("fail", 1),
        ("duplicate", 3), ("conflict", 1), ("cancel", 4), ("retry", 1), ("poison", 0.5),
        ("sdk", 2), ("family", 0.7), ("abandon", 0.7), ("batch", 1.5), ("batch_family", 0.5), ("changed", 1.5),
-       ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
+       ("entry", 3), ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
        ("gated", 1.5), ("gated_later", 1.5))
@@ -20,7 +21,7 @@ CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
          "gated": "gated"}
 # Those that a person may have to decide about, if the machine is slow.
-ALONE = [row for row in MIX if row[0] not in ("told_no", "refused", "gated", "gated_later")]
+ALONE = [row for row in MIX if row[0] not in ("entry", "told_no", "refused", "gated", "gated_later")]
 MISTAKES = ("open", "conflict", "doubt", "large", "invalid")
 
 
@@ -48,6 +49,7 @@ class Load:
         self.orphan_until = None                # of the monotonic clock; None: none are sent
         self.stopping = threading.Event()
         self.thread = None
+        self.feed = Feed(self)
 
     def start(self):
         self.stopping.clear()
@@ -181,6 +183,9 @@ class Load:
             if self.rng.random() < 0.3:
                 self.at(at + self.rng.uniform(0, 2), self.signal, task, number, "signal_again")
         self.at(begin + 8, self.signal, task, many, "signal_late")
+
+    def entry(self, _):
+        self.feed.send()
 
     def limit(self, _):
         """A signal comes at about the instant at which the run stops waiting for it, or never."""

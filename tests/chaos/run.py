@@ -29,6 +29,7 @@ import accounts  # noqa: E402
 import acts     # noqa: E402
 import bulk     # noqa: E402
 import encryption  # noqa: E402
+import entities  # noqa: E402
 import judge    # noqa: E402
 import meter    # noqa: E402
 import steps    # noqa: E402
@@ -101,7 +102,7 @@ async def coverage(options, world, nemesis, decrypted):
               "operations": (int(operations), options.operations)}
     workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
     workloads["a pod measured while the database answered errors"] = len(world.costs)
-    for name, sql in (judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN).items():
+    for name, sql in (entities.SEEN | judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN).items():
         if decrypted or "run_data" not in sql:   # its values are encrypted until the run is judged
             workloads[name] = (await world.sql(sql))[0][0]
     return Coverage(volume, workloads, await steps.reached(world))

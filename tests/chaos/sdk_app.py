@@ -1,6 +1,7 @@
 """The SDK worker of the random-fault workload. Usage: REMOTE=URL [CODE=new] python -m holdfast sdk_app.py"""
 
 import asyncio
+import contextlib
 import json
 import os
 import random
@@ -60,3 +61,34 @@ async def changed(ctx):
     await ctx.sleep("500ms")
     language = await ctx.call("notify", "notify", {"to": "ann"} | ({"language": "fr"} if patched else {}))
     return {"patched": patched, "language": language}
+
+
+def check(events):
+    if any(event["bad"] for event in events) and random.random() < 0.7:
+        raise holdfast.Fail("bad event")
+
+
+@app.task
+async def entity(ctx, first: dict):
+    """Handles one event at a time, continues as new after five, and returns when it is idle."""
+    for _ in range(5):
+        try:
+            event = await ctx.signal("entry", timeout="300ms")
+        except holdfast.SignalTimeout:
+            return
+        if NEW and ctx.patched("audit"):
+            await ctx.step("audit", draw)
+        await ctx.step("check", check, [event])
+        ctx.emit("entry.processed", {"numbers": [event["n"]]})
+    ctx.continue_as_new(first)
+
+
+@app.task
+async def batcher(ctx, first: dict):
+    """Collects up to four events, writes them and returns."""
+    events = []
+    with contextlib.suppress(holdfast.SignalTimeout):
+        while len(events) < 4:
+            events.append(await ctx.signal("entry", timeout="300ms"))
+    await ctx.step("check", check, events)
+    ctx.emit("entry.processed", {"numbers": [event["n"] for event in events]})
