@@ -24,6 +24,7 @@ ENDS = {"run.succeeded": "succeeded", "run.failed": "failed", "run.cancelled": "
 PLAIN = sys.stdout.isatty() is False
 STARTED = time.monotonic()
 PATIENCE_S = 90
+ACCOUNTS = [f"account-{n}" for n in range(1, 5)]
 PROCESSES = 8  # of the report handler, in each pod
 
 
@@ -163,7 +164,13 @@ class Results:
             return list(self.events.values())
 
     def of(self, *types):
-        return [event for event in self.all() if event["type"] in types]
+        """Without those of the accounts, which have any number of runs."""
+        return [event for event in self.all() if event["type"] in types and event["task_id"] not in ACCOUNTS]
+
+    def booked(self) -> dict:
+        """The numbers of each account's entries, in the order in which they were booked."""
+        events = [event for event in self.all() if event["type"] == "entry.booked"]
+        return {account: [e["data"]["n"] for e in events if e["task_id"] == account] for account in ACCOUNTS}
 
 
 def report(n: int) -> dict:
@@ -201,6 +208,12 @@ kind = exec
 command = python3 {here}/report.py
 signals = until_waited
 processes = {processes}
+[handler.account]
+kind = exec
+command = python3 {here}/account.py
+signals = until_waited
+signal_window = 10
+processes = 2
 """
 TOOL = """\
 [tool.{name}]
@@ -227,6 +240,7 @@ class Demo:
     def __init__(self, stack, results):
         self.stack, self.results = stack, results
         self.submitted = 0
+        self.entries = 0  # of each account
         self.moments = []
 
     def tell(self, text, code="1"):
@@ -268,6 +282,17 @@ class Demo:
         self.submitted += records.count("\n")
         wait_until(lambda: self.accepted() == self.submitted, PATIENCE_S, f"{self.submitted} submissions are accepted")
 
+    def feed(self, entries: int = 25) -> None:
+        """Sends each account its next entries. An account that has no run gets one."""
+        records = "".join(
+            json.dumps({"type": "signal_or_start", "task_id": account, "handler": "account", "name": "entry",
+                        "signal_id": f"{account}-{n}", "payload": {"n": n}, "max_attempts": 10}) + "\n"
+            for n in range(self.entries, self.entries + entries) for account in ACCOUNTS)
+        done = self.stack.command("submit", "-", text=records)
+        if done.returncode:
+            raise CannotRun(done.stderr.strip())
+        self.entries += entries
+
     def top_up(self, make_task, least: int) -> None:
         """Keeps `least` such tasks unfinished. On a slow machine the work can run out before a fault is injected."""
         handler = make_task(0)["handler"]
@@ -287,7 +312,8 @@ class Demo:
              where name in ({quoted(self.stack.pods)}) order by name""")
 
     def accepted(self):
-        return self.stack.rows("select count(*) n from requests where verb = 'submit' and outcome = 'created'")[0]["n"]
+        return self.stack.rows("select count(*) n from requests where verb = 'submit' and outcome = 'created'"
+                               f" and task_id not in ({quoted(ACCOUNTS)})")[0]["n"]
 
     def stop_one(self):
         """SIGSTOP to a pod that holds leases and has claimed payments; SIGCONT once its work was taken over."""
@@ -358,6 +384,8 @@ class Demo:
 
     def drain(self):
         self.watch(lambda: len({e["run_id"] for e in self.results.of(*ENDS)}) == self.submitted, 120, "every run has ended")
+        self.watch(lambda: not self.stack.rows("select 1 from agent_runs where status in ('pending', 'running')")
+                   and len(self.stack.rows("select 1 from signals")) == self.entries * len(ACCOUNTS), 120, "the accounts are idle")
         wait_until(lambda: self.stack.rows("select count(*) n from outbox_events")[0]["n"] == 0, PATIENCE_S,
                    "every event is published")
         seen = -1
@@ -383,7 +411,9 @@ def count(demo, payments):
     return {"submitted": demo.accepted(), "succeeded": by_end["succeeded"], "failed": by_end["failed"],
             "cancelled": by_end["cancelled"], "takeovers": len(demo.results.of("run.taken_over")),
             "stale_writes_refused": stale, "duplicate_effects": duplicates(payments.ledger()),
-            "events": len(demo.results.all()),
+            "events": len(demo.results.all()), "entries_sent": demo.entries * len(ACCOUNTS),
+            "entries_booked": sum(map(len, demo.results.booked().values())),
+            "accounts_in_order": sum(numbers == list(range(demo.entries)) for numbers in demo.results.booked().values()),
             "succeeded_by_pod": {row["pod"]: row["n"] for row in demo.stack.rows(
                 "select split_part(owner, '/', 1) pod, count(*) n from run_history where kind = 'succeeded' group by 1 order by 1")}}
 
@@ -401,6 +431,8 @@ def wrongs(counts):
         yield "no stale write was refused"
     if counts["duplicate_effects"]:
         yield "a payment was executed more than once"
+    if counts["accounts_in_order"] != len(ACCOUNTS):
+        yield "an account's entries were lost, repeated or reordered"
 
 
 def ended_tasks(demo):
@@ -434,6 +466,10 @@ def summary(demo, payments, counts):
                                " max(current_epoch) now from refusals group by 1, 2, 3 order by 4 desc limit 12"):
         print(f"  {row['pod'] or '?':<4} {row['verb']:<14} {row['reason']:<20} {row['n']:>4} times"
               f"   (epoch {row['epoch']}, current epoch {row['now']})")
+    runs = len(demo.stack.rows("select 1 from agent_runs where handler = 'account'"))
+    print("\n" + style("1", "Events by key") + "  (from the result topic)")
+    print(f"  {counts['entries_sent']} entries sent, {counts['entries_booked']} booked by {runs} runs, "
+          f"{counts['accounts_in_order']} of {len(ACCOUNTS)} accounts complete and in order")
     ledger = payments.ledger()
     executed = ledger["executions_by_key"]
     print("\n" + style("1", "Payments") + "  (from the payment service's own ledger)")
@@ -461,9 +497,12 @@ def run(arguments, directory):
         results = Results(stack, directory)
         demo = Demo(stack, results)
         demo.submit(tasks())
+        demo.feed()
         stopped = demo.stop_one()
+        demo.feed()
         demo.add_one()
         demo.cancel_one()
+        demo.feed()
         demo.kill_one(stopped)
         demo.drain()
         counts = count(demo, payments)
