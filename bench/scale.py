@@ -8,13 +8,14 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
+import mailbox_depth
 import report
 import seed
 import stack as servers
 import systems
 import usage
 
-WORKLOADS = ("leases", "sleeping", "once", "history")
+WORKLOADS = ("leases", "sleeping", "once", "mailbox", "history")
 WORKER = {"worker.app.command": "exec " + shlex.join([sys.executable, "-S", str(systems.DRIVERS / "lease_worker.py")])}
 HEARTBEAT_S = 5
 IDLE_S = 30
@@ -108,6 +109,14 @@ class Workloads:
         result = f"{once:.2f} ms, {once / usual:.1f} times the default ({usual:.2f} ms)"
         self.add("PostgreSQL CPU time of a no-op run with `max_attempts = 1`", result, "≤ 3", 3 * usual / once)
         return {"default_ms": usual, "once_ms": once}
+
+    def mailbox(self) -> dict[str, float]:
+        depths = 100, self.scaled(100_000)
+        with systems.holdfast(self.stack, dict(self.options.set)) as system:
+            few, many = (mailbox_depth.cpu_ms(system, depth, self.scaled(1000)) for depth in depths)
+        result = f"{many:.1f} ms, {many / few:.2f} of that with 100 ({few:.1f} ms)"
+        self.add(f"PostgreSQL CPU time of one signal with {depths[1]:,} waiting", result, "≤ 1.5", 1.5 * few / many)
+        return {"few_ms": few, "many_ms": many}
 
     def history(self) -> dict[str, float]:
         settings, count = dict(self.options.set), self.scaled(20_000)
