@@ -175,8 +175,12 @@ static void on_update(void *opaque, const struct fence_acquired *update)
     struct step *step = opaque;
     struct arena *arena = arena_new();
     struct delivery *d = arena_alloc(arena, sizeof(*d));
-    *d = (struct delivery){step, arena, arena_dup(arena, update->operations.text),
-                           arena_dup(arena, update->signals.text), update->as_of.us, update->revision};
+    *d = (struct delivery){step,
+                           arena,
+                           arena_dup(arena, update->operations.text),
+                           arena_dup(arena, update->signals.text),
+                           update->as_of.us,
+                           update->revision};
     atomic_fetch_add(&step->references, 1);
     workers_post(step->pool->sdk_workers, deliver, d);
 }

@@ -195,7 +195,7 @@ def test_an_operator_sets_aside_what_blocks_a_task(db):
     assert (move(db, "set_aside")["moved"], stalled(db)) == (1, 0)
     assert states(db) == {"a": "consumed", "b": "operator", "c": "operator"}
     assert purge(db) == 1
-    assert not any("\"id\"" in row for row in dump(db)["signals"])
+    assert not any('"id"' in row for row in dump(db)["signals"])
 
 
 def test_erased_signals_are_gone(db):
@@ -260,7 +260,13 @@ def test_a_run_that_ends_while_its_task_is_locked_loses_nothing(db, request_):
     holder.sql("SELECT FROM @schema@.agent_runs FOR NO KEY UPDATE")
     with concurrent.futures.ThreadPoolExecutor() as threads:
         waiting = threads.submit(lambda: send(other, "c") if request_ == "signal_or_start" else move(other, "waiting"))
-        wait_until(lambda: db.one("SELECT count(*) FROM pg_locks WHERE pid = %s AND NOT granted", other.connection.info.backend_pid), 10, "the lock")
+        wait_until(
+            lambda: db.one(
+                "SELECT count(*) FROM pg_locks WHERE pid = %s AND NOT granted", other.connection.info.backend_pid
+            ),
+            10,
+            "the lock",
+        )
         assert end(holder, run, "a").followups
         holder.end()
         waiting.result()
@@ -303,7 +309,14 @@ def test_a_window_shows_the_oldest_of_each_name_and_says_where_it_ends(db):
 
 def test_the_window_of_an_sdk_task_is_that_of_the_pod_that_holds_it(db):
     token = str(uuid.uuid4())
-    worker = {"worker": "w", "build": "1", "handlers": ["plan"], "tools": [], "waits": [], "signal_windows": {"plan": 1}}
+    worker = {
+        "worker": "w",
+        "build": "1",
+        "handlers": ["plan"],
+        "tools": [],
+        "waits": [],
+        "signal_windows": {"plan": 1},
+    }
     call(db, "build_report", token=token, pod="new", ttl_ms=60000, workers=[worker])
     for task, owner, expected in (("t", f"new/{token}", 1), ("u", f"old/{uuid.uuid4()}", 3)):
         send(db, *(task + id for id in "abc"), task=task)
