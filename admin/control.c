@@ -50,7 +50,7 @@ static struct fence_submit_item start_of(const struct message *m)
                                       .input = {m->input},
                                       .not_before = DB_TIME_NULL,
                                       .deadline = DB_TIME_NULL,
-                                      .max_attempts = m->max_attempts,
+                                      .max_attempts = {m->max_attempts, m->max_attempts == 0},
                                       .labels = {m->labels}};
 }
 

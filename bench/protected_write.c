@@ -72,7 +72,7 @@ static void make_runs(struct fence *f, struct held *held, size_t n, struct arena
             items[i] = (struct fence_submit_item){
                 .of = {.tenant = SPAN_LIT("default"), .task = task, .key = task, .digest = task, .source = task, .by = task},
                 .handler = handler, .run_id = uuid_v7(), .input = {SPAN_LIT("{}")}, .not_before = DB_TIME_NULL,
-                .deadline = DB_TIME_NULL, .max_attempts = 3};
+                .deadline = DB_TIME_NULL, .max_attempts = {3, false}};
         }
         struct fence_submit_result *submitted;
         stop_unless_ok(fence_submit(f, items, BATCH, arena, &submitted), "submit", f);

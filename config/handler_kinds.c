@@ -6,6 +6,7 @@
 #include "config/config_int.h"
 
 enum { SECRET_MIN_CHARACTERS = 32 }; /* 24 bytes */
+enum { NAME_MAX_CHARACTERS = 40 };
 
 static bool is_signing_key(const char *text)
 {
@@ -31,12 +32,24 @@ static void apply_http(struct loading *l, const char *section, struct config_han
                      "base64; create a secret with: openssl rand -base64 32");
 }
 
+static void check_on_failure(struct loading *l, const char *section, const struct config_handler *h)
+{
+    size_t n =
+        strspn(h->on_failure, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_");
+    if (h->on_failure[n] != '\0' || n > NAME_MAX_CHARACTERS)
+        config_error(l, section, "on_failure must be the name of a handler, not \"%s\"",
+                     h->on_failure);
+    else if (strcmp(h->on_failure, h->name) == 0)
+        config_error(l, section, "on_failure must name another handler");
+}
+
 void config_apply_handler_kind(struct loading *l, struct config_handler *h)
 {
     const char *section = arena_printf(l->arena, "handler.%s", h->name);
     bool is_command = h->kind == HANDLER_COMMAND;
     bool is_http = h->kind == HANDLER_HTTP;
     bool is_plugin = h->kind == HANDLER_PLUGIN;
+    check_on_failure(l, section, h);
     h->kind_is_default = config_setting(l->cfg, section, "kind") == NULL;
     if (is_command || is_http || is_plugin)
         h->prefetch_ms = 0; /* they have no queue from which a run could be released in time */

@@ -163,6 +163,9 @@ NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", 0, "Invocations that may st
 NAMED(handler, rate_period_ms, INT, "1000", 1000, 86400000, "ms", 0, "Period of rate_limit")
 NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", 0, "Invocations that may start at once after an idle time. 0: one second's worth, at least 1")
 NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long an invocation may take before the attempt fails")
+NAMED(handler, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails, unless its submission sets max_attempts")
+NAMED(handler, on_failure, TEXT, "", 0, 0, "", 0,
+      "The handler of a task that starts when a run has failed for good; see [Failure hooks](../guides/sdk.md#failure-hooks)")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
       "First back-off after a failed attempt; doubles with every failure")
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")
@@ -195,7 +198,7 @@ NAMED(source, filter, TEXT, "", 0, 0, "", 0, "Where to find the value that must 
 NAMED(source, filter_value, TEXT, "", 0, 0, "", 0, "The value that selects an event, compared as text")
 NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka timestamp before this time, such as 2026-12-01T09:30:00Z. Empty: start at the oldest event")
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
-NAMED(source, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails")
+NAMED(source, max_attempts, INT, "0", 0, 1000, "", 0, "Attempts before a run fails. 0: the handler's max_attempts")
 NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
       "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](../guides/events.md#formats)")
 
@@ -205,6 +208,8 @@ NAMED(worker, env, TEXT, "", 0, 0, "", 0,
 NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it must change whenever the code does. Empty: derived from the code")
 NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each executes many runs at once")
 NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")
+NAMED(worker, stop_timeout_ms, INT, "5000", 100, 86400000, "ms", 0,
+      "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](../guides/sdk.md#timeouts)")
 NAMED(worker, heartbeat_timeout_ms, INT, "30000", 100, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced")
 
 NAMED(key, env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the key: 32 bytes in base64 or hexadecimal")

@@ -349,6 +349,7 @@ struct config_worker {
     const char *env; /* names of variables */
     int64_t processes;
     int64_t start_timeout_ms;
+    int64_t stop_timeout_ms;
     int64_t heartbeat_timeout_ms;
 };
 
@@ -377,6 +378,8 @@ struct config_handler {
     enum config_signals signals;
     int64_t signal_window;
     enum config_on_diverged on_diverged;
+    int64_t max_attempts;
+    const char *on_failure; /* "": none */
     enum config_rollback_on rollback_on;
     const char *command;
     const char *env; /* names of variables */

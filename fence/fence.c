@@ -508,7 +508,7 @@ enum outcome fence_renew(struct fence *f, const struct fence_lease *leases, size
                          struct fence_renew_result **ret_results)
 {
     CHECK(n <= FENCE_RENEW_MAX);
-    struct fence_renew_in in = {ttl_ms};
+    struct fence_renew_in in = {ttl_ms, true};
     struct db_group group = {leases, n};
     void *rows;
     enum outcome o = call_items(f, &call_renew, &in, &group, n, arena, &rows);

@@ -132,7 +132,7 @@ struct fence_submit_item {
     struct json_span input;
     int32_t priority;
     struct db_time not_before, deadline;
-    int32_t max_attempts;
+    struct db_int32 max_attempts; /* null: the handler's */
     bool cancel_previous, allow_unsettled;
     bool dedup; /* a task that already has a run gets no new one */
     struct json_span labels;
@@ -235,7 +235,7 @@ struct fence_acquired {
     struct uuid run_id;
     int64_t epoch, revision;
     struct span tenant_id, task_id, handler;
-    int32_t attempt, failures;
+    int32_t attempt, failures, max_attempts;
     bool takeover, started;
     int64_t takeover_ms; /* since the previous lease ran out */
     struct json_span checkpoint, input;
@@ -332,6 +332,7 @@ struct fence_commit_item {
     struct json_span output;     /* output, or failure */
     bool release;
     struct span wait_mode, wait_signal;
+    struct span withdraw; /* step IDs of calls that are no longer wanted, separated by spaces */
     struct span listen; /* the keyed events that the run waits for, separated by spaces */
     struct json_span open_waits; /* as track_waits() takes its changes; NULL: none */
     struct json_span mailbox; /* see commit_step.sql */

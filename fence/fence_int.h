@@ -21,6 +21,7 @@ struct fence_session_in {
 };
 struct fence_renew_in {
     int64_t ttl_ms;
+    bool until_stopped;
 };
 struct fence_release_in {
     bool graceful;

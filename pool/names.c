@@ -6,6 +6,7 @@
 #include "base/memory.h"
 #include "base/nearest.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/message.h"
 #include "schemas/protect/tool_key.h"
 
 /* A set of names that was read from the database; replaced whole. */
@@ -65,6 +66,10 @@ static struct span handler_declaration(const struct config_handler *handler, str
     /* A worker's is reported with its build. */
     if (handler->kind != HANDLER_WORKER && handler->signal_window < CONFIG_MAX_SIGNAL_WINDOW)
         json_put_integer(b, d, "signal_window", handler->signal_window);
+    if (handler->max_attempts != MESSAGE_DEFAULT_ATTEMPTS)
+        json_put_integer(b, d, "max_attempts", handler->max_attempts);
+    if (handler->on_failure[0] != '\0')
+        json_put_text(b, d, "on_failure", span_of(handler->on_failure));
     static const char *const endings[] = {[ROLLBACK_ON_CANCEL] = "cancel",
                                           [ROLLBACK_ON_FAILURE] = "failure",
                                           [ROLLBACK_ON_CANCEL_OR_FAILURE] = "cancel_or_failure"};

@@ -69,6 +69,8 @@ static bool has_room(const struct worker_process *p, const struct worker_call *c
 {
     if (!p->on_demand)
         return true;
+    if (p->draining)
+        return false;
     for (const struct worker_call *other = p->active.first; other != NULL; other = other->next)
         if (p->active.n >= other->isolation)
             return false;

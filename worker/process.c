@@ -29,12 +29,16 @@ static void release(struct worker_process *p)
     p->kill_reason = NULL;
 }
 
-static void close_idle(struct worker_process *p)
+void worker_process_close(struct worker_process *p)
 {
     atomic_store(&p->ready, false);
-    supervised_close_input(&p->os);
-    (void)supervised_end(&p->os, KILL_WAIT_US, KILL_WAIT_US);
+    if (supervised_running(&p->os)) {
+        supervised_close_input(&p->os);
+        (void)supervised_end(&p->os, p->greeted ? KILL_WAIT_US : 0, KILL_WAIT_US);
+    }
+    calls_lose(p, NULL, UINT64_MAX, "the worker process was replaced");
     release(p);
+    text_free(&p->start_output);
     p->greeted = false;
 }
 
@@ -153,6 +157,9 @@ void worker_process_init(struct worker_process *p, struct supervisor *supervisor
 void worker_process_tick(struct worker_process *p, int64_t now_us)
 {
     calls_tick(p, now_us);
+    replace_tick(p);
+    if (p->spare)
+        return;
     if (p->active.n + p->queued.n > 0)
         p->used_us = now_us;
     bool ready = atomic_load(&p->ready);
@@ -162,7 +169,7 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
         if (now_us >= p->restart_us && (!p->on_demand || p->queued.n > 0))
             spawn(p, now_us);
     } else if (ready && p->on_demand && now_us - p->used_us > IDLE_US) {
-        close_idle(p);
+        worker_process_close(p);
     } else if (ready && p->os.deadline_us == CLOCK_FOREVER && now_us - p->ping_us >= PING_US) {
         p->ping_us = now_us;
         p->os.deadline_us = clock_deadline_us(p->worker->config->heartbeat_timeout_ms * CLOCK_MS);

@@ -37,9 +37,11 @@ static struct worker_process *choose(const struct workers *all, const struct wor
         size_t n = (size_t)w->config->processes;
         if (call->isolation > 0)
             return &w->processes[n];
-        for (size_t i = 0; i < n; i++)
-            if (atomic_load(&w->processes[(call->affinity + i) % n].ready))
-                return &w->processes[(call->affinity + i) % n];
+        for (size_t i = 0; i < n; i++) {
+            struct worker_process *p = atomic_load(&w->serving[(call->affinity + i) % n]);
+            if (atomic_load(&p->ready))
+                return p;
+        }
     }
     return NULL;
 }
@@ -152,13 +154,22 @@ struct workers *workers_start(const struct config *cfg, struct text *errors,
     all->n = cfg->n_workers;
     all->workers = memory_new(all->n + 1, sizeof(*all->workers));
     for (size_t i = 0; i < all->n; i++)
-        all->process_n += (size_t)cfg->workers[i].processes + 1;
+        all->process_n += (size_t)cfg->workers[i].processes + 1 + SPARE_PROCESSES;
     all->processes = memory_new(all->process_n + 1, sizeof(*all->processes));
     struct worker_process *next = all->processes;
     for (size_t i = 0; i < all->n; i++) {
-        all->workers[i] = (struct worker){.config = &cfg->workers[i], .processes = next};
-        for (int64_t left = cfg->workers[i].processes; left >= 0; left--)
-            worker_process_init(next++, &all->supervisor, &all->workers[i], left == 0);
+        struct worker *w = &all->workers[i];
+        size_t n = (size_t)cfg->workers[i].processes;
+        *w = (struct worker){.config = &cfg->workers[i],
+                             .processes = next,
+                             .process_n = n + 1 + SPARE_PROCESSES,
+                             .serving = memory_new(n, sizeof(*w->serving))};
+        for (size_t k = 0; k < w->process_n; k++, next++) {
+            worker_process_init(next, &all->supervisor, w, k == n);
+            next->spare = k > n;
+            if (k < n)
+                atomic_init(&w->serving[k], next);
+        }
     }
     supervisor_init(&all->supervisor);
     CHECK(supervisor_start(&all->supervisor, "sdk-workers", turn, all));
@@ -184,6 +195,7 @@ void workers_stop(struct workers *all)
     for (size_t i = 0; i < all->process_n; i++)
         text_free(&all->processes[i].start_output);
     for (size_t i = 0; i < all->n; i++) {
+        free((void *)all->workers[i].serving);
         text_free(&all->workers[i].hello);
         text_free(&all->workers[i].failure);
         text_free(&all->workers[i].last_error);

@@ -33,6 +33,13 @@ struct worker_call_ops {
     void (*lost)(struct worker_call *call, const struct worker_loss *loss);
 };
 
+/* Whether only the end of the process can stop the code of a call. */
+enum worker_stuck {
+    STUCK_NO,
+    STUCK_REPLACE, /* start a successor, let the other calls finish, then end the process */
+    STUCK_END,     /* the same without a successor, because the pod is shutting down */
+};
+
 /* One step or tool call. The caller allocates it zeroed and keeps it until worker_finish(). */
 struct worker_call {
     const struct worker_call_ops *ops;
@@ -40,6 +47,8 @@ struct worker_call {
     unsigned affinity;  /* equal values prefer the same process */
     /* If not 0, the call runs in the worker's isolation process, among at most this many calls. */
     size_t isolation;
+    /* A callback may raise it. The call is lost when its process ends. */
+    enum worker_stuck stuck;
 
     /* Private. */
     struct worker_process *process;
@@ -88,6 +97,10 @@ void worker_submit(struct workers *all, struct worker_call *call);
 void worker_send(struct worker_call *call, const char *verb, struct span body);
 /* The protocol version of the call's process. Valid from begin() until worker_finish(). */
 int worker_protocol(const struct worker_call *call);
+/* worker.NAME.stop_timeout_ms of a call that has begun. */
+int64_t worker_stop_timeout_us(const struct worker_call *call);
+/* Whether the call's process is being replaced, and waits for its calls to finish. */
+bool worker_draining(const struct worker_call *call);
 /* Kills the process of a call that has begun. Its calls are lost after this round of ticks.
  * `why` is static and continues "worker NAME ". */
 void worker_kill(struct worker_call *call, const char *why);

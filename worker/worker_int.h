@@ -8,6 +8,9 @@
 
 enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 3, CALL_BUCKETS = 1024 };
 
+/* Limits the extra processes that replacements need, per worker. */
+enum { SPARE_PROCESSES = 4 };
+
 struct call_list {
     struct worker_call *first, *last;
     size_t n;
@@ -15,18 +18,23 @@ struct call_list {
 
 struct worker {
     const struct config_worker *config;
-    struct worker_process *processes; /* config->processes, then the isolation process */
-    struct text hello;                /* the first one; later processes must repeat it */
-    int protocol;                     /* of `hello` */
-    char build[WORKER_BUILD_SIZE];    /* of the process that started last */
-    struct text failure;              /* why a process ended before the first hello */
-    struct text last_error;           /* JSON; empty unless the last process failed to start */
+    struct worker_process *processes; /* config->processes, the isolation process, spares */
+    size_t process_n;
+    _Atomic(struct worker_process *) *serving; /* config->processes that receive new calls */
+    struct text hello;                         /* the first one; later processes must repeat it */
+    int protocol;                              /* of `hello` */
+    char build[WORKER_BUILD_SIZE];             /* of the process that started last */
+    struct text failure;                       /* why a process ended before the first hello */
+    struct text last_error; /* JSON; empty unless the last process failed to start */
 };
 
 struct worker_process {
     struct supervised os; /* first, so that callbacks can cast */
     struct worker *worker;
-    bool on_demand; /* the isolation process */
+    bool on_demand;                  /* the isolation process */
+    bool spare;                      /* not in use */
+    bool draining;                   /* it receives no new calls */
+    struct worker_process *replaces; /* while it starts as a successor */
     atomic_bool ready;
     bool was_ready;           /* in the previous turn */
     bool greeted;             /* it has been ready */
@@ -44,6 +52,11 @@ struct worker_process {
 void worker_process_init(struct worker_process *p, struct supervisor *supervisor,
                          struct worker *worker, bool on_demand);
 void worker_process_tick(struct worker_process *p, int64_t now_us);
+/* Ends the process without a failure. Its remaining calls are lost. */
+void worker_process_close(struct worker_process *p);
+
+/* replace.c */
+void replace_tick(struct worker_process *p);
 
 /* build.c. Adopts the build of a hello. Returns why the process must end, or NULL. */
 const char *worker_accept_hello(struct worker *worker, struct span hello);

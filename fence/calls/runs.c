@@ -21,7 +21,7 @@ static const struct db_param claim_params[] = {
         ACQUIRED(checkpoint), ACQUIRED(input), ACQUIRED(woke_reason), ACQUIRED(operations),        \
         ACQUIRED(signals), ACQUIRED(earlier), ACQUIRED(deadline), ACQUIRED(first_run_id),          \
         ACQUIRED(prev_run_id), ACQUIRED(traceparent), ACQUIRED(tracestate),  \
-        ACQUIRED(history_deferred), ACQUIRED(as_of)
+        ACQUIRED(history_deferred), ACQUIRED(as_of), ACQUIRED(max_attempts)
 static const struct db_column acquire_columns[] = {ACQUIRED_COLUMNS, ACQUIRED(lock_wait_us)};
 static const struct db_column claim_columns[] = {ACQUIRED_COLUMNS};
 const struct db_call call_acquire = DB_CALL("acquire", acquire_params, acquire_columns, 0);
@@ -33,6 +33,7 @@ static const struct db_param renew_params[] = {
     LEASE("owners", owner),
     LEASE("epochs", epoch),
     DB_SCALAR(struct fence_renew_in, ttl_ms),
+    DB_SCALAR(struct fence_renew_in, until_stopped),
 };
 #define RENEWED(member) DB_COLUMN(struct fence_renew_result, member)
 static const struct db_column renew_columns[] = {
@@ -89,6 +90,7 @@ static const struct db_param commit_params[] = {
     COMMIT("listen", listen),
     COMMIT("open_waits", open_waits),
     COMMIT("mailbox", mailbox),
+    COMMIT("withdraw", withdraw),
     COMMIT("wait_until", wait_until),
     COMMIT("wait_ms", wait_ms),
     COMMIT("retry_ms", retry_ms),

@@ -162,6 +162,24 @@ static bool read_listen(struct reading *r)
     return true;
 }
 
+static bool read_withdraw(struct reading *r)
+{
+    const struct json_value *ids = optional(r->line, "withdraw");
+    if (ids != NULL && (!json_is(ids, JSON_ARRAY) || json_count(ids) > INTENTS_MAX))
+        return refuse(r, "\"withdraw\" must be an array of at most %d IDs", INTENTS_MAX);
+    struct text joined CLEANUP(text_free) = TEXT_EMPTY;
+    for (struct json_iter it = json_iter(ids); json_next(&it);) {
+        struct span id = json_text(it.value);
+        if (id.n == 0 || id.n > KEY_MAX || memchr(id.p, ' ', id.n) != NULL ||
+            memchr(id.p, '/', id.n) != NULL)
+            return refuse(r, "\"withdraw\": item %zu must be the \"id\" of an intent", it.index);
+        text_addf(&joined, " %.*s", SPAN_ARG(id));
+    }
+    if (joined.n > 0)
+        r->d->withdraw = arena_dup(r->arena, (struct span){joined.p + 1, joined.n - 1});
+    return true;
+}
+
 static bool read_texts(struct reading *r, const char *member, struct span **ret, size_t *ret_n)
 {
     const struct json_value *list = optional(r->line, member);
@@ -620,10 +638,11 @@ static const struct kind {
 
 static bool fields_fit(struct reading *r, const struct kind *kind)
 {
-    struct span names[FIELDS_MAX + 10] = {
+    struct span names[FIELDS_MAX + 11] = {
         {"decision", 8}, {"checkpoint", 10}, {"events", 6}, {"detach", 6}, {"consume", 7},
-        {"journal", 7}, {"keep", 4}, {"publish", 7}, {"listen", 6}, {"undos", 5}};
-    size_t n = 10;
+        {"journal", 7}, {"keep", 4}, {"publish", 7}, {"listen", 6}, {"undos", 5},
+        {"withdraw", 8}};
+    size_t n = 11;
     for (size_t i = 0; i < FIELDS_MAX && !span_is_null(kind->fields[i]); i++)
         names[n++] = kind->fields[i];
     return known_fields(r, r->line, kind->word.p, names, n);
@@ -641,7 +660,7 @@ static bool read_decision(struct reading *r)
         return fields_fit(r, kind) && read_checkpoint(r) && read_events(r) && read_journal(r) &&
                read_publications(r) && read_flag(r, r->line, "keep", &r->d->keep) &&
                read_texts(r, "detach", &r->d->detach, &r->d->detach_n) && kind->decide(r) &&
-               read_listen(r) && read_undos(r) &&
+               read_listen(r) && read_undos(r) && read_withdraw(r) &&
                signals_consume(r->session, optional(r->line, "consume"), r->arena, r->d, &r->why);
     }
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));

@@ -50,6 +50,7 @@ void context_write(const struct session *s, struct text *t)
     json_put_integer(b, c, "revision", s->revision);
     json_put_integer(b, c, "attempt", s->attempt);
     json_put_integer(b, c, "failures", s->failures);
+    json_put_integer(b, c, "max_attempts", s->max_attempts);
     json_put_bool(b, c, "takeover", s->takeover);
     if (!s->live.changes_only || s->live.echo)
         put_json(b, c, "input", s->input, "{}");

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "base/memory.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/handler_int.h"
@@ -11,6 +12,10 @@
 #include "pool/run/stream_int.h"
 #include "schemas/codec/rfc3339.h"
 #include "worker/worker.h"
+
+/* At shutdown: when a stuck attempt's process is ended, and when its run is released regardless. */
+#define SHUTDOWN_STUCK_US (500 * CLOCK_MS)
+#define SHUTDOWN_WAIT_US (2 * CLOCK_SECOND)
 
 enum save_state { SAVE_NONE, SAVE_WAITING, SAVE_COMMITTING };
 
@@ -22,7 +27,12 @@ struct step {
     enum save_state save;
     bool abandoned; /* the call ended while the commit lane had the session */
     bool finished;
-    atomic_int references; /* the call, and each delivery that has been posted */
+    bool started;   /* code of the invocation may be executing */
+    bool lingering; /* the worker has said that code will outlast its decision */
+    bool stopping;  /* finished, but the session stays here until that code has stopped */
+    int64_t finished_us;
+    enum session_phase phase; /* once finished */
+    atomic_int references;    /* the call, and each delivery that has been posted */
 };
 
 static void unreference(struct step *step)
@@ -31,24 +41,57 @@ static void unreference(struct step *step)
         free(step);
 }
 
-/* Returns the session to the pool. The database fences the run, so nothing waits for the worker. */
-static void finish(struct step *step, enum session_phase phase)
+/* Nothing of the invocation executes any more. Returns the session to the pool. */
+static void hand_back(struct step *step)
 {
     struct session *s = step->session;
-    if (phase != SESSION_ANSWERED)
-        worker_send(&step->call, "stop", SPAN_LIT("{}"));
     worker_finish(&step->call);
-    live_leave(step->pool->live, s);
-    step->finished = true;
-    if (step->save == SAVE_COMMITTING) {
-        step->abandoned = true;
-        return;
-    }
-    s->phase = phase;
+    step->stopping = false;
+    if (step->save == SAVE_COMMITTING)
+        return; /* saved() comes back here */
+    s->phase = step->phase;
     s->child = NULL;
     s->handler_us = clock_mono_us() - s->step_started_us + 1;
     step_push(step->pool, s);
     unreference(step);
+}
+
+/* Ends the invocation. The lease is kept until its code has stopped, which holds back the next
+ * attempt and the next holder of a concurrency key. Workers before protocol 3 do not report that.
+ */
+static void finish(struct step *step, enum session_phase phase)
+{
+    if (!step->finished) {
+        if (phase != SESSION_ANSWERED)
+            worker_send(&step->call, "stop", SPAN_LIT("{}"));
+        live_leave(step->pool->live, step->session);
+        step->finished = true;
+        step->finished_us = clock_mono_us();
+        step->abandoned = step->save == SAVE_COMMITTING;
+        step->stopping = step->started && worker_protocol(&step->call) >= 3;
+    }
+    step->phase = phase;
+    if (!step->stopping)
+        hand_back(step);
+}
+
+static void await_stop(struct step *step, int64_t now_us)
+{
+    const struct session *s = step->session;
+    int64_t waited_us = now_us - step->finished_us;
+    bool pod_ends = atomic_load(&step->pool->stopping);
+    if (pod_ends && session_stopped(s) >= SESSION_DRAIN && waited_us >= SHUTDOWN_WAIT_US) {
+        hand_back(step);
+        return;
+    }
+    if (waited_us < (pod_ends ? SHUTDOWN_STUCK_US : worker_stop_timeout_us(&step->call)))
+        return;
+    if (step->call.stuck == STUCK_NO)
+        log_event(LOG_WARN, "attempt.stuck", LOG_UUID("run_id", s->run_id),
+                  LOG_SPAN("task_id", s->task), LOG_SPAN("handler", s->handler),
+                  LOG_TEXT("detail", "its code cannot be interrupted, so the worker process is "
+                                     "ended once its other work has finished"));
+    step->call.stuck = pod_ends ? STUCK_END : STUCK_REPLACE;
 }
 
 static void fail(struct step *step, const char *reason, struct span detail)
@@ -74,7 +117,9 @@ static void save_refused(struct step *step, const struct commit_request *r)
     if (!refused || r->outcome == OUTCOME_LEASE_LOST || r->outcome == OUTCOME_SUPERSEDED ||
         r->outcome == OUTCOME_NOT_RUNNING) {
         struct fence_lease lease = {s->run_id, s->owner, s->epoch};
-        (void)sessions_stop(step->pool->sessions, &lease, SESSION_LOST, step->pool->steps);
+        enum session_stop stop =
+            r->outcome == OUTCOME_NOT_RUNNING ? SESSION_CANCELLED : SESSION_LOST;
+        (void)sessions_stop(step->pool->sessions, &lease, stop, step->pool->steps);
         finish(step, SESSION_START);
     } else if (r->outcome == OUTCOME_REVISION_CONFLICT) {
         finish(step, SESSION_REPEAT);
@@ -99,7 +144,8 @@ static void saved(void *argument)
         live_refresh(step->pool->live, s);
     if (r->decision.intent_n + r->decision.event_n > 0)
         step_hints(step->pool, s, r);
-    bool drain = atomic_load(&step->pool->stopping) || span_eq_text(r->code, "paused");
+    bool drain = atomic_load(&step->pool->stopping) || span_eq_text(r->code, "paused") ||
+                 worker_draining(&step->call);
     arena_drop(&s->step); /* most of a lease's memory, and the next message may be minutes away */
     /* The reply starts the next step. After a long pause, another pod may have recorded it. */
     if (step->abandoned || !session_is_valid(s)) {
@@ -215,12 +261,23 @@ static void on_begin(struct worker_call *call)
     run_stream_begin(step->session);
     context_write(step->session, &line);
     restart_timeout(step);
+    step->started = true;
     worker_send(call, "start", (struct span){line.p, line.n - 1});
 }
 
 static void on_message(struct worker_call *call, struct span verb, struct span body)
 {
     struct step *step = (struct step *)call;
+    if (span_eq_text(verb, "lingering") && worker_protocol(call) >= 3) {
+        step->lingering = true;
+        return;
+    }
+    if (step->stopping) {
+        /* A worker whose decision has crossed the stop sends nothing more. */
+        if (span_eq_text(verb, "stopped") || (span_eq_text(verb, "decide") && !step->lingering))
+            hand_back(step);
+        return;
+    }
     if (span_eq_text(verb, "timer") && worker_protocol(call) >= 2) {
         set_timer(step, body);
         return;
@@ -232,6 +289,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
         return;
     }
     bool decided = span_eq_text(verb, "decide");
+    step->started = !decided || step->lingering;
     if (step->save != SAVE_NONE || (!decided && !span_eq_text(verb, "save"))) {
         fail(step, "output_refused", SPAN_LIT("expected one \"save\" or \"decide\" message"));
         return;
@@ -249,6 +307,10 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
 static void on_tick(struct worker_call *call, int64_t now_us)
 {
     struct step *step = (struct step *)call;
+    if (step->stopping) {
+        await_stop(step, now_us);
+        return;
+    }
     if (step->save == SAVE_COMMITTING)
         return;
     if (session_stopped(step->session) > SESSION_DOUBT)
@@ -262,8 +324,11 @@ static void on_tick(struct worker_call *call, int64_t now_us)
 static void on_lost(struct worker_call *call, const struct worker_loss *loss)
 {
     struct step *step = (struct step *)call;
-    if (loss->delivered &&
-        isolation_note_crash(step->pool->isolation, step->session->run_id, loss->calls))
+    step->started = false;
+    if (step->stopping)
+        hand_back(step);
+    else if (loss->delivered &&
+             isolation_note_crash(step->pool->isolation, step->session->run_id, loss->calls))
         fail(step, "process_ended", span_of(loss->detail));
     else
         finish(step, SESSION_REPEAT);

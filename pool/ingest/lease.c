@@ -15,6 +15,18 @@ static void wait_for_commits(struct pool *p, size_t n)
         pool_sleep_until(p, pool_wakes(p), clock_deadline_us(CLOCK_MS));
 }
 
+/* A run that starts at once needs its limit here. The database knows that of other handlers. */
+static void resolve_attempts(const struct config *cfg, struct fence_submit_item *items, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (!items[i].max_attempts.is_null || span_is_null(items[i].handler))
+            continue;
+        const struct config_handler *handler = config_handler(cfg, items[i].handler.p);
+        if (handler != NULL)
+            items[i].max_attempts = (struct db_int32){(int32_t)handler->max_attempts, false};
+    }
+}
+
 static struct capacity_request *reserve(struct pool *p, struct fence_submit_item *items, size_t n,
                                         struct arena *arena)
 {
@@ -26,7 +38,7 @@ static struct capacity_request *reserve(struct pool *p, struct fence_submit_item
             .handler = config_handler(p->cfg, items[i].handler.p),
             .tenant = items[i].of.tenant,
             .priority = items[i].priority,
-            .may_wait = items[i].max_attempts > 1,
+            .may_wait = items[i].max_attempts.v > 1,
         };
     }
     wait_for_commits(p, n);
@@ -44,6 +56,7 @@ enum outcome submit_and_start(struct pool *p, struct batch_lease *lease, struct 
     if (!cfg->pool.enabled || !cfg->pool.lease_on_submit)
         return fence_submit_leased(p->submit_fence, &lease->session, items, n, arena, ret_results);
     struct capacity_request *requests = NULL;
+    resolve_attempts(cfg, items, n);
     if (lease->first_asked_us == 0) {
         char token[UUID_TEXT_SIZE];
         requests = reserve(p, items, n, arena);

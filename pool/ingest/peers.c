@@ -42,7 +42,8 @@ static const char **field_of(struct config_topic_source *source, size_t field)
     return (const char **)(void *)((char *)source + text_fields[field].offset);
 }
 
-static struct json_node *encode_sources(const struct config *cfg, struct json_builder *b)
+static struct json_node *encode_sources(const struct config *cfg, bool for_digest,
+                                        struct json_builder *b)
 {
     struct json_node *list = json_new_array(b);
     for (size_t i = 0; i < cfg->n_sources; i++) {
@@ -51,7 +52,11 @@ static struct json_node *encode_sources(const struct config *cfg, struct json_bu
         for (size_t f = 0; f < COUNT_OF(text_fields); f++)
             json_put_text(b, item, text_fields[f].name, span_of(*field_of(&source, f)));
         json_put_integer(b, item, "start_ms", source.start_ms);
-        json_put_integer(b, item, "max_attempts", source.max_attempts);
+        /* Earlier releases read the limit, and have the default in their digest. */
+        json_put_integer(b, item, "max_attempts",
+                         source.max_attempts > 0 ? source.max_attempts : MESSAGE_DEFAULT_ATTEMPTS);
+        if (source.max_attempts == 0 && !for_digest)
+            json_put_bool(b, item, "handler_attempts", true);
         if (source.format != SOURCE_FORMAT_JSON) /* keeps the digest of earlier releases */
             json_put_integer(b, item, "format", source.format);
         json_put_integer(b, item, "action", source.action);
@@ -80,11 +85,13 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
     if (!json_integer(json_get(item, "action"), &action) || action < 0 ||
         action > ACTION_COMPLETE || !json_integer(json_get(item, "outcome"), &outcome))
         return false;
+    ret->max_attempts = 0;
     ret->action = (enum config_source_action)action;
     ret->outcome = outcome == COMPLETES_FAILED ? COMPLETES_FAILED : COMPLETES_SUCCEEDED;
     return json_integer(json_get(item, "keep_ms"), &ret->keep_ms) &&
            json_integer(json_get(item, "start_ms"), &ret->start_ms) &&
-           json_integer(json_get(item, "max_attempts"), &ret->max_attempts);
+           (json_get(item, "handler_attempts") != NULL ||
+            json_integer(json_get(item, "max_attempts"), &ret->max_attempts));
 }
 
 static bool reads_sources(const struct config *cfg)
@@ -99,7 +106,7 @@ struct peers *peers_new(const struct config *cfg)
     peers->arena = arena_new();
     lock_init(&peers->lock);
     struct json_builder *b = json_builder_new(peers->arena);
-    peers->digest = digest_bytes(json_build(b, encode_sources(cfg, b)));
+    peers->digest = digest_bytes(json_build(b, encode_sources(cfg, true, b)));
     return peers;
 }
 
@@ -127,7 +134,7 @@ struct json_node *peers_describe(struct peers *peers, struct json_builder *b, st
         json_push(b, applies, json_new_copy(b, json_get(it.value, "digest")));
     json_put_text(b, config, "group", span_of(cfg->ingest.group));
     json_put_text(b, config, "digest", span_of(peers->digest.text));
-    json_put_node(b, config, "sources", encode_sources(cfg, b));
+    json_put_node(b, config, "sources", encode_sources(cfg, false, b));
     json_put_node(b, config, "applies", applies);
     return config;
 }

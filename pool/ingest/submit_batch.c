@@ -167,7 +167,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
         .not_before = DB_TIME_NULL,
         .deadline = DB_TIME_NULL,
         .attempt = {.is_null = true},
-        .max_attempts = MESSAGE_DEFAULT_ATTEMPTS,
+        .max_attempts = {.is_null = true},
         .traceparent = submission_traceparent(r),
         .tracestate = m->tracestate,
     };
@@ -178,7 +178,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
     item.priority = m->priority;
     item.not_before = time_of(m->has_not_before, m->not_before_us);
     item.deadline = time_of(m->has_deadline, m->deadline_us);
-    item.max_attempts = m->max_attempts;
+    item.max_attempts = (struct db_int32){m->max_attempts, m->max_attempts == 0};
     item.cancel_previous = m->cancel_previous;
     item.allow_unsettled = m->allow_unsettled;
     item.dedup = span_eq_text(m->dedup, "task_id");

@@ -59,6 +59,7 @@ void commit_prepare(struct commit_request *request)
     add_field(&t, d->wait_mode);
     add_field(&t, d->wait_signal);
     add_field(&t, d->listen);
+    add_field(&t, d->withdraw);
     add_number(&t, d->wait_until.is_null, d->wait_until.us);
     add_number(&t, d->wait_ms.is_null, d->wait_ms.v);
     add_number(&t, d->retry_ms.is_null, d->retry_ms.v);
@@ -158,6 +159,7 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .listen = d->listen,
         .open_waits = d->open_waits,
         .mailbox = d->mailbox,
+        .withdraw = d->withdraw,
         .wait_until = d->wait_until,
         .wait_ms = d->wait_ms,
         .retry_ms = d->retry_ms,

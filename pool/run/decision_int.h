@@ -20,6 +20,7 @@ struct decision {
     bool stay;   /* keep the lease during the wait, if the database allows it */
     bool reload; /* write nothing: the handler needs a full context */
     struct span wait_mode, wait_signal;
+    struct span withdraw; /* step IDs of calls that are no longer wanted, separated by spaces */
     struct span listen; /* the keyed events that the run waits for, separated by spaces */
     struct json_span open_waits; /* derived from the journal; see open_waits_changes() */
     struct db_time wait_until;

@@ -44,8 +44,12 @@ void resume_note_write(struct session *s, const struct commit_request *r)
 
 void resume_park(struct pool *p, struct session *s)
 {
-    if (session_stopped(s) >= SESSION_CANCELLED) {
+    if (session_stopped(s) == SESSION_LOST) {
         step_end(p, s);
+        return;
+    }
+    if (session_stopped(s) == SESSION_CANCELLED) {
+        step_release(p, s); /* its concurrency key waits for the lease */
         return;
     }
     metric_add(METRIC_LIVE_WAITS, LABELS("parked"), 1);

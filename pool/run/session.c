@@ -121,6 +121,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->deadline = row->deadline;
     s->attempt = row->attempt > 0 ? row->attempt : 1;
     s->failures = row->failures;
+    s->max_attempts = row->max_attempts;
     s->takeover = row->takeover;
     s->first_asked_us = first_asked_us;
     atomic_init(&s->stop, SESSION_GOES);
@@ -393,7 +394,7 @@ size_t sessions_leases(struct sessions *all, int64_t left_us, int64_t leaving_le
     size_t n = 0;
     for (const struct session *s = all->first; s != NULL; s = s->after) {
         int64_t enough_us = atomic_load(&s->leaving) ? leaving_left_us : left_us;
-        if (session_stopped(s) >= SESSION_DEADLINE ||
+        if (session_stopped(s) == SESSION_LOST ||
             atomic_load(&s->valid_until_us) - now_us >= enough_us)
             continue;
         prefiltered[n] = s->prefiltered;

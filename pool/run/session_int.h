@@ -48,7 +48,7 @@ struct session {
     struct span input, operations, signals, earlier, journal, woke_reason;
     int64_t as_of_us; /* database time up to which the results and signals are complete */
     struct db_time deadline;
-    int32_t attempt, failures;
+    int32_t attempt, failures, max_attempts;
     bool takeover, prefiltered;
     bool prefetched;        /* leased without a free slot; the attempt is not counted */
     int64_t first_asked_us; /* monotonic, before this token was first sent */

@@ -304,8 +304,13 @@ static void answered(struct commit_request *r)
     case CLASS_REFUSED:
         break;
     }
-    if (r->outcome == OUTCOME_LEASE_LOST || r->outcome == OUTCOME_SUPERSEDED ||
-        r->outcome == OUTCOME_NOT_RUNNING) {
+    if (r->outcome == OUTCOME_NOT_RUNNING) {
+        step_refused(s, r);
+        struct fence_lease lease = {s->run_id, s->owner, s->epoch};
+        (void)sessions_stop(p->sessions, &lease, SESSION_CANCELLED, p->steps);
+        s->phase = SESSION_REPEAT; /* its concurrency key waits for the lease */
+        step_push(p, s);
+    } else if (r->outcome == OUTCOME_LEASE_LOST || r->outcome == OUTCOME_SUPERSEDED) {
         step_refused(s, r); /* stop, write nothing more */
         step_end(p, s);
     } else if (r->outcome == OUTCOME_REVISION_CONFLICT) {
@@ -374,9 +379,9 @@ static bool stopped(struct pool *p, struct session *s)
         return stopped(p, s); /* heart has just learnt more */
     case SESSION_DRAIN:
     case SESSION_DEADLINE:
+    case SESSION_CANCELLED: /* its concurrency key waits for the lease */
         step_release(p, s);
         return true;
-    case SESSION_CANCELLED:
     case SESSION_LOST:
         step_end(p, s);
         return true;

@@ -193,7 +193,7 @@ void run_stream_end(const struct session *s)
         return;
     // Readers cannot know whether a run that was stopped wrote chunks, so "none" is reported too.
     bool stopped = !atomic_load(&s->leaving) || outcome_class(s->commit.outcome) != CLASS_DONE ||
-                   session_stopped(s) == SESSION_DEADLINE;
+                   session_stopped(s) >= SESSION_DEADLINE;
     if (stopped || (stream != NULL && (stream->n > 0 || stream->must_close)))
         stream_append(&(struct stream_record){.op = STREAM_CLOSE,
                                               .run_id = s->run_id,

@@ -342,7 +342,7 @@ bool message_decode(const struct raw_record *record, const struct message_limits
     struct envelope envelope;
     if (limits == NULL)
         limits = &none;
-    *ret = (struct message){.type = MESSAGE_SUBMIT, .max_attempts = MESSAGE_DEFAULT_ATTEMPTS};
+    *ret = (struct message){.type = MESSAGE_SUBMIT};
     *ret_reject = (struct reject){0};
     if (decode(record, limits, arena, &envelope, ret, ret_reject))
         return true;

@@ -102,7 +102,7 @@ struct message {
     int32_t priority;
     bool has_not_before, has_deadline;
     int64_t not_before_us, deadline_us; /* Unix time */
-    int32_t max_attempts;
+    int32_t max_attempts; /* 0: the handler's */
     bool cancel_previous; /* on_active */
     struct span dedup;    /* "task_id" or "none"; the null span: the topic's default */
     struct span labels;   /* canonical JSON object of texts */

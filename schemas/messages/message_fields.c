@@ -24,7 +24,7 @@ const struct field message_fields[] = {
      MESSAGE_MAX_HANDLER},
     {"input", FIELD_OBJECT, IN_STARTS, 0, false, AT(input), 0, 0, 0},
     {"labels", FIELD_LABELS, IN_STARTS, 0, false, AT(labels), 0, 0, 0},
-    {"max_attempts", FIELD_INTEGER, IN_STARTS, 0, false, AT(max_attempts), 0, 1,
+    {"max_attempts", FIELD_COUNT, IN_STARTS, 0, false, AT(max_attempts), 0, 1,
      MESSAGE_MAX_ATTEMPTS},
     {"name", FIELD_IDENTIFIER, IN_SIGNALS, IN_SIGNALS, false, AT(name), 0, 1,
      MESSAGE_MAX_SIGNAL_NAME},
@@ -388,6 +388,12 @@ static void write_field(struct canon_out *out, const struct field *field, const 
 struct span message_canonical(const struct message *m, bool for_digest, struct arena *arena)
 {
     struct canon_out out = {.arena = arena};
+    /* Stored digests have the former default in place of an absent max_attempts. */
+    struct message digested = *m;
+    if (for_digest && m->max_attempts == 0) {
+        digested.max_attempts = MESSAGE_DEFAULT_ATTEMPTS;
+        m = &digested;
+    }
     canon_bytes(&out, "{", 1);
     for (size_t i = 0; i < COUNT_OF(message_fields); i++) {
         const struct field *field = &message_fields[i];

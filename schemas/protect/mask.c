@@ -129,6 +129,21 @@ const struct json_value *mask_tool_value(const struct config *cfg, const struct 
     return json_is(json_get(v, "body"), JSON_OBJECT) ? hide_tools(cfg, tool, "/body", v, arena) : v;
 }
 
+/* The input of a failure hook has copies of another handler's input and failure. */
+static const struct json_value *hide_hook_input(const struct config *cfg,
+                                                const struct json_value *v, struct arena *arena)
+{
+    const char *const roots[] = {"/input", "/failure"};
+    for (size_t r = 0; r < COUNT_OF(roots); r++) {
+        v = hide_all(&cfg->privacy.masks, roots[r], v, arena);
+        v = hide_tools(cfg, NULL, roots[r], v, arena);
+        for (size_t i = 0; i < cfg->n_handlers; i++)
+            v = hide_all(&cfg->handlers[i].masks, roots[r], v, arena);
+    }
+    v = hide_tools(cfg, NULL, "/failure/result", v, arena);
+    return hide_tools(cfg, NULL, "/failure/result/body", v, arena);
+}
+
 const struct json_value *mask_run_value(const struct config *cfg, struct span handler,
                                         const struct json_value *v, struct arena *arena)
 {
@@ -144,6 +159,8 @@ const struct json_value *mask_run_value(const struct config *cfg, struct span ha
             if (known == NULL || known == &cfg->handlers[i])
                 v = hide_all(&cfg->handlers[i].masks, roots[r], v, arena);
     }
+    if (json_get(v, "failure") != NULL && json_get(v, "run_id") != NULL)
+        v = hide_hook_input(cfg, v, arena);
     if (known != NULL && known->kind != HANDLER_PLAN)
         return v;
     v = hide_tools(cfg, NULL, "/steps/*/result", v, arena);

@@ -109,6 +109,10 @@ type TaskOpts struct {
 	// RetryDelay is the back-off after the first failed attempt. It doubles up to RetryMaxDelay.
 	RetryDelay    time.Duration `option:"retry_ms"`
 	RetryMaxDelay time.Duration `option:"retry_max_ms"`
+	// MaxAttempts applies to runs whose submission has none. Default: 3.
+	MaxAttempts int `option:"max_attempts"`
+	// OnFailure names a task that starts with a [FailedRun] when a run of this one has failed for good.
+	OnFailure string `option:"on_failure"`
 	// MaxInFlight limits the executing runs of one pod, and MaxConcurrency those of all pods.
 	MaxInFlight    int `option:"max_in_flight"`
 	MaxConcurrency int `option:"max_concurrency"`
@@ -122,6 +126,16 @@ type TaskOpts struct {
 	OnDiverged string `option:"on_diverged"`
 	// Options holds any others, by their names in the configuration.
 	Options map[string]any
+}
+
+// FailedRun is the input of a task that [TaskOpts.OnFailure] names. In is the input of the task that failed;
+// [json.RawMessage] also accepts one that the task itself rejected.
+type FailedRun[In any] struct {
+	TaskID  string  `json:"task_id"`
+	RunID   string  `json:"run_id"`
+	Handler string  `json:"handler"`
+	Input   In      `json:"input"`
+	Failure Failure `json:"failure"`
 }
 
 type taskHandler struct {

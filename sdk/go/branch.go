@@ -48,11 +48,13 @@ type node struct {
 	signalID string
 	until    int64 // the deadline of a sleep or signal wait in Unix milliseconds, or 0
 	branch   *branch
+	owner    *branch // that started it, unless that is the task function
 
 	waiters   []*branch
 	lost      bool // a race, and nothing has waited for it since
 	suspended bool // it is lost, or belongs to a lost branch
 	detached  bool
+	withdrawn bool // the pod was asked to cancel it if it waits for approval
 	observed  bool
 
 	done     bool
@@ -65,6 +67,11 @@ type node struct {
 
 func (n *node) awaited() bool {
 	return slices.ContainsFunc(n.waiters, func(b *branch) bool { return !b.suspended })
+}
+
+// unwantedCall reports whether a losing branch started this call or child, and it is neither detached nor awaited.
+func (n *node) unwantedCall() bool {
+	return n.intent != nil && n.owner != nil && n.owner.suspended && !n.awaited() && !n.detached
 }
 
 type branch struct {
@@ -133,6 +140,7 @@ func (r *run) update(change func()) {
 	defer r.mu.Unlock()
 	change()
 	r.schedule()
+	r.reportStop()
 }
 
 // schedule lets the next branch execute or, while the function is idle, applies the replay rules.
@@ -242,7 +250,7 @@ func (r *run) spawn(parent *branch, source any, fn func() error) *node {
 
 func (r *run) own(b *branch, n *node) {
 	if b != r.root {
-		b.started = append(b.started, n)
+		b.started, n.owner = append(b.started, n), b
 	}
 }
 

@@ -49,6 +49,20 @@ func (c *Context) RunID() string { return c.run.invocation.RunID }
 // Traceparent returns the submission's W3C trace context, or "".
 func (c *Context) Traceparent() string { return c.run.invocation.Traceparent }
 
+// Attempt returns 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start.
+func (c *Context) Attempt() int {
+	c.run.mu.Lock()
+	defer c.run.mu.Unlock()
+	return c.run.attempt
+}
+
+// IsLastAttempt reports whether the run fails for good when this attempt fails. Like Attempt, it differs on replay.
+func (c *Context) IsLastAttempt() bool {
+	c.run.mu.Lock()
+	defer c.run.mu.Unlock()
+	return c.run.attempt >= c.run.maxAttempts
+}
+
 // Replaying reports whether this code has executed before. Use it only to suppress repeated log lines or metrics.
 func (c *Context) Replaying() bool { return c.run.repeating() }
 

@@ -87,8 +87,10 @@ func (r *run) work() {
 		r.commit(&wire.Decision{Decision: "continue", Keep: true})
 	case len(r.journal.unsaved) > 0:
 		r.commit(nil) // earlier results are durable before another step starts
+	case idle && r.lingers():
+		r.commit(&wire.Decision{Decision: "continue", Keep: true}) // the pod resumes it once that attempt has stopped
 	default:
-		if !r.draining {
+		if !r.draining && !r.lingers() {
 			r.startSteps(due)
 		}
 		if wakeMS != 0 && wakeMS != r.timerMS {
@@ -185,11 +187,25 @@ func (r *run) end() {
 	}
 }
 
+// withdraw returns the calls of losing branches that the pod has not been told about.
+func (r *run) withdraw() (names []string) {
+	for name, call := range r.calls {
+		if !call.withdrawn && call.unwantedCall() && len(names) < maxWaitedOperations {
+			call.withdrawn, names = true, append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // commit sends the decision, or only a save if it is nil or the unsaved work needs several commits.
 func (r *run) commit(decision *wire.Decision) {
 	r.unfollowed = nil
 	batch := r.journal.take()
 	batch.Listen = r.listen()
+	if r.races > 0 && len(r.journal.unsaved) == 0 {
+		batch.Withdraw = r.withdraw()
+	}
 	if len(batch.Journal) > 0 {
 		r.progressedAt = time.Now()
 	}
@@ -227,7 +243,9 @@ func (r *run) succeed() {
 		return
 	}
 	r.ending = &wire.Decision{Decision: "succeed", Output: r.output}
-	r.cancelSteps()
+	for a := range r.steps.running {
+		r.stopAttempt(a) // a success does not wait for steps that it no longer needs
+	}
 }
 
 func (r *run) fail(v verdict) {
@@ -337,6 +355,7 @@ func (r *run) reportUnawaited() {
 		}
 		what := fmt.Sprintf("%s %q", action.kind, action.name)
 		switch operation := r.operations[action.name]; {
+		case operation.Status == "cancelled" && action.unwantedCall():
 		case action.intent != nil && operation.Settled() && operation.Status != "succeeded":
 			report(action, what, "failed: "+operationError(operation))
 		case action.kind == "step" && action.err != nil:

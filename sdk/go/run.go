@@ -77,10 +77,13 @@ type run struct {
 	// The invocation.
 	send         wire.Send // set while the pod holds the lease
 	epoch        int64
+	attempt      int
+	maxAttempts  int
 	timeout      time.Duration
 	saving       bool
 	draining     bool
-	timerMS      int64 // the invocation's timer in the pod
+	stopped      func() // tells the pod that nothing lingers
+	timerMS      int64  // the invocation's timer in the pod
 	keepalive    *time.Timer
 	savedAt      time.Time // when the pod last restarted the task's timeout
 	progressedAt time.Time // when the journal last grew
@@ -127,6 +130,8 @@ func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 func (r *run) open(start *wire.Context, timeout, age time.Duration, send wire.Send) {
 	r.update(func() {
 		r.send, r.epoch, r.timeout, r.timerMS, r.draining = send, start.Epoch, timeout, 0, false
+		r.attempt, r.maxAttempts = start.Failures+1, cmp.Or(start.MaxAttempts, 3)
+		clear(r.steps.lingering) // the pod has waited for them
 		r.clockMS, r.clockRead = start.Now.Add(age).UnixMilli(), time.Now()
 		r.savedAt = r.clockRead.Add(-age)
 		r.listener.committed(0)

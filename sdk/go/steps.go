@@ -97,11 +97,14 @@ type attempt struct {
 	cancel context.CancelFunc
 	timer  *time.Timer
 	began  time.Time
+
+	returned bool // its function has
 }
 
 type steps struct {
-	queued  []*step
-	running map[*attempt]bool
+	queued    []*step
+	running   map[*attempt]bool
+	lingering map[*attempt]bool // abandoned, but still executing
 }
 
 // dueSteps returns the steps that may start now, and the time of the next retry or 0.
@@ -169,6 +172,8 @@ func (r *run) attemptEnded(a *attempt, value string, err error) {
 		outcome = classify(err, a.source)
 	}
 	r.update(func() {
+		a.returned = true
+		delete(r.steps.lingering, a)
 		switch {
 		case err != nil && a.opts.Timeout > 0 && errors.Is(a.ctx.Err(), context.DeadlineExceeded):
 			r.expire(a)
@@ -192,7 +197,7 @@ func (r *run) stopAttempt(a *attempt) bool {
 
 func (r *run) cancelSteps() {
 	for a := range r.steps.running {
-		r.stopAttempt(a)
+		r.abandon(a)
 	}
 }
 
@@ -208,7 +213,7 @@ func (r *run) expire(a *attempt) {
 		}
 		reason, limit = "timeout", "the task's timeout of "+r.timeout.String()
 	}
-	r.stopAttempt(a)
+	r.abandon(a)
 	r.attemptFailed(a, verdict{failure: Failure{
 		Reason: reason, Type: timeoutType, Detail: timeoutType + ": no result within " + limit, Traceback: location(a.source),
 	}})

@@ -240,7 +240,12 @@ func (w *worker) receive(id, verb string, body []byte) error {
 	case verb == "deliver":
 		r.Deliver(&message.News)
 	default:
-		r.Stop()
+		r.update(func() {
+			if r.send != nil { // otherwise its decision has crossed the stop
+				r.close()
+				r.whenStopped(func() { w.send(id, "stopped", struct{}{}) })
+			}
+		})
 	}
 	return nil
 }
@@ -292,6 +297,10 @@ func (w *worker) start(id string, start *wire.Context, timeout, age time.Duratio
 	r.open(start, timeout, age, func(verb string, body any) {
 		if verb == "decide" {
 			w.release(id, r, body.(*wire.Decision).Keep)
+			if r.lingers() {
+				w.send(id, "lingering", struct{}{})
+				defer r.whenStopped(func() { w.send(id, "stopped", struct{}{}) })
+			}
 		}
 		w.send(id, verb, body)
 	})

@@ -8,6 +8,7 @@ from guards_failover import FAILOVER
 from guards_approval import APPROVAL
 from guards_effects import EFFECTS
 from guards_intake import INTAKE
+from guards_attempts import ATTEMPTS
 from guards_ledger import LEDGER
 from guards_mailbox import MAILBOX
 from guards_pod import POD
@@ -131,5 +132,6 @@ LISTED = (
 )
 
 GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
+GUARDS += ATTEMPTS
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

@@ -160,6 +160,7 @@ class Database:
         mailbox = [wrap(item.pop("mailbox", None), "jsonb") for item in plain]
         listen = [item.pop("listen", None) for item in plain]
         open_waits = [wrap(item.pop("open_waits", None), "jsonb") for item in plain]
+        withdraw = [item.pop("withdraw", None) for item in plain]
         parameters = arrays(COMMIT_ITEM, plain)
         intents = [dict(part) for _, part in groups["i"]]
         claim_ms = [part.pop("claim_ms", None) for part in intents]
@@ -177,6 +178,7 @@ class Database:
             parameters["p_open_waits"] = (open_waits, "jsonb[]")
         return self.call("commit_step", **parameters, p_dispatcher=(dispatcher, "text"),
                          p_stay=(stay, "boolean[]"), p_listen=(listen, "text[]"), p_mailbox=(mailbox, "jsonb[]"),
+                         p_withdraw=(withdraw, "text[]"),
                          p_i_claim_ms=(claim_ms, "bigint[]"))
 
     def dispatch(self, owner, *operation_ids, token=None, ttl_ms=60000, limit=10, tools=None, verb="claim_operations"):

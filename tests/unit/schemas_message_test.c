@@ -129,20 +129,20 @@ static void defaults(void **state)
     assert_string_equal(m.input.p, "{}");
     assert_true(json_is(m.input_value, JSON_OBJECT));
     assert_string_equal(m.labels.p, "{}");
-    assert_int_equal(m.max_attempts, 3);
+    assert_int_equal(m.max_attempts, 0);
     assert_int_equal(m.priority, 0);
     assert_false(m.cancel_previous || m.allow_unsettled || m.has_deadline || m.has_not_before ||
                  m.has_run);
     assert_false(m.own_key);
     assert_string_equal(m.request_key.p, "kafka:c1/holdfast.tasks/3/41/1796117400123");
     assert_string_equal(m.source.p, "holdfast.tasks/3/41/1796117400123");
-    assert_string_equal(
-        message_record(&m, arena).p,
+    assert_null(strstr(message_record(&m, arena).p, "max_attempts"));
+    const struct span digested = SPAN_LIT(
         "{\"allow_unsettled\":false,\"handler\":\"plan\",\"input\":{},\"labels\":{},\"max_"
         "attempts\":3,"
         "\"on_active\":\"reject\",\"priority\":0,\"task_id\":\"t1\",\"tenant_id\":\"default\","
         "\"type\":\"submit\"}");
-    assert_string_equal(m.digest.p, digest_bytes(message_record(&m, arena)).text);
+    assert_string_equal(m.digest.p, digest_bytes(digested).text);
 }
 
 static void fields_are_carried(void **state)
@@ -470,7 +470,7 @@ static void the_page_says_the_same(void **state)
         arena_printf(arena, "| `labels` | %d labels, keys %d characters, values %d bytes |",
                      MESSAGE_MAX_LABELS, MESSAGE_MAX_LABEL_KEY, MESSAGE_MAX_LABEL_VALUE),
         arena_printf(arena, "| `priority` | %d to %d,", MESSAGE_MIN_PRIORITY, MESSAGE_MAX_PRIORITY),
-        arena_printf(arena, "| 1 to %d, default %d |", MESSAGE_MAX_ATTEMPTS,
+        arena_printf(arena, "| 1 to %d, default %d ", MESSAGE_MAX_ATTEMPTS,
                      MESSAGE_DEFAULT_ATTEMPTS),
     };
     for (size_t i = 0; i < COUNT_OF(limits); i++)

@@ -36,6 +36,8 @@ export class Action<T = unknown> implements Handle<T> {
   /** Its start was found in the journal. */
   recorded = false;
   detached = false;
+  /** The pod was asked to cancel it if it waits for approval. */
+  withdrawn = false;
   /** It lost a race. */
   abandoned = false;
   /** Set if it is a signal wait that lost a race. A handler alone then does not consume a signal. */

@@ -28,6 +28,15 @@ export interface Schema<T> {
   parse(value: unknown): T;
 }
 
+/** The input of a task that `onFailure` names. */
+export interface FailedRun<In = unknown> {
+  task_id: string;
+  run_id: string;
+  handler: string;
+  input: In;
+  failure: { reason: string; detail?: string; [field: string]: unknown };
+}
+
 export interface TaskOptions<In> {
   input?: Schema<In>;
   /** How long the task may execute without recording anything. */
@@ -39,6 +48,10 @@ export interface TaskOptions<In> {
   rateBurst?: number;
   retryMs?: number;
   retryMaxMs?: number;
+  /** Default 3. A submission may set its own. */
+  maxAttempts?: number;
+  /** A task that starts with a FailedRun when a run of this one has failed for good. */
+  onFailure?: { name: string } | string;
   onDiverged?: "fail" | "wait";
   /** When the calls that succeeded are compensated, newest first. Default "never". */
   rollbackOn?: "never" | "cancel" | "failure" | "cancel_or_failure";
@@ -160,6 +173,7 @@ export class App {
   task<In, Out>(name: string, options: TaskOptions<In>, run: Task<In, Out>["run"]): Task<In, Out>;
   task(name: string, ...args: [Task["run"]] | [TaskOptions<unknown>, Task["run"]]): Task {
     const [{ input, timeout, ...options }, run] = args.length === 2 ? args : [{}, args[0]];
+    if (typeof options.onFailure === "object") options.onFailure = options.onFailure.name;
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
     return add(this.tasks, { name, run, input, middleware: this.wrappers, options: declared });
   }

@@ -62,6 +62,16 @@ export class Context {
     this.traceparent = run.context.traceparent;
   }
 
+  /** 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start. */
+  get attempt(): number {
+    return (this.run.context.failures ?? 0) + 1;
+  }
+
+  /** True if the run fails for good when this attempt fails. Like `attempt`, it differs on replay. */
+  get isLastAttempt(): boolean {
+    return this.attempt >= (this.run.context.max_attempts ?? 3);
+  }
+
   /** True while recorded work is being replayed. Use it only to suppress repeated log lines. */
   get replaying(): boolean {
     return this.run.journal.replaying;

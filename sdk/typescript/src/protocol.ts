@@ -86,6 +86,7 @@ export interface StepContext {
   since_epoch?: number;
   revision: number;
   failures: number;
+  max_attempts?: number;
   now: string;
   as_of?: string;
   masked?: boolean;
@@ -119,6 +120,7 @@ export interface Batch {
   publish?: Publication[];
   consume?: string[];
   listen?: string[];
+  withdraw?: string[];
   checkpoint?: { $state: unknown };
 }
 

@@ -20,6 +20,7 @@ import { EventWaits } from "./event-waits.js";
 import { Foreign } from "./foreign.js";
 import { Journal, type Loaded, MAX_BATCH_BYTES, PATCH, sizeOf } from "./journal.js";
 import { checked, parse, parseChecked, stringify, unescape } from "./json.js";
+import { Lingering } from "./lingering.js";
 import { plainOutput } from "./output.js";
 import type {
   Batch,
@@ -82,6 +83,7 @@ export class Run {
   readonly journal: Journal;
   readonly actions = new Map<string, Action>();
   readonly strands = new Strands();
+  readonly lingering = new Lingering(() => this.touch());
   races = 0;
   /** Steps with an undo. */
   readonly undoable: Action[] = [];
@@ -139,6 +141,9 @@ export class Run {
   private overlapped = false;
   private skippedTimers = 0;
   private ending?: Decision;
+  private execution?: Promise<void>;
+  /** Reports that a stopped function awaits an action. */
+  private suspended?: () => void;
   /** Set while the pod holds the lease. */
   private send?: Send;
   private saving = false;
@@ -166,7 +171,7 @@ export class Run {
     );
     this.caughtUp = Boolean(context.failures) || !context.journal?.some((row) => row.run_id === context.run_id);
     this.failedBefore = context.journal?.some((row) => row.entries.some(({ type }) => type === "reset")) ?? false;
-    queueMicrotask(() => void this.execute(body));
+    queueMicrotask(() => void (this.execution = this.execute(body)));
   }
 
   // Messages from the pod.
@@ -175,6 +180,8 @@ export class Run {
     this.context = { ...this.context, ...context };
     this.send = send;
     this.timerMs = Infinity;
+    this.draining = false;
+    this.lingering.forget(); // the pod has waited for it
     this.clockMs = Date.parse(context.now);
     this.received = this.savedAt = performance.now() - ageMs;
     this.events.committed(0);
@@ -217,6 +224,15 @@ export class Run {
     this.foreign.close();
     this.steps.cancel();
     this.release();
+  }
+
+  /** Closes the run at the pod's request, and calls `stopped` once none of its code is executing. */
+  stop(stopped: () => void): void {
+    // A function that awaits an action never continues. Any other runs until it ends or awaits one.
+    if (this.execution && !this.ending && !this.isAwaiting())
+      this.lingering.add(Promise.race([this.execution, new Promise<void>((resolve) => (this.suspended = resolve))]));
+    this.close();
+    this.lingering.whenOver(stopped);
   }
 
   // Requests from the task function.
@@ -362,6 +378,7 @@ export class Run {
       return waiter.wake();
     }
     action.waiters.add(waiter);
+    this.suspended?.();
     this.awaited.add(action);
     if ((this.released || this.closed) && this.repeatedCancels++ < MAX_REPEATED_CANCELS) this.cancel(action, waiter);
     this.touch();
@@ -431,7 +448,7 @@ export class Run {
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);
     }
-    this.steps.cancel();
+    this.steps.cancel(this.ending?.decision !== "succeed"); // a success does not wait for steps that it no longer needs
     this.touch();
   }
 
@@ -500,6 +517,7 @@ export class Run {
   private reportUnawaited(): void {
     for (const action of this.actions.values()) {
       if (action.observed || action.detached) continue;
+      if (this.operations.get(action.name)?.status === "cancelled" && this.isUnwantedCall(action)) continue;
       const failure = action.intent ? this.callResult(action.name)?.error : action.error?.message;
       const unfinished = action.kind === "step" && !action.done && this.isWanted(action);
       if (!failure && !unfinished) continue;
@@ -798,8 +816,10 @@ export class Run {
     } else if (this.journal.unsaved.length) {
       // Earlier results are durable before another step starts.
       if (awaiting || due.length || !this.unfollowed.length) this.commit();
+    } else if (idle && due.length && this.lingering.any) {
+      this.commit({ decision: "continue", keep: true }); // the pod resumes it once that attempt has stopped
     } else {
-      if (!this.draining) for (const step of due) void steps.start(step);
+      if (!this.draining && !this.lingering.any) for (const step of due) steps.start(step);
       this.tellPod(earliest(times));
     }
   }
@@ -915,6 +935,19 @@ export class Run {
     else this.commit({ ...ending, detach: this.operationIds(unsettled) });
   }
 
+  /** True for a call or child that a losing branch started, unless it is detached or other code awaits it. */
+  private isUnwantedCall(action: Action): boolean {
+    return action.intent !== undefined && !action.detached && isLost(action.owner) && !this.isAwaited(action);
+  }
+
+  /** Returns the calls of losing branches that the pod has not been told about. */
+  private takeWithdrawals(): string[] {
+    const calls = [...this.calls].filter((call) => !call.withdrawn && this.isUnwantedCall(call));
+    calls.length = Math.min(calls.length, MAX_WAITED_OPERATIONS);
+    for (const call of calls) call.withdrawn = true;
+    return calls.map(({ name }) => name);
+  }
+
   /** Sends the decision, or only a save if there is none or the unsaved work needs several commits. */
   private commit(decision?: Decision): void {
     this.unfollowed.length = 0;
@@ -922,6 +955,8 @@ export class Run {
     if (batch.journal) this.progressedAt = performance.now();
     const listen = this.events.listen();
     if (listen.length) batch.listen = listen;
+    const withdraw = this.strands.lostAt && !this.journal.unsaved.length ? this.takeWithdrawals() : [];
+    if (withdraw.length) batch.withdraw = withdraw;
     if (!decision || this.journal.unsaved.length) {
       this.saving = true;
       return this.send!(

@@ -28,6 +28,8 @@ export interface Step {
   /** Has the AsyncLocalStorage values of the code that called ctx.step(). */
   caller: AsyncResource;
   startedAt?: number;
+  /** Settles when the function of the last attempt has ended. */
+  attempt?: Promise<void>;
 }
 
 const DEFAULT_ATTEMPTS = 3;
@@ -81,7 +83,11 @@ export class Steps {
     return scope.run({ origin: originOf(this.run.context, step.action.name), writeChunk }, work);
   }
 
-  async start(step: Step): Promise<void> {
+  start(step: Step): void {
+    step.attempt = this.attempt(step);
+  }
+
+  private async attempt(step: Step): Promise<void> {
     step.startedAt = performance.now();
     const controller = new AbortController();
     const { signal } = controller;
@@ -106,8 +112,13 @@ export class Steps {
     }
   }
 
-  cancel(): void {
-    for (const step of this.running.keys()) this.stop(step).abort();
+  cancel(linger = true): void {
+    for (const step of this.running.keys()) this.abort(step, linger);
+  }
+
+  private abort(step: Step, linger: boolean, reason?: Error): void {
+    this.stop(step).abort(reason);
+    if (linger && step.attempt) this.run.lingering.add(step.attempt);
   }
 
   private stop(step: Step): AbortController {
@@ -130,7 +141,7 @@ export class Steps {
     if (deadline > performance.now() + 1) return void (this.running.get(step)!.timer = this.expireAt(step, deadline));
     const limit = own ? `${step.timeoutMs} ms` : `the task's timeout of ${timeoutMs} ms`;
     const error = new DOMException(`no result within ${limit}`, "TimeoutError");
-    this.stop(step).abort(error);
+    this.abort(step, true, error);
     this.failed(step, error, own ? {} : { reason: "timeout" });
   }
 

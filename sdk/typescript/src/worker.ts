@@ -61,7 +61,7 @@ class Worker {
     } else if (verb === "deliver") {
       this.active.get(id)?.deliver(body);
     } else if (verb === "stop") {
-      this.active.get(id)?.close();
+      this.active.get(id)?.stop(() => this.send(id, "stopped", {}));
       this.active.delete(id);
     } else if (TOOL_VERBS.includes(verb)) {
       const answered = scope.run({ origin: originOf(body) }, answer, this.app.tools.get(body.tool)!, verb, body);
@@ -97,7 +97,10 @@ class Worker {
     this.active.set(id, run);
     const reply: Parameters<Run["resume"]>[1] = (verb, body) => {
       const incompatible = run.inputRejected && verb === "decide" && body.decision === "fail";
+      const lingering = verb === "decide" && run.lingering.any;
+      if (lingering) this.send(id, "lingering", {});
       this.send(id, verb, incompatible ? { ...body, incompatible } : body);
+      if (lingering) run.lingering.whenOver(() => this.send(id, "stopped", {}));
       if (verb !== "decide") return;
       this.active.delete(id);
       if (!run.closed) this.parked.set(context.run_id, { run, since: performance.now() });

@@ -122,6 +122,9 @@ def act(db, world, verb, target):
         [answer] = getattr(db, verb)(run_id=run_id)
         assert answer.outcome == {"retry": "created", "cancel": "cancelled"}[verb]
         warnings += [name(db, run_id)] if getattr(answer, "warning", None) else []
+        held = "SELECT l.* FROM @schema@.worker_leases l JOIN @schema@.agent_runs r USING (run_id)"
+        for stopped in db.sql(held + " WHERE r.status = 'cancelled' AND l.owner IS NOT NULL"):
+            db.release({"run_id": stopped.run_id, "owner": stopped.owner, "epoch": stopped.epoch})
         started += claim(db)
     for run in started:
         if db.run(run.run_id).status == "running" and run.handler != "parent":

@@ -41,6 +41,9 @@ BEGIN
               x.status = 'dispatching', x.operation_id LIMIT 1;
     IF NOT FOUND THEN
         RETURN NULL;
+    ELSIF o.priority IS NULL AND o.approval IS NULL AND o.status = 'prepared' THEN
+        RETURN @schema@.wait_reason('paused', format('Step %s has not started, because the handler is paused.', o.step_id),
+            'Resume it with holdfast handler resume ' || (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = o.run_id));
     ELSIF o.tool_name = 'holdfast.task' AND o.approval IS DISTINCT FROM 'pending' THEN
         RETURN @schema@.wait_reason('child', format('Step %s is waiting for child task %s.', o.step_id, coalesce(o.remote_id, 'creation')),
                                     'Inspect the child with holdfast show.');

@@ -71,6 +71,8 @@ BEGIN
         UPDATE @schema@.tool_operations x SET approval = NULL, priority = h.priority, updated_at = p_t WHERE x.operation_id = o.operation_id;
         INSERT INTO @schema@.operation_evidence (at, operation_id, kind) SELECT p_t, o.operation_id, 'hold_ended' WHERE NOT h.quiet;
         PERFORM @schema@.request_approvals(p_t, ARRAY[o.operation_id]), @schema@.queue_child(o);
+        PERFORM @schema@.pause_calls(ARRAY[o.operation_id]) FROM @schema@.handler_limits m
+        WHERE m.paused AND m.handler = (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = h.run_id);
         v_followups := v_followups OR o.tool_name = 'holdfast.task';
     END LOOP;
     RETURN v_followups;

@@ -62,6 +62,7 @@ BEGIN
                    WHEN o.status = 'dispatching' OR (p_which = 'again' AND o.query_until > t) THEN 'busy'
                    WHEN p_operation_ids IS NOT NULL AND NOT coalesce(i.id = ANY (v_locked), false) THEN 'busy'
                    WHEN o.approval <> 'approved' THEN 'not_ready'
+                   WHEN o.approval IS NULL AND o.priority IS NULL THEN 'not_ready' -- its handler is paused
                    -- Queued before its tool required approval; the sweep will request it.
                    WHEN o.approval IS NULL AND o.attempts = o.attempts_not_sent
                         AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name OFFSET 0) THEN 'not_ready'

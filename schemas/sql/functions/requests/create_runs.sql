@@ -1,3 +1,11 @@
+-- default_attempts: max_attempts for a submission that has none. Internal.
+CREATE OR REPLACE FUNCTION @schema@.default_attempts(p_handler text) RETURNS integer
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN coalesce((SELECT @schema@.declared(g.declaration, 'max_attempts') FROM @schema@.registry g
+                     WHERE g.kind = 'handler' AND g.name = p_handler), 3);
+END $$;
+
 -- create_runs: new runs of tasks whose locks the caller holds, all in one transaction: run, data, lease, the task's
 -- active run, and the row in ready or timers. Internal, for submit and retry.
 -- Parallel arrays, in order of run_id or not. p_first: NULL for a submission, else the head of the chain.
@@ -23,7 +31,8 @@ BEGIN
     INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, first_run_id,
                                      prev_run_id, fresh, wait_mode, wait_until, created_at, updated_at, inline_created,
                                      status, revision, attempts, commit_epoch, started_at, started_by)
-    SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0), coalesce(p_max_attempts[n], 3),
+    SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0),
+           coalesce(p_max_attempts[n], @schema@.default_attempts(p_handlers[n])),
            p_deadlines[n], coalesce(p_first[n], p_run_ids[n]), p_prev[n], coalesce(p_fresh[n], false),
            CASE WHEN p_not_before[n] > p_t THEN 'none' END, CASE WHEN p_not_before[n] > p_t THEN p_not_before[n] END, p_t, p_t,
            p_details[n] IS NULL, CASE WHEN leased THEN 'running' ELSE 'pending' END, leased::integer, coalesce(p_attempts[n], 0),

@@ -51,7 +51,7 @@ END $$;
 -- Locks: the task, until the caller's transaction ends.
 CREATE OR REPLACE FUNCTION @iface@.enqueue(handler text, input jsonb DEFAULT '{}', task_id text DEFAULT NULL,
     tenant_id text DEFAULT 'default', priority integer DEFAULT 0, not_before timestamptz DEFAULT NULL,
-    deadline timestamptz DEFAULT NULL, max_attempts integer DEFAULT 3, concurrency_key text DEFAULT NULL,
+    deadline timestamptz DEFAULT NULL, max_attempts integer DEFAULT NULL, concurrency_key text DEFAULT NULL,
     concurrency_limit integer DEFAULT NULL, labels jsonb DEFAULT NULL, traceparent text DEFAULT NULL) RETURNS uuid
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp

@@ -1,4 +1,4 @@
--- task_family: a task and the child tasks below it, sorted. Children share their parent's tenant. Internal.
+-- task_family: a task and the child tasks and failure hooks below it, sorted. They share their parent's tenant. Internal.
 CREATE OR REPLACE FUNCTION @schema@.task_family(p_tenant text, p_task text) RETURNS text[]
 LANGUAGE sql STABLE AS $$
     WITH RECURSIVE family(task_id) AS (
@@ -6,7 +6,10 @@ LANGUAGE sql STABLE AS $$
         UNION
         SELECT (SELECT y.task_id FROM @schema@.agent_runs y WHERE y.run_id = c.run_id) FROM family f
          CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.agent_runs x WHERE x.tenant_id = p_tenant AND x.task_id = f.task_id OFFSET 0) r
-         CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = r.run_id OFFSET 0) c)
+         CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = r.run_id
+                             UNION ALL
+                             SELECT x.active_run_id FROM @schema@.agent_tasks x
+                             WHERE x.tenant_id = p_tenant AND x.task_id = @schema@.hook_task_id(r.run_id) OFFSET 0) c)
     SELECT array_agg(f.task_id ORDER BY f.task_id) FROM family f
 $$;
 

@@ -17,6 +17,8 @@ LANGUAGE sql STABLE AS $$
                WHEN bool_or(o.unsettled) THEN 'unsettled'
                WHEN bool_or((SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = r.run_id)) THEN 'unsettled'
                WHEN bool_or(o.child_active) THEN 'active'
+               WHEN bool_or(r.status = 'failed' AND r.run_id::text IN (
+                   SELECT split_part(f.subject, ' ', 1) FROM @schema@.followups f WHERE f.kind = 'failure_hook')) THEN 'active'
                WHEN bool_or(@schema@.holds_signals(r)) THEN 'signals'
                WHEN max(greatest(r.updated_at, o.changed_at)) >= p_before THEN 'recent' END
       FROM @schema@.runs_of_chains(p_chains) r

@@ -36,6 +36,7 @@ BEGIN
     END IF;
     v_followups := @schema@.runs_ended(h.run_ids) IS TRUE;
     IF 'failed' = ANY (p_end) THEN
+        v_followups := @schema@.queue_failure_hooks(h.run_ids) OR v_followups;
         v_followups := @schema@.start_declared_rollbacks(t, h.run_ids) OR v_followups;
     END IF;
     UPDATE @schema@.run_data d

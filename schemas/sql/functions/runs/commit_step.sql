@@ -16,6 +16,7 @@
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
 --   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
 --                             rewind_signals() and close_mailboxes()
+--   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
 --   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
 --   p_s_*  consumed signals. Each row names its item by its 1-based position in the batch.
@@ -31,7 +32,7 @@
 --   revision_conflict checkpoint has the stored state
 --   intent_conflict, effect_in_doubt, open_operations, event_too_large
 -- code: changed_request for an intent_conflict in which a retry changes the request of a call that succeeded;
---       paused for an ok item whose handler is paused, so that its holder starts nothing more;
+--       paused for an ok item whose handler is paused, so that its holder starts nothing more (its new calls wait);
 --       next_run if waiting signals have started the task's next run, whose ID is in detail.
 -- adopted: intents that an earlier run of the submission has answered; they are not sent.
 -- claimed, claimed_at, timeline: the intents that the caller now has to send, and when and on which timeline they were claimed.
@@ -55,7 +56,8 @@ CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_stay boolean[] DEFAULT NULL, p_i_claim_ms bigint[] DEFAULT NULL, p_dispatcher text DEFAULT NULL,
     p_listen text[] DEFAULT NULL,
     p_open_waits jsonb[] DEFAULT NULL,
-    p_mailbox jsonb[] DEFAULT NULL)
+    p_mailbox jsonb[] DEFAULT NULL,
+    p_withdraw text[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
     code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
@@ -99,6 +101,7 @@ DECLARE
     v_claimed   text[];           -- by intent: the owner of its claim
     v_to_approve integer[];       -- the intents whose tool needs approval
     v_held      integer[];        -- the intents that may repeat an effect of an earlier run
+    v_paused    integer[];        -- the intents whose handler is paused
     v_own_waits boolean := p_w_item = p_i_item AND p_w_operation_id = p_i_operation_id;
 BEGIN
     IF (cardinality(p_i_item) + cardinality(p_i_operation_id) + cardinality(p_i_step) + cardinality(p_i_version)
@@ -197,7 +200,7 @@ BEGIN
         ELSIF v_waits[n] AND p_stay[n] AND p_retry_ms[n] IS NULL AND v_gate_open AND f.o_may_stay[n] THEN
             v_live[n] := true;
             -- A wait for nothing but calls that this commit has just registered cannot be over.
-            IF (v_own_waits AND i.o_ordinary AND num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n]) = 0) IS NOT TRUE THEN
+            IF (v_own_waits AND i.o_ordinary AND num_nonnulls(p_wait_signal[n], p_wait_until[n], p_wait_ms[n], p_withdraw[n]) = 0) IS NOT TRUE THEN
                 v_listening := v_listening || p_run_ids[n];
             END IF;
             CONTINUE;
@@ -257,7 +260,13 @@ BEGIN
                                                p_i_declaration, p_i_compensates, i.o_verdict, i.o_adopted);
             v_to_approve := v_to_approve || v_held;
         END IF;
+        IF true = ANY (f.o_paused) THEN
+            v_paused := ARRAY(SELECT g.n FROM generate_series(1, cardinality(p_i_item)) AS g(n) WHERE f.o_paused[p_i_item[g.n]]);
+        END IF;
         IF v_claims AND v_gate_open THEN
+            FOR n IN 1 .. coalesce(cardinality(v_paused), 0) LOOP
+                p_i_claim_ms[v_paused[n]] := 0;
+            END LOOP;
             FOR n IN 1 .. coalesce(cardinality(v_to_approve), 0) LOOP
                 p_i_claim_ms[v_to_approve[n]] := 0;
             END LOOP;
@@ -275,6 +284,14 @@ BEGIN
             PERFORM @schema@.request_approvals(t, array_agg(p_i_operation_id[k.n])) FROM unnest(v_to_approve) AS k(n)
             WHERE i.o_verdict[k.n] = 'new' AND v_write[p_i_item[k.n]] AND v_end[p_i_item[k.n]] IS NULL;
         END IF;
+        IF v_paused IS NOT NULL THEN
+            PERFORM @schema@.pause_calls(array_agg(p_i_operation_id[k.n])) FROM unnest(v_paused) AS k(n)
+            WHERE i.o_verdict[k.n] = 'new' AND v_write[p_i_item[k.n]] AND v_end[p_i_item[k.n]] IS NULL;
+        END IF;
+    END IF;
+    IF num_nonnulls(VARIADIC p_withdraw) > 0 THEN
+        PERFORM @schema@.withdraw_calls(t, array_agg(p_run_ids[k.n]), array_agg(p_withdraw[k.n]))
+        FROM unnest(v_ok) AS k(n) WHERE p_withdraw[k.n] IS NOT NULL AND v_end[k.n] IS NULL;
     END IF;
     IF cardinality(p_d_item) > 0 THEN
         UPDATE @schema@.tool_operations o SET detached = true, updated_at = t

@@ -37,6 +37,7 @@ BEGIN
     UPDATE @schema@.run_data d SET failure = @schema@.system_failure(u.reason)
     FROM unnest(p_run_ids, p_reasons) AS u(run_id, reason) WHERE d.run_id = u.run_id;
 
+    PERFORM @schema@.queue_failure_hooks(p_run_ids);
     PERFORM @schema@.cancel_open(p_t, p_run_ids);
     PERFORM @schema@.runs_ended(p_run_ids), @schema@.start_declared_rollbacks(p_t, p_run_ids);
 

@@ -8,9 +8,12 @@
 --           nothing was refused, so none is kept);
 --           terminal (the run has ended: this is how a cancellation reaches its handler);
 --           deadline (the run's deadline has passed: not extended).
+-- p_until_stopped: a valid lease is extended also with terminal and deadline. The caller releases it once the attempt has stopped;
+-- until then the run keeps its concurrency key.
 -- Errors: 22023, 25001.
 -- Locks: leases (SKIP LOCKED). Tables: control, worker_leases, agent_runs, refusals.
-CREATE OR REPLACE FUNCTION @iface@.renew(p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_ttl_ms bigint)
+CREATE OR REPLACE FUNCTION @iface@.renew(p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_ttl_ms bigint,
+    p_until_stopped boolean DEFAULT false)
 RETURNS TABLE (item integer, outcome text, current_epoch bigint, status text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -41,9 +44,9 @@ BEGIN
 
     -- Decide.
     SELECT array_agg(d.outcome), array_agg(d.epoch), array_agg(d.status),
-           array_agg(d.run_id) FILTER (WHERE d.outcome = 'renewed')
+           array_agg(d.run_id) FILTER (WHERE d.outcome = 'renewed' OR (p_until_stopped AND d.outcome IN ('terminal', 'deadline') AND d.valid))
     INTO v_outcomes, v_epochs, v_statuses, v_renew
-    FROM (SELECT i.ord, i.run_id, l.epoch, r.status,
+    FROM (SELECT i.ord, i.run_id, l.epoch, r.status, l.owner = p_owners[i.ord] AND l.expires_at > t AS valid,
                  CASE WHEN l.run_id IS NULL THEN 'lost'
                       WHEN v_got[i.ord] IS NULL THEN 'busy'
                       WHEN l.epoch IS DISTINCT FROM p_epochs[i.ord] THEN 'lost'

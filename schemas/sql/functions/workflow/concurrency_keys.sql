@@ -1,4 +1,5 @@
 -- Concurrency keys. A run with a key is created parked, and holds a slot from its admission until it ends. Internal.
+-- A run that is cancelled while a pod executes it is `stopping`, and keeps the slot until its lease is released or expires.
 
 -- queue_by_key: parks runs that this transaction has just created, in array order. Items without a key are ignored.
 CREATE OR REPLACE FUNCTION @schema@.queue_by_key(p_run_ids uuid[], p_keys text[], p_limits integer[]) RETURNS void
@@ -42,7 +43,7 @@ CREATE OR REPLACE FUNCTION @schema@.admissible(p_tenant text, p_key text) RETURN
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_running bigint := (SELECT count(*) FROM @schema@.keyed_runs k
-                         WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state = 'admitted');
+                         WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state IN ('admitted', 'stopping'));
     w         record;
 BEGIN
     FOR w IN SELECT k.run_id, k.max_running FROM @schema@.keyed_runs k
@@ -54,15 +55,30 @@ BEGIN
     END LOOP;
 END $$;
 
+-- stopping_runs: the ended runs that still occupy a slot of a key.
+CREATE OR REPLACE FUNCTION @schema@.stopping_runs(p_tenant text, p_key text) RETURNS SETOF uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY SELECT k.run_id FROM @schema@.keyed_runs k WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state = 'stopping';
+END $$;
+
 -- admit_keys: applies the locked admit_key follow-ups p_ids. o_done: those that are finished. o_runs: the admitted runs.
--- Locks: one advisory lock, so that two transactions never count the same free slot; runs. Waits for neither.
+-- The follow-up of a key with a stopping run stays, so the end of that lease needs no other trigger.
+-- Locks: one advisory lock, so that two transactions never count the same free slot; leases; runs. Waits for none.
 CREATE OR REPLACE FUNCTION @schema@.admit_keys(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    t timestamptz;
+    t          timestamptz;
+    v_stopping uuid[];
 BEGIN
     IF NOT pg_try_advisory_xact_lock(hashtextextended('@schema@.admit_keys', 0)) THEN
         RETURN;
+    END IF;
+    v_stopping := ARRAY(SELECT @schema@.stopping_runs(f.tenant_id, f.subject) FROM @schema@.followups f WHERE f.id = ANY (p_ids));
+    IF cardinality(v_stopping) > 0 THEN
+        UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (ARRAY(
+            SELECT l.run_id FROM @schema@.worker_leases l
+            WHERE l.run_id = ANY (v_stopping) AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) FOR NO KEY UPDATE SKIP LOCKED));
     END IF;
     o_runs := ARRAY(SELECT @schema@.admissible(k.tenant_id, k.subject)
                     FROM (SELECT DISTINCT f.tenant_id, f.subject FROM @schema@.followups f WHERE f.id = ANY (p_ids)) k);
@@ -77,5 +93,6 @@ BEGIN
     WHERE r.run_id = ANY (o_runs);
     PERFORM @schema@.requeue_pending(o_runs);
     o_done := ARRAY(SELECT f.id FROM @schema@.followups f
-                    WHERE f.id = ANY (p_ids) AND NOT EXISTS (SELECT FROM @schema@.admissible(f.tenant_id, f.subject)));
+                    WHERE f.id = ANY (p_ids) AND NOT EXISTS (SELECT FROM @schema@.admissible(f.tenant_id, f.subject))
+                      AND (cardinality(v_stopping) = 0 OR NOT EXISTS (SELECT FROM @schema@.stopping_runs(f.tenant_id, f.subject))));
 END $$;

@@ -11,7 +11,10 @@ CREATE OR REPLACE FUNCTION @schema@.runs_ended(p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
-    freed AS (UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key)
+    freed AS (UPDATE @schema@.keyed_runs k
+              SET state = CASE WHEN (SELECT l.owner IS NULL FROM @schema@.worker_leases l WHERE l.run_id = k.run_id)
+                               THEN 'ended' ELSE 'stopping' END
+              WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key)
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
     UNION ALL
@@ -56,9 +59,10 @@ END $$;
 -- followups_due: up to p_limit follow-ups and due schedules, and about 8 MB of payloads.              interface; worker
 -- The caller decrypts `value` for from_place, encrypts it for to_place, and passes the row to followups_apply().
 -- run_id is the ID for a run that the follow-up creates.
+-- With field_places, the caller decrypts each field of `value` that it names, and encrypts the whole as the input of run_id.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.followups_due(p_limit integer)
-RETURNS TABLE (id bigint, run_id uuid, value jsonb, from_place text, to_place text)
+RETURNS TABLE (id bigint, run_id uuid, value jsonb, from_place text, to_place text, field_places jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '5s'
@@ -82,7 +86,7 @@ BEGIN
               CROSS JOIN LATERAL (SELECT * FROM @schema@.followups y WHERE y.id = u.id OFFSET 0) x ORDER BY u.n)
              LIMIT v_limit
     LOOP
-        SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL INTO id, run_id, value, from_place, to_place;
+        SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL, NULL INTO id, run_id, value, from_place, to_place, field_places;
         IF f.kind = 'schedule' THEN
             SELECT f.input, 'schedule/' || f.subject, 'run/' || run_id || '/input' INTO value, from_place, to_place;
         ELSIF f.kind = 'start_child' THEN
@@ -90,6 +94,8 @@ BEGIN
                    'run/' || coalesce(q.first_run_id, followups_due.run_id) || '/input' INTO value, from_place, to_place
             FROM @schema@.child_requests(ARRAY[f.id]) q LEFT JOIN @schema@.tool_operations o ON o.operation_id = q.operation_id;
             CONTINUE WHEN NOT FOUND; -- another pod has applied it
+        ELSIF f.kind = 'failure_hook' THEN
+            SELECT h.o_value, h.o_places INTO value, field_places FROM @schema@.hook_input(split_part(f.subject, ' ', 1)::uuid) h;
         ELSIF f.kind = 'encrypt_input' THEN
             value := coalesce((SELECT d.input FROM @schema@.run_data d WHERE d.run_id = f.subject::uuid), 'null');
             from_place := 'run/' || f.subject || '/input';
@@ -135,6 +141,8 @@ BEGIN
         r := @schema@.deliver_events(p_ids);
     WHEN 'next_run' THEN
         r := @schema@.start_next_runs(p_ids, p_run_ids, p_places, p_values);
+    WHEN 'failure_hook' THEN
+        r := @schema@.start_failure_hooks(p_ids, p_run_ids, p_places, p_values);
     WHEN 'rollback' THEN
         r := @schema@.advance_rollbacks(p_ids);
     WHEN 'settle_child' THEN
@@ -209,7 +217,7 @@ BEGIN
              LEFT JOIN @schema@.followups f ON f.id = u.id
              WHERE u.id = ANY (v_locked) AND u.value IS NOT NULL GROUP BY f.kind ORDER BY f.kind
     LOOP
-        CONTINUE WHEN g.kind = 'start_child' AND NOT v_open;
+        CONTINUE WHEN g.kind IN ('start_child', 'failure_hook') AND NOT v_open;
         r := @schema@.apply_isolated(g.kind, g.ids, g.run_ids, g.places, g.payloads);
         v_done := v_done || r.o_done;
         due := due || r.o_runs;

@@ -53,6 +53,7 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS jsonb
 LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
     SELECT to_jsonb(s) - 'input' - 'firing_id' || jsonb_build_object('paused', s.next_at IS NULL,
+               'max_attempts', coalesce(s.max_attempts, @schema@.default_attempts(s.handler)),
                'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = s.last_run_id))
 $$;
 
@@ -96,7 +97,7 @@ BEGIN
     END IF;
     INSERT INTO @schema@.schedules AS s (tenant_id, name, cron, time_zone, handler, input, priority, max_attempts, missed, overlap,
                                          next_at, changed_by)
-    VALUES (p_tenant, p_name, p_cron, v_zone, p_handler, p_input, coalesce(p_priority, 0), coalesce(p_max_attempts, 3),
+    VALUES (p_tenant, p_name, p_cron, v_zone, p_handler, p_input, coalesce(p_priority, 0), p_max_attempts,
             coalesce(p_missed, 'latest'), coalesce(p_overlap, 'allow'), v_next, p_by)
     ON CONFLICT (tenant_id, name) DO UPDATE
     SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,

@@ -15,6 +15,7 @@ type Context struct {
 	Epoch       int64           `json:"epoch"`
 	Revision    int64           `json:"revision"`
 	Failures    int             `json:"failures"`
+	MaxAttempts int             `json:"max_attempts,omitempty"`
 	Now         time.Time       `json:"now"`
 	SinceEpoch  *int64          `json:"since_epoch,omitempty"`
 	Input       json.RawMessage `json:"input"`
@@ -145,13 +146,14 @@ type Decision struct {
 
 // Batch is the work that a decision commits.
 type Batch struct {
-	Journal []*Entry  `json:"journal,omitempty"`
-	Intents []*Intent `json:"intents,omitempty"`
-	Undos   []*Undo   `json:"undos,omitempty"`
-	Events  []Event   `json:"events,omitempty"`
-	Publish []Message `json:"publish,omitempty"`
-	Consume []string  `json:"consume,omitzero"`
-	Listen  []string  `json:"listen,omitempty"`
+	Journal  []*Entry  `json:"journal,omitempty"`
+	Intents  []*Intent `json:"intents,omitempty"`
+	Undos    []*Undo   `json:"undos,omitempty"`
+	Events   []Event   `json:"events,omitempty"`
+	Publish  []Message `json:"publish,omitempty"`
+	Consume  []string  `json:"consume,omitzero"`
+	Listen   []string  `json:"listen,omitempty"`
+	Withdraw []string  `json:"withdraw,omitempty"`
 
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 }

@@ -28,7 +28,7 @@ from .errors import (
     TaskFailed,
 )
 from .hooks import Invocation, Middleware
-from .options import TaskOptions, ToolOptions
+from .options import FailedRun, TaskOptions, ToolOptions
 from .streams import NoReply, StreamEvent
 
 __all__ = [
@@ -44,6 +44,7 @@ __all__ = [
     "Context",
     "Duration",
     "Fail",
+    "FailedRun",
     "Handle",
     "HoldfastError",
     "InvalidSignal",

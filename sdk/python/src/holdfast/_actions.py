@@ -9,6 +9,7 @@ from typing import Any
 
 from . import errors
 from ._annotations import Declared
+from ._lingering import Jobs
 from ._loop import Branch
 from ._values import MAX_RETRY_MS, Duration, Object, milliseconds
 
@@ -53,6 +54,7 @@ class Action:
     recorded: bool = False  # its start was found in the journal
     detached: bool = False
     abandoned: bool = False  # the function has stopped waiting for it
+    withdrawn: bool = False  # the pod was asked to cancel it if it waits for approval
     observed: bool = False  # the function has received the result
     done: bool = False
     value: Any = None
@@ -60,6 +62,11 @@ class Action:
     order: tuple[int, bool, int] = (0, False, 0)  # the result's time in microseconds, whether it is a timer, a sequence
     position: int = 0  # how many actions existed when the function received the result
     waiters: dict[asyncio.Future[None], Branch | None] = field(default_factory=dict)
+
+    @property
+    def unwanted_call(self) -> bool:
+        """True for a call or child that a losing branch started, unless it is detached or other code awaits it."""
+        return bool(self.intent and self.branch and self.branch.lost and not self.waiters and not self.detached)
 
     @property
     def wanted(self) -> bool:
@@ -75,5 +82,6 @@ class Step:
     timeout_ms: int | None
     context: contextvars.Context
     task: asyncio.Task[None] | None = None  # the attempt that is executing
+    threads: Jobs = field(default_factory=Jobs)  # of that attempt
     timer: asyncio.TimerHandle | None = None
     started_at: float = 0.0  # monotonic

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
 from typing import Any, Generic, Self, TypeVar, cast
 
-from . import _arguments, _inputs, _json, _loop, errors
+from . import _arguments, _inputs, _json, _lingering, _loop, errors
 from ._actions import Action, Retry, Step
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -99,6 +99,8 @@ class Run:
         self.mismatch: tuple[Object, str] | None = None  # the first result that did not match its annotation
         self.progressed_at = 0.0  # the monotonic time at which the journal last grew
         self.activity = _loop.Activity(self._advance)
+        self.lingering = _lingering.Lingering(self.activity.touch)
+        self._threads = _lingering.Jobs()  # of the function
         self._steps = Steps(self)
         self._events = EventWaits(self.journal)
         self._names: Counter[str] = Counter()
@@ -137,7 +139,8 @@ class Run:
 
     def resume(self, context: Object, send: Send, age_ms: float = 0) -> None:
         self.context = context if context is self.context else self.context | context
-        self._send, self._timer_ms = send, None
+        self._send, self._timer_ms, self._draining = send, None, False
+        self.lingering.forget()  # the pod has waited for it
         self._clock_ms, self._received = _microseconds(context["now"]) // 1000 + int(age_ms), time.monotonic()
         self._saved_at = time.monotonic() - age_ms / 1000
         self._events.committed(0)
@@ -179,7 +182,8 @@ class Run:
         self._steps.cancel()
         self._steps.queued.clear()
         if self._task:
-            self._task.cancel()
+            if self._task.cancel():
+                self.lingering.add(self._task, self._threads)
             self._task = None
         for action in self._awaited:
             for waiter in action.waiters:
@@ -369,6 +373,7 @@ class Run:
     # The end of the function.
 
     async def _execute(self, body: Callable[["Run"], Awaitable[Any]]) -> None:
+        _lingering.threads.set(self._threads)
         try:
             output = plain("the task's output", await body(self))
         except BaseException as error:  # SystemExit must not end the other runs
@@ -378,7 +383,8 @@ class Run:
             if skipped := self._skipped():
                 self._diverge(skipped)
             self._ending = self._ending or {"decision": "succeed", "output": output}
-        self._steps.cancel()
+        # A success does not wait for the steps that it no longer needs.
+        self._steps.cancel(linger=not self._ending or self._ending["decision"] != "succeed")
         self.activity.touch()
 
     def _skipped(self) -> Object | None:
@@ -442,6 +448,8 @@ class Run:
     def _report_unawaited(self) -> None:
         for action in self.actions.values():
             if action.observed or action.detached:
+                continue
+            if action.unwanted_call and self._status(action.name) == "cancelled":
                 continue
             if action.intent and self._status(action.name) in ("failed_final", "cancelled"):
                 problem = f"failed: {self._call_result(action.name)['error']:.200}"
@@ -670,8 +678,10 @@ class Run:
         elif self.journal.unsaved:
             if self._awaited or due or not self._unfollowed:
                 self._commit(None)  # earlier results are durable before another step starts
+        elif idle and due and self.lingering:
+            self._commit({"decision": "continue", "keep": True})  # the pod resumes it once that attempt has stopped
         else:
-            for step in () if self._draining else due:
+            for step in () if self._draining or self.lingering else due:
                 steps.start(step)
             self._tell_pod(min(times, default=None))
 
@@ -788,6 +798,13 @@ class Run:
         else:
             self._commit({**ending, "detach": [self._operation_id(a) for a in unsettled]})
 
+    def _withdraw(self) -> list[str]:
+        """Return the calls of losing branches that the pod has not been told about."""
+        calls = [a for a in self._calls.values() if a.unwanted_call and not a.withdrawn][:_MAX_WAITED_OPERATIONS]
+        for call in calls:
+            call.withdrawn = True
+        return [call.name for call in calls]
+
     def _commit(self, decision: Object | None) -> None:
         """Send the decision, or only a save if there is none or the unsaved work needs several commits."""
         assert self._send is not None
@@ -797,6 +814,8 @@ class Run:
             self.progressed_at = time.monotonic()
         if listen := self._events.listen(() if self._ending else self._waits.values()):
             batch["listen"] = listen
+        if self.races and not self.journal.unsaved and (withdraw := self._withdraw()):
+            batch["withdraw"] = withdraw
         if decision is None or self.journal.unsaved:
             self._saving = True
             kind = {"decision": "plan", "wait": "none"} if "intents" in batch else {"decision": "continue"}

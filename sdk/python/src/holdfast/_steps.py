@@ -6,7 +6,7 @@ import time
 import weakref
 from typing import TYPE_CHECKING, Any
 
-from . import _live, _logs, _loop, errors
+from . import _lingering, _live, _logs, _loop, errors
 from ._actions import Step, backoff_ms
 from ._values import Object, dumps, encode, encode_result
 
@@ -45,13 +45,21 @@ class Steps:
         self.running.add(step)
         step.started_at = time.monotonic()
         step.context.run(_logs.enter_step, step.action.name)
+        step.threads = _lingering.Jobs()
+        step.context.run(_lingering.threads.set, step.threads)
         step.task = asyncio.create_task(self._attempt(step), context=step.context.copy())
         limit_ms = self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms
         step.timer = asyncio.get_running_loop().call_later(limit_ms / 1000, self._expire, step)
 
-    def cancel(self) -> None:
+    def cancel(self, *, linger: bool = True) -> None:
         for step in list(self.running):
-            self._stop(step).cancel()
+            self._cancel(step, linger=linger)
+
+    def _cancel(self, step: Step, *, linger: bool = True) -> None:
+        task = self._stop(step)
+        task.cancel()
+        if linger:
+            self._run.lingering.add(task, step.threads)
 
     def _stop(self, step: Step) -> asyncio.Task[None]:
         task, step.task = step.task, None
@@ -68,8 +76,7 @@ class Steps:
         if not own and (left := run.progressed_at + run.timeout_ms / 1000 - time.monotonic()) > 0:
             step.timer = asyncio.get_running_loop().call_later(left, self._expire, step)
             return
-        # Does not wait for the attempt, which may be a thread or may ignore the cancellation.
-        self._stop(step).cancel()
+        self._cancel(step)
         limit = f"{step.timeout_ms} ms" if own else f"the task's timeout of {run.timeout_ms} ms"
         self._failed(step, TimeoutError(f"no result within {limit}"), **({} if own else {"reason": "timeout"}))
 

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
+from . import _lingering
+
 _IDLE_SECONDS = 10.0
 
 
@@ -24,6 +26,9 @@ class Threads(ThreadPoolExecutor):  # asyncio accepts no other base class
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         future: Future[Any] = Future()
+        if (jobs := _lingering.threads.get()) is not None:
+            jobs.add(future)
+            future.add_done_callback(jobs.discard)
 
         def job() -> None:
             if future.set_running_or_notify_cancel():

@@ -61,7 +61,9 @@ class Worker:
         elif verb == "deliver" and call_id in self._active:
             self._active[call_id].deliver(body)
         elif verb == "stop" and call_id in self._active:
-            self._active.pop(call_id).close()
+            run = self._active.pop(call_id)
+            run.close()
+            self._report_stop(call_id, run)
         elif verb in _tools.VERBS or verb == "check":
             task = asyncio.create_task(self._invoke(call_id, verb, body))
             self._tools.add(task)
@@ -99,12 +101,20 @@ class Worker:
     def _reply(self, call_id: int, verb: str, body: Object) -> None:
         if body.get("decision") == "fail" and self._active[call_id].input_rejected:
             body = {**body, "incompatible": True}
+        lingering = verb == "decide" and bool(self._active[call_id].lingering)
+        if lingering:
+            self._send(call_id, "lingering", {})
         self._send(call_id, verb, body)
+        if lingering:
+            self._report_stop(call_id, self._active[call_id])
         if verb == "decide" and not (run := self._active.pop(call_id)).closed:
             if replaced := self._parked.pop(run.context["run_id"], None):
                 replaced[0].close()
             self._parked[run.context["run_id"]] = run, time.monotonic()
             self._evict()
+
+    def _report_stop(self, call_id: int, run: Run) -> None:
+        run.lingering.when_over(functools.partial(self._send, call_id, "stopped", {}))
 
     def _evict(self) -> None:
         while self._parked:

@@ -171,6 +171,8 @@ class App:
                 function,
                 without_none(timeout_ms=_optional_ms(timeout)) | dict(options),
             )
+            if isinstance(hook := task.options.get("on_failure"), Task):
+                task.options["on_failure"] = hook.name
             task.exclude_unset = bool(task.options.pop("exclude_unset", False))
             if len(task.signature.parameters) > 1:
                 raise TypeError(

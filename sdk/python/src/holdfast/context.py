@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _annotations, _arguments, _live, _loop, _publish, _race, _undo
+from . import _annotations, _arguments, _lingering, _live, _loop, _publish, _race, _undo
 from ._actions import Action, Retry
 from ._event_waits import EventKey, signal_name
 from ._live import Request
@@ -73,9 +73,19 @@ class _Common:
         return self._run.journal.replaying
 
     @property
+    def attempt(self) -> int:
+        """1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start."""
+        return int(self._run.context.get("failures", 0)) + 1
+
+    @property
+    def is_last_attempt(self) -> bool:
+        """True if the run fails for good when this attempt fails. Like `attempt`, it differs on replay."""
+        return self.attempt >= int(self._run.context.get("max_attempts", 3))
+
+    @property
     def stopped(self) -> bool:
         """True once this execution was cancelled, timed out or moved. Long synchronous steps should poll it."""
-        return self._run.closed
+        return self._run.closed or _lingering.is_abandoned()
 
 
 class Context(_Common):

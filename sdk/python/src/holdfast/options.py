@@ -1,6 +1,19 @@
 """Options of @app.task and @app.tool; see [handler.NAME] and [tool.NAME] in docs/reference/configuration.md."""
 
-from typing import Literal, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
+
+if TYPE_CHECKING:
+    from .app import Task
+
+
+class FailedRun(TypedDict):
+    """The input of a task that `on_failure` names."""
+
+    task_id: str
+    run_id: str
+    handler: str
+    input: Any
+    failure: dict[str, Any]
 
 
 class TaskOptions(TypedDict, total=False):
@@ -12,6 +25,9 @@ class TaskOptions(TypedDict, total=False):
     timeout_ms: int
     retry_ms: int
     retry_max_ms: int
+    max_attempts: int
+    on_failure: "Task[Any, Any] | str"
+    """A task that starts with a FailedRun when a run of this one has failed for good."""
     rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
     signals: Literal["next_decision", "until_waited"]
     on_diverged: Literal["fail", "wait"]

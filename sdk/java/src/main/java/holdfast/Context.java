@@ -31,6 +31,16 @@ public interface Context {
     /** Returns the task's W3C trace context, or null. */
     String traceparent();
 
+    /** Returns 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start. */
+    default int attempt() {
+        return 1;
+    }
+
+    /** Returns whether the run fails for good when this attempt fails. Like {@link #attempt}, it differs on replay. */
+    default boolean isLastAttempt() {
+        return false;
+    }
+
     /** Returns whether recorded work is being replayed. Use it only to suppress repeated log lines. */
     boolean isReplaying();
 

@@ -56,6 +56,21 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("max_concurrency", runs);
     }
 
+    /** Applies to runs whose submission has no limit of its own. Default: 3. */
+    public Task<I, O> maxAttempts(int attempts) {
+        return with("max_attempts", attempts);
+    }
+
+    /** Starts {@code hook} with a {@link FailedRun} when a run of this task has failed for good. */
+    public Task<I, O> onFailure(Task<?, ?> hook) {
+        return onFailure(hook.name());
+    }
+
+    /** The same for a task that another application declares. */
+    public Task<I, O> onFailure(String hook) {
+        return with("on_failure", hook);
+    }
+
     public Task<I, O> rollbackOn(Rollback when) {
         return with("rollback_on", when);
     }

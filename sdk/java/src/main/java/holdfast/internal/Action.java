@@ -23,6 +23,7 @@ final class Action<T> extends Pending<T> {
     Long until; // Unix milliseconds
     boolean recorded; // its start was found in the journal
     boolean abandoned; // the function has stopped waiting for it
+    boolean withdrawn; // the pod was asked to cancel it if it waits for approval
     int position; // how many actions existed when the function received the result
     JsonNode failure;
     String json = "null"; // the result, until it is decoded
@@ -39,6 +40,11 @@ final class Action<T> extends Pending<T> {
     /** False for the work of a losing branch, unless something waits for it again. */
     boolean isWanted() {
         return !waiters.isEmpty() || !(abandoned || owner.isLost());
+    }
+
+    /** True for a call or child that a losing branch started, unless it is detached or other code awaits it. */
+    boolean isUnwantedCall() {
+        return intent != null && owner.lostRace() && waiters.isEmpty() && !detached;
     }
 
     @Override

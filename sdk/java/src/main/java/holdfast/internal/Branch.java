@@ -12,6 +12,7 @@ final class Branch<T> extends Pending<T> {
     final Condition turn;
     Thread thread;
     boolean started;
+    boolean defeated; // in a race
     boolean stopped; // it must unwind
     boolean loose; // it was stopped during its turn, and unwinds beside the others
     int refusals; // how often it has been told to stop
@@ -29,6 +30,11 @@ final class Branch<T> extends Pending<T> {
     /** Returns whether it, or a branch that started it, was stopped. */
     boolean isLost() {
         return stopped || owner != null && owner.isLost();
+    }
+
+    /** Returns whether it, or a branch that started it, lost a race. The end of the function stops the others too. */
+    boolean lostRace() {
+        return defeated || owner != null && owner.lostRace();
     }
 
     @Override

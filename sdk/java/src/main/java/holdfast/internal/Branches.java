@@ -124,6 +124,7 @@ final class Branches {
         while (!todo.isEmpty()) {
             Branch<?> branch = todo.pop();
             var awaited = branch.awaited;
+            branch.defeated = true;
             branch.stopped = true;
             if (!awaited.isEmpty()) {
                 stopWaiting(branch);

@@ -589,7 +589,7 @@ final class Replay {
         Map<Action<?>, String> problems = new LinkedHashMap<>();
         unawaitedSteps.forEach(step -> problems.put(step, "had not finished when the task returned"));
         for (Action<?> action : run.actions.values()) {
-            if (action.observed || action.detached) {
+            if (action.observed || action.detached || action.isUnwantedCall() && status(action.name).equals("cancelled")) {
                 continue;
             } else if (action.intent != null
                     && isSettled(action.name)

@@ -64,6 +64,8 @@ public final class Run {
     final Branches branches = new Branches(this);
     final Steps steps = new Steps(this);
     final EventWaits events;
+    int attempt;
+    int maxAttempts;
     long timeoutMs;
     long progressedAt = Threads.monotonicMs(); // when the journal last grew
     long asOf; // Unix microseconds
@@ -74,6 +76,7 @@ public final class Run {
     private long epoch;
     private boolean saving;
     private boolean draining;
+    private Runnable stopped; // tells the pod that nothing lingers
     private long timerMs; // the invocation's timer in the pod, or 0
     private Future<?> keepalive;
     private long savedAt; // when the pod last restarted the task's timeout
@@ -137,8 +140,12 @@ public final class Run {
             pod = sender;
             LEASED.add(this);
             epoch = context.get("epoch").asLong();
+            attempt = context.path("failures").asInt() + 1;
+            maxAttempts = context.path("max_attempts").asInt(3);
             timeoutMs = taskTimeoutMs;
             timerMs = 0;
+            draining = false;
+            steps.forgetLingering(); // the pod has waited for them
             clockMs = Json.micros(context.get("now")) / 1000 + ageMs;
             clockSetAt = Threads.monotonicMs();
             savedAt = clockSetAt - ageMs;
@@ -178,6 +185,33 @@ public final class Run {
     /** Discards the function. Its threads unwind afterwards. */
     public void close() {
         update(this::shut);
+    }
+
+    /** Discards the function at the pod's request, and calls {@code report} once none of its code is executing. */
+    void stop(Runnable report) {
+        update(() -> {
+            if (pod != null) { // otherwise its decision has crossed the request
+                shut();
+                whenStopped(report);
+            }
+        });
+    }
+
+    boolean succeeded() {
+        return replay.ending != null && replay.ending.has("output");
+    }
+
+    /** Returns whether an interrupted attempt, or the function of a run that has not succeeded, is still executing. */
+    boolean lingers() {
+        return steps.anyLingering() || closed && !succeeded() && branches.count() > 0;
+    }
+
+    /** Needs the lock, and calls {@code report} with it. */
+    void whenStopped(Runnable report) {
+        stopped = lingers() ? report : null;
+        if (stopped == null) {
+            report.run();
+        }
     }
 
     /** Waits a moment for the function's finally blocks. */
@@ -295,6 +329,9 @@ public final class Run {
             }
         }
         branches.proceed();
+        if (stopped != null) {
+            whenStopped(stopped);
+        }
     }
 
     private void work() {
@@ -329,8 +366,10 @@ public final class Run {
             commit(Json.object("decision", "continue", "keep", true));
         } else if (!journal.unsaved.isEmpty()) {
             commit(null); // earlier results are durable before another step starts
+        } else if (!steps.anyRunning() && lingers()) {
+            commit(Json.object("decision", "continue", "keep", true)); // resumed once that attempt has stopped
         } else {
-            if (!draining) {
+            if (!draining && !lingers()) {
                 due.forEach(steps::start);
             }
             setTimers(wakeMs);
@@ -408,6 +447,18 @@ public final class Run {
         }
     }
 
+    /** Returns the calls of losing branches that the pod has not been told about. */
+    private List<String> withdraw() {
+        List<String> names = new ArrayList<>();
+        for (Action<?> call : replay.calls.values()) {
+            if (!call.withdrawn && call.isUnwantedCall() && names.size() < MAX_WAITED_OPERATIONS) {
+                call.withdrawn = true;
+                names.add(call.name);
+            }
+        }
+        return names;
+    }
+
     /** Sends the decision, or only a save if there is none or the unsaved work needs several commits. */
     private void commit(ObjectNode decision) {
         replay.unfollowedPatches.clear();
@@ -418,6 +469,10 @@ public final class Run {
         Set<String> listen = replay.ending == null ? events.listen() : Set.of();
         if (!listen.isEmpty()) {
             batch.set("listen", Json.node(listen));
+        }
+        List<String> withdraw = journal.unsaved.isEmpty() ? withdraw() : List.of();
+        if (!withdraw.isEmpty()) {
+            batch.set("withdraw", Json.node(withdraw));
         }
         if (decision == null || !journal.unsaved.isEmpty()) {
             saving = true;

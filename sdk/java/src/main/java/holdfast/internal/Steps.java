@@ -25,6 +25,7 @@ final class Steps {
     private final Run run;
     final Map<String, Step> queued = new LinkedHashMap<>();
     private final Set<Attempt> running = new HashSet<>();
+    private final Set<Attempt> lingering = new HashSet<>(); // interrupted, but still executing
 
     /** A step that has no result yet. */
     record Step(Action<?> action, StepOptions options, Callable<?> function) {}
@@ -32,6 +33,7 @@ final class Steps {
     private static final class Attempt {
         final Step step;
         final long startedAt = Threads.monotonicMs();
+        boolean entered; // a thread that is cancelled earlier never runs
         Future<?> thread;
         Future<?> timer;
 
@@ -94,8 +96,30 @@ final class Steps {
     void cancel() {
         for (Attempt attempt : List.copyOf(running)) {
             stop(attempt);
-            attempt.thread.cancel(true);
+            // A success does not wait for steps that it no longer needs.
+            interrupt(attempt, !run.succeeded());
         }
+    }
+
+    boolean anyLingering() {
+        return !lingering.isEmpty();
+    }
+
+    void forgetLingering() {
+        lingering.clear();
+    }
+
+    private void interrupt(Attempt attempt, boolean linger) {
+        attempt.thread.cancel(true); // the function may ignore it
+        if (linger && attempt.entered) {
+            lingering.add(attempt);
+        }
+    }
+
+    /** Notes that the attempt's function has ended, and returns whether its result counts. */
+    private boolean ended(Attempt attempt) {
+        lingering.remove(attempt);
+        return stop(attempt);
     }
 
     private boolean stop(Attempt attempt) {
@@ -110,7 +134,7 @@ final class Steps {
         if (leftMs > 0 && running.contains(attempt)) {
             attempt.timer = run.after(leftMs, () -> expire(attempt));
         } else if (stop(attempt)) {
-            attempt.thread.cancel(true); // without waiting, because the function may ignore the interrupt
+            interrupt(attempt, true);
             String limit = own == null ? "the task's timeout of " + run.timeoutMs : Long.toString(Names.millis(own));
             String detail = "TimeoutError: no result within " + limit + " ms";
             var origin = new Logs.Origin(run.identity, attempt.step.action.name, () -> false);
@@ -123,8 +147,16 @@ final class Steps {
         }
     }
 
+    private boolean enter(Attempt attempt) {
+        attempt.entered = running.contains(attempt);
+        return attempt.entered;
+    }
+
     /** Runs on the attempt's thread, without the lock. */
     private void execute(Attempt attempt) {
+        if (!run.locked(() -> enter(attempt))) {
+            return;
+        }
         Action<?> action = attempt.step.action;
         var origin = new Logs.Origin(run.identity, action.name, () -> false);
         CHUNKS.set(value -> writeChunk(attempt, value));
@@ -132,14 +164,14 @@ final class Steps {
             String json =
                     encode(run.around(Invocation.Kind.STEP, action.name, attempt.step.function::call), action.type);
             run.update(() -> {
-                if (stop(attempt)) {
+                if (ended(attempt)) {
                     run.replay.stepFinished(action, measured(attempt).put("value", json));
                 }
             });
         } catch (Throwable thrown) {
             ObjectNode failure = Failures.describe(thrown);
             run.update(() -> {
-                if (stop(attempt)) {
+                if (ended(attempt)) {
                     failed(attempt, Failures.unwrap(thrown), failure);
                 }
             });

@@ -54,6 +54,16 @@ final class TaskContext implements Context {
     }
 
     @Override
+    public int attempt() {
+        return run.locked(() -> run.attempt);
+    }
+
+    @Override
+    public boolean isLastAttempt() {
+        return run.locked(() -> run.attempt >= run.maxAttempts);
+    }
+
+    @Override
     public boolean isReplaying() {
         return run.locked(run.journal::isReplaying);
     }

@@ -66,7 +66,7 @@ final class Worker {
             case "deliver" -> run.deliver(body);
             case "stop" -> {
                 active.remove(id);
-                run.close();
+                run.stop(() -> pod.send(id, "stopped", Json.object()));
             }
             default -> {} // a later version's
         }
@@ -97,7 +97,14 @@ final class Worker {
             if (message.verb().equals("decide") && active.remove(id) != null && !run.isClosed()) {
                 park(runId, run);
             }
+            boolean lingering = message.verb().equals("decide") && run.lingers();
+            if (lingering) {
+                pod.send(id, "lingering", Json.object());
+            }
             pod.send(id, message.verb(), message.body());
+            if (lingering) {
+                run.whenStopped(() -> pod.send(id, "stopped", Json.object()));
+            }
         });
         evict();
     }

@@ -1,0 +1,67 @@
+-- Failure hooks: the task that a handler's on_failure names starts once for each run that has failed. Internal.
+-- A follow-up of kind failure_hook has the subject "RUN_ID HANDLER".
+
+CREATE OR REPLACE FUNCTION @schema@.hook_task_id(p_run_id uuid) RETURNS text
+LANGUAGE sql IMMUTABLE
+RETURN 'failure:' || p_run_id::text;
+
+-- queue_failure_hooks: for locked runs that have just ended. True if it queued any. A hook starts no hook, so hooks cannot loop.
+CREATE OR REPLACE FUNCTION @schema@.queue_failure_hooks(p_run_ids uuid[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    INSERT INTO @schema@.followups (kind, subject, tenant_id)
+    SELECT 'failure_hook', d.run_id::text || ' ' || d.hook, d.tenant_id
+    FROM (SELECT r.run_id, r.tenant_id,
+                 (SELECT g.declaration ->> 'on_failure' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) AS hook
+          FROM @schema@.agent_runs r
+          WHERE r.run_id = ANY (p_run_ids) AND r.status = 'failed' AND r.task_id !~ '^failure:[0-9a-f-]{36}$' OFFSET 0) d
+    WHERE d.hook IS NOT NULL ORDER BY d.run_id;
+    RETURN FOUND;
+END $$;
+
+-- hook_input: the input of a run's hook. o_places names the fields that may be encrypted, and for which places.
+CREATE OR REPLACE FUNCTION @schema@.hook_input(p_run_id uuid, OUT o_value jsonb, OUT o_places jsonb)
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    SELECT jsonb_build_object('task_id', r.task_id, 'run_id', r.run_id, 'handler', r.handler, 'input', d.input,
+                              'failure', coalesce(d.failure, '{}')),
+           jsonb_build_object('input', 'run/' || r.first_run_id || '/input', 'failure', 'run/' || r.run_id || '/output')
+    INTO o_value, o_places
+    FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = p_run_id WHERE r.run_id = p_run_id;
+END $$;
+
+-- start_failure_hooks: applies the locked follow-ups p_ids; see followups_apply(). Pods before 0.4.0 cannot build the input and pass
+-- no place. A hook whose handler no pod has declared is created too, and waits for one.
+CREATE OR REPLACE FUNCTION @schema@.start_failure_hooks(p_ids bigint[], p_run_ids uuid[], p_places text[], p_inputs jsonb[],
+    OUT o_done bigint[], OUT o_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    t timestamptz := clock_timestamp();
+    n record;
+BEGIN
+    o_done := ARRAY(SELECT u.id FROM unnest(p_ids, p_run_ids, p_places) AS u(id, run_id, place)
+                    WHERE u.place = 'run/' || u.run_id || '/input');
+    WITH hooks AS MATERIALIZED (
+        SELECT p_run_ids[i.n] AS run_id, p_inputs[i.n] AS input, split_part(f.subject, ' ', 2) AS handler, r.tenant_id,
+               @schema@.hook_task_id(r.run_id) AS task_id, r.priority, d.labels, d.traceparent, d.tracestate, r.run_id AS failed
+        FROM @schema@.followups f
+        CROSS JOIN array_position(p_ids, f.id) AS i(n)
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = split_part(f.subject, ' ', 1)::uuid OFFSET 0) r
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.run_data x WHERE x.run_id = r.run_id OFFSET 0) d
+        WHERE f.id = ANY (o_done)
+    ), created AS (
+        INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
+        SELECT h.tenant_id, h.task_id, h.run_id FROM hooks h ORDER BY 1, 2
+        ON CONFLICT DO NOTHING RETURNING active_run_id)
+    SELECT array_agg(h.run_id) AS run_ids, array_agg(h.tenant_id) AS tenants, array_agg(h.task_id) AS tasks,
+           array_agg(h.handler) AS handlers, array_agg(h.priority) AS priorities, array_agg(h.input) AS inputs,
+           array_agg(h.labels) AS labels, array_agg(h.traceparent) AS traceparents, array_agg(h.tracestate) AS tracestates,
+           array_agg(jsonb_build_object('failed_run_id', h.failed)) AS details
+    INTO n FROM hooks h WHERE h.run_id IN (SELECT c.active_run_id FROM created c);
+    IF n.run_ids IS NOT NULL THEN
+        PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, NULL, NULL, NULL, NULL, NULL, NULL,
+                                     n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
+        PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
+    END IF;
+    o_runs := n.run_ids;
+END $$;

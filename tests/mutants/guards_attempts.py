@@ -1,0 +1,82 @@
+"""The guards of attempts, failure hooks, withdrawals and paused handlers."""
+
+from mutant import Mutant, sql, without
+
+
+def guard(name, harm, test, *edit):
+    return Mutant(f"attempts_{name}", "attempts", harm, without(*edit), sql(f"workflow/test_attempts.py::test_{test}"))
+
+
+KEY = "a_cancelled_run_keeps_its_key_until_its_lease_ends"
+HOOK = "every_failure_starts_the_hook_once"
+OLDER = "an_older_pod_leaves_the_hook_and_erasure_covers_it"
+NAMED = "only_the_named_calls_that_wait_for_approval_are_withdrawn"
+PAUSED = "the_calls_and_children_of_a_paused_handler_wait_for_the_resume"
+
+ATTEMPTS = (
+    guard(
+        "key",
+        "the next run starts beside a cancelled one",
+        KEY,
+        "concurrency_keys",
+        "('admitted', 'stopping')",
+        "('admitted')",
+    ),
+    guard(
+        "key_freed",
+        "a cancelled run keeps its key for ever",
+        KEY,
+        "concurrency_keys",
+        "cardinality(v_stopping) = 0 OR",
+        "true OR",
+    ),
+    guard("revived", "an ended lease is extended", KEY, "renew", " AND d.valid"),
+    guard(
+        "hook_system",
+        "a crash loop starts no hook",
+        HOOK,
+        "fail_runs",
+        "PERFORM @schema@.queue_failure_hooks(p_run_ids);",
+    ),
+    guard(
+        "hook_loop",
+        "hooks start each other for ever",
+        "hooks_that_name_each_other_do_not_loop",
+        "failure_hooks",
+        " AND r.task_id !~ '^failure:[0-9a-f-]{36}$'",
+    ),
+    guard(
+        "hook_older_pod",
+        "a hook gets fields that it cannot decrypt",
+        OLDER,
+        "failure_hooks",
+        "u.place = 'run/' || u.run_id || '/input'",
+        "true",
+    ),
+    guard(
+        "hook_erased",
+        "a run is erased before its hook has started",
+        OLDER,
+        "purge_plan",
+        "f.kind = 'failure_hook'",
+        "false",
+    ),
+    guard("withdraw_approved", "an approved call is withdrawn", NAMED, "withdraw_calls", " AND x.approval = 'pending'"),
+    guard(
+        "withdraw_wait",
+        "a run waits for a call that it has withdrawn",
+        "a_withdrawal_ends_the_wait_of_its_own_commit",
+        "commit_step",
+        ", p_withdraw[n]) = 0",
+        ") = 0",
+    ),
+    guard(
+        "paused_commit",
+        "a paused handler's commit claims its call",
+        PAUSED,
+        "commit_step",
+        "p_i_claim_ms[v_paused[n]] := 0;",
+        "NULL;",
+    ),
+    guard("paused_sweep", "the sweep queues a paused handler's call", PAUSED, "paused_calls", "WHERE NOT m.paused"),
+)

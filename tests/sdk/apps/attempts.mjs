@@ -1,0 +1,35 @@
+// The tasks of attempts.py. block() ignores the step's AbortSignal.
+import { appendFileSync, existsSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
+import { App } from "holdfast-sdk";
+
+const app = new App();
+
+async function block(taskId, text) {
+  const note = () => appendFileSync(`${process.env.D}/${taskId}.notes`, `${text}\n`);
+  for (note(); !existsSync(`${process.env.D}/${taskId}.go`); note()) await setTimeout(20);
+  return process.pid;
+}
+
+const slow = app.tool("slow", (op) => block(op.taskId, `call ${op.attempt}`));
+const pay = app.tool("pay", { approval: "required" }, () => 1);
+const hook = app.task("hook", (ctx, failed) => [failed.task_id, failed.handler, failed.input, failed.failure.reason]);
+
+app.task("job", { timeout: "2s", maxAttempts: 2, retryMs: 10, onFailure: hook }, (ctx) =>
+  block(ctx.taskId, `${ctx.attempt} ${ctx.isLastAttempt}`),
+);
+app.task("hung", (ctx) =>
+  ctx.step("work", () => block(ctx.taskId, process.pid), { retry: { attempts: 2, delay: "1ms" }, timeout: "1s" }),
+);
+app.task("neighbour", (ctx) =>
+  Promise.all([ctx.call("slow", slow, {}), ctx.step("work", () => block(ctx.taskId, "step"))]),
+);
+app.task("long", (ctx) => ctx.step("work", () => block(ctx.taskId, "step")));
+app.task("offer", async (ctx) => {
+  const direct = ctx.call("direct", pay, {});
+  const branch = async () => await ctx.call("branch", pay, {});
+  const { key } = await ctx.race({ branch, direct, signal: ctx.signal("enough") });
+  await direct;
+  return key;
+});
+app.serve();

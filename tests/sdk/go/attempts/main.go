@@ -1,0 +1,68 @@
+// The tasks of ../../apps/attempts.py in Go. block ignores its context.
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	hf "holdfast.local/holdfast"
+)
+
+type (
+	none   = struct{}
+	object = map[string]any
+)
+
+func block(taskID string, text any) (int, error) {
+	path := os.Getenv("D") + "/" + taskID
+	file, err := os.OpenFile(path+".notes", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	for ; ; time.Sleep(20 * time.Millisecond) {
+		fmt.Fprintln(file, text)
+		if _, err := os.Stat(path + ".go"); err == nil {
+			return os.Getpid(), nil
+		}
+	}
+}
+
+func work(ctx *hf.Context, text any, opts ...hf.StepOpts) *hf.Future[int] {
+	return hf.StartStep(ctx, "work", func(context.Context) (int, error) { return block(ctx.TaskID(), text) }, opts...)
+}
+
+func main() {
+	app := hf.NewApp()
+	slow := hf.NewTool(app, "slow", func(_ context.Context, op *hf.Operation, _ none) (int, error) {
+		return block(op.TaskID, fmt.Sprint("call ", op.Attempt))
+	})
+	pay := hf.NewTool(app, "pay", func(context.Context, *hf.Operation, none) (int, error) { return 1, nil },
+		hf.ToolOpts{Options: object{"approval": "required"}})
+	hook := hf.NewTask(app, "hook", func(_ *hf.Context, failed hf.FailedRun[object]) ([]any, error) {
+		return []any{failed.TaskID, failed.Handler, failed.Input, failed.Failure.Reason}, nil
+	})
+	hf.NewTask(app, "job", func(ctx *hf.Context, _ object) (int, error) {
+		return block(ctx.TaskID(), fmt.Sprint(ctx.Attempt(), ctx.IsLastAttempt()))
+	}, hf.TaskOpts{Timeout: 2 * time.Second, MaxAttempts: 2, RetryDelay: 10 * time.Millisecond, OnFailure: hook.Name()})
+	hf.NewTask(app, "hung", func(ctx *hf.Context, _ none) (int, error) {
+		return work(ctx, os.Getpid(), hf.StepOpts{Attempts: 2, Delay: time.Millisecond, Timeout: time.Second}).Wait()
+	})
+	hf.NewTask(app, "neighbour", func(ctx *hf.Context, _ none) ([]int, error) {
+		return hf.Collect(ctx, []*hf.Future[int]{hf.StartCall(ctx, "slow", slow, none{}), work(ctx, "step")})
+	})
+	hf.NewTask(app, "long", func(ctx *hf.Context, _ none) (int, error) { return work(ctx, "step").Wait() })
+	hf.NewTask(app, "offer", func(ctx *hf.Context, _ none) (string, error) {
+		direct := hf.StartCall(ctx, "direct", pay, none{})
+		branch := hf.Go(ctx, func() (int, error) { return hf.Call(ctx, "branch", pay, none{}) })
+		winner, err := hf.Race(ctx, branch, direct, hf.StartSignal[any](ctx, "enough"))
+		if err != nil {
+			return "", err
+		}
+		_, err = direct.Wait()
+		return []string{"branch", "direct", "signal"}[winner], err
+	})
+	app.Serve()
+}

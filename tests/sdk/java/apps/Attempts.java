@@ -1,0 +1,84 @@
+package apps;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import holdfast.App;
+import holdfast.FailedRun;
+import holdfast.StepOptions;
+import holdfast.Task;
+import holdfast.Tool;
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.locks.LockSupport;
+
+/** The tasks of apps/attempts.py. Like a JDBC call, {@code block} ignores interrupts. */
+public final class Attempts {
+    record Order(String card) {}
+
+    private static final long PID = ProcessHandle.current().pid();
+
+    private Attempts() {}
+
+    private static long block(String taskId, Object text) throws IOException {
+        String path = System.getenv("D") + "/" + taskId;
+        try (var file = new FileOutputStream(path + ".notes", true)) {
+            while (true) {
+                file.write((text + "\n").getBytes(StandardCharsets.UTF_8));
+                if (Files.exists(Path.of(path + ".go"))) {
+                    return PID;
+                }
+                Thread.interrupted();
+                LockSupport.parkNanos(20_000_000);
+            }
+        }
+    }
+
+    public static void main(String[] args) {
+        var app = new App();
+        var second = Duration.ofSeconds(1);
+        var slow = Tool.of("slow", Void.class, Long.class);
+        app.tool(slow, (op, none) -> block(op.taskId(), "call " + op.attempt()));
+        var pay = Tool.of("pay", Void.class, Integer.class).requireApproval();
+        app.tool(pay, (op, none) -> 1);
+        var hook = Task.of("hook", new TypeReference<FailedRun<Order>>() {}, Object.class);
+        app.task(
+                hook,
+                (ctx, failed) -> List.of(
+                        failed.taskId(),
+                        failed.handler(),
+                        Map.of("card", failed.input().card()),
+                        failed.failure().get("reason").asText()));
+        app.task(
+                Task.of("job", Order.class, Long.class)
+                        .timeout(Duration.ofSeconds(2))
+                        .maxAttempts(2)
+                        .option("retry_ms", 10)
+                        .onFailure(hook),
+                (ctx, order) -> block(ctx.taskId(), ctx.attempt() + " " + ctx.isLastAttempt()));
+        var twice = StepOptions.DEFAULT.attempts(2).delay(Duration.ofMillis(1)).timeout(second);
+        app.task(
+                Task.of("hung", Void.class, Long.class),
+                (ctx, none) -> ctx.step("work", Long.class, twice, () -> block(ctx.taskId(), PID)));
+        app.task(
+                Task.of("neighbour", Void.class, new TypeReference<List<Long>>() {}),
+                (ctx, none) -> ctx.all(List.of(
+                        ctx.start().call("slow", slow, null),
+                        ctx.start().step("work", Long.class, () -> block(ctx.taskId(), "step")))));
+        app.task(
+                Task.of("long", Void.class, Long.class),
+                (ctx, none) -> ctx.step("work", Long.class, () -> block(ctx.taskId(), "step")));
+        app.task(Task.of("offer", Void.class, String.class), (ctx, none) -> {
+            var direct = ctx.start().call("direct", pay, null);
+            var branch = ctx.start().branch(() -> ctx.call("branch", pay, null));
+            var winner = ctx.race(branch, direct, ctx.start().signal("enough", Object.class));
+            direct.get();
+            return winner == branch ? "branch" : winner == direct ? "direct" : "signal";
+        });
+        app.serve();
+    }
+}

@@ -1,0 +1,129 @@
+"""In every SDK: attempts do not overlap, a failure starts its hook, and a losing branch withdraws its approvals."""
+
+import itertools
+import json
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+import holdfast
+from tests.lib.stack import wait_until
+from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run, worker_pid
+from tests.sdk.languages import LANGUAGES, worker
+
+pytestmark = pytest.mark.timeout(600)
+
+
+@pytest.fixture(scope="module", params=LANGUAGES)
+def cluster(request, build, postgres, kafka, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("attempts")
+    made = Cluster(build, postgres, kafka, folder, worker(request, request.param, "attempts"))
+    (folder / "key").write_text("ab" * 32)
+    (folder / "key").chmod(0o600)
+    made.settings |= {"worker.app.stop_timeout_ms": 100, "key.k.file": folder / "key", "encryption.write_key": "k"}
+    made.settings |= {"tool.slow.kind": "worker", "tool.slow.timeout_ms": 120000}
+    made.start().await_events("pod.running", PATIENCE)
+    yield made
+    made.finish()
+
+
+def notes(cluster, task_id):
+    """Returns what the task's code has noted, without immediate repetitions."""
+    path = Path(cluster.folder, f"{task_id}.notes")
+    return [line for line, _ in itertools.groupby(path.read_text().splitlines())] if path.exists() else []
+
+
+def begin(cluster, task, task_id, input=None, **options):
+    submission = cluster.client.submit(task, input, task_id=task_id, **options)
+    wait_until(lambda: notes(cluster, task_id), PATIENCE, f"the start of {task_id}")
+    return submission
+
+
+def unblock(cluster, task_id):
+    Path(cluster.folder, f"{task_id}.go").touch()
+
+
+def reason(submission):
+    with pytest.raises(holdfast.TaskFailed) as raised:
+        submission.result(PATIENCE)
+    return raised.value.failure["reason"]
+
+
+def sql(cluster, text, *parameters):
+    return cluster.db.sql(text, *parameters)
+
+
+def test_a_job_that_times_out_runs_alone_and_then_starts_its_hook(cluster):
+    job = begin(cluster, "job", "job", {"card": "4111"})
+    assert reason(job) == "timeout"
+    assert notes(cluster, "job") == ["1 false", "2 true"]
+    query = "SELECT r.status, d.input FROM holdfast.agent_runs r JOIN holdfast.run_data d USING (run_id) WHERE handler = 'hook'"
+    [hook] = wait_until(lambda: [r for r in sql(cluster, query) if r.status == "succeeded"], PATIENCE, "the hook")
+    assert "$sealed" in hook.input
+    [failed] = sql(cluster, "SELECT run_id FROM holdfast.agent_runs WHERE task_id = 'job'")
+    shown = json.loads(run(*cluster.command("show", f"failure:{failed.run_id}", "--json")))
+    assert shown["runs"][0]["output"] == ["job", "job", {"card": "4111"}, "timeout"]
+
+
+def test_the_worker_of_a_hung_step_is_replaced_once_its_neighbours_have_finished(cluster):
+    [pod] = cluster.pods
+    old = worker_pid(pod)
+    neighbour = begin(cluster, "neighbour", "neighbour", max_attempts=1)
+    wait_until(lambda: len(set(notes(cluster, "neighbour"))) == 2, PATIENCE, "its call and its step")
+    hung = begin(cluster, "hung", "hung")
+    wait_until(lambda: worker_pid(pod) != old, PATIENCE, "a new worker process")
+    new = worker_pid(pod)
+    unblock(cluster, "meanwhile")
+    assert cluster.client.submit("long", task_id="meanwhile").result(PATIENCE) in (old, new)
+    assert notes(cluster, "hung") == [str(old)]
+    unblock(cluster, "neighbour")
+    assert neighbour.result(PATIENCE) == [old, old]
+    wait_until(lambda: len(notes(cluster, "hung")) > 1, PATIENCE, "the second attempt")
+    assert reason(hung) == "step_failed"
+    assert notes(cluster, "hung") == [str(old), str(new)]
+    assert sql(cluster, "SELECT 1 FROM holdfast.operation_evidence WHERE kind = 'unknown'") == []
+    assert pod.events("worker.ended") == []
+
+
+@pytest.mark.parametrize("ending", ["cancelled", "deadline_exceeded"])
+def test_the_next_holder_of_a_key_starts_after_the_code_has_stopped(cluster, ending):
+    old = worker_pid(cluster.pods[0])
+    options = {} if ending == "cancelled" else {"deadline": datetime.now(UTC) + timedelta(seconds=3)}
+    first = cluster.client.submit("long", task_id=ending, concurrency_key=ending, **options)
+    unblock(cluster, f"after-{ending}")
+    second = cluster.client.submit("long", task_id=f"after-{ending}", concurrency_key=ending)
+    if ending == "cancelled":
+        wait_until(lambda: notes(cluster, ending), PATIENCE, "the step")
+        cluster.client.cancel(ending)
+    assert reason(first) == ending
+    if notes(cluster, ending):  # on a slow machine, the deadline may precede the step
+        assert second.result(PATIENCE) != old
+        assert not Path(f"/proc/{old}").exists()
+        written = [Path(cluster.folder, f"{name}.notes").stat().st_mtime_ns for name in (ending, f"after-{ending}")]
+        assert written == sorted(written)
+
+
+def calls(cluster, task_id):
+    rows = sql(
+        cluster,
+        "SELECT o.* FROM holdfast.tool_operations o JOIN holdfast.agent_runs r USING (run_id) WHERE task_id = %s",
+        task_id,
+    )
+    return {row.step_id: row for row in rows}
+
+
+def approve(cluster, call):
+    words = "approval", "approve", call.operation_id, "--digest", call.request_digest, "--reason", "checked"
+    run(*cluster.command(*words, settings={"postgres.dsn": cluster.db.dsn}))
+
+
+def test_a_losing_branch_withdraws_its_approval_and_a_losing_handle_does_not(cluster):
+    offer = cluster.client.submit("offer", task_id="offer")
+    wait_until(lambda: len(calls(cluster, "offer")) == 2, PATIENCE, "both requests")
+    cluster.client.signal("offer", "enough")
+    wait_until(lambda: calls(cluster, "offer")["branch"].status == "cancelled", PATIENCE, "the withdrawal")
+    replace_worker(cluster.pods[0])
+    approve(cluster, calls(cluster, "offer")["direct"])
+    assert offer.result(PATIENCE) == "signal"
+    assert calls(cluster, "offer")["branch"].attempts == 0

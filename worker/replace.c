@@ -1,0 +1,81 @@
+/* Replaces a process that executes code which cannot be interrupted. The process serves until its
+ * successor is ready, then finishes its other calls, and only then is ended. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "worker/worker_int.h"
+
+static size_t count_stuck(const struct worker_process *p, enum worker_stuck at_least)
+{
+    size_t n = 0;
+    for (const struct worker_call *call = p->active.first; call != NULL; call = call->next)
+        n += call->stuck >= at_least ? 1 : 0;
+    return n;
+}
+
+int64_t worker_stop_timeout_us(const struct worker_call *call)
+{
+    return call->process->worker->config->stop_timeout_ms * CLOCK_MS;
+}
+
+bool worker_draining(const struct worker_call *call)
+{
+    return call->process != NULL && call->process->draining;
+}
+
+static void start_successor(struct worker_process *p)
+{
+    struct worker *w = p->worker;
+    struct worker_process *spare = NULL;
+    for (struct worker_process *q = w->processes; q < w->processes + w->process_n; q++) {
+        if (q->replaces == p)
+            return;
+        if (q->spare)
+            spare = q;
+    }
+    if (spare == NULL)
+        return; /* until a draining process has ended */
+    spare->spare = false;
+    spare->replaces = p;
+    log_event(LOG_WARN, "worker.replacing", LOG_TEXT("worker", w->config->name),
+              LOG_INT("pid", p->os.pid));
+}
+
+static void take_over(struct worker_process *successor)
+{
+    struct worker *w = successor->worker;
+    for (int64_t i = 0; i < w->config->processes; i++)
+        if (atomic_load(&w->serving[i]) == successor->replaces)
+            atomic_store(&w->serving[i], successor);
+    successor->replaces->draining = true;
+    successor->replaces = NULL;
+}
+
+static void end(struct worker_process *p)
+{
+    worker_process_close(p);
+    p->spare = !p->on_demand && (p->draining || p->replaces != NULL);
+    p->draining = false;
+    p->replaces = NULL;
+}
+
+void replace_tick(struct worker_process *p)
+{
+    if (p->replaces != NULL) {
+        if (count_stuck(p->replaces, STUCK_REPLACE) == 0)
+            end(p); /* the code has stopped after all */
+        else if (atomic_load(&p->ready))
+            take_over(p);
+        return;
+    }
+    size_t stuck = count_stuck(p, STUCK_REPLACE);
+    bool pod_ends = stuck > 0 && count_stuck(p, STUCK_END) > 0;
+    if (stuck > 0 && p->on_demand)
+        p->draining = true; /* its calls wait in the queue, so it needs no successor */
+    if ((p->draining || pod_ends) && stuck == p->active.n) {
+        log_event(LOG_INFO, "worker.retired", LOG_TEXT("worker", p->worker->config->name),
+                  LOG_INT("pid", p->os.pid), LOG_INT("attempts_ended", stuck));
+        end(p);
+    } else if (stuck > 0 && !p->draining && !pod_ends) {
+        start_successor(p);
+    }
+}
