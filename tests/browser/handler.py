@@ -33,6 +33,9 @@ def decide(context):
     task = context["input"]
     if "marker" in task:
         return checkout(context)
+    if "renamed" in task and not context["operations"]:
+        name = "payment" if "prev_run_id" in context else "charge"
+        return {"decision": "plan", "intents": [{"id": name, "tool": "payments", "request": {"amount": 120}}]}
     if "error" in task and "prev_run_id" not in context:
         raise ValueError(task["error"])
     if "wait" in task and not context["signals"]:

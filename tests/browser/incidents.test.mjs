@@ -166,6 +166,32 @@ describe("incidents", () => {
     await page.locator("#alerts .notice").waitFor({ state: "detached" });
   });
 
+  it("decides the held calls of retries, and finds what was rolled back", async () => {
+    const ids = ["same", "other"];
+    submit(ids.map((task_id) => ({ task_id, tenant_id: "held", input: { renamed: true, error: "no depot" } })));
+    await count("/runs?status=failed&tenant=held", 2);
+    stack.command(["bulk", "retry", "--tenant", "held", "--reason", "fixed"]);
+    await count("/approvals?tenant=held", 2);
+    await open("/approvals?tenant=held&task=same", "Approvals");
+    await see("may repeat an effect of an earlier run");
+    await inspect(page, "held");
+    await press("Adopt");
+    await page.getByLabel("charge").check();
+    await confirm();
+    await open("/approvals?tenant=held&task=other", "Approvals");
+    await press("Send anyway");
+    await confirm();
+    await count("/runs?status=succeeded&tenant=held", 2);
+    assert.equal((await stack.api("/tasks/same?tenant=held")).runs[0].operations[0].attempts, 0);
+    await open("/runs/other?tenant=held", "other");
+    await see("Earlier runs had effects that this run has not adopted");
+    stack.command(["rollback", "other", "--tenant", "held", "--reason", "paid twice"]);
+    await open("/runs?tenant=held", "Runs");
+    await page.getByLabel("Rolled back").selectOption("true");
+    await rows(1);
+    await see("rolled back", "tbody");
+  });
+
   it("shares the token with a new tab, and limits a reader to its tenants", async () => {
     const tab = await page.context().newPage();
     await tab.goto(`${stack.url}/#/audit`);
