@@ -149,14 +149,13 @@ static void unguard(struct walk *w, struct span action)
         forget(w, (struct names){&action, 1});
 }
 
-/* SDKs before 0.4.0 also reset a step or event with which the function responded to the failure.
- * That may have undone earlier work, so the failure has to stand. */
+/* SDKs before 0.4.0 also reset a step with which the function responded to the failure. That may
+ * have undone earlier work, so the failure has to stand. */
 static bool resets_a_response(const struct walk *w, struct names names)
 {
     for (size_t i = 0; names.n > 0 && i < w->n; i++) {
         const struct json_value *entry = w->entries[i].value;
-        bool is_work =
-            is_kind(entry, "event") || (is_kind(entry, "step") && json_get(entry, "error") == NULL);
+        bool is_work = is_kind(entry, "step") && json_get(entry, "error") == NULL;
         if (is_work && has(names, w->entries[i].name))
             return true;
     }

@@ -272,7 +272,7 @@ func (r *run) fail(v verdict) {
 	// A retry repeats the action that failed, unless the function responded with work such as a refund.
 	cut := len(r.actions)
 	if c := v.cause; c != nil && r.named[c.name] == c &&
-		!slices.ContainsFunc(r.actions[c.position:], func(n *node) bool { return n.intent != nil || n.kind == "step" || n.kind == "event" }) {
+		!slices.ContainsFunc(r.actions[c.position:], func(n *node) bool { return n.intent != nil || n.kind == "step" }) {
 		cut = c.position
 	}
 	reset := &wire.Entry{Type: "reset", Names: []string{}}

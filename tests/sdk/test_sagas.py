@@ -85,6 +85,17 @@ def test_the_function_waits_for_the_rollback_that_it_requests(shop):
     assert shop.effects("rude") == UNDONE + DONE
 
 
+def test_the_undo_of_a_cancelled_step_follows_its_effect(shop):
+    shop.begin("cancelled", "order", "hold")
+    wait_until(lambda: shop.effects("cancelled"), PATIENCE, "the step")
+    shop.client.cancel("cancelled")
+    shop.until("cancelled", "EXISTS (SELECT FROM @schema@.followups f WHERE f.due_at > b.started_at + '1 s')")
+    assert shop.effects("cancelled") == ["reserve"]
+    shop.file("cancelled", "hold").unlink()
+    shop.rolled_back("cancelled")
+    assert shop.effects("cancelled") == ["reserve", "reserved", "release"]
+
+
 def test_a_retry_does_not_forget_a_step_that_responded_to_the_failure(shop):
     shop.begin("manual", "manual", "refuse-ship")
     shop.begin("interrupted", "manual", "refuse-ship", "hold-release")

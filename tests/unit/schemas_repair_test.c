@@ -158,7 +158,6 @@ static void a_reset_keeps_a_failure_that_work_responded_to(void **state)
     static const char *const cases[][2] = {
         {ENDED(STEP("reserve") FAILED("pay"), "'pay'"), "[\"pay\"]"},
         {ENDED(FAILED("pay") STEP("release"), "'pay','release'"), "[]"},
-        {ENDED(FAILED("pay") "{'type':'start','kind':'event','name':'e'},", "'pay','e'"), "[]"},
         {ENDED(FAILED("pay") STEP("release") FAILED("log"), "'pay','release','log'"), "[\"log\"]"},
         {ENDED(FAILED("pay") START("$now"), "'pay','$now'"), "[\"pay\",\"$now\"]"},
     };

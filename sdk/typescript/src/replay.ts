@@ -494,7 +494,7 @@ export class Run {
     // A retry repeats the action that failed, unless the function responded with work such as a refund.
     const actions = [...this.actions.values()];
     const cause = this.causeOf(error);
-    const isWork = (a: Action) => a.intent !== undefined || a.kind === "step" || a.kind === "event";
+    const isWork = (a: Action) => a.intent !== undefined || a.kind === "step";
     const cut = cause && !actions.slice(cause.position).some(isWork) ? cause.position : actions.length;
     this.journal.add({
       type: "reset",

@@ -428,7 +428,7 @@ class Run:
         # A retry repeats the action that failed, unless the function responded with work such as a refund.
         actions = list(self.actions.values())
         cause = self.cause_of(error)
-        responded = cause and any(a.intent or a.kind in ("step", "event") for a in actions[cause.position :])
+        responded = cause and any(a.intent or a.kind == "step" for a in actions[cause.position :])
         cut = cause.position if cause and not responded else len(actions)
         names = [a.name for i, a in enumerate(actions) if i >= cut or (a.error and a.position >= cut)]
         self.journal.add(journal={"type": "reset", "names": names})

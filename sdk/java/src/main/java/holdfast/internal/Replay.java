@@ -519,8 +519,7 @@ final class Replay {
         boolean stands = cause == null
                 || actions.stream()
                         .skip(cause.position)
-                        .anyMatch(action ->
-                                action.intent != null || action.kind.equals("step") || action.kind.equals("event"));
+                        .anyMatch(action -> action.intent != null || action.kind.equals("step"));
         int cut = stands ? actions.size() : cause.position;
         return actions.stream()
                 .filter(action -> action.index >= cut || action.failure != null && action.position >= cut)
@@ -589,7 +588,9 @@ final class Replay {
         Map<Action<?>, String> problems = new LinkedHashMap<>();
         unawaitedSteps.forEach(step -> problems.put(step, "had not finished when the task returned"));
         for (Action<?> action : run.actions.values()) {
-            if (action.observed || action.detached || action.isUnwantedCall() && status(action.name).equals("cancelled")) {
+            if (action.observed
+                    || action.detached
+                    || action.isUnwantedCall() && status(action.name).equals("cancelled")) {
                 continue;
             } else if (action.intent != null
                     && isSettled(action.name)
