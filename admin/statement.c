@@ -77,7 +77,7 @@ struct span statement_trim(struct span text)
     return text;
 }
 
-const struct json_value *statement_cell(const struct json_value *row, struct span column)
+static const struct json_value *find_field(const struct json_value *row, struct span column)
 {
     const struct json_value *cell = json_get_span(row, column);
     if (cell == NULL && span_starts_with(column, SPAN_LIT("/")))
@@ -102,8 +102,51 @@ struct span statement_text(const struct json_value *value, struct arena *arena)
                                        : json_write(value, arena);
 }
 
-const char *statement_add_row(struct statement *s, const struct json_value *value, size_t line,
-                              struct arena *arena)
+struct statement_column *statement_column(struct statement *s, struct span name,
+                                          struct arena *arena)
+{
+    for (struct statement_column *known = s->columns; known != NULL; known = known->next)
+        if (span_eq(known->name, name))
+            return known;
+    int64_t index;
+    bool exists = s->header != NULL && json_integer(find_field(s->header, name), &index);
+    struct statement_column *column = arena_alloc(arena, sizeof *column);
+    *column = (struct statement_column){
+        .name = name, .index = exists ? (size_t)index : SIZE_MAX, .next = s->columns};
+    return s->columns = column;
+}
+
+bool statement_row_ends_before(const struct statement *s, const struct statement_row *row,
+                               const struct statement_column *column)
+{
+    return s->delimiter != '\0' && column->index != SIZE_MAX && column->index >= row->n_cells;
+}
+
+const struct json_value *statement_cell(const struct statement *s, const struct statement_row *row,
+                                        const struct statement_column *column, struct arena *arena)
+{
+    if (s->delimiter == '\0') {
+        const struct json_value *object;
+        struct json_error problem;
+        CHECK(json_parse(row->text, NULL, arena, &object, &problem));
+        return find_field(object, column->name);
+    }
+    if (column->index == SIZE_MAX)
+        return NULL;
+    const char *cell = row->text.p, *end = cell + row->text.n;
+    for (size_t i = 0; i < column->index && cell < end; i++)
+        cell += strlen(cell) + 1;
+    struct json_builder *b = json_builder_new(arena);
+    return json_seal(b, json_new_text(b, span_of(cell < end ? cell : "")));
+}
+
+struct span statement_cell_text(const struct statement *s, const struct statement_row *row,
+                                const struct statement_column *column, struct arena *arena)
+{
+    return statement_text(statement_cell(s, row, column, arena), arena);
+}
+
+const char *statement_add_row(struct statement *s, struct statement_row row, struct arena *arena)
 {
     if (s->n == STATEMENT_MAX_ROWS)
         return arena_printf(arena, "it has more than %d rows; split it", STATEMENT_MAX_ROWS);
@@ -114,7 +157,8 @@ const char *statement_add_row(struct statement *s, const struct json_value *valu
             memcpy(rows, s->rows, s->n * sizeof *rows);
         s->rows = rows;
     }
-    s->rows[s->n++] = (struct statement_row){value, line};
+    row.text = arena_dup(arena, row.text);
+    s->rows[s->n++] = row;
     return NULL;
 }
 
@@ -163,15 +207,17 @@ static const char *decode(struct span *file, struct arena *arena)
 
 static const char *read_records(struct json_stream *in, struct arena *arena, struct statement *ret)
 {
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
     const char *error = NULL;
-    while (error == NULL && json_stream_next(in)) {
+    for (; error == NULL && json_stream_next(in); arena_reset(scratch)) {
         const struct json_value *row;
         struct json_error problem;
-        if (!json_parse(text_span(&in->record), NULL, arena, &row, &problem))
+        if (!json_parse(text_span(&in->record), NULL, scratch, &row, &problem))
             return arena_printf(arena, "line %zu: %s", in->line, problem.detail.p);
         if (!json_is(row, JSON_OBJECT))
             return arena_printf(arena, "line %zu: a row must be a JSON object", in->line);
-        error = statement_add_row(ret, row, in->line, arena);
+        error = statement_add_row(
+            ret, (struct statement_row){.text = text_span(&in->record), .line = in->line}, arena);
     }
     return in->error != NULL ? arena_printf(arena, "line %zu: %s", in->line, in->error) : error;
 }
@@ -184,10 +230,12 @@ static const char *read_json(struct span text, const struct span *columns, size_
     CHECK(in.file != NULL);
     const char *error = read_records(&in, arena, ret);
     (void)fclose(in.file);
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
     for (size_t c = 0; error == NULL && c < n; c++) {
+        const struct statement_column *column = statement_column(ret, columns[c], arena);
         size_t i = 0;
-        while (i < ret->n && statement_cell(ret->rows[i].value, columns[c]) == NULL)
-            i++;
+        for (; i < ret->n && statement_cell(ret, &ret->rows[i], column, scratch) == NULL; i++)
+            arena_reset(scratch);
         if (i == ret->n)
             error = arena_printf(arena, "no row has the field \"%.*s\"", SPAN_ARG(columns[c]));
     }
@@ -204,7 +252,9 @@ const char *statement_read(struct span file, const struct span *columns, size_t 
     struct span content = statement_trim(file);
     if (content.n == 0)
         return "it is empty";
-    return content.p[0] == '{' || content.p[0] == '['
-               ? read_json(file, columns, n, arena, ret)
-               : statement_read_csv(file, columns, n, arena, ret);
+    error = content.p[0] == '{' || content.p[0] == '['
+                ? read_json(file, columns, n, arena, ret)
+                : statement_read_csv(file, columns, n, arena, ret);
+    ret->text = file;
+    return error;
 }

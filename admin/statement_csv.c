@@ -6,19 +6,18 @@
 
 #include "base/text.h"
 
-enum { MAX_COLUMNS = 1000, HEADER_WITHIN = 100, SAMPLE_BYTES = 200, MAX_CELLS = 5000000 };
+enum { MAX_COLUMNS = 1000, HEADER_WITHIN = 100, SAMPLE_BYTES = 200, PARSER_BLOCK = 1 << 16 };
 
 struct reader {
-    struct arena *arena;
+    struct arena *arena, *scratch; // of this attempt, and of the current row
     const struct span *required;
     size_t n_required;
-    bool strict, malformed;
+    bool strict, malformed, too_wide;
     const char *error;
-    size_t line, row_line, cells_read;
+    size_t line, row_line;
     struct span cells[MAX_COLUMNS];
     size_t n_cells;
-    struct span *header; // a null name: the column is unnamed, or its name is not unique
-    size_t n_header;
+    struct span *header;
     struct statement table;
 };
 
@@ -58,14 +57,14 @@ static void on_cell(void *bytes, size_t n, void *opaque)
     struct span cell = {n > 0 ? bytes : "", n};
     if (!r->strict && (memchr(cell.p, '\n', n) != NULL || memchr(cell.p, '\r', n) != NULL))
         fail(r, "unbalanced quotes may have joined rows; correct the quotes");
-    if (++r->cells_read > MAX_CELLS)
-        fail(r, "the file has more than 5,000,000 cells; split it");
     if (r->error != NULL)
         return;
     if (r->n_cells < MAX_COLUMNS)
-        r->cells[r->n_cells++] = plain_cell(cell, r->arena);
-    else if (n > 0)
-        fail(r, "the row has more than 1000 columns");
+        r->cells[r->n_cells++] = plain_cell(cell, r->scratch);
+    else if (n > 0) {
+        r->too_wide = true;
+        fail(r, "the row has more than 1,000 columns; remove those that you do not need");
+    }
 }
 
 static size_t count_named(const struct reader *r, struct span name, bool exactly)
@@ -92,28 +91,45 @@ static void take_header(struct reader *r)
             fail(r, arena_printf(r->arena, "two columns are named \"%.*s\"; rename one",
                                  SPAN_ARG(r->required[i])));
     r->header = arena_array(r->arena, r->n_cells, sizeof *r->header);
-    r->n_header = r->n_cells;
-    for (size_t i = 0; i < r->n_cells; i++)
+    struct json_builder *b = json_builder_new(r->arena);
+    struct json_node *positions = json_new_object(b);
+    for (size_t i = 0; i < r->n_cells; i++) {
+        r->header[i] = arena_dup(r->arena, r->cells[i]);
         if (r->cells[i].n > 0 && count_named(r, r->cells[i], true) == 1)
-            r->header[i] = r->cells[i];
+            json_put(b, positions, r->cells[i], json_new_integer(b, (int64_t)i));
+    }
+    r->table.header = json_seal(b, positions);
+    r->table.n_header = r->n_cells;
+    r->table.header_line = r->row_line;
+}
+
+// Files that were joined repeat their header.
+static void check_repeated_header(struct reader *r)
+{
+    for (size_t i = 0; i < r->n_cells; i++)
+        if (!statement_same_name(r->cells[i], r->header[i]))
+            fail(r, "a second header has other columns than the first; split the file there");
 }
 
 static void take_row(struct reader *r)
 {
+    struct statement_row row = {.n_cells = r->n_cells, .line = r->row_line};
     while (r->n_cells > 0 && r->cells[r->n_cells - 1].n == 0)
         r->n_cells--;
-    if (r->n_cells > r->n_header)
+    if (r->n_cells > r->table.n_header)
         fail(r, "the row has more cells than the header; quote cells that contain the delimiter");
-    if (r->n_cells == 0 || r->error != NULL || is_header(r))
+    if (r->n_cells == 0 || r->error != NULL)
         return;
-    r->cells_read += r->n_header - r->n_cells;
-    struct json_builder *b = json_builder_new(r->arena);
-    struct json_node *row = json_new_object(b);
-    for (size_t i = 0; i < r->n_header; i++)
-        if (!span_is_null(r->header[i]))
-            json_put(b, row, r->header[i],
-                     json_new_text(b, i < r->n_cells ? r->cells[i] : SPAN_LIT("")));
-    r->error = statement_add_row(&r->table, json_seal(b, row), r->row_line, r->arena);
+    if (is_header(r)) {
+        check_repeated_header(r);
+        return;
+    }
+    struct text cells CLEANUP(text_free) = TEXT_EMPTY;
+    for (size_t i = 0; i < r->n_cells; i++)
+        text_add(&cells, r->cells[i].p, r->cells[i].n + 1);
+    row.text = text_span(&cells);
+    r->table.has_regular_row |= row.n_cells == r->table.n_header;
+    r->error = statement_add_row(&r->table, row, r->arena);
 }
 
 static void on_row(int terminator, void *opaque)
@@ -125,6 +141,7 @@ static void on_row(int terminator, void *opaque)
     else if (r->error == NULL && r->n_cells > 0 && is_header(r))
         take_header(r);
     r->n_cells = 0;
+    arena_reset(r->scratch);
     r->row_line = r->line + 1;
 }
 
@@ -144,6 +161,8 @@ static void parse(struct reader *r, struct span text, char delimiter)
     struct csv_parser parser;
     CHECK(csv_init(&parser, CSV_REPALL_NL | (r->strict ? CSV_STRICT : 0)) == 0);
     csv_set_delim(&parser, (unsigned char)delimiter);
+    csv_set_blk_size(&parser, PARSER_BLOCK);
+    r->table.delimiter = delimiter;
     r->row_line = 1;
     while (text.n > 0 && r->error == NULL && !r->malformed &&
            (r->header != NULL || r->line < HEADER_WITHIN)) {
@@ -172,24 +191,50 @@ static const char *no_header(struct span text, const struct span *columns, size_
                         first.n < SAMPLE_BYTES ? (int)first.n : SAMPLE_BYTES, first.p);
 }
 
+static void free_attempt(void *arena)
+{
+    arena_free(arena);
+}
+
+// The reader lives in its own arena, so that a wrong guess at the delimiter leaves nothing behind.
+static struct reader *attempt(struct span text, const struct span *columns, size_t n,
+                              char delimiter, bool strict)
+{
+    struct arena *arena = arena_new(), *scratch CLEANUP(arena_drop) = arena_new();
+    struct reader *r = arena_alloc(arena, sizeof *r);
+    *r = (struct reader){
+        .arena = arena, .scratch = scratch, .required = columns, .n_required = n, .strict = strict};
+    parse(r, text, delimiter);
+    r->scratch = NULL;
+    CHECK(strict || !r->malformed);
+    return r;
+}
+
 const char *statement_read_csv(struct span text, const struct span *columns, size_t n,
                                struct arena *arena, struct statement *ret)
 {
     const struct reader *best = NULL;
+    const char *too_wide = NULL;
     for (const char *delimiter = ",;\t|"; *delimiter != '\0'; delimiter++) {
-        struct reader *r = arena_alloc(arena, sizeof *r);
         // Strict quoting first. Exports often have a bare quote, as in 5" disk.
-        for (bool strict = true; strict || r->malformed; strict = false) {
-            *r = (struct reader){
-                .arena = arena, .required = columns, .n_required = n, .strict = strict};
-            parse(r, text, *delimiter);
-            CHECK(strict || !r->malformed);
+        const struct reader *r = attempt(text, columns, n, *delimiter, true);
+        if (r->malformed) {
+            arena_free(r->arena);
+            r = attempt(text, columns, n, *delimiter, false);
         }
-        if (r->header != NULL && (best == NULL || r->n_header > best->n_header))
+        if (r->too_wide)
+            too_wide = arena_dup_text(arena, span_of(r->error));
+        const struct reader *worse = r;
+        if (r->header != NULL && (best == NULL || r->table.n_header > best->table.n_header)) {
+            worse = best;
             best = r;
+        }
+        if (worse != NULL)
+            arena_free(worse->arena);
     }
     if (best == NULL)
-        return no_header(text, columns, n, arena);
+        return too_wide != NULL ? too_wide : no_header(text, columns, n, arena);
+    arena_defer(arena, free_attempt, best->arena);
     *ret = best->table;
     return best->error;
 }

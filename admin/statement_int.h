@@ -5,16 +5,35 @@
 
 #include "schemas/codec/json.h"
 
-enum { STATEMENT_MAX_ROWS = 200000 };
+enum {
+    STATEMENT_MAX_ROWS = 200000,
+    SPREADSHEET_DIGITS = 15,      // that a spreadsheet keeps of a number
+    SPREADSHEET_ROUNDS_FROM = 12, // digits from which it writes 1.23457E+11
+};
 
+// Rows stay text until a cell is needed, so that memory is proportional to the file.
 struct statement_row {
-    const struct json_value *value; // an object; CSV cells are strings
-    size_t line;                    // where the row starts, from 1
+    struct span text; // a JSON object, or CSV cells that each end in NUL
+    size_t n_cells;   // of CSV, including empty ones at the end
+    size_t line;      // where the row starts, from 1
+};
+
+struct statement_column {
+    struct span name;
+    size_t index;         // in CSV; SIZE_MAX if there is no such column
+    bool scanned, padded; // cached by statement_copy_damage()
+    struct statement_column *next;
 };
 
 struct statement {
+    struct span text; // the whole file in UTF-8; may point into the caller's bytes
     struct statement_row *rows;
     size_t n;
+    char delimiter;                  // NUL for JSON
+    const struct json_value *header; // of CSV: maps names to positions
+    size_t header_line, n_header;
+    bool has_regular_row; // some row has as many cells as the header
+    struct statement_column *columns;
 };
 
 // Reads the bytes of a file. `columns` (at least one) must exist; in CSV they identify the header
@@ -22,19 +41,47 @@ struct statement {
 MUST_CHECK const char *statement_read(struct span file, const struct span *columns, size_t n,
                                       struct arena *arena, struct statement *ret);
 
-// The cell of a column, or NULL. A name ignores case, spaces and punctuation. "/a/b" is a JSON
-// pointer, or else the name "a/b".
-const struct json_value *statement_cell(const struct json_value *row, struct span column);
+// Looks a column up once. A name ignores case, spaces and punctuation. "/a/b" is a JSON pointer, or
+// else the name "a/b". `name` must live as long as the statement.
+struct statement_column *statement_column(struct statement *s, struct span name,
+                                          struct arena *arena);
+// The cell, or NULL. CSV cells are strings. This parses a JSON row, so pass a scratch arena.
+const struct json_value *statement_cell(const struct statement *s, const struct statement_row *row,
+                                        const struct statement_column *column, struct arena *arena);
+struct span statement_cell_text(const struct statement *s, const struct statement_row *row,
+                                const struct statement_column *column, struct arena *arena);
+// Whether a CSV row has too few cells to reach the column.
+bool statement_row_ends_before(const struct statement *s, const struct statement_row *row,
+                               const struct statement_column *column);
 // A string without surrounding white space, or the JSON text of another value. Empty for null.
 struct span statement_text(const struct json_value *value, struct arena *arena);
 // Compares UTF-8 without case.
 bool statement_same_value(struct span a, struct span b);
 
+// statement_damage.c
+enum statement_shape {
+    SHAPE_NUMBER,
+    SHAPE_ROUNDED,   // 1.23457E+11
+    SHAPE_EXPONENT,  // 12E5, which a spreadsheet takes for a number
+    SHAPE_FORMATTED, // 1234.0 or 1,234
+    SHAPE_THOUSANDS, // 1.250
+    SHAPE_DATE,      // 3-4, MAR1 or 2024-03-04
+    SHAPE_ERROR,     // #N/A
+};
+bool statement_has_shape(struct span text, enum statement_shape shape);
+// Why a text cannot be the original value, as a static phrase such as "was cut off", or NULL.
+const char *statement_damage(struct span text);
+// The same, with stricter rules, for a cell that would be stored.
+enum statement_use { USE_TEXT, USE_JSON, USE_ID };
+const char *statement_copy_damage(const struct statement *s, const struct statement_row *row,
+                                  struct statement_column *column, enum statement_use use,
+                                  struct arena *arena);
+
 // Shared with statement_csv.c. `text` is UTF-8 without NUL.
 bool statement_same_name(struct span a, struct span b);
 struct span statement_trim(struct span text);
-MUST_CHECK const char *statement_add_row(struct statement *s, const struct json_value *value,
-                                         size_t line, struct arena *arena);
+MUST_CHECK const char *statement_add_row(struct statement *s, struct statement_row row,
+                                         struct arena *arena);
 MUST_CHECK const char *statement_read_csv(struct span text, const struct span *columns, size_t n,
                                           struct arena *arena, struct statement *ret);
 

@@ -1,33 +1,10 @@
 // Pairs operations with the rows of a statement. A wrong "absent" can make a payment happen twice,
 // so an operation that only resembles a row is ambiguous.
-#include "admin/unknown_int.h"
+#include "admin/statement_match_int.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 
 #include "schemas/codec/canon.h"
-
-enum { SPREADSHEET_DIGITS = 15 };
-
-// A row or a candidate under its key.
-struct entry {
-    struct span key;
-    size_t index;
-};
-
-struct sorted {
-    struct entry *entries;
-    size_t n;
-};
-
-struct matcher {
-    struct admin *admin;
-    const struct statement *statement;
-    const struct span *columns;
-    size_t n_columns;
-    bool numeric[MAX_MATCH_FIELDS]; // some operation has a number in this field
-    size_t identifier;              // the field that decides about resemblance
-};
 
 static int compare_entries(const void *a, const void *b)
 {
@@ -36,7 +13,12 @@ static int compare_entries(const void *a, const void *b)
     return order != 0 ? order : (x->index > y->index) - (x->index < y->index);
 }
 
-static struct sorted sorted_new(struct arena *arena, size_t capacity)
+void sorted_finish(struct sorted *s)
+{
+    qsort(s->entries, s->n, sizeof *s->entries, compare_entries);
+}
+
+struct sorted sorted_new(struct arena *arena, size_t capacity)
 {
     return (struct sorted){arena_array(arena, capacity + 1, sizeof(struct entry)), 0};
 }
@@ -56,7 +38,7 @@ static size_t bound(const struct sorted *s, struct span key, bool after)
     return low;
 }
 
-static struct sorted with_key(const struct sorted *s, struct span key)
+struct sorted sorted_with_key(const struct sorted *s, struct span key)
 {
     size_t first = bound(s, key, false);
     return (struct sorted){s->entries + first, bound(s, key, true) - first};
@@ -85,9 +67,9 @@ static struct span without_grouping(struct span text, struct arena *arena)
 }
 
 // The null span if a field is empty. Numbers compare by value: 12.50 equals 12.5.
-static struct span exact_key(const struct matcher *m, const struct json_value *const *values)
+static struct span exact_key(const struct matcher *m, const struct json_value *const *values,
+                             struct arena *arena)
 {
-    struct arena *arena = m->admin->arena;
     struct text key CLEANUP(text_free) = TEXT_EMPTY;
     for (size_t i = 0; i < m->n_columns; i++) {
         struct span text = statement_text(values[i], arena);
@@ -101,68 +83,31 @@ static struct span exact_key(const struct matcher *m, const struct json_value *c
             text = canon_by_value(canon_write(number, arena), arena);
         text_addf(&key, "%zu:%.*s", text.n, SPAN_ARG(text));
     }
-    return arena_dup(arena, text_span(&key));
-}
-
-// A letter with a combining accent must count like the same letter in one character.
-static bool has_accent(struct span text, size_t at)
-{
-    return at + 1 < text.n && (text.p[at + 1] == '\xCC' || text.p[at + 1] == '\xCD');
-}
-
-// What survives a spreadsheet and a change of encoding: ASCII letters and digits without case,
-// leading zeros and zero decimals, and only the first 15 digits of a number.
-static struct span loose_key(struct span text, struct arena *arena)
-{
-    size_t end = text.n, digits = text.n;
-    while (digits > 0 && isdigit((unsigned char)text.p[digits - 1]))
-        digits--;
-    bool has_decimals = digits > 0 && strchr(".,", text.p[digits - 1]) && text.n - digits != 3;
-    while (has_decimals && end > digits && text.p[end - 1] == '0')
-        end--;
-    char *key = arena_alloc(arena, end + 1);
-    size_t n = 0;
-    for (size_t i = 0; i < end; i++)
-        if (isalnum((unsigned char)text.p[i]) && !has_accent(text, i) &&
-            (n > 0 || text.p[i] != '0'))
-            key[n++] = (char)tolower((unsigned char)text.p[i]);
-    for (size_t i = SPREADSHEET_DIGITS; strspn(key, "0123456789") == n && i < n; i++)
-        key[i] = '0';
-    return (struct span){key, n};
-}
-
-// As in 1.23457E+11, which is what remains of a long ID.
-static bool is_rounded(const struct json_value *cell)
-{
-    const char *text = json_text(cell).p;
-    if (text == NULL || !isdigit((unsigned char)text[0]))
-        return false;
-    const char *exponent = text + strspn(text, "0123456789.,");
-    return tolower((unsigned char)exponent[0]) == 'e' && exponent[1] == '+' &&
-           strspn(exponent + 2, "0123456789") == strlen(exponent + 2);
+    return arena_dup(m->admin->arena, text_span(&key));
 }
 
 static bool index_rows(const struct matcher *m, struct sorted *ret)
 {
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
     *ret = sorted_new(m->admin->arena, m->statement->n);
-    for (size_t r = 0; r < m->statement->n; r++) {
+    for (size_t r = 0; r < m->statement->n; r++, arena_reset(scratch)) {
         const struct statement_row *row = &m->statement->rows[r];
-        const struct json_value *cells[MAX_MATCH_FIELDS];
-        for (size_t i = 0; i < m->n_columns; i++) {
-            cells[i] = statement_cell(row->value, m->columns[i]);
-            if (i == m->identifier && is_rounded(cells[i])) {
-                admin_fail(m->admin, OUTCOME_INVALID,
-                           "use the provider's original file, or import the column as text",
-                           "statement line %zu: a spreadsheet has rounded \"%.*s\" to %s",
-                           row->line, SPAN_ARG(m->columns[i]), json_text(cells[i]).p);
-                return false;
-            }
+        const struct json_value *cells[MAX_MATCH_FIELDS] = {0};
+        for (size_t i = 0; i < m->n_columns; i++)
+            cells[i] = statement_cell(m->statement, row, m->columns[i], scratch);
+        m->row_ids[r] = arena_dup(m->admin->arena, statement_text(cells[m->identifier], scratch));
+        if (statement_has_shape(m->row_ids[r], SHAPE_ROUNDED)) {
+            admin_fail(m->admin, OUTCOME_INVALID,
+                       "use the provider's original file, or import the column as text",
+                       "statement line %zu: a spreadsheet has rounded \"%.*s\" to %s", row->line,
+                       SPAN_ARG(m->columns[m->identifier]->name), m->row_ids[r].p);
+            return false;
         }
-        struct span key = exact_key(m, cells);
+        struct span key = exact_key(m, cells, scratch);
         if (!span_is_null(key))
             ret->entries[ret->n++] = (struct entry){key, r};
     }
-    qsort(ret->entries, ret->n, sizeof *ret->entries, compare_entries);
+    sorted_finish(ret);
     return true;
 }
 
@@ -172,18 +117,18 @@ static void match_exactly(const struct matcher *m, const struct sorted *rows,
     struct arena *arena = m->admin->arena;
     struct sorted keys = sorted_new(arena, n);
     for (size_t i = 0; i < n; i++) {
-        struct span key = exact_key(m, candidates[i].values);
+        struct span key = exact_key(m, candidates[i].values, arena);
         candidates[i].match = MATCH_AMBIGUOUS;
         if (span_is_null(key))
             candidates[i].note = "the operation has no value for a field to match";
         else
             keys.entries[keys.n++] = (struct entry){key, i};
     }
-    qsort(keys.entries, keys.n, sizeof *keys.entries, compare_entries);
+    sorted_finish(&keys);
     for (const struct entry *e = keys.entries; e < keys.entries + keys.n; e++) {
         struct candidate *c = &candidates[e->index];
-        struct sorted found = with_key(rows, e->key);
-        size_t sharing = with_key(&keys, e->key).n;
+        struct sorted found = sorted_with_key(rows, e->key);
+        size_t sharing = sorted_with_key(&keys, e->key).n;
         for (size_t i = 0; i < found.n && !taken[found.entries[i].index]; i++)
             taken[found.entries[i].index] = true;
         c->row = found.n > 0 ? &m->statement->rows[found.entries[0].index] : NULL;
@@ -197,40 +142,16 @@ static void match_exactly(const struct matcher *m, const struct sorted *rows,
     }
 }
 
-// Returns the number of rows that no operation matches exactly.
-static size_t match_loosely(const struct matcher *m, struct candidate *candidates, size_t n,
-                            const bool *taken)
-{
-    struct arena *arena = m->admin->arena;
-    struct sorted rest = sorted_new(arena, m->statement->n);
-    size_t others = 0;
-    for (size_t r = 0; r < m->statement->n; r++) {
-        struct span text = statement_text(
-            statement_cell(m->statement->rows[r].value, m->columns[m->identifier]), arena);
-        others += !taken[r];
-        if (!taken[r] && text.n > 0)
-            rest.entries[rest.n++] = (struct entry){loose_key(text, arena), r};
-    }
-    qsort(rest.entries, rest.n, sizeof *rest.entries, compare_entries);
-    for (struct candidate *c = candidates; c < candidates + n; c++) {
-        struct sorted similar =
-            with_key(&rest, loose_key(statement_text(c->values[m->identifier], arena), arena));
-        if (c->match != MATCH_ABSENT || similar.n == 0)
-            continue;
-        c->match = MATCH_AMBIGUOUS;
-        c->row = &m->statement->rows[similar.entries[0].index];
-        c->note = "the row is similar, but not equal in every field to match";
-    }
-    return others;
-}
-
-bool statement_match(struct admin *a, const struct statement *statement, const struct span *columns,
+bool statement_match(struct admin *a, struct statement *statement, const struct span *columns,
                      size_t n_columns, struct candidate *candidates, size_t n,
                      size_t *ret_other_rows, size_t *ret_identifier)
 {
-    struct matcher m = {
-        .admin = a, .statement = statement, .columns = columns, .n_columns = n_columns};
+    struct matcher m = {.admin = a,
+                        .statement = statement,
+                        .n_columns = n_columns,
+                        .row_ids = arena_array(a->arena, statement->n + 1, sizeof *m.row_ids)};
     for (size_t i = n_columns; i-- > 0;) {
+        m.columns[i] = statement_column(statement, columns[i], a->arena);
         for (size_t c = 0; c < n; c++)
             m.numeric[i] |= json_is(candidates[c].values[i], JSON_NUMBER);
         if (!m.numeric[i])
@@ -242,6 +163,9 @@ bool statement_match(struct admin *a, const struct statement *statement, const s
         return false;
     bool *taken = arena_array(a->arena, statement->n + 1, sizeof *taken);
     match_exactly(&m, &rows, candidates, n, taken);
-    *ret_other_rows = match_loosely(&m, candidates, n, taken);
+    statement_doubt(&m, candidates, n, taken);
+    *ret_other_rows = 0;
+    for (size_t r = 0; r < statement->n; r++)
+        *ret_other_rows += !taken[r];
     return true;
 }

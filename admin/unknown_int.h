@@ -34,7 +34,7 @@ struct candidate {
 
 // Sets match, row and note of each candidate, and counts the rows that match none.
 // *ret_identifier is the column that identifies a call: the first that is not a number, if any.
-MUST_CHECK bool statement_match(struct admin *a, const struct statement *statement,
+MUST_CHECK bool statement_match(struct admin *a, struct statement *statement,
                                 const struct span *columns, size_t n_columns,
                                 struct candidate *candidates, size_t n, size_t *ret_other_rows,
                                 size_t *ret_identifier);

@@ -5,7 +5,7 @@
 #include "schemas/codec/canon.h"
 #include "schemas/codec/json_ref.h"
 
-enum { MAX_OPERATIONS = 10000, MAX_CONDITIONS = 16 };
+enum { MAX_OPERATIONS = 10000, MAX_CONDITIONS = 16, QUOTED_BYTES = 100 };
 
 struct row_condition {
     struct span column, value;
@@ -14,6 +14,7 @@ struct row_condition {
 
 struct resolution {
     struct admin *admin;
+    struct arena *scratch; // reset for each row
     const struct json_value *request;
     const char *verdict; // of every operation that matches, or NULL
     struct span file, fields[MAX_MATCH_FIELDS];
@@ -128,85 +129,126 @@ static bool add_candidate(void *opaque, const struct unknown_op *op)
     return true;
 }
 
-// Sets the verdict, or makes the candidate ambiguous.
-static void apply_conditions(const struct resolution *r, struct candidate *c)
+static struct statement_column *column_of(struct resolution *r, struct span name)
 {
-    struct arena *arena = r->admin->arena;
-    bool conflict = false;
-    for (const struct row_condition *k = r->conditions; k < r->conditions + r->n_conditions; k++) {
-        struct span cell = statement_text(statement_cell(c->row->value, k->column), arena);
-        if (!statement_same_value(cell, k->value))
-            continue;
-        conflict |= c->verdict != NULL && strcmp(c->verdict, k->verdict) != 0;
-        c->verdict = k->verdict;
-    }
-    if (c->verdict != NULL && !conflict)
-        return;
-    struct span column = r->conditions[0].column;
-    struct span cell = statement_text(statement_cell(c->row->value, column), arena);
+    return statement_column(&r->statement, name, r->admin->arena);
+}
+
+static struct span cell_of(struct resolution *r, const struct statement_row *row, struct span name)
+{
+    return statement_cell_text(&r->statement, row, column_of(r, name), r->scratch);
+}
+
+static struct span shortened(struct span cell, struct arena *arena)
+{
+    return value_utf8(arena, (struct span){cell.p, cell.n < QUOTED_BYTES ? cell.n : QUOTED_BYTES});
+}
+
+static void leave_unknown(struct candidate *c, const char *note)
+{
     c->match = MATCH_AMBIGUOUS;
     c->verdict = NULL;
-    c->note = conflict ? "the row meets conditions for success and for failure"
-                       : arena_printf(arena, "the row meets no condition: %.*s is \"%.*s\"",
-                                      SPAN_ARG(column), SPAN_ARG(cell));
+    c->remote_id = SPAN_NULL;
+    c->note = note;
+}
+
+// Makes the candidate ambiguous if `damage` is set.
+static void note_damage(struct resolution *r, struct candidate *c, struct span column,
+                        const char *damage)
+{
+    if (damage != NULL)
+        leave_unknown(c, arena_printf(r->admin->arena, "%.*s \"%s\" %s", SPAN_ARG(column),
+                                      shortened(cell_of(r, c->row, column), r->scratch).p, damage));
+}
+
+// Whether a spreadsheet turns the code `value` into `cell`, as it does 00 into 0.
+static bool lost_zeros(struct span cell, struct span value)
+{
+    while (value.n > cell.n && value.p[0] == '0')
+        value = (struct span){value.p + 1, value.n - 1};
+    return span_eq(cell, value) && statement_has_shape(cell, SHAPE_NUMBER);
+}
+
+// Sets the verdict, or makes the candidate ambiguous.
+static void apply_conditions(struct resolution *r, struct candidate *c)
+{
+    const char *possible = NULL;
+    bool conflict = false;
+    for (const struct row_condition *k = r->conditions; k < r->conditions + r->n_conditions; k++) {
+        struct span cell = cell_of(r, c->row, k->column);
+        bool met = statement_same_value(cell, k->value);
+        const char *damage = met ? NULL : statement_damage(cell);
+        if (met && statement_row_ends_before(&r->statement, c->row, column_of(r, k->column)))
+            damage = "is missing, because the row ends early";
+        note_damage(r, c, k->column, damage);
+        if (damage != NULL)
+            return;
+        if (!met && !lost_zeros(cell, k->value))
+            continue;
+        conflict |= possible != NULL && strcmp(possible, k->verdict) != 0;
+        possible = k->verdict;
+        if (met)
+            c->verdict = k->verdict;
+    }
+    struct span column = r->conditions[0].column;
+    if (conflict)
+        leave_unknown(c, "the row meets conditions for success and for failure");
+    else if (c->verdict == NULL)
+        leave_unknown(c, arena_printf(r->admin->arena, "the row meets no condition: %.*s is \"%s\"",
+                                      SPAN_ARG(column),
+                                      shortened(cell_of(r, c->row, column), r->scratch).p));
 }
 
 struct row_source {
+    struct resolution *resolution;
+    struct candidate *candidate;
     struct json_builder *b;
-    const struct json_value *row;
-    struct arena *arena;
 };
 
 static struct json_node *fill_cell(void *opaque, const struct json_value *ref, struct span place,
                                    struct json_ref_fault *ret_fault)
 {
     const struct row_source *source = opaque;
-    struct span column = value_text(ref, "$ref");
-    const struct json_value *cell = statement_cell(source->row, column);
+    struct resolution *r = source->resolution;
+    const struct statement_row *row = source->candidate->row;
+    struct statement_column *column = column_of(r, value_text(ref, "$ref"));
+    const struct json_value *cell =
+        row != NULL ? statement_cell(&r->statement, row, column, r->scratch) : NULL;
     bool as_json = span_eq_text(value_text(ref, "as"), "json");
+    if (cell != NULL)
+        note_damage(r, source->candidate, column->name,
+                    statement_copy_damage(&r->statement, row, column, as_json ? USE_JSON : USE_TEXT,
+                                          r->scratch));
     struct json_error error;
     const char *problem = NULL;
     if (json_count(ref) != 1U + as_json)
         problem = "may have only \"as\": \"json\" beside $ref";
     else if (cell == NULL)
         problem = "is not a column of the row";
-    else if (as_json &&
-             !json_parse(statement_text(cell, source->arena), NULL, source->arena, &cell, &error))
+    else if (as_json && source->candidate->verdict != NULL &&
+             !json_parse(statement_text(cell, r->scratch), NULL, r->scratch, &cell, &error))
         problem = "is not valid JSON";
     if (problem == NULL)
         return json_new_copy(source->b, cell);
     *ret_fault = (struct json_ref_fault){
-        place, span_of(arena_printf(source->arena, "%s %s", column.p, problem))};
+        place, span_of(arena_printf(r->scratch, "%s %s", column->name.p, problem))};
     return NULL;
 }
 
-static bool decide(struct resolution *r, struct candidate *c)
+static bool build_result(struct resolution *r, struct candidate *c)
 {
     struct arena *arena = r->admin->arena;
-    if (c->match == MATCH_ABSENT && json_bool(json_get(r->request, "absent_failed")))
-        c->verdict = "failed";
-    if (c->match != MATCH_FOUND)
-        return true;
-    c->verdict = r->verdict;
-    if (c->row != NULL && r->n_conditions > 0)
-        apply_conditions(r, c);
-    struct span column = value_text(r->request, "remote_id_column");
-    if (c->row != NULL && !span_is_null(column))
-        c->remote_id = statement_text(statement_cell(c->row->value, column), arena);
-    if (c->remote_id.n == 0)
-        c->remote_id = SPAN_NULL;
-    if (!span_eq_text(span_of(c->verdict), "succeeded"))
-        return true;
-    struct row_source source = {json_builder_new(arena), c->row != NULL ? c->row->value : NULL,
-                                arena};
+    struct row_source source = {r, c, json_builder_new(r->scratch)};
     struct json_ref_fault fault = {0};
     struct json_node *result = json_ref_fill(source.b, json_get(r->request, "result"), SPAN_LIT(""),
-                                             fill_cell, &source, arena, &fault);
+                                             fill_cell, &source, r->scratch, &fault);
     struct span id = value_text(c->summary, "operation_id");
     if (result == NULL)
         return refuse(r, arena_printf(arena, "cannot build the result of %s: %.*s", id.p,
                                       SPAN_ARG(fault.detail)));
-    c->result = canon_write(json_seal(source.b, result), arena);
+    if (c->verdict == NULL) // a cell is damaged
+        return true;
+    c->result = arena_dup(arena, canon_write(json_seal(source.b, result), r->scratch));
     if (admin_result_fits(r->admin, id, c->result))
         return true;
     struct admin_reply failure = r->admin->failure;
@@ -215,22 +257,69 @@ static bool decide(struct resolution *r, struct candidate *c)
     return false;
 }
 
-// A row that shows a success but identifies no call could belong to any absent one.
+static void read_remote_id(struct resolution *r, struct candidate *c, struct span column)
+{
+    struct span id = cell_of(r, c->row, column);
+    if (id.n == 0 && strcmp(c->verdict, "failed") == 0)
+        return;
+    c->remote_id = id.n > 0 ? arena_dup(r->admin->arena, id) : SPAN_NULL;
+    note_damage(
+        r, c, column,
+        statement_copy_damage(&r->statement, c->row, column_of(r, column), USE_ID, r->scratch));
+}
+
+static bool decide(struct resolution *r, struct candidate *c)
+{
+    arena_reset(r->scratch);
+    if (c->match == MATCH_ABSENT && json_bool(json_get(r->request, "absent_failed")))
+        c->verdict = "failed";
+    if (c->match != MATCH_FOUND)
+        return true;
+    c->verdict = r->verdict;
+    if (c->row != NULL && c->row->n_cells > r->statement.n_header && r->statement.has_regular_row)
+        leave_unknown(c, "the row has more cells than the header, so they may be shifted");
+    else if (c->row != NULL && r->n_conditions > 0)
+        apply_conditions(r, c);
+    struct span column = value_text(r->request, "remote_id_column");
+    if (c->row != NULL && c->verdict != NULL && !span_is_null(column))
+        read_remote_id(r, c, column);
+    return !span_eq_text(span_of(c->verdict), "succeeded") || build_result(r, c);
+}
+
+// Whether a row has any outcome. A line with a total has none.
+static bool has_status(struct resolution *r, const struct statement_row *row)
+{
+    for (size_t i = 0; i < r->n_conditions; i++)
+        if (cell_of(r, row, r->conditions[i].column).n > 0)
+            return true;
+    return false;
+}
+
+// A row that identifies no call could belong to any absent one, unless it shows a failure.
 static bool check_unidentified_rows(struct resolution *r)
 {
-    struct arena *arena = r->admin->arena;
-    for (size_t i = 0; i < r->statement.n; i++) {
+    struct span column = r->columns[r->identifier];
+    for (size_t i = 0; i < r->statement.n; i++, arena_reset(r->scratch)) {
         struct candidate probe = {.row = &r->statement.rows[i], .verdict = r->verdict};
-        struct span column = r->columns[r->identifier];
-        if (statement_text(statement_cell(probe.row->value, column), arena).n > 0)
+        struct span id = cell_of(r, probe.row, column);
+        const char *damage = statement_damage(id);
+        if (id.n > 0 && damage == NULL)
             continue;
         if (r->n_conditions > 0)
             apply_conditions(r, &probe);
-        if (span_eq_text(span_of(probe.verdict), "succeeded"))
-            return refuse(r, arena_printf(arena,
-                                          "absence proves nothing while line %zu shows a success "
-                                          "without \"%.*s\"; complete or remove that row",
-                                          probe.row->line, SPAN_ARG(column)));
+        if (probe.verdict != NULL ? strcmp(probe.verdict, "failed") == 0
+                                  : damage == NULL && !has_status(r, probe.row))
+            continue;
+        const char *problem =
+            damage != NULL
+                ? arena_printf(r->scratch, "has a \"%.*s\" that %s", SPAN_ARG(column), damage)
+                : arena_printf(r->scratch, "shows %s without \"%.*s\"",
+                               probe.verdict != NULL ? "a success" : "an open outcome",
+                               SPAN_ARG(column));
+        return refuse(r, arena_printf(r->admin->arena,
+                                      "absence proves nothing while line %zu %s; complete or "
+                                      "remove that row",
+                                      probe.row->line, problem));
     }
     return true;
 }
@@ -358,7 +447,8 @@ static struct admin_reply apply(struct resolution *r, bool dry_run)
 struct admin_reply admin_bulk_resolve(struct admin *a, const struct json_value *request,
                                       struct span statement)
 {
-    struct resolution r = {.admin = a, .request = request, .file = statement};
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct resolution r = {.admin = a, .scratch = scratch, .request = request, .file = statement};
     bool dry_run = json_bool(json_get(request, "dry_run"));
     if (!dry_run && value_text(request, "evidence").n == 0)
         return admin_fail(a, OUTCOME_INVALID, NULL,

@@ -1,7 +1,7 @@
 // Resolves many unknown operations, by filter or from a statement. Any change to the form needs a new preview.
 import { action, checkbox, field, jsonField, radios, readForm } from "./actions.js";
 import { Problem, post } from "./api.js";
-import { badge, errorNotice, small, table } from "./components.js";
+import { badge, errorNotice, notice, small, table } from "./components.js";
 import { h, patch } from "./dom.js";
 import { bodyFilter, describeFilter } from "./filters.js";
 import { count, plural } from "./format.js";
@@ -40,6 +40,10 @@ function previewOf(plan, fromStatement) {
   });
   return [
     h("strong", {}, fromStatement && matches, `${plural(plan.decided, "operation")} will be resolved.`),
+    plan.items.length > plan.decided && h("p", {}, `${plural(plan.items.length - plan.decided, "operation")} will stay unknown.`),
+    fromStatement &&
+      plan.other_rows > 0 &&
+      notice("warn", `Rows that match no unknown operation: ${count(plan.other_rows)}. If you expect none, check the file and the columns.`),
     rows && h("div.scroll", { tabindex: 0, role: "group", "aria-label": "Decisions" }, rows),
     items.length > SHOWN && small(`The first ${SHOWN} of ${count(items.length)}. holdfast bulk resolve --dry-run lists all.`),
   ];

@@ -1,4 +1,4 @@
-// A statement is refused, or has rows that are objects on increasing lines.
+// A statement is refused, or has rows with valid cells on increasing lines.
 #ifndef HOLDFAST_TESTS_FUZZ_STATEMENT_H
 #define HOLDFAST_TESTS_FUZZ_STATEMENT_H
 
@@ -10,13 +10,14 @@ static inline void fuzz_statement(struct span bytes, struct arena *arena)
     struct statement s;
     if (span_is_null(bytes) || statement_read(bytes, columns, 1, arena, &s) != NULL)
         return;
+    struct statement_column *key = statement_column(&s, columns[0], arena);
     for (size_t i = 0; i < s.n; i++) {
-        const struct json_value *again;
+        const struct json_value *cell = statement_cell(&s, &s.rows[i], key, arena), *again;
         struct json_error problem;
-        CHECK(json_is(s.rows[i].value, JSON_OBJECT));
-        CHECK(json_parse(json_write(s.rows[i].value, arena), NULL, arena, &again, &problem));
+        CHECK(cell == NULL || json_parse(json_write(cell, arena), NULL, arena, &again, &problem));
         CHECK(s.rows[i].line >= (i > 0 ? s.rows[i - 1].line : 1));
-        CHECK(statement_text(statement_cell(s.rows[i].value, columns[0]), arena).p != NULL);
+        const char *damage = statement_copy_damage(&s, &s.rows[i], key, USE_ID, arena);
+        CHECK(damage != NULL || statement_damage(statement_text(cell, arena)) == NULL);
     }
 }
 

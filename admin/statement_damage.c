@@ -1,0 +1,125 @@
+// Recognizes the values that spreadsheets and exports leave in place of the original ones.
+#include "admin/statement_int.h"
+
+#include <pthread.h>
+#include <regex.h>
+
+enum { LONGEST_SHAPE = 80, GENERAL_FORMAT_DIGITS = 6 };
+
+#define MONTH "(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6}"
+#define TIME "[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?( ?[ap]m)?"
+static const char *const patterns[] = {
+    [SHAPE_NUMBER] = "^[-+]?[0-9][0-9.,]*(e[-+]?[0-9]+)?$",
+    [SHAPE_ROUNDED] = "^-?[0-9][0-9.,]*e\\+[0-9]+$|^-?[0-9][.,][0-9]+e[0-9]{2}$",
+    [SHAPE_EXPONENT] = "^[0-9]+e-?[0-9]{1,3}$",
+    [SHAPE_FORMATTED] = "^[0-9]+[.,]0+$|^[0-9]{1,3}([., '][0-9]{3})+$",
+    [SHAPE_THOUSANDS] = "^-?[1-9][0-9]{0,2}\\.[0-9]{3}$",
+    [SHAPE_DATE] = "^([0-9]{1,2}[-/]([0-9]{1,2}|[0-9]{4})|[0-9]{4}[-/][0-9]{1,2}|"
+                   "[0-9]{1,4}[-/.][0-9]{1,2}[-/.][0-9]{1,4}|"
+                   "([0-9]{1,2}[-/. ]{0,2})?" MONTH "[-/. ]{0,2}[0-9]{1,4}|"
+                   "[0-9]{1,2}[-/. ]{0,2}" MONTH "|" TIME ")([ t]" TIME ")?$",
+    [SHAPE_ERROR] = ("^(#{2,}|#(n/a|nv|n/d|n/b)|#[^ 0-9]+[!?]|#div/0!|err:[0-9]{3}|nan|<na>|"
+                     "\\[object object])$"),
+};
+static regex_t shapes[COUNT_OF(patterns)];
+
+static void compile_shapes(void)
+{
+    for (size_t i = 0; i < COUNT_OF(patterns); i++)
+        CHECK(regcomp(&shapes[i], patterns[i], REG_EXTENDED | REG_ICASE | REG_NOSUB) == 0);
+}
+
+bool statement_has_shape(struct span text, enum statement_shape shape)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    char copy[LONGEST_SHAPE + 1] = {0};
+    if (text.n == 0 || text.n > LONGEST_SHAPE)
+        return false;
+    pthread_once(&once, compile_shapes);
+    memcpy(copy, text.p, text.n);
+    return regexec(&shapes[shape], copy, 0, NULL, 0) == 0;
+}
+
+static bool ends_with(struct span text, const char *end)
+{
+    size_t n = strlen(end);
+    return text.n >= n && memcmp(text.p + text.n - n, end, n) == 0;
+}
+
+static bool contains(struct span text, const char *part)
+{
+    return text.n > 0 && memmem(text.p, text.n, part, strlen(part)) != NULL;
+}
+
+const char *statement_damage(struct span text)
+{
+    if (statement_has_shape(text, SHAPE_ERROR))
+        return "is an error value of a spreadsheet or an export";
+    if (ends_with(text, "...") || ends_with(text, "\xE2\x80\xA6"))
+        return "was cut off";
+    // U+FFFD, or UTF-8 that was read as Windows-1252 and saved again.
+    if (contains(text, "\xEF\xBF\xBD") || contains(text, "\xC3\x83\xC2") ||
+        contains(text, "\xC3\xA2\xE2\x82\xAC"))
+        return "has characters that a change of encoding has damaged";
+    return NULL;
+}
+
+static size_t leading_digits(struct span text)
+{
+    size_t n = 0;
+    while (n < text.n && text.p[n] >= '0' && text.p[n] <= '9')
+        n++;
+    return n;
+}
+
+static bool is_long_integer(struct span text)
+{
+    size_t n = leading_digits(text);
+    return n >= SPREADSHEET_ROUNDS_FROM &&
+           (n == text.n || statement_has_shape(text, SHAPE_FORMATTED));
+}
+
+// A spreadsheet keeps 15 digits, and 6 once it has saved the number as 1.23457E+11.
+static bool ends_in_padding(struct span text)
+{
+    size_t n = leading_digits(text);
+    for (size_t i = n > SPREADSHEET_DIGITS ? SPREADSHEET_DIGITS : GENERAL_FORMAT_DIGITS; i < n; i++)
+        if (text.p[i] != '0')
+            return false;
+    return true;
+}
+
+// One long number may end in zeros by chance. If all of a column do, they were rounded.
+static bool is_padded(const struct statement *s, struct statement_column *column)
+{
+    if (column->scanned)
+        return column->padded;
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    column->scanned = column->padded = true;
+    for (size_t i = 0; column->padded && i < s->n; i++, arena_reset(scratch)) {
+        struct span text = statement_cell_text(s, &s->rows[i], column, scratch);
+        column->padded = !is_long_integer(text) || ends_in_padding(text);
+    }
+    return column->padded;
+}
+
+const char *statement_copy_damage(const struct statement *s, const struct statement_row *row,
+                                  struct statement_column *column, enum statement_use use,
+                                  struct arena *arena)
+{
+    const struct json_value *cell = statement_cell(s, row, column, arena);
+    struct span text = statement_text(cell, arena);
+    if (statement_row_ends_before(s, row, column))
+        return "is missing, because the row ends early";
+    // In JSON, a string is safe from rounding.
+    bool exact = s->delimiter == '\0' && json_is(cell, JSON_STRING);
+    if (statement_has_shape(text, SHAPE_ROUNDED) ||
+        (!exact && is_long_integer(text) && is_padded(s, column)))
+        return "looks like a number that a spreadsheet has rounded";
+    if (use == USE_ID && !exact &&
+        (statement_has_shape(text, SHAPE_FORMATTED) || statement_has_shape(text, SHAPE_DATE)))
+        return "looks like an ID that a spreadsheet has formatted as a number or a date";
+    if (use == USE_JSON && s->delimiter == ';' && statement_has_shape(text, SHAPE_THOUSANDS))
+        return "has a point that may separate thousands or decimals";
+    return statement_damage(text);
+}
