@@ -10,25 +10,32 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/lock.h"
 #include "base/memory.h"
 
 enum {
     CONNECTIONS_MAX = 64,
     CONNECTIONS_SPARE = 16, // for those that come while others are being closed
     THREADS_MAX = 256,
-    IDLE_SECONDS = 15,
+    IDLE_SECONDS = 15, // before the first request, and during one
+    // Between requests. A load balancer must close first, and Google's waits 600 s.
+    KEEP_ALIVE_SECONDS = 620,
     BODY_SECONDS = 10, // from a request's head to the end of its body, however busy it looks
     BODY_BYTES_MAX = 1 << 20,
-    CONNECTION_MEMORY = 32 * 1024, // bounds the request's head
+    // Bounds the request's head. Cookies are stored twice, and each argument takes 64 bytes more.
+    CONNECTION_MEMORY = 192 * 1024,
+    FEED_BLOCK = 16 * 1024,
 };
 
 struct place {
     struct MHD_Connection *connection; // NULL: free
     uint64_t since;                    // its last request's end, counted; 0: it is being closed
+    bool busy; // a threaded server is answering it, so it must stay open
 };
 
 struct http_server {
@@ -36,8 +43,10 @@ struct http_server {
     http_server_fn *handler;
     void *opaque;
     uint16_t port;
-    bool threaded; // then the fields below are unused
-    struct place places[CONNECTIONS_MAX + CONNECTIONS_SPARE];
+    bool threaded;
+    size_t connections_max;
+    struct lock lock;     // of the fields below
+    struct place *places; // connections_max + CONNECTIONS_SPARE
     uint64_t events;
     size_t open_n; // places that are not being closed
 };
@@ -50,6 +59,7 @@ struct http_server_request {
     int64_t until_us;
     bool too_large;
     bool is_whole;
+    bool is_http10;
 };
 
 const char *http_server_method(const struct http_server_request *request)
@@ -76,6 +86,35 @@ const char *http_server_client(const struct http_server_request *request, struct
 const char *http_server_header(const struct http_server_request *request, const char *name)
 {
     return MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
+}
+
+struct header_search {
+    const char *name, *value;
+    size_t skip;
+};
+
+static enum MHD_Result match_header(void *opaque, enum MHD_ValueKind kind, const char *name,
+                                    const char *value)
+{
+    (void)kind;
+    struct header_search *search = opaque;
+    if (strcasecmp(name, search->name) != 0 || search->skip-- > 0)
+        return MHD_YES;
+    search->value = value;
+    return MHD_NO;
+}
+
+const char *http_server_nth_header(const struct http_server_request *request, const char *name,
+                                   size_t n)
+{
+    struct header_search search = {.name = name, .skip = n};
+    MHD_get_connection_values(request->connection, MHD_HEADER_KIND, match_header, &search);
+    return search.value;
+}
+
+bool http_server_is_http10(const struct http_server_request *request)
+{
+    return request->is_http10;
 }
 
 const char *http_server_argument(const struct http_server_request *request, const char *name)
@@ -209,7 +248,7 @@ static struct MHD_Response *response_of(const struct http_server_request *reques
     struct feeding *f = memory_new(1, sizeof *f);
     *f = (struct feeding){.feed = answer->feed, .connection = request->connection};
     struct MHD_Response *response = MHD_create_response_from_callback(
-        MHD_SIZE_UNKNOWN, CONNECTION_MEMORY / 2, feed_read, f, feed_free);
+        MHD_SIZE_UNKNOWN, FEED_BLOCK, feed_read, f, feed_free);
     CHECK(response != NULL);
     add_header(response, "X-Accel-Buffering", "no"); // nginx would hold the parts back
     return response;
@@ -222,7 +261,7 @@ static enum MHD_Result answer_with(struct http_server *server, struct http_serve
         .status = 200, .content_type = "text/plain; charset=utf-8", .body = &body};
     if (request->too_large && !server->threaded) {
         answer.status = 413;
-        text_add_str(&body, "the request is too large\n");
+        text_add_str(&body, "the request is too large: its body exceeds 1 MiB\n");
     } else {
         server->handler(server->opaque, request, &answer);
     }
@@ -248,13 +287,25 @@ static enum MHD_Result answer_with(struct http_server *server, struct http_serve
     return queued;
 }
 
+static void mark_place(struct http_server *server, struct MHD_Connection *connection, bool busy)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    struct place *place = info == NULL ? NULL : info->socket_context;
+    LOCK_SCOPE(&server->lock);
+    if (place == NULL || place->since == 0)
+        return;
+    place->busy = busy && server->threaded;
+    if (!busy)
+        place->since = ++server->events;
+}
+
 // libmicrohttpd calls this for the head, for each part of the body, and once more at its end (size
 // 0).
 static enum MHD_Result on_request(void *opaque, struct MHD_Connection *connection, const char *url,
                                   const char *method, const char *version, const char *upload,
                                   size_t *upload_size, void **state)
 {
-    (void)version;
     struct http_server_request *request = *state;
     if (request == NULL) {
         request = memory_new(1, sizeof *request);
@@ -262,6 +313,9 @@ static enum MHD_Result on_request(void *opaque, struct MHD_Connection *connectio
         request->method = method;
         request->path = url;
         request->until_us = clock_deadline_us(BODY_SECONDS * CLOCK_SECOND);
+        request->is_http10 = strcmp(version, MHD_HTTP_VERSION_1_0) == 0;
+        mark_place(opaque, connection, true);
+        MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, (unsigned)IDLE_SECONDS);
         *state = request;
         return answer_with(opaque, request);
     }
@@ -286,15 +340,11 @@ static enum MHD_Result on_request(void *opaque, struct MHD_Connection *connectio
 static void on_completed(void *opaque, struct MHD_Connection *connection, void **state,
                          enum MHD_RequestTerminationCode why)
 {
-    (void)why;
-    struct http_server *server = opaque;
     struct http_server_request *request = *state;
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
-    struct place *place = info == NULL ? NULL : info->socket_context;
-    if (place != NULL && place->since != 0) {
-        place->since = ++server->events;
-    }
+    mark_place(opaque, connection, false);
+    if (why == MHD_REQUEST_TERMINATED_COMPLETED_OK)
+        MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT,
+                                  (unsigned)KEEP_ALIVE_SECONDS);
     if (request != NULL) {
         text_free(&request->body);
         free(request);
@@ -306,9 +356,9 @@ static void on_completed(void *opaque, struct MHD_Connection *connection, void *
 static void make_room(struct http_server *server)
 {
     struct place *oldest = NULL;
-    for (size_t i = 0; i < COUNT_OF(server->places); i++) {
+    for (size_t i = 0; i < server->connections_max + CONNECTIONS_SPARE; i++) {
         struct place *place = &server->places[i];
-        if (place->connection != NULL && place->since != 0 &&
+        if (place->connection != NULL && place->since != 0 && !place->busy &&
             (oldest == NULL || place->since < oldest->since)) {
             oldest = place;
         }
@@ -329,9 +379,7 @@ static void on_connection(void *opaque, struct MHD_Connection *connection, void 
 {
     struct http_server *server = opaque;
     struct place *place = *context;
-    if (server->threaded) {
-        return;
-    }
+    LOCK_SCOPE(&server->lock);
     if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
         if (place != NULL) {
             server->open_n -= place->since != 0;
@@ -339,10 +387,10 @@ static void on_connection(void *opaque, struct MHD_Connection *connection, void 
         }
         return;
     }
-    if (server->open_n >= CONNECTIONS_MAX) {
+    if (server->open_n >= server->connections_max) {
         make_room(server);
     }
-    for (size_t i = 0; i < COUNT_OF(server->places); i++) {
+    for (size_t i = 0; i < server->connections_max + CONNECTIONS_SPARE; i++) {
         if (server->places[i].connection == NULL) {
             server->places[i] = (struct place){.connection = connection, .since = ++server->events};
             server->open_n++;
@@ -434,6 +482,13 @@ static enum outcome refuse(const char **ret_reason, const char *reason)
     return OUTCOME_INVALID;
 }
 
+static void server_free(struct http_server *server)
+{
+    lock_destroy(&server->lock);
+    free(server->places);
+    free(server);
+}
+
 static enum outcome open_server(const char *listen, unsigned threads, http_server_fn *handler,
                                 void *opaque, struct http_server **ret, const char **ret_reason)
 {
@@ -452,6 +507,9 @@ static enum outcome open_server(const char *listen, unsigned threads, http_serve
     server->handler = handler;
     server->opaque = opaque;
     server->threaded = threaded;
+    server->connections_max = threaded ? threads : CONNECTIONS_MAX;
+    server->places = memory_new(server->connections_max + CONNECTIONS_SPARE, sizeof(struct place));
+    lock_init(&server->lock);
     unsigned mode = threaded ? MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION
                              : MHD_USE_EPOLL_INTERNAL_THREAD;
     server->port = port_of(fd);
@@ -460,13 +518,13 @@ static enum outcome open_server(const char *listen, unsigned threads, http_serve
         0, NULL, NULL, on_request, server, MHD_OPTION_LISTEN_SOCKET, fd,
         MHD_OPTION_NOTIFY_COMPLETED, on_completed, server, MHD_OPTION_NOTIFY_CONNECTION,
         on_connection, server, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned)(threaded ? threads : CONNECTIONS_MAX + CONNECTIONS_SPARE),
+        (unsigned)(server->connections_max + CONNECTIONS_SPARE),
         MHD_OPTION_UNESCAPE_CALLBACK, on_escaped, server, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned)IDLE_SECONDS, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONNECTION_MEMORY,
         MHD_OPTION_END);
     if (server->daemon == NULL) {
         (void)close(fd);
-        free(server);
+        server_free(server);
         return refuse(ret_reason, "the server thread could not be started");
     }
     *ret = server;
@@ -497,5 +555,5 @@ void http_server_close(struct http_server *server)
         return;
     }
     MHD_stop_daemon(server->daemon);
-    free(server);
+    server_free(server);
 }

@@ -27,6 +27,11 @@ struct http_server_request;
 const char *http_server_method(const struct http_server_request *request);
 const char *http_server_path(const struct http_server_request *request); // without the query
 const char *http_server_header(const struct http_server_request *request, const char *name);
+// The value of the n-th header with this name, from 0.
+const char *http_server_nth_header(const struct http_server_request *request, const char *name,
+                                   size_t n);
+// Whether the request uses HTTP/1.0, as nginx does by default.
+bool http_server_is_http10(const struct http_server_request *request);
 // of the query; "" for one without a value, NULL when it is not there
 const char *http_server_argument(const struct http_server_request *request, const char *name);
 struct span http_server_body(const struct http_server_request *request);

@@ -10,7 +10,8 @@
 
 #define KEEP_ALIVE_US (3 * CLOCK_SECOND)
 #define TASK_WAIT_US (5 * CLOCK_SECOND) // its submission may still be in Kafka
-enum { FIRST_RETRY_MS = 10, LAST_RETRY_MS = 200 };
+enum { FIRST_RETRY_MS = 10, LAST_RETRY_MS = 200, PROXY_BUFFER_BYTES = 4096 };
+#define PADDING_INTERVAL_US (CLOCK_SECOND / 4)
 
 struct subscriber {
     struct api_readers *readers;
@@ -18,6 +19,8 @@ struct subscriber {
     struct admin_follower *follower;
     struct text pending;
     int64_t keep_alive_us;
+    bool pads, needs_padding;
+    int64_t next_padding_us;
 };
 
 static void on_event(void *opaque, const char *position, const char *type, struct span data)
@@ -38,6 +41,24 @@ static bool poll_database(const struct subscriber *s)
     return goes_on;
 }
 
+// The nearest nginx removes X-Accel-Buffering, so a second one forwards only full buffers.
+static bool may_be_buffered(const struct http_server_request *request)
+{
+    const char *hops = http_server_header(request, "X-Forwarded-For");
+    return http_server_is_http10(request) || (hops != NULL && strchr(hops, ',') != NULL);
+}
+
+// Fills a proxy's buffer with a comment: when the stream pauses, and at intervals while it flows.
+static void add_padding(struct subscriber *s)
+{
+    s->needs_padding |= s->pads && s->pending.n > 0;
+    if (!s->needs_padding || (s->pending.n > 0 && clock_mono_us() < s->next_padding_us))
+        return;
+    text_addf(&s->pending, ":%*s\n\n", PROXY_BUFFER_BYTES, "");
+    s->needs_padding = false;
+    s->next_padding_us = clock_deadline_us(PADDING_INTERVAL_US);
+}
+
 static bool next_part(void *opaque, struct text *ret)
 {
     struct subscriber *s = opaque;
@@ -50,6 +71,7 @@ static bool next_part(void *opaque, struct text *ret)
         admin_follow_read(s->follower);
     if (s->pending.n == 0 && clock_mono_us() >= s->keep_alive_us)
         text_add_str(&s->pending, ":\n\n");
+    add_padding(s);
     if (s->pending.n > 0)
         s->keep_alive_us = clock_deadline_us(KEEP_ALIVE_US);
     text_add_span(ret, text_span(&s->pending));
@@ -98,6 +120,7 @@ void api_stream(struct api_call *call, struct api_readers *readers)
 {
     struct subscriber *s = memory_new(1, sizeof *s);
     *s = (struct subscriber){.readers = readers, .generation = call->generation};
+    s->pads = may_be_buffered(call->request);
     text_add_str(&s->pending, "retry: 1000\n\n"); // also makes proxies pass on the headers
     call->then = NULL;
     struct admin_reply failure = {
