@@ -97,6 +97,17 @@ static const char *offered_secret(const struct api_call *call)
     return colon != NULL ? colon + 1 : NULL;
 }
 
+static bool is_in_group(const struct api_call *call, const struct api_access *access,
+                        const char *group)
+{
+    const char *header;
+    for (size_t i = 0;
+         (header = http_server_nth_header(call->request, access->groups_header, i)) != NULL; i++)
+        if (api_lists_group(header, access->groups_separators, group))
+            return true;
+    return false;
+}
+
 static bool accept_proxy(struct api_call *call, const struct api_access *access)
 {
     const char *user = http_server_header(call->request, access->user_header);
@@ -107,10 +118,8 @@ static bool accept_proxy(struct api_call *call, const struct api_access *access)
     call->by_proxy = true;
     for (size_t i = 0; i < access->n_entries; i++) {
         const struct api_entry *e = &access->entries[i];
-        const char *groups = http_server_header(call->request, access->groups_header);
-        bool member = false;
-        for (struct span group; groups != NULL && (group = api_next_item(&groups, ",")).n > 0;)
-            member |= e->token == NULL && span_eq_text(group, e->name);
+        bool member = e->token == NULL &&
+                      (api_names_user(e->name, user) || is_in_group(call, access, e->name));
         if (member)
             call->grants[call->n_grants++] = e;
     }

@@ -3,7 +3,7 @@
 
 #include "console/console.h"
 
-enum { MIN_SECRET = 16, MAX_TENANT = 64 };
+enum { MIN_SECRET = 16, MAX_TENANT = 64, MAX_GROUP = 1000 };
 
 struct span api_next_item(const char **list, const char *separators)
 {
@@ -33,7 +33,13 @@ static bool parse_entry(char *text, bool is_token, struct api_entry *ret)
 {
     char *end = text + strcspn(text, is_token ? "[:" : "[");
     ret->name = text;
-    if (end == text || end - text > API_MAX_NAME)
+    if (!is_token && *text == '"') {
+        ret->name = ++text;
+        if ((end = strchr(text, '"')) == NULL || end == text)
+            return false;
+        *end++ = '\0';
+    }
+    if (end == text || end - text > (is_token ? API_MAX_NAME : MAX_GROUP))
         return false;
     if (*end == '[') {
         *end++ = '\0';
@@ -53,6 +59,39 @@ static bool parse_entry(char *text, bool is_token, struct api_entry *ret)
     return strlen(ret->token) >= MIN_SECRET;
 }
 
+static const char *read_tokens(const char *list, enum api_role role, struct api_access *access)
+{
+    for (struct span item; (item = api_next_item(&list, API_SEPARATORS)).n > 0;) {
+        struct api_entry *e = &access->entries[access->n_entries++];
+        e->role = role;
+        if (!parse_entry(arena_dup_text(access->arena, item), true, e))
+            return "api.operator_tokens, api.reader_tokens and api.viewer_tokens take "
+                   "NAME:TOKEN or NAME[TENANT|TENANT]:TOKEN, with tokens of at least 16 "
+                   "characters";
+    }
+    return NULL;
+}
+
+static const char *read_groups(const char *list, enum api_role role, struct api_access *access)
+{
+    for (struct span line; (line = api_next_item(&list, "\t\r\n")).n > 0;) {
+        bool first = true;
+        for (struct span item; (item = api_next_group(&line)).n > 0; first = false) {
+            struct api_entry *e = &access->entries[access->n_entries++];
+            e->role = role;
+            if (!first && api_is_directory_suffix(item))
+                return "the api.*_groups options have a part of a directory name, such as OU=; put "
+                       "each group whose name has commas in double quotes";
+            if (!parse_entry(arena_dup_text(access->arena, item), false, e))
+                return "the api.*_groups options take GROUP or GROUP[TENANT|TENANT], separated by "
+                       "commas, with names of at most 1,000 bytes";
+            if (*access->proxy_secret == '\0')
+                return "the api.*_groups options need api.proxy_secret";
+        }
+    }
+    return NULL;
+}
+
 static const char *read_entries(const struct config_api *o, struct api_access *access)
 {
     // A token that is listed twice gets the lower role.
@@ -69,25 +108,11 @@ static const char *read_entries(const struct config_api *o, struct api_access *a
     for (size_t i = 0; i < COUNT_OF(lists); i++)
         most += (strlen(lists[i].text) / 2) + 1;
     access->entries = arena_array(access->arena, most, sizeof *access->entries);
-    for (size_t i = 0; i < COUNT_OF(lists); i++) {
-        const char *list = lists[i].text;
-        // The name of a group may contain spaces.
-        const char *separators = lists[i].is_token ? API_SEPARATORS : ",\t\r\n";
-        for (struct span item; (item = api_next_item(&list, separators)).n > 0;) {
-            struct api_entry *e = &access->entries[access->n_entries++];
-            e->role = lists[i].role;
-            if (!parse_entry(arena_dup_text(access->arena, item), lists[i].is_token, e))
-                return lists[i].is_token
-                           ? "api.operator_tokens, api.reader_tokens and api.viewer_tokens take "
-                             "NAME:TOKEN or NAME[TENANT|TENANT]:TOKEN, with tokens of at least 16 "
-                             "characters"
-                           : "the api.*_groups options take GROUP or GROUP[TENANT|TENANT], "
-                             "separated by commas";
-            if (!lists[i].is_token && *o->proxy_secret == '\0')
-                return "the api.*_groups options need api.proxy_secret";
-        }
-    }
-    return NULL;
+    const char *error = NULL;
+    for (size_t i = 0; error == NULL && i < COUNT_OF(lists); i++)
+        error =
+            (lists[i].is_token ? read_tokens : read_groups)(lists[i].text, lists[i].role, access);
+    return error;
 }
 
 const char *api_access_read(const struct config_api *o, const struct config_api *started,
@@ -98,6 +123,9 @@ const char *api_access_read(const struct config_api *o, const struct config_api 
     ret->proxy_secret = arena_dup_text(arena, span_of(o->proxy_secret));
     ret->user_header = arena_dup_text(arena, span_of(o->proxy_user_header));
     ret->groups_header = arena_dup_text(arena, span_of(o->proxy_groups_header));
+    ret->groups_separators = arena_dup_text(arena, span_of(o->proxy_groups_separators));
+    if (ret->groups_separators[strspn(ret->groups_separators, ",|")] != '\0')
+        return "api.proxy_groups_separators may contain only \",\" and \"|\"";
     const char *error = read_entries(o, ret);
     if (error != NULL)
         return error;

@@ -28,7 +28,7 @@ struct api_access {
     struct arena *arena; // also holds this struct
     atomic_int users;
     bool required; // stays set if a reload removes every token
-    const char *hosts, *proxy_secret, *user_header, *groups_header;
+    const char *hosts, *proxy_secret, *user_header, *groups_header, *groups_separators;
     struct api_entry *entries;
     size_t n_entries;
 };
@@ -77,6 +77,16 @@ struct span api_next_item(const char **list, const char *separators);
 // static error, or NULL.
 const char *api_access_read(const struct config_api *options, const struct config_api *started,
                             struct api_access *ret);
+
+// access_groups.c. Takes the next name from a list separated by commas; empty at the end. A
+// directory name or a quoted name stays whole.
+struct span api_next_group(struct span *list);
+// Whether a name starts like the rest of a directory name, as "OU=Groups,DC=corp" does.
+bool api_is_directory_suffix(struct span name);
+// Whether one header of the proxy has the whole name. `separators` has "," and "|", or fewer.
+bool api_lists_group(const char *header, const char *separators, const char *group);
+// Whether an entry of the form user:NAME or user:*@DOMAIN covers the user.
+bool api_names_user(const char *entry, const char *user);
 
 // access.c. api_authenticate() sets who and grants.
 MUST_CHECK bool api_check_origin(struct api_call *call, const struct api_access *access);

@@ -1,6 +1,7 @@
 """The console behind nginx and oauth2-proxy."""
 
 import contextlib
+import http.client
 import json
 import os
 import shutil
@@ -21,7 +22,11 @@ from tests.lib.api_stack import OPERATOR
 from tests.lib.stack import ROOT, wait_until
 
 SECRET = "proxy-secret-0123456789"
-SETTINGS = [f"api.proxy_secret={SECRET}", "api.operator_groups=sre[acme]", "api.reader_groups=support"]
+SETTINGS = [
+    f"api.proxy_secret={SECRET}",
+    "api.operator_groups=sre[acme]",
+    "api.reader_groups=support, user:*@help.example",
+]
 SETTINGS += ["tool.lost.kind=exec", "tool.lost.command=exit 1"]
 NGINX = """\
 daemon off; master_process off; pid nginx.pid; events {{}}
@@ -77,6 +82,53 @@ def test_nginx_sub_path(console, tmp_path):
             response = web.post(f"{path}/resolve", json=decision, headers={"Origin": url, "Sec-Fetch-Site": site})
             assert response.status_code == status, response.text
         assert web.get(f"{api}/session", headers={"Origin": "http://console.example"}).ok
+
+
+def test_a_stream_passes_two_nginx_proxies_before_it_ends(console, tmp_path):
+    console.submit("waits", {"decide": {"decision": "wait_signal", "name": "go"}})
+    console.await_run("waits", "running")
+    url, nginx = console.url, shutil.which("nginx") or "/usr/sbin/nginx"
+    with contextlib.ExitStack() as proxies:
+        for name in ("inner", "outer"):
+            folder, port = tmp_path / name, free_port()
+            folder.mkdir()
+            (folder / "nginx.conf").write_text(NGINX.format(port=port, upstream=url))
+            command = [nginx, "-p", folder, "-c", "nginx.conf", "-e", "stderr"]
+            url = proxies.enter_context(proxy(command, port)) + "/holdfast"
+        web = client(Authorization=f"Bearer {OPERATOR}")
+        with web.get(f"{url}/api/v1/tasks/waits/stream", stream=True, timeout=60) as response:
+            lines = response.iter_lines(None)
+            assert next(lines) == b"retry: 1000"
+            console.cli("cancel", "waits")
+            assert b"event: end" in lines
+
+
+def session_status(console, headers, query=""):
+    with contextlib.closing(http.client.HTTPConnection(console.url.removeprefix("http://"), timeout=60)) as connection:
+        connection.putrequest("GET", f"/api/v1/session{query}")
+        for header in (("X-Proxy-Secret", SECRET), *headers):
+            connection.putheader(*header)
+        connection.endheaders()
+        return connection.getresponse().status
+
+
+def test_what_proxies_and_browsers_send(console):
+    ann, helper = ("X-Forwarded-Email", "ann@example.com"), ("X-Forwarded-Email", "bob@help.example")
+    assert [session_status(console, [user]) for user in (ann, helper)] == [403, 200]
+    for groups in (["staff|support"], ["staff", "support"]):
+        assert session_status(console, [ann, *(("X-Forwarded-Groups", group) for group in groups)]) == 200
+    cookies = "; ".join(f"c{i}={'x' * 310}" for i in range(200))
+    assert session_status(console, [helper, ("Cookie", cookies)]) == 200
+    assert session_status(console, [helper], "?" + "&".join(f"p{i}=1" for i in range(1000))) == 400
+
+
+def test_idle_connections_give_way_to_new_ones(console):
+    with console.serve("api.max_readers=1", "api.viewer_tokens=") as url, contextlib.ExitStack() as idle:
+        for _ in range(300):
+            connection = http.client.HTTPConnection(url.removeprefix("http://").rstrip("/"), timeout=60)
+            idle.callback(connection.close)
+            connection.request("GET", "/icon.svg")
+            assert connection.getresponse().read()
 
 
 class Provider(BaseHTTPRequestHandler):
