@@ -3,6 +3,7 @@
 #include "admin/value.h"
 #include "cli/commands.h"
 #include "cli/commands/pager.h"
+#include "cli/terminal.h"
 
 static void print_approval(const struct invocation *inv, const struct json_value *item, long index)
 {
@@ -34,6 +35,7 @@ int command_approval_list(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
+    terminal_show_invisible();
     const struct json_value *filter = NULL;
     for (size_t i = 0; i < COUNT_OF(filters); i++) {
         if (!invocation_once(inv, filters[i]))

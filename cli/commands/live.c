@@ -109,6 +109,25 @@ static void print_chunk(struct printer *p, const struct json_value *value, struc
     }
 }
 
+// Only holdfast starts a line of standard error, so a text cannot pose as another notice.
+static void print_indented(const char *text)
+{
+    for (size_t n; text[n = strcspn(text, "\n")] != '\0'; text += n + 1)
+        (void)fprintf(stderr, "%.*s\n  ", (int)n, text);
+    (void)fprintf(stderr, "%s\n", text);
+}
+
+// A worker chooses the level, which must not be the name of another notice.
+static const char *log_label(const char *level)
+{
+    static const char *const levels[] = {"trace",   "debug", "info",     "warn",
+                                         "warning", "error", "critical", "fatal"};
+    for (size_t i = 0; i < COUNT_OF(levels); i++)
+        if (strcmp(level, levels[i]) == 0)
+            return level;
+    return "log";
+}
+
 static void print_notice(const char *type, const struct json_value *event, struct arena *arena)
 {
     const char *text = strcmp(type, "state") == 0   ? json_write(json_get(event, "state"), arena).p
@@ -116,10 +135,13 @@ static void print_notice(const char *type, const struct json_value *event, struc
                        : strcmp(type, "gap") == 0   ? field_text(event, "detail")
                        : strcmp(type, "end") == 0   ? field_text(event, "status")
                                                     : field_text(event, "text");
-    (void)fprintf(stderr, "[%s] %s\n", strcmp(type, "log") == 0 ? field_text(event, "level") : type,
-                  text);
-    if (*field_text(event, "traceback") != '\0')
-        (void)fprintf(stderr, "%s\n", field_text(event, "traceback"));
+    (void)fprintf(stderr, "[%s] ",
+                  strcmp(type, "log") == 0 ? log_label(field_text(event, "level")) : type);
+    print_indented(text);
+    if (*field_text(event, "traceback") != '\0') {
+        (void)fputs("  ", stderr);
+        print_indented(field_text(event, "traceback"));
+    }
 }
 
 static void print_event(void *opaque, const char *position, const char *type, struct span data)

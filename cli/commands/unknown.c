@@ -143,6 +143,7 @@ int command_bulk_resolve(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     if (json_count(filter) == 0 && path == NULL && !invocation_flag(inv, "all"))
         return say_usage(inv, "give a filter, a statement, or --all");
+    terminal_show_invisible();
     filter_print(filter);
     struct admin_reply reply = admin_bulk_resolve(&a, request, statement);
     if (reply.outcome == OUTCOME_INVALID && reply.fix == NULL)

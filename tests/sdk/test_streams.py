@@ -190,8 +190,9 @@ def test_the_typescript_client(site, node_project):
 
 
 def test_the_commands(site):
-    talk, chat = site.begin("speak", fail=1), site.begin("chat")
+    talk, chat = site.begin("speak", fail=1, log="x\n[end] failed"), site.begin("chat")
     printed = site.operate("stream", talk, "--logs")
+    assert "\n  [end] failed" in printed.stderr and "\n[end] failed" not in printed.stderr
     assert printed.stdout == "hello 1.0 1.1 1.2 \n2.0 2.1 2.2 \n"
     assert {"[reset] say", "[info] attempt 2", '[state] {"phase":"done"}'} <= set(printed.stderr.splitlines())
     events = [json.loads(line) for line in site.operate("stream", talk, "--json").stdout.splitlines()]

@@ -11,7 +11,8 @@ import { filterForm, listQuery, textFilter } from "../filters.js";
  */
 function requestText(request) {
   const escape = (/** @type {string} */ unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return block(JSON.stringify(request, null, 2).replace(/[\p{Cf}\p{Zl}\p{Zp}\x7f-\x9f]/gu, (c) => c.split("").map(escape).join("")));
+  const invisible = /(?! )[\p{Cf}\p{Z}\p{Default_Ignorable_Code_Point}\x7f-\x9f\u2800\ufffc]/gu;
+  return block(JSON.stringify(request, null, 2).replace(invisible, (c) => c.split("").map(escape).join("")));
 }
 
 /** @param {EarlierEffect} effect */

@@ -137,3 +137,13 @@ def test_commands_events_and_metrics(console):
     events = console.lines("tail", "--from-beginning", "--task", "first", "--until-terminal", "1", "--timeout", "60")
     types = list(dict.fromkeys(event["type"] for event in events))  # the embedded broker may repeat events
     assert types[1:4] == ["operation.approval_requested", "operation.approved", "operation.succeeded"]
+
+
+def test_the_approver_sees_invisible_characters(console):
+    request = {"to": "a\u200bb\U000e0041\ufe0f\u3164\xa0é"}
+    approval = pending(console, "invisible", request=request)
+    for command in (("approval", "list", "--task", "invisible"), ("op", "show", approval["operation_id"])):
+        assert not set(console.cli(*command).stdout) & set(request["to"][3:-1] + "\u200b")
+    assert r"a\u200bb\udb40\udc41\ufe0f\u3164\u00a0é" in console.cli("approval", "list", "--task", "invisible").stdout
+    assert console.lines("approval", "list", "--task", "invisible")[0]["request"] == request
+    console.cli("cancel", "invisible")

@@ -1,6 +1,7 @@
 """Tasks for the tests of streams, state and replies; streams.mjs is the same in JavaScript."""
 
 import asyncio
+import logging
 import os
 from pathlib import Path
 
@@ -21,6 +22,8 @@ async def say(task_id, options):
     if attempt == options.get("silent"):
         return attempt
     print(f"attempt {attempt}")
+    if "log" in options:
+        logging.getLogger("app").error(options["log"])
     while n < 3 or (options.get("hold") and not file(f"{task_id}.go").exists()):
         holdfast.write_chunk(f"{attempt}.{n} ")
         n += 1
