@@ -71,6 +71,7 @@ type Client struct {
 	topics  *resultTopics
 	readers *readers
 	api     *api // nil without one
+	logins  loginWatch
 
 	closed     context.Context
 	markClosed context.CancelFunc
@@ -89,7 +90,7 @@ func New(config Config) (*Client, error) {
 			return nil, err
 		}
 	}
-	c.kafka, err = c.connect(kgo.RecordDeliveryTimeout(kafkaTimeout), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
+	c.kafka, err = c.connect(kgo.WithHooks(&c.logins), kgo.RecordDeliveryTimeout(kafkaTimeout), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	if err != nil {
 		return nil, err
 	}
@@ -170,6 +171,8 @@ func (c *Client) bound(ctx context.Context) (context.Context, func()) {
 func (c *Client) request(ctx context.Context, do func(context.Context) error) error {
 	ctx, release := c.bound(ctx)
 	defer release()
+	ctx, unwatch := c.logins.watch(ctx)
+	defer unwatch()
 	ctx, cancel := context.WithTimeoutCause(ctx, kafkaTimeout, fmt.Errorf("no answer from Kafka at %s within %v", c.config.Brokers, kafkaTimeout))
 	defer cancel()
 	err := ctx.Err()
