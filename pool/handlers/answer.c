@@ -150,8 +150,11 @@ static bool read_publications(struct reading *r)
 static bool read_listen(struct reading *r)
 {
     const struct json_value *names = optional(r->line, "listen");
-    if (names != NULL && (!json_is(names, JSON_ARRAY) || json_count(names) > LISTEN_MAX))
+    if (names != NULL && !json_is(names, JSON_ARRAY))
         return refuse(r, "\"listen\" must be an array of at most %d names", LISTEN_MAX);
+    if (json_count(names) > LISTEN_MAX)
+        return refuse(r, "the run waits for %zu events, but the limit is %d at once (\"listen\"); "
+                      "wait in batches or in child tasks", json_count(names), LISTEN_MAX);
     for (struct json_iter it = json_iter(names); json_next(&it);) {
         if (!event_signal_name_valid(json_text(it.value), r->arena))
             return refuse(r, "\"listen\": item %zu must be NAME@KEY", it.index);
@@ -372,7 +375,10 @@ static bool read_intents(struct reading *r)
     const struct json_value *intents = optional(r->line, "intents");
     if (intents == NULL)
         return true;
-    if (!json_is(intents, JSON_ARRAY) || json_count(intents) > INTENTS_MAX)
+    if (json_is(intents, JSON_ARRAY) && json_count(intents) > INTENTS_MAX)
+        return refuse(r, "the run starts %zu calls in one commit, but \"intents\" takes at most %d",
+                      json_count(intents), INTENTS_MAX);
+    if (!json_is(intents, JSON_ARRAY))
         return refuse(r, "\"intents\" must be an array of at most %d objects", INTENTS_MAX);
     r->d->intents = arena_array(r->arena, json_count(intents) + 1, sizeof(*r->d->intents));
     struct json_iter it = json_iter(intents);

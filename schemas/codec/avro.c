@@ -157,7 +157,7 @@ static bool decode_decimal(struct reader *r, const struct avro_type *type, struc
         (!read_bytes(&inner, &bytes) || !read_long(&inner, &scale) || inner.rest.n > 0))
         return fail(r, REJECT_NOT_AVRO, "a big-decimal is malformed");
     return avro_format_decimal(&r->out, bytes, scale) ||
-           fail(r, REJECT_BAD_NUMBER, "a decimal has too many digits");
+           fail(r, REJECT_BAD_NUMBER, "a decimal exceeds 166 bytes or a scale of 400");
 }
 
 static bool decode_binary(struct reader *r, const struct avro_type *type)

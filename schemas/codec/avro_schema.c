@@ -59,7 +59,7 @@ static bool within_limits(struct parser *p, const struct json_value *v)
     if (v == NULL)
         return true;
     if (++p->n_parts > MAX_PARTS)
-        p->problem = "it has too many fields and types";
+        p->problem = "it has too many fields and types; the limit is about 20,000 fields";
     if (json_text(json_get(v, "name")).n > MAX_NAME ||
         json_text(json_get(v, "namespace")).n > MAX_NAME)
         p->problem = "a name is longer than 255 bytes";
@@ -107,8 +107,9 @@ static void read_logical(struct avro_type *type, const struct json_value *json)
     int64_t digits = 0;
     if (type->logical != LOGICAL_DECIMAL || scale == NULL)
         return;
-    if (json_integer(scale, &digits) && digits >= 0 && digits <= DECIMAL_MAX_DIGITS)
-        type->scale = (int)digits;
+    /* A scale above the limit is valid Avro. Decoding a value then fails, and names the limit. */
+    if (json_integer(scale, &digits) && digits >= 0)
+        type->scale = digits <= DECIMAL_MAX_DIGITS ? (int)digits : DECIMAL_MAX_DIGITS + 1;
     else
         type->logical = LOGICAL_NONE;
 }

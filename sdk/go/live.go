@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/names"
@@ -15,8 +14,8 @@ const maxLiveBytes = 250_000
 
 func encodeLive(what string, value any, encode func(string, any) (json.RawMessage, error)) (json.RawMessage, error) {
 	text, err := encode(what, value)
-	if err == nil && len(text) > maxLiveBytes {
-		err = fmt.Errorf("%s exceeds %d bytes; store it elsewhere and pass a reference", what, maxLiveBytes)
+	if errors.As(err, new(*jsonvalue.SizeError)) || err == nil && len(text) > maxLiveBytes {
+		err = &jsonvalue.SizeError{What: what, Limit: maxLiveBytes}
 	}
 	return text, err
 }

@@ -36,7 +36,7 @@ func TestLiveValuesAreChecked(t *testing.T) {
 	large := strings.Repeat("x", 250_000)
 	_, run := start(func(ctx *hf.Context) (any, error) { return nil, hf.WriteChunk(ctx, 1) })
 	wantFailure(t, run, "invalid_use", "context of a step")
-	_, run = start(func(ctx *hf.Context) (any, error) { return nil, ctx.SetState(large) })
+	_, run = start(func(ctx *hf.Context) (any, error) { return nil, ctx.SetState(strings.Repeat(large, 4)) })
 	wantFailure(t, run, "invalid_use", "exceeds 250000")
 	_, run = start(func(ctx *hf.Context) (any, error) {
 		return hf.Step(ctx, "s", func(ctx context.Context) (int, error) { return 1, hf.WriteChunk(ctx, large) })

@@ -92,8 +92,9 @@ def test_misuse_and_oversized_values_are_refused():
     async def task(ctx):
         with pytest.raises(holdfast.Fail, match="only inside a step"):
             holdfast.write_chunk(1)
-        with pytest.raises(ValueError, match="the state exceeds 250000 bytes"):
-            ctx.set_state(large)
+        for state in (large, large * 4):
+            with pytest.raises(ValueError, match="the state exceeds 250000 bytes"):
+                ctx.set_state(state)
         with pytest.raises(ValueError, match=r"U\+0000"):
             ctx.set_state("\0")
         await ctx.step("check", check, ctx)

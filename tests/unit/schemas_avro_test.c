@@ -56,6 +56,8 @@ static void numbers(void **state)
     EXPECT(DECIMAL("0"), "\x04\x00\x80", "'128'");
     EXPECT(DECIMAL("2"), "\x02\x00", "'0.00'");
     EXPECT(DECIMAL("0"), "\x00", "'0'");
+    EXPECT(DECIMAL("401"), "\x02\x01", "bad_number");
+    EXPECT(DECIMAL("9999999999"), "\x02\x01", "bad_number");
     EXPECT(DECIMAL("-1"), "\x02\x01", "'AQ=='");
     EXPECT(LOGICAL("bytes", "big-decimal"), "\x06\x02\x7b\x02", "'12.3'");
     EXPECT(LOGICAL("bytes", "big-decimal"), "\x06\x02\x7b\x03", "'12300'");

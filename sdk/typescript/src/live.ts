@@ -16,7 +16,7 @@ export interface Request<T> {
 
 /** Returns the JSON text that readers get. `anyText` admits text that PostgreSQL cannot store. */
 export function encodeLive(what: string, value: unknown, anyText: boolean): string {
-  const encoded = encode(what, value ?? null, anyText);
+  const encoded = encode(what, value ?? null, anyText, Infinity);
   const text = typeof value === "string" ? encoded : stringify(parseChecked(encoded));
   if (Buffer.byteLength(text) <= MAX_BYTES) return text;
   throw new RangeError(`${what} exceeds ${MAX_BYTES} bytes; store it elsewhere and pass a reference`);

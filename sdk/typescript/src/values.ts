@@ -58,15 +58,15 @@ export function isObject(value: unknown): value is Record<string, unknown> {
 }
 
 /** Returns JSON text, or throws an error that names `what`. `anyText` admits text that PostgreSQL cannot store. */
-export function encode(what: string, value: unknown, anyText = false): string {
+export function encode(what: string, value: unknown, anyText = false, limit = MAX_PAYLOAD_BYTES): string {
   let text: string;
   try {
     text = checked(value, anyText);
   } catch (cause) {
     throw new TypeError(`${what} cannot be stored as JSON: ${(cause as Error).message}`, { cause });
   }
-  if (Buffer.byteLength(text) <= MAX_PAYLOAD_BYTES) return text;
-  throw new RangeError(`${what} exceeds ${MAX_PAYLOAD_BYTES} bytes; store it elsewhere and pass a reference`);
+  if (Buffer.byteLength(text) <= limit) return text;
+  throw new RangeError(`${what} exceeds ${limit} bytes; store it elsewhere and pass a reference`);
 }
 
 export function plain(what: string, value: unknown, anyText = false): unknown {

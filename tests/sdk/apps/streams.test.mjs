@@ -51,7 +51,7 @@ test("runner: misuse and oversized values are refused", async () => {
   const large = "é".repeat(125_000);
   const run = await start(async (ctx) => {
     assert.throws(() => writeChunk(1), /only inside a step/);
-    assert.throws(() => ctx.setState(large), /the state exceeds 250000 bytes/);
+    assert.throws(() => ctx.setState(large.repeat(4)), /the state exceeds 250000 bytes/);
     assert.throws(() => ctx.setState("\0"), /cannot be stored/);
     await ctx.step("check", () => {
       assert.throws(() => ctx.setState(1), /inside a step/);

@@ -90,7 +90,17 @@ func encode[T any](what string, value *T, anyText bool) (json.RawMessage, error)
 
 // TooLarge returns the error for a value that exceeds MaxBytes.
 func TooLarge(what string) error {
-	return fmt.Errorf("%s exceeds %d bytes; store it elsewhere and pass a reference", what, MaxBytes)
+	return &SizeError{what, MaxBytes}
+}
+
+// SizeError names a value and the limit that it exceeds, in bytes.
+type SizeError struct {
+	What  string
+	Limit int
+}
+
+func (e *SizeError) Error() string {
+	return fmt.Sprintf("%s exceeds %d bytes; store it elsewhere and pass a reference", e.What, e.Limit)
 }
 
 func (f findings) storable(anyText bool) error {

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
 
 from . import _forms, _json
-from ._values import dumps, encode
+from ._values import TooLarge, dumps, encode
 from .errors import Fail
 
 T_co = TypeVar("T_co", covariant=True)
@@ -20,15 +20,22 @@ _MAX_BYTES = 250_000
 _MAX_QUEUED_CHUNKS = 64  # from the threads of one attempt to the event loop
 
 
+def _too_large(what: str) -> ValueError:
+    return ValueError(f"{what} exceeds {_MAX_BYTES} bytes; store it elsewhere and pass a reference")
+
+
 def _limited(what: str, text: str) -> str:
     if _json.size(text) > _MAX_BYTES:
-        raise ValueError(f"{what} exceeds {_MAX_BYTES} bytes; store it elsewhere and pass a reference")
+        raise _too_large(what)
     return text
 
 
 def encode_state(value: object) -> str:
     """Return JSON text that PostgreSQL can store. Raises ValueError."""
-    return _limited("the state", encode("the state", value))
+    try:
+        return _limited("the state", encode("the state", value))
+    except TooLarge:
+        raise _too_large("the state") from None
 
 
 def encode_message(what: str, value: object) -> str:

@@ -128,11 +128,15 @@ def choose(value: Any, declared: Declared | None, forms: tuple[Form, ...], path:
     raise max(refusals, key=lambda refusal: refusal[0] == "validation")[1]
 
 
+class TooLarge(ValueError):
+    """A value exceeds MAX_PAYLOAD_BYTES."""
+
+
 def limited(what: str, value: object) -> str:
     """Return the text of a JSON value, or raise ValueError if it is too large."""
     text = dumps(value)
     if _json.size(text) > MAX_PAYLOAD_BYTES:
-        raise ValueError(f"{what} exceeds {MAX_PAYLOAD_BYTES} bytes; store it elsewhere and pass a reference")
+        raise TooLarge(f"{what} exceeds {MAX_PAYLOAD_BYTES} bytes; store it elsewhere and pass a reference")
     return text
 
 

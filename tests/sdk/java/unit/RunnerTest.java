@@ -199,7 +199,10 @@ class RunnerTest {
             assertEquals(
                     "invalid_use",
                     assertThrows(FailException.class, () -> ctx.writeChunk("x")).reason());
-            assertThrows(IllegalArgumentException.class, () -> ctx.setState("x".repeat(250_000)));
+            for (int size : new int[] {250_000, 900_000}) {
+                var refusal = assertThrows(IllegalArgumentException.class, () -> ctx.setState("x".repeat(size)));
+                assertTrue(refusal.getMessage().contains("exceeds 250000"));
+            }
             ctx.setState("writing");
             ctx.step("write", () -> {
                 ctx.writeChunk("a");

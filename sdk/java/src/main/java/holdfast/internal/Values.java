@@ -79,11 +79,21 @@ public final class Values {
 
     /** Encodes a chunk, a state or a reply. */
     static JsonNode live(String what, Object value) {
-        JsonNode tree = plain(what, value);
-        if (Json.bytes(tree).length > MAX_LIVE_BYTES) {
-            throw new IllegalArgumentException(what + " exceeds " + MAX_LIVE_BYTES + " bytes");
+        try {
+            JsonNode tree = plain(what, value);
+            if (Json.bytes(tree).length <= MAX_LIVE_BYTES) {
+                return tree;
+            }
+        } catch (IllegalArgumentException e) {
+            if (!tooLarge(what, MAX_BYTES).equals(e.getMessage())) {
+                throw e;
+            }
         }
-        return tree;
+        throw new IllegalArgumentException(tooLarge(what, MAX_LIVE_BYTES));
+    }
+
+    private static String tooLarge(String what, int limit) {
+        return what + " exceeds " + limit + " bytes; store it elsewhere and pass a reference";
     }
 
     /** Encodes a value that must be a JSON object. Null stands for an empty one. */
@@ -186,8 +196,7 @@ public final class Values {
             return output.toByteArray();
         } catch (IOException | TooLarge e) {
             if (Failures.causes(e).stream().anyMatch(TooLarge.class::isInstance)) {
-                throw new IllegalArgumentException(
-                        what + " exceeds " + MAX_BYTES + " bytes; store it elsewhere and pass a reference");
+                throw new IllegalArgumentException(tooLarge(what, MAX_BYTES));
             }
             throw refusal(what, problem(e));
         } catch (StackOverflowError e) {
