@@ -6,6 +6,7 @@ import psycopg
 import pytest
 from database import item, lease
 from stack import wait_until
+from verbs import answered, claim, due, planned
 
 GRACE_MS = 600000
 
@@ -108,3 +109,37 @@ def test_a_locked_lease_is_left_for_the_next_check(db):
 def test_an_invalid_grace_period_is_rejected(db, grace_ms):
     with pytest.raises(psycopg.errors.InvalidParameterValue):
         db.sql("SELECT * FROM holdfast_v1.presence_join(gen_random_uuid(), 'p', pg_backend_pid(), %s)", grace_ms)
+
+
+KEYED = {"capability": "idempotency_key", "retention_ms": 86400000}
+
+
+@pytest.mark.parametrize(
+    ("declaration", "resent"),
+    [
+        (KEYED, True),
+        (KEYED | {"compensate_tool": "refund"}, True),
+        ({"capability": "safe_to_repeat"}, True),
+        ({"capability": "safe_to_repeat", "compensate_tool": "refund"}, False),
+        (KEYED | {"on_cancel": "remote_cancel", "remote_cancel_tool": "stop"}, False),
+        (KEYED | {"retention_ms": 60000}, False),
+        ({"capability": "query"}, False),
+        ({"capability": "none"}, False),
+    ],
+)
+def test_a_dead_pods_call_is_resent_early_only_if_that_is_safe(db, declaration, resent):
+    dead, alive = Pod(db, "dead"), Pod(db, "alive")
+    _, (lost, other) = planned(db, "a", "b", capability=declaration["capability"], declaration=declaration)
+    owner = f"{dead.owner}/{uuid.uuid4()}"
+    [first] = claim(db, lost, owner=owner, ttl_ms=300000)
+    claim(db, other, owner=f"{alive.owner}/{uuid.uuid4()}", ttl_ms=300000)
+    dead.disconnect()
+    check_after_grace(db)
+    db.sweep()
+    assert [db.operation(o).status for o in (lost, other)] == ["unknown" if resent else "dispatching", "dispatching"]
+    if resent:
+        due(db, lost)
+        [second] = claim(db, lost, owner="d2", verb="claim_unknown")
+        assert (second.attempt, second.external_key) == (2, first.external_key)
+    answered(db, first, owner=owner)  # the pod was alive after all
+    assert db.operation(lost).status == "succeeded"

@@ -67,10 +67,29 @@ BEGIN
 END
 $$;
 
+-- end_repeatable_claims(p_process_ids[]): moves the deadline of their tool claims to now where another attempt is harmless even if
+-- the pod is alive and sends until the old deadline. That excludes a call that such a late request could repeat after its undo.
+-- Locks: operations (SKIP LOCKED; a skipped claim keeps its deadline). Tables: tool_operations.
+CREATE OR REPLACE FUNCTION @schema@.end_repeatable_claims(p_process_ids text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    t     timestamptz := clock_timestamp();
+    v_ids text[];
+BEGIN
+    v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
+                    WHERE o.status = 'dispatching' AND o.dispatch_until > t
+                      AND EXISTS (SELECT FROM unnest(p_process_ids) p(id) WHERE strpos(o.dispatch_owner, '/' || p.id) > 0)
+                      AND @schema@.may_repeat_key(o, o.dispatch_until) AND @schema@.policy_of(o.declaration) <> 'remote_cancel'
+                      AND (o.capability = 'idempotency_key' OR coalesce(o.declaration ->> 'compensate_tool', '') = '')
+                      FOR NO KEY UPDATE SKIP LOCKED);
+    UPDATE @schema@.tool_operations o SET dispatch_until = t WHERE o.operation_id = ANY (v_ids);
+END
+$$;
+
 -- expire_processes(p_process_ids[]) → the processes that hold no valid lease any more
 --
--- Expires their run and service leases. Tool claims keep their deadline: a request may still be on its way until then.
--- Locks (all SKIP LOCKED): leases, service leases, relay_pods. Tables: worker_leases, service_leases, relay_pods.
+-- Expires their run and service leases. Tool claims that cannot be repeated keep their deadline: a request may still be on its way.
+-- Locks (all SKIP LOCKED): leases, service leases, relay_pods, operations. Tables: theirs.
 CREATE OR REPLACE FUNCTION @schema@.expire_processes(p_process_ids text[]) RETURNS text[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -90,6 +109,7 @@ BEGIN
     UPDATE @schema@.worker_leases l SET expires_at = t, updated_at = t WHERE l.run_id = ANY (v_runs) AND l.expires_at > t;
     UPDATE @schema@.service_leases s SET expires_at = t, updated_at = t WHERE s.name = ANY (v_services) AND s.expires_at > t;
     UPDATE @schema@.relay_pods r SET expires_at = t WHERE r.owner = ANY (v_relays) AND r.expires_at > t;
+    PERFORM @schema@.end_repeatable_claims(p_process_ids);
     RETURN ARRAY(SELECT unnest(p_process_ids)
                  EXCEPT SELECT @schema@.process_of(l.owner) FROM @schema@.worker_leases l WHERE l.owner IS NOT NULL AND l.expires_at > t
                  EXCEPT SELECT @schema@.process_of(s.owner) FROM @schema@.service_leases s WHERE s.expires_at > t);
