@@ -140,9 +140,10 @@ static void list_json(const struct op_list_row *r, struct admin *a)
     admin_emit(a, b, o, r->undo);
 }
 
-struct admin_reply admin_op_list(struct admin *a, struct span tool, int64_t limit)
+struct admin_reply admin_op_list(struct admin *a, struct span tool, struct span tenant,
+                                 int64_t limit)
 {
-    const struct op_list_in in = {.tool_name = tool, .row_limit = limit + 1};
+    const struct op_list_in in = {.tool_name = tool, .tenant_id = tenant, .row_limit = limit + 1};
     struct op_list_row *rows;
     struct op_undo_row *undos;
     size_t n, undos_n;

@@ -51,3 +51,10 @@ struct admin_reply admin_find_run(struct admin *a, struct span run_id)
         return admin_fail(a, OUTCOME_MISSING, NULL, "there is no run %.*s", SPAN_ARG(run_id));
     return admin_value_reply(a, OUTCOME_OK, json_get(found.value, "run"));
 }
+
+bool admin_tool_is_unknown(struct admin *a, struct span tool)
+{
+    struct admin_reply found =
+        admin_query(a, &query_lookup, value_with_text(a->arena, NULL, "tool", tool));
+    return json_is(json_get(found.value, "declaration"), JSON_NULL);
+}

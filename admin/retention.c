@@ -9,6 +9,11 @@ struct admin_reply admin_retention(struct admin *a)
     return admin_query(a, &retention_policy, NULL);
 }
 
+struct admin_reply admin_disk_use(struct admin *a)
+{
+    return admin_query(a, &query_disk_use, NULL);
+}
+
 struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep)
 {
     const struct json_value *query = value_with_text(a->arena, NULL, "keep", span_of(keep));

@@ -5,6 +5,8 @@
 #include "admin/actions.h"
 
 struct admin_reply admin_retention(struct admin *a);
+// {tables, total_bytes}, as the SQL function admin_disk_use describes them.
+struct admin_reply admin_disk_use(struct admin *a);
 // `keep` is an age such as "30d", or "off".
 struct admin_reply admin_retention_set(struct admin *a, struct admin_actor who, const char *keep);
 // The field "streams" in the replies of erase and purge: deleted, failed or not_configured.

@@ -369,9 +369,19 @@ const struct command command_table[] = {
      "Lists the oldest first, followed by failed compensations. Operations that were never sent\n"
      "are omitted.",
      OPTIONS({"tool", 't', "NAME", "only this tool"},
+             {"tenant", 0, "NAME", "only this tenant (default: all tenants)"},
              {"limit", 'n', "N", "at most N (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast op list", "find operations that need a decision"}),
      .section = "Unknown operations and dead letters"},
+    {"op find", "ID", 1, 1, command_op_find, "find the operations with a provider's ID (operator)",
+     "Compares ID with the remote ID, the idempotency key and every value in the result, also an\n"
+     "encrypted one. Masked values never match. Reads the whole ledger; the options save\n"
+     "decryption. Exits with 1 if nothing is found.",
+     OPTIONS({"tool", 0, "NAME", "only this tool"},
+             {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},
+             {"since", 0, "TIME", "created at or after TIME: RFC 3339, or an age such as 2h"},
+             {"until", 0, "TIME", "created before TIME"}),
+     EXAMPLES_AND_JSON({"holdfast op find ch_3Nx7 --tool payments", "find the task of a charge"})},
     {"op export", "", 0, 0, command_op_export,
      "export unknown operations with requests and keys (operator)",
      "Masks apply. In CSV, an apostrophe precedes text that a spreadsheet would run as a formula.",
@@ -549,6 +559,9 @@ const struct command command_table[] = {
      EXAMPLES({"holdfast config docs | less", "every option with its default"})},
     {"config sample", "", 0, 0, command_config_sample, "print a commented configuration file", NULL,
      NULL, EXAMPLES({"holdfast config sample > holdfast.conf", "create a configuration file"})},
+    {"disk", "", 0, 0, command_disk, "show the disk use of each table",
+     "Largest first. The row counts are PostgreSQL's estimates.", NULL,
+     EXAMPLES_AND_JSON({"holdfast disk", "see what a purge could free"})},
     {"retention show", "", 0, 0, command_retention_show, "show how long finished runs are kept",
      NULL, NULL, EXAMPLES_AND_JSON({"holdfast retention show", "print the policy"})},
     {"retention set", "AGE|off", 1, 1, command_retention_set,
@@ -582,10 +595,11 @@ const struct command command_table[] = {
              {"count", 0, NULL, "only count the values per key"}),
      EXAMPLES_AND_JSON({"holdfast rekey", "after encryption.write_key was set to a new key"},
                        {"holdfast rekey --count", "check whether an old key is still needed"})},
-    {"decrypt", "", 0, 0, command_decrypt, "decrypt program output and reasons in a log",
+    {"decrypt", "", 0, 0, command_decrypt, "decrypt a log or a purge archive",
      "Copies standard input to standard output. Needs only the keys. Exits with 1 if some text\n"
      "cannot be decrypted.",
-     NULL, EXAMPLES({"holdfast decrypt < pod.log", "read a worker's tracebacks"})},
+     NULL, EXAMPLES({"holdfast decrypt < pod.log", "read a worker's tracebacks"},
+                    {"holdfast decrypt < runs.jsonl", "read an archive of holdfast purge"})},
     {"drill", "LETTER...|all|none", 0, 15, command_drill,
      "run fault experiments against your own servers",
      "For a staging environment. Creates its own schema, roles, topics and groups under one\n"

@@ -11,7 +11,8 @@
 
 // What the command asks for, as a producer would have written it.
 static struct span record_of(const struct invocation *inv, const char *type, const char *request_id,
-                             bool is_run, const struct json_value *payload, struct arena *arena)
+                             bool is_run, struct span tenant, const struct json_value *payload,
+                             struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
     struct json_node *o = json_new_object(b);
@@ -23,8 +24,8 @@ static struct span record_of(const struct invocation *inv, const char *type, con
         json_put_text(b, o, "input", span_of(invocation_value(inv, "input")));
     }
     json_put_text(b, o, is_run ? "run_id" : "task_id", span_of(what));
-    if (invocation_value(inv, "tenant") != NULL)
-        json_put_text(b, o, "tenant_id", span_of(invocation_value(inv, "tenant")));
+    if (!span_is_null(tenant))
+        json_put_text(b, o, "tenant_id", tenant);
     bool is_signal = strcmp(type, "signal") == 0;
     json_put_text(b, o, is_signal ? "signal_id" : "request_id", span_of(request_id));
     if (is_signal)
@@ -86,6 +87,16 @@ static void note_other_signal(struct admin *a, const char *run_id, const char *s
         say_error(NULL, "note: the run is waiting for a different signal: %s", awaited.p);
 }
 
+// A run ID implies its tenant. The default tenant stays implicit, as in a repeated earlier request.
+static struct span tenant_of(const struct invocation *inv, struct admin *a, bool is_run)
+{
+    struct span tenant = span_of(invocation_value(inv, "tenant"));
+    if (!is_run || !span_is_null(tenant))
+        return tenant;
+    tenant = value_text(admin_find_run(a, span_of(invocation_argument(inv, 0))).value, "tenant_id");
+    return span_eq_text(tenant, "default") ? SPAN_NULL : tenant;
+}
+
 static int control(struct invocation *inv, const char *type)
 {
     static const char *const ids[] = {"tenant", "request-id", "signal-id", "reason", "start", "input", "from"};
@@ -108,8 +119,8 @@ static int control(struct invocation *inv, const char *type)
     if (!admin_is_run(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0),
                       &is_run))
         return session_finish(inv, a.failure, NULL);
-    struct span record =
-        record_of(inv, type, request_id != NULL ? request_id : made, is_run, payload, a.arena);
+    struct span record = record_of(inv, type, request_id != NULL ? request_id : made, is_run,
+                                   tenant_of(inv, &a, is_run), payload, a.arena);
     struct admin_reply reply = admin_control(&a, record, "cli", session_by(inv));
     if (reply.error != NULL && reply.outcome == OUTCOME_INVALID)
         return say_usage(inv, "%s", reply.error);

@@ -1,9 +1,10 @@
-// holdfast decrypt: a filter for logs.
+// holdfast decrypt: a filter for logs and archives.
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "cli/commands.h"
 #include "cli/session.h"
+#include "schemas/protect/seal_scan.h"
 #include "schemas/protect/seal_text.h"
 
 int command_decrypt(struct invocation *inv)
@@ -18,8 +19,8 @@ int command_decrypt(struct invocation *inv)
     size_t left = 0;
     bool written = true;
     for (ssize_t n = 0; written && (n = getline(&line, &capacity, stdin)) > 0; arena_reset(arena)) {
-        struct opened_texts opened =
-            seal_open_texts(seal, (struct span){line, (size_t)n}, SEAL_TEXT_JSON, arena);
+        struct span text = seal_open_values(seal, (struct span){line, (size_t)n}, arena, &left);
+        struct opened_texts opened = seal_open_texts(seal, text, SEAL_TEXT_JSON, arena);
         left += opened.left;
         written =
             fwrite(opened.text.p, 1, opened.text.n, stdout) == opened.text.n && fflush(stdout) == 0;
@@ -30,6 +31,7 @@ int command_decrypt(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     }
     if (left > 0)
-        say_error("declare the key that they name", "%zu texts cannot be decrypted", left);
+        say_error("declare the key that they name, and pass JSON with one record per line",
+                  "%zu texts cannot be decrypted", left);
     return left > 0 ? EXIT_HOLDS_NOT : EXIT_HOLDS;
 }

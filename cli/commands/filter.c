@@ -24,6 +24,14 @@ const struct json_value *filter_values(const struct invocation *inv, const char 
     return json_seal(values.b, values.list);
 }
 
+void filter_check_tool(const struct invocation *inv, struct admin *a)
+{
+    const char *tool = invocation_value(inv, "tool");
+    if (tool != NULL && admin_tool_is_unknown(a, span_of(tool)))
+        say_error(NULL, "warning: no pod has declared a tool \"%s\"; for a tenant, use --tenant",
+                  tool);
+}
+
 const struct json_value *filter_read(const struct invocation *inv, struct admin *a)
 {
     static const struct {
@@ -51,6 +59,7 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
         json_put_bool(b, node, "latest", true);
     if (invocation_flag(inv, "rolled-back"))
         json_put_bool(b, node, "rolled_back", true);
+    filter_check_tool(inv, a);
     const struct json_value *filter = json_seal(b, node);
     if (admin_resolve_times(a, &filter))
         return filter;

@@ -13,4 +13,7 @@ const struct json_value *filter_values(const struct invocation *inv, const char 
 // Prints "filter: ..." on standard error.
 void filter_print(const struct json_value *filter);
 
+// Warns if --tool names no known tool. Elsewhere, -t is the tenant.
+void filter_check_tool(const struct invocation *inv, struct admin *a);
+
 #endif

@@ -1,7 +1,9 @@
 // holdfast op …: operations in doubt, and what a person decides about them.
 #include "admin/repair.h"
 #include "cli/commands.h"
+#include "cli/commands/filter.h"
 #include "cli/session.h"
+#include "cli/terminal.h"
 
 #include <string.h>
 
@@ -89,6 +91,7 @@ static void print_story(const struct admin_reply *r)
 
 int command_op_show(struct invocation *inv)
 {
+    terminal_show_invisible();
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
@@ -120,12 +123,14 @@ int command_op_list(struct invocation *inv)
     struct admin a CLEANUP(admin_close) = {0};
     long limit = LIST_LIMIT;
     if (!invocation_integer(inv, "limit", 1, LIST_LIMIT_MAX, &limit) ||
-        !invocation_once(inv, "tool"))
+        !invocation_once(inv, "tool") || !invocation_once(inv, "tenant"))
         return EXIT_CANNOT_RUN;
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     a.on_item = invocation_flag(inv, "json") ? session_print_item : print_listed;
-    struct admin_reply reply = admin_op_list(&a, span_of(invocation_value(inv, "tool")), limit);
+    filter_check_tool(inv, &a);
+    struct admin_reply reply = admin_op_list(&a, span_of(invocation_value(inv, "tool")),
+                                             span_of(invocation_value(inv, "tenant")), limit);
     if (reply.error != NULL)
         return session_finish(inv, reply, NULL);
     if (field_integer(reply.value, "total") == 0 && !invocation_flag(inv, "json"))

@@ -63,12 +63,19 @@ static void print_tools(const struct json_value *tools)
 
 static void print_builds(const struct json_value *status)
 {
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    bool uncertain = false;
     for (struct json_iter b = json_iter(json_get(status, "builds")); json_next(&b);) {
         if (b.index == 0)
             printf("\n%-24s %9s %8s  PODS\n", "BUILD", "NEEDED BY", "LAST RAN");
         printf("%-24s ", field_text(b.value, "build"));
+        long long least = field_integer(b.value, "needed_by"),
+                  most = field_integer(b.value, "needed_by_at_most");
+        uncertain |= most > least;
         if (json_is(json_get(b.value, "needed_by"), JSON_NUMBER))
-            printf("%9lld %8lld ", field_integer(b.value, "needed_by"),
+            printf("%9s %8lld ",
+                   most > least ? arena_printf(arena, "%lld to %lld", least, most)
+                                : arena_printf(arena, "%lld", least),
                    field_integer(b.value, "last_ran"));
         else
             printf("%9s %8s ", "all", "-");
@@ -76,6 +83,10 @@ static void print_builds(const struct json_value *status)
             printf(" %.*s", SPAN_ARG(json_text(pod.value)));
         putchar('\n');
     }
+    if (uncertain)
+        puts("A range includes runs that no other build has replayed. Before you stop a build, "
+             "check\n"
+             "the remaining one with holdfast replay.");
     if (field_integer(status, "diverged_runs") > 0)
         printf("Runs that wait for a build that can take them: %lld\n",
                field_integer(status, "diverged_runs"));

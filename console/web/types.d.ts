@@ -30,7 +30,7 @@ interface Status {
   unknown_operations: number;
   pending_approvals: number;
   unpublished_events: number;
-  builds: { build: string; pods: string[]; needed_by: number | null; last_ran: number | null }[];
+  builds: { build: string; pods: string[]; needed_by: number | null; needed_by_at_most: number | null; last_ran: number | null }[];
   diverged_runs: number;
   lag: number | null;
   pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
@@ -194,7 +194,7 @@ type UnknownOperation = OperationSummary & {
   first_sent_at: string | null;
   escalated_at: string | null;
 };
-type Resolution = Record<"matched" | "ambiguous" | "absent" | "decided" | "applied" | "refused", number> & {
+type Resolution = Record<"matched" | "ambiguous" | "absent" | "other_rows" | "decided" | "applied" | "refused", number> & {
   code: string;
   items: (TaskReference & { match: string; line: number | null; verdict: string | null; note: string | null; result?: unknown })[];
 };

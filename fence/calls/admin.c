@@ -29,6 +29,7 @@ static const struct db_column raise_columns[] = {ANSWER(outcome), ANSWER(status)
 const struct db_call op_raise = DB_CALL("raise_capability", raise_params, raise_columns, 0);
 
 static const struct db_param list_params[] = {DB_SCALAR(struct op_list_in, tool_name),
+                                              DB_SCALAR(struct op_list_in, tenant_id),
                                               DB_SCALAR(struct op_list_in, row_limit)};
 #define LISTED(member) DB_COLUMN(struct op_list_row, member)
 static const struct db_column list_columns[] = {

@@ -30,7 +30,7 @@ struct op_answer {
 };
 
 struct op_list_in {
-    struct span tool_name; // NULL: all
+    struct span tool_name, tenant_id; // NULL: all
     int64_t row_limit;
 };
 struct op_list_row {

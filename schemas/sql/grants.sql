@@ -8,6 +8,7 @@ DECLARE
         "admin_runs": "wov", "admin_operations": "wov", "admin_status": "wov", "admin_activity": "wov",
         "admin_run_details": "wov", "admin_lookup": "wov", "admin_actions": "wov", "admin_replays": "wov",
         "admin_record_action": "wo", "pod_report": "w",
+        "admin_find_operations": "o", "admin_disk_use": "wov",
         "admin_schedule_inputs": "wov", "admin_run_schedule": "o",
 
         "submit": "wo", "acquire": "w", "claim": "w", "renew": "w", "release": "w", "commit": "w",

@@ -108,7 +108,8 @@ function buildsCard({ builds, diverged_runs }) {
   const rows = table(builds, {
     Build: ({ build }) => code(build),
     Pods: ({ pods }) => pods.join(", "),
-    "Needed by": ({ needed_by }) => (needed_by === null ? "all runs" : plural(needed_by, "run")),
+    "Needed by": ({ needed_by: least, needed_by_at_most: most }) =>
+      least === null ? "all runs" : most && most > least ? `${count(least)} to ${plural(most, "run")}` : plural(least, "run"),
     "Last ran": ({ last_ran }) => (last_ran === null ? "–" : plural(last_ran, "run")),
   });
   const waiting = diverged_runs > 0 && badge(`${plural(diverged_runs, "run")} waiting for a build`, "warn");

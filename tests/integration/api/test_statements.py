@@ -160,3 +160,136 @@ def test_the_export_has_no_formulas_and_can_be_read_back(console):
         found = preview(console, "export", text, match=[field], verdict="failed")
         assert found == dict.fromkeys(tasks, ("matched", "failed"))
     assert console.lines("op", "export", "--tenant", "export", "--until", "1h") == []
+
+
+IDS = {
+    "long": "123456789012",
+    "longer": "1234567890123459999",
+    "date": "3-4",
+    "exponent": "12E5",
+    "wide": "payment-2024-000017-eu",
+    "plain": "ord-1",
+    "zeros": "0042",
+    "short": "42",
+}
+STATUS = {"match": ["/order=order"], "succeeded_if": ["status=paid"], "failed_if": ["status=declined"]}
+
+
+@pytest.fixture(scope="module")
+def bank(console):
+    lose(console, "bank", {task: {"order": order} for task, order in (IDS | {"known": "K"}).items()})
+    return console
+
+
+@pytest.mark.parametrize(
+    ("row", "tasks"),
+    [
+        ("other,paid", ""),
+        ("123457000000,paid", "long exponent"),
+        ("1234567890123460000,paid", "longer exponent"),
+        ("4-Mar,paid", "date"),
+        ("03/04/2026,paid", "date"),
+        ("46085,paid", "date exponent"),
+        ("1200000,paid", "exponent"),
+        ("payment-2024-000,paid", "wide"),
+        ("x,ord-1", "plain"),
+        ("Payment for ord-1,paid", "plain"),
+        ("42,paid", "zeros short"),
+    ],
+)
+def test_a_damaged_identifier_is_not_absent(bank, row, tasks):
+    found = preview(bank, "bank", f"order,status\nK,paid\n{row}\n", absent_failed=True, **STATUS)
+    expected = dict.fromkeys(IDS, ("absent", "failed")) | dict.fromkeys(tasks.split(), ("ambiguous", None))
+    assert found == expected | {"known": ("matched", "succeeded")}
+
+
+def test_rows_sorted_above_the_header_are_not_absent(bank):
+    found = preview(bank, "bank", "42,paid\norder,status\nK,paid\n", absent_failed=True, **STATUS)
+    assert (found["short"], found["plain"]) == (("ambiguous", None), ("absent", "failed"))
+
+
+@pytest.mark.parametrize(
+    ("row", "message"),
+    [
+        ("#NAME?,paid", "error value"),
+        ("########,pending", "error value"),
+        ("payment-20…,paid", "cut off"),
+        (",pending", "open outcome"),
+        ("1.23457E11,paid", "rounded"),
+        ("status,order", "second header"),
+    ],
+)
+def test_a_row_that_could_be_any_call_rules_out_absence(bank, row, message):
+    detail = preview(bank, "bank", f"order,status\nK,paid\n{row}\n", 400, absent_failed=True, **STATUS)
+    assert "line 3" in detail and message in detail
+
+
+@pytest.mark.parametrize("use", [{"remote_id_column": "id"}, {"result": {"$ref": "/id"}}])
+def test_a_damaged_cell_is_not_stored(bank, use):
+    def match(rest):
+        return preview(bank, "bank", f"order;status;id;note\nK;paid{rest}\nx;paid;1;\n", **STATUS, **use)["known"][0]
+
+    for cell in ("1,23457E+15", "1234567890123450", "123457000000", "#REF!", "ch_12...", "MÃ¼ller", "M\ufffdller"):
+        assert match(f";{cell};") == "ambiguous", cell
+    assert match("") == match(";ch;1;") == "ambiguous"
+    for cell in ("1234.0", "1,234,567", "4-Mar"):
+        assert match(f";{cell};") == ("matched" if "result" in use else "ambiguous"), cell
+    for rest in (";ch_1", ";1234567890123451;", ";#1001;", ";12e5;", ";1234567890123450;\ny;paid;1234567890123461;"):
+        assert match(rest) == "matched", rest
+
+
+def test_a_damaged_condition_or_amount_decides_nothing(bank):
+    def match(row, **rules):
+        return preview(bank, "bank", f"order;status;more\nK;{row}\n", **STATUS | rules)["known"][0]
+
+    assert [match(f"paid;{cell}", failed_if=["more=yes"]) for cell in ("no", "#N/A")] == ["matched", "ambiguous"]
+    assert [match(row, failed_if=["more="]) for row in ("x;", "x")] == ["matched", "ambiguous"]
+    codes = {"succeeded_if": ["status=00"], "failed_if": ["status=0"]}
+    assert [match(code, **codes) for code in ("00", "0")] == ["matched", "ambiguous"]
+    amount = {"$ref": "/more", "as": "json"}
+    assert [match(f"paid;{cell}", result=amount) for cell in ("1.25", "1.250")] == ["matched", "ambiguous"]
+
+
+def test_too_many_columns_are_named_as_the_limit(bank):
+    header = "order,status" + ",x" * 998
+    assert preview(bank, "bank", f"{header}\nK,paid", **STATUS)["known"] == ("matched", "succeeded")
+    assert "more than 1,000 columns" in preview(bank, "bank", f"{header},x\nK,paid", 400, **STATUS)
+
+
+def test_commands_outside_the_default_tenant(console):
+    lose(console, "far", {"lost": {}})
+    assert [row["task_id"] for row in console.lines("op", "list", "--tenant", "far")] == ["lost"]
+    for command in ("list", "export"):
+        assert "use --tenant" in console.cli("op", command, "-t", "far").stderr
+    assert "use --tenant" not in console.cli("op", "list", "-t", "lost").stderr
+    console.submit("waits", {"decide": {"decision": "wait_signal", "name": "go"}}, tenant_id="far")
+    run = console.await_run("waits", "running", "far")["run_id"]
+    assert "run_mismatch" in console.cli("cancel", run, "--tenant", "other", code=1).stdout
+    for command in (("signal", run, "other"), ("cancel", run), ("retry", run)):
+        console.cli(*command)
+    console.await_run("waits", "succeeded", "far")
+
+
+def test_a_providers_id_is_found_and_the_archive_can_be_decrypted(console, tmp_path):
+    lose(console, "archive", {"sold": {"order": 'a "{b}'}})
+    result = {"charge": {"id": "ch_77"}, "number": 7788, "card": "4111"}
+    rules = ["--match", "task_id", "--succeeded", "--remote-id-column", "ref", "--result", json.dumps(result)]
+    rules += ["--evidence", "SEEN", "-r", "REASON", "--tenant", "archive"]
+    console.cli("bulk", "resolve", "--statement", "-", *rules, stdin="task_id,ref\nsold,r-77")
+    operation = console.await_run("sold", "succeeded", "archive")["operations"][0]["operation_id"]
+    for text, field in (("r-77", "remote_id"), ("ch_77", "result"), ("7788", "result"), (operation, "key")):
+        assert [(o["task_id"], o["found_in"]) for o in console.lines("op", "find", text)] == [("sold", field)]
+    for arguments in (["ch_7"], ["4111"], ["ch_77", "--tenant", "shop"], ["ch_77", "--until", "1h"]):
+        assert "no operation" in console.cli("op", "find", *arguments, code=1).stderr
+    assert "tool_operations" in console.cli("disk").stdout
+
+    archive = tmp_path / "runs.jsonl"
+    purge = ("purge", "--older-than", "0s", "--archive", str(archive))
+    wait_until(lambda: console.cli(*purge) and '"sold"' in archive.read_text(), 60, "the run is archived")
+    assert "ch_77" not in archive.read_text()
+    plain = console.cli("decrypt", stdin=archive.read_text()).stdout
+    assert "$sealed" not in plain and "SEEN" in plain and "REASON" in plain
+    [run] = [run for run in map(json.loads, plain.splitlines()) if run["task_id"] == "sold"]
+    assert (run["operations"][0]["request_body"], run["operations"][0]["result"]) == ({"order": 'a "{b}'}, result)
+    for damaged in (archive.read_text().replace('"v1.k1.', '"v1.k2.'), archive.read_text().replace(", ", ",\n")):
+        assert "cannot be decrypted" in console.cli("decrypt", stdin=damaged, code=1).stderr

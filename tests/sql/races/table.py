@@ -83,6 +83,7 @@ ELSEWHERE = {
     "admin_decide_approval": "effects/test_approval.py", "admin_approvals": "reads",
     "require_approval": "no run's rows", "admin_lift_approval": "no run's rows",
     "admin_runs": "reads", "admin_operations": "reads", "admin_status": "reads", "admin_activity": "reads",
+    "admin_find_operations": "reads", "admin_disk_use": "reads",
     "admin_run_details": "reads", "admin_lookup": "reads", "admin_actions": "reads", "admin_replays": "reads",
     "admin_schedule_inputs": "reads", "admin_run_schedule": "locks a schedule, and creates a run that nobody else knows",
     "admin_record_action": "no run's rows", "pod_report": "no run's rows",

@@ -68,10 +68,12 @@ ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():
     functions.add("direct_writers")
+    functions.add("admin_disk_use")
     functions |= {"admin_runs", "admin_operations", "admin_status", "admin_activity", "admin_run_details", "admin_lookup",
                   "admin_actions", "admin_replays", "admin_schedule_inputs"}
     functions.add("admin_journal")
 WORKER.add("admin_retry_facts")
+OPERATOR.add("admin_find_operations")
 WORKER |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_live", "admin_reply_rows"}
 OPERATOR |= {"admin_rollback", "admin_correct", "admin_retry_facts"}

@@ -60,3 +60,11 @@ def test_open_runs_are_those_of_the_application(db):
     assert call(db, "admin_open_runs", handlers=["plan"]) == {"runs": runs, "others": 0, "next": None}
     assert call(db, "admin_open_runs", handlers=["plan"], after=runs[0])["runs"] == runs[1:]
     assert call(db, "admin_open_runs", handlers=["other"]) == {"runs": [], "others": 2, "next": None}
+
+
+def test_a_run_that_no_other_build_has_replayed_may_need_its_build(db):
+    old, _ = pod(db, "old"), pod(db, "new")
+    db.submit(task="t")
+    db.claim(old)
+    builds = call(db, "admin_status")["builds"]
+    assert {b["build"]: (b["needed_by"], b["needed_by_at_most"]) for b in builds} == {"old": (0, 1), "new": (0, 0)}

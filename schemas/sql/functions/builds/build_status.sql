@@ -1,6 +1,7 @@
 -- build_status: the live builds, for admin_status. needed_by counts the open runs that no other live build serves or that
 -- all others gave back, and likewise the runs of open calls. last_ran counts the open runs that it executed last.
--- With a single live build, nothing can replace it, and both are NULL. Internal.
+-- needed_by_at_most adds those to needed_by, because no other build has replayed them yet.
+-- With a single live build, nothing can replace it, and all are NULL. Internal.
 CREATE OR REPLACE FUNCTION @schema@.build_status() RETURNS jsonb
 LANGUAGE sql STABLE AS $$
     WITH live AS MATERIALIZED (SELECT 'handler' AS kind, * FROM @schema@.live_builds('handler')
@@ -13,6 +14,7 @@ LANGUAGE sql STABLE AS $$
                CASE WHEN kind = 'handler' THEN @schema@.run_build(x.run_id, 'infinity', x.refused_by) END AS last
           FROM (SELECT 'handler' AS kind, r.handler AS name, r.run_id, l.refused_by
                   FROM (SELECT y.run_id FROM @schema@.ready y
+                        UNION SELECT m.run_id FROM @schema@.timers m
                         UNION SELECT h.run_id FROM @schema@.worker_leases h WHERE h.owner IS NOT NULL
                         UNION SELECT a.run_id FROM @schema@.agent_runs a WHERE num_nulls(a.wait_mode) = 0) i,
                        LATERAL (SELECT * FROM @schema@.agent_runs a WHERE a.run_id = i.run_id OFFSET 0) r,
@@ -23,10 +25,12 @@ LANGUAGE sql STABLE AS $$
                  WHERE o.status = 'prepared' OR o.status = 'dispatching' OR o.status = 'unknown') x
           JOIN served s USING (kind, name)
          WHERE (SELECT count(*) FROM builds) > 1)
-    SELECT coalesce(jsonb_agg(jsonb_build_object('build', b.build, 'pods', b.pods, 'needed_by', n.needed_by, 'last_ran', n.last_ran)
+    SELECT coalesce(jsonb_agg(jsonb_build_object('build', b.build, 'pods', b.pods, 'needed_by', n.needed_by, 'last_ran', n.last_ran,
+                                                 'needed_by_at_most', n.at_most)
                               ORDER BY b.build), '[]')
       FROM builds b LEFT JOIN LATERAL (
                SELECT count(DISTINCT w.run_id) FILTER (WHERE w.takers = ARRAY[b.build]) AS needed_by,
+                      count(DISTINCT w.run_id) FILTER (WHERE w.takers = ARRAY[b.build] OR w.last = b.build) AS at_most,
                       count(*) FILTER (WHERE w.last = b.build) AS last_ran
                  FROM work w HAVING (SELECT count(*) FROM builds) > 1) n ON true
 $$;
