@@ -13,7 +13,8 @@ SELECT c.oid::regclass::text AS name,
 
 def unwritable(db):
     refused = set()
-    for name, field in db.sql(TABLES):
+    for table in db.sql(TABLES):
+        name, field = table.name, table.field
         for statement in (f"UPDATE {name} SET {field} = {field} WHERE false", f"DELETE FROM {name} WHERE false"):
             try:
                 with db.connection.transaction():
@@ -35,5 +36,5 @@ def test_every_table_can_be_changed_while_all_tables_are_published(db):
 def test_disk_use_lists_every_table_largest_first(db):
     report = call(db, "admin_disk_use")
     sizes = [table["data_bytes"] + table["index_bytes"] for table in report["tables"]]
-    assert {f"holdfast.{table['name']}" for table in report["tables"]} == {name for name, _ in db.sql(TABLES)}
+    assert {f"holdfast.{table['name']}" for table in report["tables"]} == {t.name for t in db.sql(TABLES)}
     assert sizes == sorted(sizes, reverse=True) and report["total_bytes"] == sum(sizes) > 0

@@ -141,5 +141,6 @@ def test_a_dead_pods_call_is_resent_early_only_if_that_is_safe(db, declaration, 
         due(db, lost)
         [second] = claim(db, lost, owner="d2", verb="claim_unknown")
         assert (second.attempt, second.external_key) == (2, first.external_key)
+        answered(db, second, owner="d2")
     answered(db, first, owner=owner)  # the pod was alive after all
     assert db.operation(lost).status == "succeeded"
