@@ -211,7 +211,7 @@ static void find_misplaced(const struct matcher *m, struct candidate *candidates
     }
     sorted_finish(&ids);
     find_mentions(m, &ids, candidates, ",;|\"\t\r\n");
-    find_mentions(m, &ids, candidates, ",;|\"\t\r\n :{}[]()");
+    find_mentions(m, &ids, candidates, ",;|\"\t\r\n :{}[]()<>");
 }
 
 void statement_doubt(const struct matcher *m, struct candidate *candidates, size_t n,

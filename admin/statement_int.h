@@ -66,6 +66,7 @@ enum statement_shape {
     SHAPE_FORMATTED, // 1234.0 or 1,234
     SHAPE_THOUSANDS, // 1.250
     SHAPE_DATE,      // 3-4, MAR1 or 2024-03-04
+    SHAPE_MARKUP,    // an HTML tag or entity, or a colour code of a terminal
     SHAPE_ERROR,     // #N/A
 };
 bool statement_has_shape(struct span text, enum statement_shape shape);

@@ -302,7 +302,8 @@ static bool check_unidentified_rows(struct resolution *r)
     for (size_t i = 0; i < r->statement.n; i++, arena_reset(r->scratch)) {
         struct candidate probe = {.row = &r->statement.rows[i], .verdict = r->verdict};
         struct span id = cell_of(r, probe.row, column);
-        const char *damage = statement_damage(id);
+        const char *damage =
+            statement_has_shape(id, SHAPE_MARKUP) ? "has markup" : statement_damage(id);
         if (id.n > 0 && damage == NULL)
             continue;
         if (r->n_conditions > 0)
