@@ -45,6 +45,7 @@ int command_approval_deny(struct invocation *inv);
 int command_approval_lift(struct invocation *inv);
 int command_op_list(struct invocation *inv);
 int command_op_find(struct invocation *inv);
+int command_bulk_erase(struct invocation *inv);
 int command_disk(struct invocation *inv);
 int command_op_export(struct invocation *inv);
 int command_bulk_resolve(struct invocation *inv);

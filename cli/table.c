@@ -587,6 +587,14 @@ const struct command command_table[] = {
      "--reason. Exits with 1 if the task is in use, or if Redis cannot be reached.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast erase signup-17 --reason 'ticket 4711'", "remove personal data"})},
+    {"bulk erase", "", 0, 0, command_bulk_erase, "erase the tasks that match a filter (operator)",
+     "Erases each task that has a matching run, as holdfast erase does. Needs --reason, and the\n"
+     "--expect code of a dry run. At most 100,000 runs may match. Refused tasks are listed, and\n"
+     "the exit code is then 1.",
+     OPTIONS(OPTIONS_FILTER, {"dry-run", 0, NULL, "list the matching tasks and change nothing"},
+             OPTION_EXPECT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast bulk erase --label customer=42 --dry-run",
+                        "list a customer's tasks"})},
     {"rekey", "", 0, 0, command_rekey, "re-encrypt stored data with the current key (operator)",
      "Use it after rotating a key or enabling encryption. It works in batches while pods run,\n"
      "and can be interrupted and repeated. Prints how many values each key still encrypts. Exits\n"

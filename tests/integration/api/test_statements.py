@@ -214,6 +214,8 @@ def test_rows_sorted_above_the_header_are_not_absent(bank):
         ("#NAME?,paid", "error value"),
         ("########,pending", "error value"),
         ("payment-20…,paid", "cut off"),
+        ("<b>ord-1</b>,paid", "markup"),
+        ("\x1b[32mord-1\x1b[0m,paid", "markup"),
         (",pending", "open outcome"),
         ("1.23457E11,paid", "rounded"),
         ("status,order", "second header"),
@@ -268,6 +270,23 @@ def test_commands_outside_the_default_tenant(console):
     for command in (("signal", run, "other"), ("cancel", run), ("retry", run)):
         console.cli(*command)
     console.await_run("waits", "succeeded", "far")
+
+
+def test_tasks_are_erased_by_filter(console):
+    waits = {"decide": {"decision": "wait_signal", "name": "go"}}
+    for task, value, customer in (("e1", {"a": 1}, "42"), ("e2", waits, "42"), ("e3", {"a": 1}, "7")):
+        console.submit(task, value, tenant_id="erase", labels={"customer": customer})
+        console.await_run(task, "running" if value is waits else "succeeded", "erase")
+    wait_until(lambda: console.lines("status")[0]["unpublished_events"] == 0, 60, "the events are published")
+    command = ["bulk", "erase", "--label", "customer=42", "-r", "ticket"]
+    assert "cannot be undone" in console.cli(*command, code=2).stderr
+    assert "nothing was done" in console.cli(*command, "--expect", "0", code=1).stderr
+    dry = console.cli(*command, "--dry-run")
+    assert dry.stdout.split() == ["erase", "e1", "erase", "e2"]
+    done = console.cli(*command, "--expect", dry.stderr.split()[-1], code=1)
+    assert "1 erased, 1 refused" in done.stderr and "e2  refused" in done.stdout
+    outputs = [console.await_run(task, "succeeded", "erase")["output"] for task in ("e1", "e3")]
+    assert outputs == [{"$erased": True}, {"a": 1}]
 
 
 def test_a_providers_id_is_found_and_the_archive_can_be_decrypted(console, tmp_path):
