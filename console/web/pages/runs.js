@@ -28,6 +28,8 @@ const fields = (route, status) => [
   textFilter(route, "Tenant", "tenant", { maxlength: 64, placeholder: "Any tenant" }),
   textFilter(route, "Label", "label", { maxlength: 400, placeholder: "key=value" }),
   selectFilter(route, "Created", "since", Object.entries(AGES)),
+  textFilter(route, "Created before", "until", { maxlength: 40, placeholder: "2030-01-31T08:00:00Z" }),
+  textFilter(route, "Build", "build", { maxlength: 200, placeholder: "Any build" }),
   selectFilter(route, "Ended", "ended_since", Object.entries(AGES)),
   selectFilter(route, "Rolled back", "rolled_back", [
     ["", "Show"],

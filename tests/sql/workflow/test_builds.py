@@ -68,3 +68,13 @@ def test_a_run_that_no_other_build_has_replayed_may_need_its_build(db):
     db.claim(old)
     builds = call(db, "admin_status")["builds"]
     assert {b["build"]: (b["needed_by"], b["needed_by_at_most"]) for b in builds} == {"old": (0, 1), "new": (0, 0)}
+
+
+def test_runs_are_filtered_by_the_build_that_executed_them_last(db):
+    for build in ("old", "new"):
+        owner = pod(db, build)
+        db.submit(task=build)
+        db.claim(owner)
+    db.submit(task="waiting")
+    for build, tasks in (("old", ["old"]), ("new", ["new"]), ("other", [])):
+        assert [run["task_id"] for run in call(db, "admin_runs", build=build)["items"]] == tasks
