@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
-#include "base/outage.h"
 #include "broker/offsets_int.h"
 #include "broker/sampler_int.h"
 
@@ -220,12 +219,8 @@ static void measure_lag(struct broker_monitor *m)
     rd_kafka_topic_partition_list_t *ends CLEANUP(list_drop) = assignment(m);
 
     if (ends->cnt > 0 &&
-        broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END, broker_wait_ms(LAG_TIMEOUT_MS))) {
-        atomic_store(&m->client->unreachable, true);
+        broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END, broker_wait_ms(LAG_TIMEOUT_MS)))
         return;
-    }
-    if (ends->cnt > 0)
-        atomic_store(&m->client->unreachable, false);
     LOCK_SCOPE(&m->lock);
     for (size_t i = 0; i < m->topic_count && !atomic_load(&m->client->denied); i++) {
         const struct topic *t = &m->topics[i];
@@ -296,30 +291,10 @@ static bool await_turn(struct broker_monitor *m)
     return !m->stopping;
 }
 
-/* A consumer without partitions has no other request that would show the end of an outage. One
- * slow response is not an outage, so `failures` counts those in a row. */
-static void check_reachable(struct broker_monitor *m, int *failures)
-{
-    const struct rd_kafka_metadata *metadata = NULL;
-    rd_kafka_resp_err_t err =
-        atomic_load(&m->client->unreachable)
-            ? rd_kafka_metadata(m->rk, 0, NULL, &metadata, broker_wait_ms(LAG_TIMEOUT_MS))
-            : RD_KAFKA_RESP_ERR_NO_ERROR;
-    if (metadata != NULL)
-        rd_kafka_metadata_destroy(metadata);
-    if (!err) {
-        atomic_store(&m->client->unreachable, false);
-        *failures = 0;
-    } else if (++*failures > 1) {
-        outage_note(OUTAGE_KAFKA, rd_kafka_err2str(err));
-    }
-}
-
 static void *monitor_run(void *opaque)
 {
     struct broker_monitor *m = opaque;
     int64_t next_lag_us = 0;
-    int failures = 0;
 
     while (await_turn(m)) {
         m->commit(m->client);
@@ -327,7 +302,6 @@ static void *monitor_run(void *opaque)
             sample_ends(m);
         if (clock_mono_us() >= next_lag_us) {
             measure_lag(m);
-            check_reachable(m, &failures);
             check_topic_access(m);
             next_lag_us = clock_deadline_us(LAG_INTERVAL_MS * CLOCK_MS);
         }

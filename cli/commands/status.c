@@ -123,9 +123,6 @@ static void print_status(const struct admin_reply *reply)
     if (field_integer(s, "pending_approvals") > 0)
         printf("Pending approvals   %lld; see holdfast approval list\n",
                field_integer(s, "pending_approvals"));
-    for (struct json_iter o = json_iter(json_get(s, "outages")); json_next(&o);)
-        printf("\nOUTAGE: %s\n  last error: %s\n", field_text(o.value, "message"),
-               field_text(o.value, "detail"));
     print_workers_down(json_get(s, "workers_down"));
     print_pods(json_get(s, "pods"));
     print_builds(s);

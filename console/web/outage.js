@@ -1,4 +1,4 @@
-// Banners for failing dependencies, and for applications and handlers that no pod can run.
+// Banners for applications and handlers that no pod can run.
 import { block, link, notice } from "./components.js";
 import { h } from "./dom.js";
 
@@ -9,7 +9,6 @@ export const isDown = (status, kind, name) => status.workers_down.some((worker) 
 export function outageBanners(status, detailed) {
   const others = status.handlers.filter(({ name, down }) => down && !isDown(status, "handlers", name));
   return [
-    status.outages.map(({ message, detail, pods }) => notice("bad", message, `Last error: ${detail}. Pods: ${pods.join(", ")}.`)),
     status.workers_down.map(({ name, detail, output }) =>
       h(
         "div.notice.bad",

@@ -34,6 +34,3 @@ BEGIN
         EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', v_table);
     END LOOP;
 END $$;
-
--- The dependencies that fail for a pod, each with its last error.
-ALTER TABLE @schema@.pod_reports ADD COLUMN outages jsonb;

@@ -130,7 +130,7 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('admin_run_details');
     RETURN QUERY
-    SELECT coalesce(jsonb_object_agg(d.run_id, jsonb_build_object('waiting', @schema@.with_outages(@schema@.explain_run(d.run_id)),
+    SELECT coalesce(jsonb_object_agg(d.run_id, jsonb_build_object('waiting', @schema@.explain_run(d.run_id),
                'parent', @schema@.run_parent(d.run_id), 'rollback', @schema@.rollback_report(d.run_id),
                'has_steps', EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = d.run_id),
                'input', CASE WHEN v_input THEN d.input END)
