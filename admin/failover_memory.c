@@ -79,7 +79,7 @@ static struct span end_of(struct span type)
         {"run.succeeded", "succeeded"},       {"run.failed", "failed"},
         {"run.cancelled", "cancelled"},       {"operation.succeeded", "succeeded"},
         {"operation.failed", "failed_final"}, {"operation.cancelled", "cancelled"},
-        {"operation.unknown", "unknown"},
+        {"operation.unknown", "unknown"},     {"run.continued", "succeeded"},
     };
     for (size_t i = 0; i < COUNT_OF(ends); i++)
         if (span_eq_text(type, ends[i].type))

@@ -24,6 +24,9 @@ struct admin_follower {
     struct stream_position position;
     struct stream_reader *reader;
     char *handler, *ending; // `ending` is the final status, or NULL
+    struct uuid next;       // the run that continues this one, or nil
+    int64_t link;           // counts the task's continuations from 1
+    bool logs;
     struct text state, event;
     struct arena *scratch;
     int64_t revision;
@@ -56,6 +59,8 @@ static void on_stream_event(void *opaque, const struct stream_event *e)
     } else {
         text_add_str(t, "{\"step\":\"");
         text_add_json(t, e->step);
+        if (f->link > 1) // a reset must not discard the chunks of an earlier link's step
+            text_addf(t, "@%" PRId64, f->link);
         text_add_char(t, '"');
         if (strcmp(e->type, "chunk") == 0) {
             arena_reset(f->scratch);
@@ -72,6 +77,9 @@ static void apply(struct admin_follower *f, struct admin *a, const struct json_v
     const struct json_value *checkpoint = json_get(live, "checkpoint");
     struct span status = value_text(live, "status"), state = admin_live_state(a, live);
     f->revision = (int64_t)json_number(json_get(live, "revision"));
+    f->link = (int64_t)json_number(json_get(live, "link"));
+    if (!uuid_parse(value_text(live, "continued_as"), &f->next))
+        f->next = (struct uuid){0};
     if (checkpoint != NULL && !json_integer(json_get(checkpoint, "$streamed"), &f->committed))
         f->committed = 0;
     if (checkpoint != NULL && !json_integer(json_get(checkpoint, "$unfinished"), &f->unfinished))
@@ -123,6 +131,11 @@ static struct admin_reply locate(struct admin *a, const struct admin_follow_opti
         admin_live(a, SPAN_NULL, SPAN_NULL, span_of(uuid_format(ret->run_id, text)), -1);
     if (named.error != NULL && outcome_class(named.outcome) != CLASS_REFUSED)
         return named;
+    if (named.error == NULL && // another link of the same submission
+        span_eq(value_text(named.value, "origin_run_id"),
+                value_text(live.value, "origin_run_id")) &&
+        json_number(json_get(named.value, "link")) > json_number(json_get(live.value, "link")))
+        return named;
     if (!span_is_null(o->run) || !span_eq(value_text(named.value, "task_id"), o->task) ||
         !span_eq(value_text(named.value, "tenant_id"), value_text(live.value, "tenant_id")))
         return admin_fail(a, OUTCOME_INVALID, NULL, "the position belongs to another stream");
@@ -149,6 +162,7 @@ struct admin_follower *admin_follow_open(struct admin *a, const struct config *c
                                  .on_event = options->on_event,
                                  .opaque = options->opaque,
                                  .position = position,
+                                 .logs = options->logs,
                                  .handler = memory_copy_text(value_text(live.value, "handler").p),
                                  .scratch = arena_new()};
     f->reader = stream_reader_new(cfg, &f->position, options->logs, on_stream_event, f);
@@ -220,6 +234,20 @@ static void report_loss(struct admin_follower *f, bool available)
     emit(f, "gap");
 }
 
+// Moves to the start of the next link. The poll that this makes due reads its status.
+static void follow_next(struct admin_follower *f)
+{
+    stream_reader_free(f->reader);
+    f->position = (struct stream_position){.run_id = f->next};
+    f->reader = stream_reader_new(f->cfg, &f->position, f->logs, on_stream_event, f);
+    free(f->ending);
+    f->ending = NULL;
+    f->next = (struct uuid){0};
+    f->link++;
+    f->revision = -1;
+    f->committed = f->expected = f->unfinished = f->closing = f->poll_us = 0;
+}
+
 // The reader has seen all that Redis has, or all that it will get to see.
 static void settle(struct admin_follower *f, bool available)
 {
@@ -231,6 +259,10 @@ static void settle(struct admin_follower *f, bool available)
     }
     if (f->ending == NULL)
         return;
+    if (!uuid_is_nil(f->next)) {
+        follow_next(f);
+        return;
+    }
     char run[UUID_TEXT_SIZE];
     f->position.phase = STREAM_ENDED;
     text_addf(&f->event, "{\"run_id\":\"%s\",\"status\":\"%s\"}",

@@ -94,6 +94,9 @@ static struct admin_reply run_result(struct admin *a, const char *run_id)
     if (task.value == NULL)
         return admin_fail(a, OUTCOME_INVALID, "use holdfast show --json", "%s", task.note.p);
     const struct json_value *run = json_at(json_get(task.value, "runs"), 0);
+    struct span next = value_text(run, "continued_as"); // since the last poll
+    if (!span_is_null(next))
+        return run_result(a, next.p);
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *result = json_new_object(b);
     json_put_text(b, result, "task_id", value_text(task.value, "task_id"));
@@ -112,6 +115,7 @@ struct admin_reply admin_wait(struct admin *a, struct span tenant, const char *t
     const struct json_value *query = value_with_text(a->arena, NULL, "tenant", tenant);
     query = value_with_text(a->arena, query, "task", span_of(task_or_run));
     query = value_with_text(a->arena, query, "run", span_of(task_or_run));
+    query = value_with_integer(a->arena, query, "follow", 1);
     struct admin_reply found = poll_until(a, query, has_ended, deadline_us);
     if (found.error != NULL)
         return found;

@@ -320,6 +320,12 @@ MUST_CHECK enum outcome fence_release(struct fence *f, const struct fence_lease 
 /* ---- the protected write
  * -------------------------------------------------------------------------------------- */
 
+/* The run that continue_as_new starts. */
+struct fence_successor {
+    struct uuid run_id;
+    struct span input;      /* JSON; NULL: the run does not continue */
+    struct span checkpoint; /* JSON; NULL: empty */
+};
 struct fence_commit_item {
     struct uuid run_id;
     struct span owner;
@@ -340,6 +346,9 @@ struct fence_commit_item {
     struct db_int wait_ms;  /* in place of wait_until: from the write on, by the database's clock */
     struct db_int retry_ms; /* not NULL: the attempt failed; due again after this time */
     bool stay;              /* keep the lease during the wait, if the database allows it */
+    bool large;             /* the run's history has passed half of its limit */
+    struct fence_successor successor;
+    struct json_span next; /* `successor` as the database takes it; fence_commit() sets it */
 };
 /* The lists below name their item by its 1-based place in the batch. */
 struct fence_intent {

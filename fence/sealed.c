@@ -93,6 +93,22 @@ struct fence_signal_item *sealed_signal(const struct seal *seal,
 
 /* The digest of a commit's content was made of the plain one: it is the same when the write is
  * repeated, and sealed anew. */
+static struct span sealed_successor(const struct seal *seal, const struct fence_successor *next,
+                                    struct arena *arena)
+{
+    if (span_is_null(next->input))
+        return SPAN_NULL;
+    char run[UUID_TEXT_SIZE];
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *o = json_new_object(b);
+    json_put_text(b, o, "run_id", span_of(uuid_format(next->run_id, run)));
+    json_put_raw(b, o, "input", sealed_run(seal, next->input, next->run_id, "input", arena));
+    if (!span_is_null(next->checkpoint))
+        json_put_raw(b, o, "checkpoint",
+                     sealed_run(seal, next->checkpoint, next->run_id, "checkpoint", arena));
+    return json_build(b, o);
+}
+
 struct fence_commit_batch sealed_commit(const struct seal *seal,
                                         const struct fence_commit_batch *batch, struct arena *arena)
 {
@@ -107,6 +123,7 @@ struct fence_commit_batch sealed_commit(const struct seal *seal,
             sealed_run(seal, items[i].checkpoint.text, run, "checkpoint", arena);
         items[i].journal.text = sealed_run(seal, items[i].journal.text, run, "journal", arena);
         items[i].output.text = sealed_run(seal, items[i].output.text, run, "output", arena);
+        items[i].next.text = sealed_successor(seal, &items[i].successor, arena);
     }
     for (size_t i = 0; i < batch->intent_n; i++) {
         intents[i] = batch->intents[i];

@@ -53,6 +53,7 @@ channels:
       operationApprovalRequested: {$ref: '#/components/messages/operationApprovalRequested'}
       operationApproved: {$ref: '#/components/messages/operationApproved'}
       runSucceeded: {$ref: '#/components/messages/runSucceeded'}
+      runContinued: {$ref: '#/components/messages/runContinued'}
       runFailed: {$ref: '#/components/messages/runFailed'}
       runCancelled: {$ref: '#/components/messages/runCancelled'}
       operationSucceeded: {$ref: '#/components/messages/operationSucceeded'}
@@ -250,6 +251,18 @@ components:
       payload:
         schemaFormat: application/schema+json;version=draft-2020-12
         schema: {$ref: './json/result.run.succeeded.schema.json'}
+      bindings:
+        kafka:
+          key: {type: string, description: task_id}
+    runContinued:
+      name: runContinued
+      title: run.continued
+      headers:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.headers.schema.json'}
+      payload:
+        schemaFormat: application/schema+json;version=draft-2020-12
+        schema: {$ref: './json/result.run.continued.schema.json'}
       bindings:
         kafka:
           key: {type: string, description: task_id}

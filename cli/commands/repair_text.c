@@ -92,6 +92,9 @@ static void rollback_calls_text(const struct json_value *rollback, struct text *
     long long more = field_integer(rollback, "total") - (long long)json_count(calls);
     if (more > 0)
         text_addf(t, "    and %lld older calls\n", more);
+    if (field_integer(rollback, "earlier_links") > 0)
+        text_addf(t, "    not undone: the calls of %lld runs that continued as new\n",
+                  field_integer(rollback, "earlier_links"));
 }
 
 static void add_rollback(struct text *t, const struct json_value *rollback)

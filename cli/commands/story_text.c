@@ -260,6 +260,14 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     if (has(run, "prev_run_id"))
         text_addf(t, "  %-10s %.*s%s\n", "retry of", SPAN_ARG(text_of(run, "prev_run_id")),
                   json_bool(json_get(run, "fresh")) ? ", repeating all tool calls" : "");
+    if (has(run, "continued_from"))
+        text_addf(t, "  %-10s run %s; this is link %lld\n", "continues",
+                  text_of(run, "continued_from").p, number_of(run, "link"));
+    if (has(run, "continued_as"))
+        text_addf(t, "  %-10s as run %s\n", "continued", text_of(run, "continued_as").p);
+    else if (has(run, "history_warned_at"))
+        text_addf(t, "  %-10s the history has passed half of its 48 MiB limit; use continue_as_new, "
+                     "or store large results elsewhere\n", "warning");
     if (!span_eq_text(text_of(run, "condition"), "ended"))
         add_condition(t, run);
     if (has(run, "parent"))

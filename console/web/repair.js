@@ -71,7 +71,12 @@ export function rollbackCard(task, { rollback }) {
   const progress = `${count(undone)} of ${plural(total, "call")} undone`;
   const title = `${ended_at ? "Rolled back" : stuck ? "The rollback is waiting" : "Rolling back"}: ${progress}.`;
   const text = waiting ? `${waiting.message} ${waiting.advice ?? ""}` : [by && `Requested by ${by}`, reason].filter(Boolean).join(": ");
-  return [notice(stuck ? "warn" : "info", title, text), total > 0 && card("Rollback", [rows, olderCalls(rollback)])];
+  return [notice(stuck ? "warn" : "info", title, text), earlierLinks(rollback), total > 0 && card("Rollback", [rows, olderCalls(rollback)])];
+}
+
+/** @param {RollbackSummary} rollback */
+function earlierLinks({ earlier_links }) {
+  return earlier_links ? small(`Not undone: the calls of ${plural(earlier_links, "run")} that continued as new.`) : null;
 }
 
 /** @param {string} title @param {Child[]} items */
@@ -90,6 +95,7 @@ function rollbackPreview(rollback) {
     previewList("Undoes, in this order", calls("unsettled", "pending", "undoing", "failed").map(undoing)),
     previewList("Cannot undo", calls("kept").map((call) => [`${call.step_id} `, small(keptBecause(call))])),
     olderCalls(rollback),
+    earlierLinks(rollback),
   ];
 }
 

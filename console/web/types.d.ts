@@ -52,6 +52,7 @@ type Point = Record<"seconds" | "submitted" | "succeeded" | "failed" | "cancelle
 type Activity = { step_seconds: number; points: Point[] };
 
 interface RunState {
+  continued_as: string | null;
   run_id: string;
   handler: string;
   status: string;
@@ -101,6 +102,9 @@ interface Run extends RunState, Record<"input" | "output" | "failure" | "last_fa
   parent: { task_id: string; run_id: string } | null;
   left_over?: EarlierEffect[];
   left_over_truncated?: boolean;
+  link: number;
+  continued_from: string | null;
+  history_warned_at: string | null;
   history: {
     at: string;
     kind: string;
@@ -140,7 +144,7 @@ interface RollbackCall extends Record<"operation_id" | "task_id" | "step_id" | "
   state: "unsettled" | "pending" | "undoing" | "failed" | "undone" | "kept";
 }
 
-type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: RollbackCall[] };
+type RollbackSummary = Record<"total" | "undone" | "kept", number> & { calls: RollbackCall[]; earlier_links?: number };
 type Rollback = RollbackSummary & Record<"by" | "reason" | "ended_at", string | null> & Pick<Run, "waiting">;
 type PreviewItem = Record<"name" | "kind" | "note", string>;
 type RetryPreview = Record<"reused" | "repeated", PreviewItem[]> &

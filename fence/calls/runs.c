@@ -116,6 +116,8 @@ static const struct db_param commit_params[] = {
     CONSUME("item", item),
     CONSUME("signal_id", signal_id),
     COMMIT("stay", stay),
+    COMMIT("next", next),
+    COMMIT("large", large),
     INTENT("claim_ms", claim_ms),
     DB_SCALAR(struct fence_commit_batch, dispatcher),
 };

@@ -9,6 +9,7 @@
 #include "pool/handlers/open_waits_int.h"
 #include "pool/handlers/signals_int.h"
 #include "pool/handlers/undos_int.h"
+#include "pool/run/continuation_int.h"
 #include "schemas/codec/canon.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/intent.h"
@@ -559,6 +560,16 @@ static bool decide_succeed(struct reading *r)
     return true;
 }
 
+static bool decide_continue_as_new(struct reading *r)
+{
+    const struct json_value *input = optional(r->line, "input");
+    if (input != NULL && !json_is(input, JSON_OBJECT))
+        return refuse(r, "\"input\" must be an object, not %s", json_kind_name(json_kind(input)));
+    continuation_decide(r->session, r->d,
+                        input != NULL ? json_write(input, r->arena) : SPAN_LIT("{}"), r->arena);
+    return true;
+}
+
 static bool decide_fail(struct reading *r)
 {
     const struct json_value *failure = json_get(r->line, "failure"),
@@ -638,6 +649,7 @@ static const struct kind {
     {{"wait_signal", 11}, {{"name", 4}, {"ms", 2}, {"until", 5}}, decide_wait_signal},
     {{"wait_event", 10}, {{"name", 4}, {"key", 3}, {"ms", 2}, {"until", 5}}, decide_wait_event},
     {{"succeed", 7}, {{"output", 6}}, decide_succeed},
+    {{"continue_as_new", 15}, {{"input", 5}}, decide_continue_as_new},
     {{"fail", 4}, {{"failure", 7}, {"retry_after_ms", 14}, {"retry", 5}, {"incompatible", 12}}, decide_fail},
     {{"reload", 6}, {{0}}, decide_reload},
 };
@@ -672,7 +684,7 @@ static bool read_decision(struct reading *r)
     struct span near = span_is_null(word) ? SPAN_NULL : nearest_name(word, words, COUNT_OF(words));
     if (span_is_null(near))
         return refuse(
-            r, "\"%.*s\" is not a decision; use continue, plan, sleep, wait_signal, wait_event, succeed or fail",
+            r, "\"%.*s\" is not a decision; use continue, plan, sleep, wait_signal, wait_event, succeed, continue_as_new or fail",
             SPAN_ARG(word));
     return refuse(r, "\"%.*s\" is not a decision; did you mean \"%.*s\"?", SPAN_ARG(word),
                   SPAN_ARG(near));

@@ -55,6 +55,7 @@ void commit_prepare(struct commit_request *request)
     add_field(&t, d->journal.text);
     add_field(&t, d->finish);
     add_field(&t, d->output.text);
+    add_field(&t, d->successor.input);
     add_number(&t, false, d->release);
     add_field(&t, d->wait_mode);
     add_field(&t, d->wait_signal);
@@ -88,6 +89,7 @@ static size_t size_of(const struct commit_request *r)
 {
     const struct decision *d = &r->decision;
     size_t n = 512 + d->checkpoint.text.n + d->journal.text.n + d->output.text.n;
+    n += d->successor.input.n + d->successor.checkpoint.n;
     for (size_t i = 0; i < d->intent_n; i++)
         n += 512 + d->intents[i].body.text.n + d->intents[i].declaration.text.n;
     for (size_t i = 0; i < d->event_n; i++)
@@ -164,6 +166,8 @@ static struct fence_commit_item item_of(const struct commit_request *r)
         .wait_ms = d->wait_ms,
         .retry_ms = d->retry_ms,
         .stay = d->stay,
+        .large = d->large,
+        .successor = d->successor,
     };
 }
 

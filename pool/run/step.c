@@ -11,6 +11,7 @@
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/signals_int.h"
 #include "pool/run/calls_int.h"
+#include "pool/run/continuation_int.h"
 #include "pool/run/followups_int.h"
 #include "pool/run/give_back_int.h"
 #include "pool/run/resume_int.h"
@@ -183,6 +184,7 @@ static void written(struct commit_request *r)
     struct session *s = r->opaque;
     calls_send(s->pool, s, r);
     run_stream_committed(s, &r->decision);
+    continuation_committed(s, r);
     r->then(r);
 }
 
@@ -203,6 +205,7 @@ void step_commit(struct pool *p, struct session *s, const struct decision *d,
         .opaque = s,
     };
     run_stream_prepare(s, &s->commit.decision);
+    continuation_note_size(s, &s->commit.decision);
     calls_reserve(p, &s->commit);
     commit_prepare(&s->commit);
     commit_push(lane_of(p, s), &s->commit);
@@ -335,6 +338,7 @@ void step_decide(struct pool *p, struct session *s, const struct decision *d)
     struct decision write = *d;
     write.stay = live_wanted(p->live, s, d);
     s->live.keep = d->keep && span_is_null(d->finish);
+    continuation_note_size(s, &write); /* before the history leaves the session */
     if (!write.stay)
         resume_keep_history(p, s);
     step_commit(p, s, &write, answered);

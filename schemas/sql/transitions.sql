@@ -5,6 +5,7 @@ DELETE FROM @schema@.run_transition;
 INSERT INTO @schema@.run_transition (from_status, verb, to_status, authority) VALUES
     ('',        'submit',  'pending',   'control'),
     ('',        'retry',   'pending',   'control'),
+    ('',        'commit',  'pending',   'holder'),  -- continue_as_new
     ('pending', 'acquire', 'running',   'acquire'),
     ('pending', 'claim',   'running',   'acquire'),
     ('pending', 'submit',  'running',   'acquire'), -- leased as it is created

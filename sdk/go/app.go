@@ -162,9 +162,9 @@ func NewTask[In, Out any](app *App, name string, fn func(*Context, In) (Out, err
 		var output Out
 		err = app.around(ctx, &r.invocation, func(ctx context.Context) (err error) {
 			output, err = fn(&Context{ctx, r}, input)
-			return err
+			return r.noteContinuation(err)
 		})
-		if err != nil {
+		if err != nil || r.nextInput != nil {
 			return nil, err
 		}
 		if text, err = jsonvalue.Encode("the task's output", output); err != nil {

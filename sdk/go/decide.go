@@ -228,7 +228,7 @@ func (r *run) commit(decision *wire.Decision) {
 func (r *run) decide(decision *wire.Decision) {
 	send := r.send
 	r.send = nil
-	if decision.Decision == "succeed" {
+	if decision.Decision == "succeed" || decision.Decision == "continue_as_new" {
 		r.reportUnawaited()
 	}
 	if !decision.Keep {
@@ -243,6 +243,9 @@ func (r *run) succeed() {
 		return
 	}
 	r.ending = &wire.Decision{Decision: "succeed", Output: r.output}
+	if r.nextInput != nil {
+		r.ending = &wire.Decision{Decision: "continue_as_new", Input: r.nextInput}
+	}
 	for a := range r.steps.running {
 		r.stopAttempt(a) // a success does not wait for steps that it no longer needs
 	}

@@ -71,6 +71,8 @@ type run struct {
 	// The ending.
 	failedBefore bool // an earlier attempt ended with an error
 	output       json.RawMessage
+	continuing   bool            // the function has called ContinueAsNew
+	nextInput    json.RawMessage // and has returned its error
 	ending       *wire.Decision
 	divergence   json.RawMessage
 

@@ -3,6 +3,7 @@
 Those of section 2 of the acceptance stand here; those that follow from the rules of each verb in
 guards_*.py, and what each scene must notice in guards_scenes.py.
 """
+from guards_continuation import CONTINUATION
 from guards_events import EVENTS
 from guards_failover import FAILOVER
 from guards_approval import APPROVAL
@@ -132,6 +133,6 @@ LISTED = (
 )
 
 GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
-GUARDS += ATTEMPTS
+GUARDS += ATTEMPTS + CONTINUATION
 SCENES = scenes(GUARDS)
 MUTANTS = GUARDS + SCENES

@@ -66,6 +66,21 @@ def cluster(request, build, postgres, kafka, tmp_path_factory):
     made.finish()
 
 
+def fill(case, count):
+    """Queues the items and the checkout of a basket, and then lets it begin."""
+    for n in range(count):
+        case.signal("item", n)
+    return case.signal("checkout").signal("go")
+
+
+def test_a_task_that_continues_as_new_keeps_its_signals_and_has_one_result(cluster):
+    case = fill(Case(cluster, "basket", how="checkout", length=3), 7)
+    assert case.result() == list(range(7))
+    assert case.notes() == ["link"] * 2
+    first, second = case.events("run.continued", 2)
+    assert (first.continued_as, second.continued_as) == (second.run_id, case.events("run.succeeded")[0].run_id)
+
+
 def test_replay_restores_values_and_order_and_repeats_nothing(cluster):
     text = "é\u2028😀\n"
     case, concurrent = Case(cluster, "replay", text=text), Case(cluster, "interleaved")

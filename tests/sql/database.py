@@ -161,6 +161,8 @@ class Database:
         listen = [item.pop("listen", None) for item in plain]
         open_waits = [wrap(item.pop("open_waits", None), "jsonb") for item in plain]
         withdraw = [item.pop("withdraw", None) for item in plain]
+        continuation = {"p_next": ([wrap(item.pop("next", None), "jsonb") for item in plain], "jsonb[]"),
+                        "p_large": ([item.pop("large", None) for item in plain], "boolean[]")}
         parameters = arrays(COMMIT_ITEM, plain)
         intents = [dict(part) for _, part in groups["i"]]
         claim_ms = [part.pop("claim_ms", None) for part in intents]
@@ -176,7 +178,7 @@ class Database:
             return self.call("commit", **parameters)
         if any(open_waits):
             parameters["p_open_waits"] = (open_waits, "jsonb[]")
-        return self.call("commit_step", **parameters, p_dispatcher=(dispatcher, "text"),
+        return self.call("commit_step", **parameters, **continuation, p_dispatcher=(dispatcher, "text"),
                          p_stay=(stay, "boolean[]"), p_listen=(listen, "text[]"), p_mailbox=(mailbox, "jsonb[]"),
                          p_withdraw=(withdraw, "text[]"),
                          p_i_claim_ms=(claim_ms, "bigint[]"))

@@ -3,7 +3,7 @@
 import concurrent.futures
 import contextlib
 
-from database import intent
+from database import intent, item
 from psycopg.types.json import Jsonb
 from stack import wait_until
 from verbs import answered, converge, signal
@@ -65,7 +65,7 @@ def spawn(db, parent, **options):
 
 
 def eventful_task(db, task="t"):
-    """Two runs and a child, which leave rows in every run table and SECRET in every payload. Returns the last run."""
+    """Two runs and a child of two links, which leave rows in every run table and SECRET in every payload. Returns the last run."""
     stale = start(db, task, input=SECRET, labels=SECRET, concurrency_key="k")
     db.expire(stale.run_id)
     [run] = db.acquire("pod", stale.run_id)
@@ -76,7 +76,9 @@ def eventful_task(db, task="t"):
     claimed = dispatch(db, run)
     answered(db, claimed, result=SECRET, evidence={"body": SECRET})
     converge(db, {"operation_id": claimed.operation_id, "result": [SECRET]})
-    finish(db, spawn(db, run))
+    successor = {"run_id": str(db.one("SELECT @schema@.new_run_id()")), "input": SECRET}
+    db.commit(item(spawn(db, run), "pod", finish="succeeded", next=successor), dispatcher="d")
+    finish(db, claim(db)[0])
     finish(db, run, "failed")
     call(db, "admin_rollback", task=task, by="ann")
     drain(db)

@@ -97,6 +97,7 @@ static const struct {
     {"run.taken_over", "{\"takeover\": {\"after_ms\": 812, \"from_epoch\": 2}}"},
     {"run.succeeded", "{\"output\": {\"steps\": {\"pay\": {\"status\": \"succeeded\"}}}}"},
     {"run.succeeded", "{\"output\": null}"},
+    {"run.continued", "{\"continued_as\": \"0198c0de-0000-7000-8000-000000000002\"}"},
     {"run.failed",
      "{\"failure\": {\"detail\": \"the deadline had passed\", \"reason\": \"deadline_exceeded\"}}"},
     {"run.cancelled",

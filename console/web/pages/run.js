@@ -51,7 +51,11 @@ function notices(task, run) {
   const inbox = withQuery("#/approvals", { tenant: task.tenant_id, task: task.task_id });
   const advice = waiting?.reason === "approval" ? link(inbox, "Review the request") : waiting?.advice;
   return [
-    run.run_id !== task.active_run_id && notice("info", "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
+    run.run_id !== task.active_run_id &&
+      notice("info", run.continued_as ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
+    run.history_warned_at &&
+      !run.continued_as &&
+      notice("warn", "The run's history has passed half of its 48 MiB limit.", "Use continue_as_new, or store large results elsewhere."),
     unknown &&
       notice(
         "warn",
@@ -81,6 +85,8 @@ function summary(task, run) {
     "Given back by": run.refused_by?.join(", "),
     Deadline: time(run.deadline),
     Parent: run.parent && taskLink({ ...run.parent, tenant_id: task.tenant_id }),
+    Continues: run.continued_from && link(taskUrl({ ...task, run_id: run.continued_from }), `link ${run.link - 1}`),
+    "Continued as": run.continued_as && link(taskUrl({ ...task, run_id: run.continued_as }), `link ${run.link + 1}`),
     Labels: labels(run),
     "Run ID": code(run.run_id),
     "Trace ID": code(run.traceparent?.split("-")[1]),

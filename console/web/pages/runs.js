@@ -99,7 +99,7 @@ export async function runsPage(route) {
     Status: (run) => [
       runBadge(run),
       run.rollback && small(ROLLBACKS[run.rollback]),
-      !run.is_last ? small("has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
+      !run.is_last ? small(run.continued_as ? "continued as new" : "has a newer run") : run.failures > 0 && small(plural(run.failures, "failed attempt")),
     ],
     Handler: (run) => run.handler,
     Labels: labels,

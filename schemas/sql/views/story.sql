@@ -78,7 +78,7 @@ AS $$
                'output', CASE WHEN p_values THEN d.output END,
                'last_failure', CASE WHEN p_values AND r.status = 'running' AND r.failures > 0 THEN d.failure END,
                'failure', CASE WHEN p_values AND r.status <> 'running' THEN d.failure END, 'labels', d.labels,
-               'traceparent', d.traceparent,
+               'traceparent', d.traceparent, 'history_warned_at', d.history_warned_at,
                'history', coalesce((
                    SELECT jsonb_agg(jsonb_build_object(
                               'at', h.at, 'kind', h.kind, 'from', h.from_status, 'to', h.to_status, 'epoch', h.epoch,
@@ -129,6 +129,7 @@ AS $$
                                     FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id), '[]'))
                               ORDER BY o.created_at, o.operation_id)
                      FROM @schema@.tool_operations o WHERE o.run_id = r.run_id), '[]'))
+           || @schema@.link_facts(r)
       FROM @schema@.agent_runs r
       JOIN @schema@.worker_leases l ON l.run_id = r.run_id
       LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id

@@ -21,6 +21,7 @@ import (
 const (
 	RunStarted          = "run.started"
 	RunSucceeded        = "run.succeeded"
+	RunContinued        = "run.continued"
 	RunFailed           = "run.failed"
 	RunCancelled        = "run.cancelled"
 	OperationSucceeded  = "operation.succeeded"
@@ -46,6 +47,8 @@ type Event struct {
 	Operation  json.RawMessage  `json:"operation"`
 	Submission json.RawMessage  `json:"submission"`
 	Rollback   json.RawMessage  `json:"rollback"`
+	// ContinuedAs is the run that follows one that ended with ContinueAsNew.
+	ContinuedAs string `json:"continued_as"`
 	// Omitted replaces a body that was too large for Kafka. "holdfast show" has it.
 	Omitted json.RawMessage `json:"omitted"`
 	// Raw is the whole event as JSON, also if the topic holds MessagePack.

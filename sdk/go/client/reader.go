@@ -323,7 +323,11 @@ func (w *wait) see(record remembered) {
 
 func (w *wait) latest() (latest *Event) {
 	if w.replaces {
-		return w.seen[w.runID]
+		latest = w.seen[w.runID]
+		for latest != nil && latest.Type == RunContinued && w.seen[latest.ContinuedAs] != nil {
+			latest = w.seen[latest.ContinuedAs]
+		}
+		return latest
 	}
 	for _, event := range w.seen {
 		if latest == nil || event.Time.After(latest.Time) {

@@ -18,7 +18,7 @@ type Chunk struct {
 }
 
 // Chunks returns those of the latest run in order, without those that a reader would have discarded.
-func (t *task) Chunks() []Chunk { return slices.Clone(t.chunks) }
+func (t *task) Chunks() []Chunk { return t.earlier.followedBy(t.chunks) }
 
 // State returns the last committed state, or nil.
 func (t *task) State() json.RawMessage { return t.state }
@@ -32,7 +32,7 @@ func (t *task) Request(name string, payload any) (json.RawMessage, error) {
 	t.runner.settle()
 	t.runner.renewLookups()
 	for {
-		for _, row := range t.journal {
+		for _, row := range slices.Concat(t.earlier.journal, t.journal) {
 			for _, entry := range row.Entries {
 				if reply, ok := entry.Value.(string); ok && entry.Name == "$reply:"+signal.ID {
 					return json.RawMessage(reply), nil

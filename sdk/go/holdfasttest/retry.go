@@ -127,11 +127,16 @@ func (t *task) conflicts(intent *wire.Intent) bool {
 // rejoin takes the child of an earlier run, or retries it, so that its effects are not repeated.
 func (c *Call) rejoin() {
 	child := c.child
-	if !bytes.Equal(child.input, c.Request) || child.status == "failed" || child.status == "cancelled" || child.rolledBack {
+	changed := !bytes.Equal(child.firstInput(), c.Request)
+	if changed || child.status == "failed" || child.status == "cancelled" || child.rolledBack {
 		if !child.canRetry() {
 			return
+		} else if changed && child.earlier.count > 0 {
+			c.Status, c.Result = "failed_final", childContinued
+			return
+		} else if changed {
+			child.input = c.Request
 		}
-		child.input = c.Request
 		child.restart(nil)
 	}
 	c.started()

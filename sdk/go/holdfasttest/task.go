@@ -40,6 +40,7 @@ type task struct {
 	events                 []Event
 	published              []Message
 	executing, rollingBack bool
+	earlier                earlierLinks
 
 	// The latest run.
 	runID, status                        string
@@ -155,6 +156,8 @@ func (t *task) apply(d *wire.Decision) {
 	switch {
 	case d.Decision == "succeed":
 		t.end("succeeded", d.Output)
+	case d.Decision == "continue_as_new":
+		t.continueAsNew(d.Input)
 	case d.Decision == "fail":
 		t.failures++
 		delay := min(number(t.options, "retry_ms", 1000)<<min(t.failures-1, 30), number(t.options, "retry_max_ms", 60_000))

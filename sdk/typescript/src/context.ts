@@ -1,6 +1,8 @@
 import { randomUUID } from "node:crypto";
 import type { Action, Handle } from "./action.js";
 import type { Task, Tool } from "./app.js";
+import { ContinueAsNew } from "./continuation.js";
+import { Fail } from "./errors.js";
 import { type EventKey, signalName } from "./event-waits.js";
 import { around, stepMiddleware } from "./hooks.js";
 import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js";
@@ -9,6 +11,7 @@ import { encodeLive, plainState, REPLY, type Request as SignalRequest } from "./
 import { race } from "./race.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
+import { insideStep } from "./scope.js";
 import type { Retry } from "./steps.js";
 import { checkUndo, rollBack, type Undo } from "./undo.js";
 import { type Duration, identifier, milliseconds, optionalMs, plain, plainObject, snakeCase } from "./values.js";
@@ -229,6 +232,16 @@ export class Context {
     const [action, id] = [this.run.create("event", PUBLISH + topic), digest(item)];
     if (this.run.journal.publishedEarlier(id)) this.run.start(action, null);
     else this.run.start(action, id, { publish: [item] });
+  }
+
+  /**
+   * Ends this run like a return, and starts the task again with `input` and an empty history. The task keeps its ID,
+   * waiting signals, state and stream. Throws ContinueAsNew, so `finally` blocks run; do not call it inside `try` with `catch`.
+   */
+  continueAsNew(input?: object): never {
+    if (insideStep()) throw new Fail("continueAsNew() cannot be used inside a step", { reason: "invalid_use" });
+    this.run.continuing = true;
+    throw new ContinueAsNew(input);
   }
 
   /** Returns the database's current time, recorded for replay. */

@@ -31,6 +31,7 @@ export type ResultEvent = Envelope &
     | { type: "run.started" | "run.taken_over" }
     | { type: "submission.duplicate"; submission?: { request_id?: string; first_outcome: string } }
     | { type: "run.succeeded"; output: unknown }
+    | { type: "run.continued"; continued_as: string }
     | { type: "run.failed" | "run.cancelled"; failure: unknown }
     | { type: "submission.rejected"; failure: { reason: string; detail?: string; request_id?: string } }
     | {

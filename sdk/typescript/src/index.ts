@@ -36,3 +36,4 @@ export type { StreamEvent, StreamOptions } from "./streams.js";
 export { undo } from "./undo.js";
 export type { Undo } from "./undo.js";
 export type { Duration } from "./values.js";
+export { ContinueAsNew } from "./continuation.js";

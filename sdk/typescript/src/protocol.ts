@@ -125,13 +125,14 @@ export interface Batch {
 }
 
 export interface Decision extends Batch {
-  decision: "continue" | "plan" | "succeed" | "fail" | "reload";
+  decision: "continue" | "plan" | "succeed" | "continue_as_new" | "fail" | "reload";
   keep?: boolean;
   wait?: "any" | "none";
   operations?: string[];
   signals?: string[];
   ms?: number;
   output?: unknown;
+  input?: object;
   detach?: string[];
   failure?: unknown;
   retry?: boolean;

@@ -94,6 +94,10 @@ export class Run {
   progressedAt = 0;
   closed = false;
   divergence?: Divergence;
+  /** The function has called continueAsNew. */
+  continuing = false;
+  /** Set once it has ended with that call. */
+  nextInput?: object;
   inputRejected = false;
   /** How long foreign timers and I/O can delay a decision. */
   protected patienceMs = 10_000;
@@ -444,7 +448,9 @@ export class Run {
       const output = plainOutput(await scope.run(inside, body, this));
       const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
-      this.ending ??= { decision: "succeed", output };
+      this.ending ??= this.nextInput
+        ? { decision: "continue_as_new", input: this.nextInput }
+        : { decision: "succeed", output };
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);
     }
@@ -972,7 +978,7 @@ export class Run {
   protected decide(decision: Decision): void {
     const send = this.send!;
     this.send = undefined;
-    if (decision.decision === "succeed") this.reportUnawaited();
+    if (decision.decision === "succeed" || decision.decision === "continue_as_new") this.reportUnawaited();
     if (!decision.keep) this.close();
     send("decide", decision);
   }

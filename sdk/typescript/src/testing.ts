@@ -149,6 +149,10 @@ export class TestRun<Out = unknown> {
   /** In the order of settlement. */
   private readonly settledAt = new Map<Call, string>();
   private readonly journal: JournalRow[] = [];
+  private link = 1;
+  private firstInput: unknown;
+  /** Their journal rows, which hold replies. */
+  private earlierLinks: JournalRow[] = [];
   private signals: Signal[] = [];
   private readonly consumed = new Set<string>();
   private readonly streaming = new Set<string>();
@@ -193,7 +197,7 @@ export class TestRun<Out = unknown> {
     await this.send(name, payload, signalId);
     this.runner.renewLookups();
     for (;;) {
-      for (const entry of this.journal.flatMap((row) => row.entries))
+      for (const entry of [...this.earlierLinks, ...this.journal].flatMap((row) => row.entries))
         if (entry.type === "start" && entry.name === REPLY + signalId) return parse(entry.value as string);
       if (this.status !== "running") throw new NoReply(`task "${this.taskId}" has ended without replying to "${name}"`);
       if (!(await this.runner.skip(Infinity)))
@@ -404,9 +408,15 @@ export class TestRun<Out = unknown> {
   /** Takes the child of an earlier run, or retries it, so that its effects are not repeated. */
   private rejoin(call: Call, child: TestRun): void {
     const ended = child.status === "failed" || child.status === "cancelled" || child.rolledBack;
-    if (ended || !isDeepStrictEqual(child.input, call.request)) {
+    const changed = !isDeepStrictEqual(child.link === 1 ? child.input : child.firstInput, call.request);
+    if (ended || changed) {
       if (!child.canRetry()) return;
-      child.input = call.request;
+      if (changed && child.link > 1) {
+        call.status = "failed_final";
+        call.result = { reason: "child_continued", detail: "the child has continued as new, so its request cannot change" };
+        return;
+      }
+      if (changed) child.input = call.request;
       child.restart([]);
     }
     call.status = this.effects.some((effect) => effect.call === call && effect.detached) ? "succeeded" : "dispatching";
@@ -441,6 +451,8 @@ export class TestRun<Out = unknown> {
     this.wakeMs = this.runner.nowMs + (decision.retry_after_ms ?? (decision.retry ? backoffMs : 0));
     if (decision.decision === "succeed") {
       this.end("succeeded", decision.output);
+    } else if (decision.decision === "continue_as_new") {
+      this.continueAsNew(decision.input);
     } else if (decision.decision === "fail") {
       if (++this.failures >= this.maxAttempts || (!decision.retry && decision.retry_after_ms === undefined))
         this.end("failed", decision.failure);
@@ -451,8 +463,23 @@ export class TestRun<Out = unknown> {
     }
   }
 
+  /** Starts the next link. The state and the stream belong to the task. */
+  private continueAsNew(input: unknown): void {
+    if (this.link++ === 1) this.firstInput = this.input;
+    this.input = input;
+    this.effects.length = 0;
+    this.earlierLinks = this.earlierLinks.concat(this.journal.splice(0));
+    for (const ofRun of [this.calls, this.settledAt, this.streaming]) ofRun.clear();
+    this.runId = randomUUID();
+    this.failures = this.wakeMs = this.idleWakes = 0;
+  }
+
+  private streamName(step: string): string {
+    return this.link === 1 ? step : `${step}@${this.link}`;
+  }
+
   private reset(name: string): void {
-    if (this.streaming.delete(name)) this.chunks = this.chunks.filter(({ step }) => step !== name);
+    if (this.streaming.delete(name)) this.chunks = this.chunks.filter(({ step }) => step !== this.streamName(name));
   }
 
   /** @internal */
@@ -525,7 +552,7 @@ export class TestRun<Out = unknown> {
           timer = setTimeout(() => receive(["expired", body]), Math.min(body.at - runner.nowMs, MAX_TIMER_MS));
         } else if (verb === "chunk") {
           this.streaming.add(body.step);
-          this.chunks.push({ step: body.step, data: parse(body.data) });
+          this.chunks.push({ step: this.streamName(body.step), data: parse(body.data) });
         } else if (verb === "expired") {
           runner.nowMs = Math.max(runner.nowMs, body.at);
           await runner.progress();

@@ -123,10 +123,16 @@ export class Wait {
     }
   }
 
+  private lastLink(): ResultEvent | undefined {
+    let event = this.events.get(this.runId);
+    while (event?.type === "run.continued" && this.events.has(event.continued_as)) event = this.events.get(event.continued_as);
+    return event;
+  }
+
   /** Called when every event so far has been seen. Returns true if the request has joined a task from before `start`. */
   decide(): boolean {
     const latest = this.request?.replaces
-      ? this.events.get(this.runId)
+      ? this.lastLink()
       : [...this.events.values()].sort((a, b) => Date.parse(a.time) - Date.parse(b.time)).at(-1);
     if (latest && ENDS.includes(latest.type)) this.resolve(latest);
     else if (!latest && this.limit && performance.now() > this.limit.at) this.reject(this.limit.error());

@@ -3,6 +3,7 @@ import { Socket } from "node:net";
 import type { App, Task, Tool } from "./app.js";
 import { buildId } from "./build.js";
 import { Context } from "./context.js";
+import { continuable } from "./continuation.js";
 import { ActionFailed, Fail, warn } from "./errors.js";
 import { around, runStopHooks, stepMiddleware } from "./hooks.js";
 import { parse, stringify } from "./json.js";
@@ -32,7 +33,9 @@ export function runTask(task: Task, run: Run): unknown {
   noteDefaults(given, input);
   const ctx = new Context(run);
   if (task.middleware?.length) stepMiddleware.set(ctx, task.middleware);
-  return around(task.middleware, { kind: "task", name: task.name }, ctx, () => task.run(ctx, input as never));
+  return around(task.middleware, { kind: "task", name: task.name }, ctx, () =>
+    continuable(run, () => task.run(ctx, input as never)),
+  );
 }
 
 class Worker {

@@ -209,4 +209,16 @@ app.task("crowd", (ctx) =>
   ),
 );
 
+app.task("basket", async (ctx, { how, length, numbers = [] }) => {
+  if (!numbers.length) await ctx.signal("go");
+  const end = how === "sleep" ? ctx.sleep(0) : ctx.signal("checkout");
+  for (let n = 0; n < length; n++) {
+    const { key, value } = await ctx.race({ item: ctx.signal("item"), end });
+    if (key === "end") return numbers;
+    numbers.push(value);
+  }
+  ctx.call("unawaited", effect, { what: "link" });
+  return ctx.continueAsNew({ how, length, numbers });
+});
+
 app.serve();

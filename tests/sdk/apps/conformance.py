@@ -249,6 +249,22 @@ app.task("impatient", timeout="1s")(held)
 
 
 @app.task
+async def basket(ctx, input):
+    """Collects items until its end, and continues as new after every `length` of them."""
+    numbers = input.get("numbers", [])
+    if not numbers:
+        await ctx.signal("go")
+    end = ctx.sleep(0) if input["how"] == "sleep" else ctx.signal("checkout")
+    for _ in range(input["length"]):
+        winner, item = await ctx.race(item=ctx.signal("item"), end=end)
+        if winner == "end":
+            return numbers
+        numbers.append(item)
+    ctx.call("unawaited", effect, "link")
+    ctx.continue_as_new(input | {"numbers": numbers})
+
+
+@app.task
 async def poison(ctx):
     os._exit(3)
 

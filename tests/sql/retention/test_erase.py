@@ -21,12 +21,12 @@ def test_only_the_payloads_of_the_task_and_its_children_are_erased(db):
         result = call(db, "erase_task", task="t")
         erased = db.one("SELECT array_agg(run_id::text) FROM @schema@.run_data WHERE erased_at IS NOT NULL")
         assert sorted(result.pop("run_ids")) == sorted(erased)
-        assert result == {"outcome": "ok", "tasks": 2, "runs": 3, "detail": None}
+        assert result == {"outcome": "ok", "tasks": 2, "runs": 4, "detail": None}
     assert secrets(db) == others
     assert db.sql("SELECT * FROM @schema@.runs_view ORDER BY run_id") == runs
     assert db.submit(task="t", dedup=True)[0].outcome == "duplicate"
     assert not start(db).signals
-    assert purge(db) == 6
+    assert purge(db) == 8
 
 
 def test_payloads_in_use_are_not_erased(db):

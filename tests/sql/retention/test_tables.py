@@ -6,7 +6,7 @@ from retention_calls import call, dump, eventful_task, export, plan, purge, swee
 
 PURGED = {
     "agent_tasks", "agent_runs", "run_data", "worker_leases", "run_events", "run_epochs", "run_journal", "refusals",
-    "tool_operations", "operation_evidence", "child_runs", "keyed_runs", "rollbacks",
+    "tool_operations", "operation_evidence", "child_runs", "keyed_runs", "rollbacks", "run_links",
 }  # fmt: skip
 EXPIRED = {"requests", "claims", "signals", "purged_runs", "operator_actions"}
 BOUNDED = {
@@ -39,7 +39,7 @@ def test_a_purge_removes_all_rows_of_a_task_and_no_others(db):
     assert [table for table in PURGED if not old[table]] == []
     eventful_task(db, "other")
     both = dump(db)
-    assert call(db, "purge_apply", **planned)["runs"] == planned["runs"] == 3
+    assert call(db, "purge_apply", **planned)["runs"] == planned["runs"] == 4
     left = dump(db)
     assert {t: left[t] for t in PURGED} == {t: both[t] - old[t] for t in PURGED}
     assert both["signals"] - old["signals"] < left["signals"]

@@ -86,6 +86,12 @@ def child_of_failed_parent(db, started=False):
     drain(db)
 
 
+def continue_as_new(db):
+    run, successor = run_in(db, "running"), {"run_id": str(db.one("SELECT gen_random_uuid()")), "input": {}}
+    db.commit(item(run, "a", finish="succeeded", next=successor), dispatcher="d")
+    assert db.one("SELECT status FROM @schema@.agent_runs WHERE run_id = %s", successor["run_id"]) == "pending"
+
+
 # The steps that only these cells can show are all reached: a row that no verb makes is a lie in the diagram.
 RUN_STEPS = {
     ("", "followups_apply", "pending"): child_of_failed_parent,
@@ -93,6 +99,7 @@ RUN_STEPS = {
     ("running", "followups_apply", "cancelled"): lambda db: child_of_failed_parent(db, started=True),
     ("", "submit", "pending"): lambda db: db.submit(task="t1"),
     ("", "retry", "pending"): lambda db: (run_in(db, "failed"), db.retry(task="t1")),
+    ("", "commit", "pending"): continue_as_new,
     ("pending", "acquire", "running"): lambda db: db.acquire("a", run_in(db, "pending").run_id),
     ("pending", "claim", "running"): lambda db: (run_in(db, "pending"), db.claim("a")),
     ("pending", "submit", "running"): lambda db: db.submit_leased("a", {"task": "t1"}),

@@ -133,6 +133,7 @@ DECLARE
     v_times  timestamptz[] := '{}';
     v_slice  integer;
     v_next   text;
+    v_newest uuid;
     c        record;
     m        record;
 BEGIN
@@ -140,6 +141,7 @@ BEGIN
     FOREACH v_slice IN ARRAY ARRAY[2 * v_page.size, 2000, 20000] LOOP
         SELECT array_agg(x.at) AS times, array_agg(x.run_id) AS ids INTO c
           FROM @schema@.run_candidates(p_query, v_page.at, v_page.uuid, v_slice) x;
+        v_newest := coalesce(v_newest, c.ids[1]);
         FOR m IN
             SELECT u.id, u.at FROM unnest(c.ids, c.times) WITH ORDINALITY u (id, at, n),
                    LATERAL (SELECT * FROM @schema@.agent_runs a WHERE a.run_id = u.id OFFSET 0) r
@@ -172,17 +174,24 @@ BEGIN
         v_next := @schema@.page_cursor(v_page.at, v_page.uuid::text);
         EXIT WHEN v_next IS NULL;
     END LOOP;
-    RETURN QUERY
     SELECT jsonb_build_object('next_cursor', v_next, 'items', coalesce(jsonb_agg(to_jsonb(x) || CASE WHEN p_query ? 'failures'
                THEN jsonb_build_object('cursor', @schema@.page_cursor(v_times[u.n], u.id::text), 'failure',
                         CASE WHEN v_values AND (x.status = 'failed' OR (x.status = 'running' AND x.failures > 0))
                              THEN @schema@.listed_failure(u.id) END)
                ELSE '{}' END ORDER BY u.n), '[]'))
-      FROM unnest(v_found[:v_page.size]) WITH ORDINALITY u (id, n),
+      INTO document FROM unnest(v_found[:v_page.size]) WITH ORDINALITY u (id, n),
            LATERAL (SELECT v.run_id, v.tenant_id, v.task_id, v.handler, v.status, v.condition, v.is_last, v.priority, v.failures,
                            v.epoch, @schema@.pod_of(v.owner) AS owner, v.created_at,
                            CASE WHEN v.condition = 'ended' THEN v.updated_at END AS ended_at,
                            @schema@.listed_rollback(v.run_id, v.status) AS rollback,
+                           (SELECT r.continued_as FROM @schema@.agent_runs r WHERE r.run_id = u.id) AS continued_as,
                            (SELECT d.labels FROM @schema@.run_data d WHERE d.run_id = u.id) AS labels
                       FROM @schema@.runs_view v WHERE v.run_id = u.id OFFSET 0) x;
+    -- Clients take a task's newest run for its result, so start over if that run has continued since it was chosen.
+    IF document #>> '{items,0,continued_as}' IS NOT NULL AND v_found[1] = v_newest AND p_query ->> 'task' IS NOT NULL
+       AND coalesce(p_query ->> 'cursor', p_query ->> 'run', v_search) IS NULL THEN
+        document := coalesce((SELECT @iface@.admin_runs(p_query) FROM @schema@.agent_runs r
+                               WHERE r.run_id = (document #>> '{items,0,continued_as}')::uuid AND r.created_at > v_times[1]), document);
+    END IF;
+    RETURN NEXT;
 END $$;

@@ -3,7 +3,7 @@
 -- What a reader of a stream polls: {run, tenant_id, task_id, handler, status, revision, erased, idle_ms, run_id, checkpoint} of
 -- "run", or else of the latest run of "tenant" and "task". Null if there is none. The checkpoint is left out if the run is still at
 -- "revision"; run_id is the run that it is encrypted for. idle_ms is the time since the run's last change. A run that has ended also has its last
--- epoch, and interrupted: it may have been ended while an SDK function was running.
+-- epoch, and interrupted: it may have been ended while an SDK function was running. Every run has its link_facts().
 -- Errors: 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_live(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -25,6 +25,7 @@ BEGIN
                                   'status', r.status, 'revision', r.revision,
                                   'erased', r.status NOT IN ('pending', 'running') AND @schema@.is_erased(r.run_id),
                                   'idle_ms', round(extract(epoch FROM clock_timestamp() - r.updated_at) * 1000))
+               || @schema@.link_facts(r)
                || CASE WHEN r.status IN ('pending', 'running') THEN '{}' ELSE coalesce((
                       SELECT jsonb_build_object('epoch', l.epoch, 'interrupted', CASE r.status
                           WHEN 'cancelled' THEN l.ran_out OR EXISTS (SELECT FROM @schema@.run_events e
@@ -37,7 +38,8 @@ BEGIN
                || CASE WHEN r.revision = (p_query ->> 'revision')::bigint THEN '{}'
                        ELSE jsonb_build_object('run_id', @schema@.checkpoint_origin(r.run_id, r.first_run_id, r.checkpoint),
                                                'checkpoint', r.checkpoint) END
-        FROM @schema@.agent_runs r WHERE r.run_id = v_run), 'null');
+        FROM @schema@.agent_runs r -- the latest run may have continued since it was looked up
+        WHERE r.run_id = CASE WHEN p_query ->> 'run' IS NULL THEN @schema@.current_run(v_run) ELSE v_run END), 'null');
 END $$;
 
 -- admin_reply_rows(p_query) → document                                          interface; worker, operator

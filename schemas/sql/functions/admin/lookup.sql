@@ -1,7 +1,7 @@
 -- admin_lookup(p_query) → document                                      interface; worker, operator, viewer
 --
 -- A cheap read for polling: {now, run, request}, each null if not found.
---   run       by "run", or else the latest of "tenant" and "task"
+--   run       by "run", or else the latest of "tenant" and "task". With "follow", a run that has continued stands for its last link.
 --   request   by "tenant" and "key", or else the task's latest submission after "since" whose source begins with "source"
 --   purged    true if only a tombstone of the run or task remains
 -- With "operation", the document is {body, result_schema}: that operation's stored request, or null unless the login is an operator,
@@ -36,7 +36,9 @@ BEGIN
                                                    WHERE g.kind = 'tool' AND g.name = p_query ->> 'tool'));
         RETURN;
     END IF;
-    v_run := coalesce((SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.as_uuid(p_query ->> 'run')),
+    v_run := @schema@.as_uuid(p_query ->> 'run');
+    v_run := coalesce((SELECT r.run_id FROM @schema@.agent_runs r
+                        WHERE r.run_id = CASE WHEN p_query ? 'follow' THEN @schema@.current_run(v_run) ELSE v_run END),
                       (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = p_query ->> 'task'));
     IF p_query ? 'key' THEN
         SELECT x.* INTO q FROM @schema@.requests x WHERE x.tenant_id = v_tenant AND x.request_key = p_query ->> 'key';
@@ -58,7 +60,9 @@ BEGIN
                'run', (SELECT jsonb_build_object('run_id', r.run_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id, 'status', r.status,
                                                  'superseded', q.created_at > r.updated_at AND q.outcome = 'invalid'
                                                                AND NOT coalesce(q.detail @> '{"reason": "handler_mismatch"}', false))
-                         FROM @schema@.agent_runs r WHERE r.run_id = v_run),
+                         FROM @schema@.agent_runs r -- which may have continued since v_run was chosen
+                        WHERE r.run_id = CASE WHEN p_query ? 'follow' OR v_run IS DISTINCT FROM @schema@.as_uuid(p_query ->> 'run')
+                                              THEN @schema@.current_run(v_run) ELSE v_run END),
                'request', CASE WHEN q.outcome IS NOT NULL THEN jsonb_build_object('outcome', q.outcome, 'run_id', q.run_id,
                               'tenant_id', q.tenant_id, 'task_id', q.task_id, 'detail', q.detail ->> 'detail') END);
 END $$;

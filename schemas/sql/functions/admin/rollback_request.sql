@@ -39,11 +39,14 @@ BEGIN
     END IF;
     SELECT coalesce(v_run, k.active_run_id) INTO v_run FROM @schema@.agent_tasks k
     WHERE k.tenant_id = v_tenant AND k.task_id = v_task FOR NO KEY UPDATE;
+    v_run := CASE WHEN v_cancel THEN @schema@.current_run(v_run) ELSE v_run END;
     SELECT x.first_run_id, x.status, x.status IN ('pending', 'running') AS active INTO r
     FROM @schema@.agent_runs x WHERE x.run_id = v_run FOR NO KEY UPDATE;
 
     v_answer := CASE
         WHEN NOT FOUND THEN ARRAY['missing', 'there is no such task or run; check the spelling and the tenant']
+        WHEN @schema@.last_link(r.first_run_id) <> r.first_run_id
+            THEN ARRAY['not_allowed', 'the run has continued as new, which makes its effects final']
         WHEN @schema@.last_of_chain(r.first_run_id) <> v_run
             THEN ARRAY['run_mismatch', 'the run was retried; roll back run ' || @schema@.last_of_chain(r.first_run_id)]
         WHEN r.active AND NOT v_cancel THEN ARRAY['task_active', 'the run has not ended; cancel it with the rollback option']

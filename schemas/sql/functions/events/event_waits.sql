@@ -20,6 +20,8 @@ BEGIN
               AND NOT EXISTS (SELECT FROM @schema@.signals s
                               WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.signal_id = k.signal_id
                                 AND (s.name <> w.name
+                                     -- An earlier link consumed it. That run may have been purged.
+                                     OR s.consumed_at >= (SELECT n.origin_at FROM @schema@.run_links n WHERE n.run_id = r.first_run_id)
                                      OR (SELECT a.first_run_id FROM @schema@.agent_runs a WHERE a.run_id = s.run_id) = r.first_run_id)
                               OFFSET 0)
             LIMIT 1) e),

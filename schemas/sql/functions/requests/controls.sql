@@ -8,7 +8,7 @@ BEGIN
     RETURN ARRAY(SELECT coalesce(p_tasks[g.n], r.task_id) FROM generate_series(1, cardinality(p_tenants)) AS g(n)
                  -- OFFSET 0: or a plan made for a small table reads all runs of the tenant.
                  LEFT JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x
-                                     WHERE x.run_id = p_run_ids[g.n] OFFSET 0) r ON r.tenant_id = p_tenants[g.n]
+                                     WHERE x.run_id = @schema@.current_run(p_run_ids[g.n]) OFFSET 0) r ON r.tenant_id = p_tenants[g.n]
                  ORDER BY g.n);
 END $$;
 
@@ -38,7 +38,7 @@ $$;
 -- is inserted, and forget_tasks() deletes it again: the submission that makes it at this moment waits, and then sees what is
 -- waiting for it.
 --   made   the rows inserted: their tenants, and their tasks
---   runs   by item: the run it names, else the task's active or last one
+--   runs   by item: the run it names or that continues it, else the task's active or last one
 CREATE OR REPLACE FUNCTION @schema@.lock_controls(p_tenant text[], p_task text[], p_tasks text[], p_run_id uuid[],
     p_bad boolean[], p_task_wait_ms bigint, OUT o_made_tenants text[], OUT o_made_tasks text[], OUT o_runs uuid[])
 LANGUAGE plpgsql VOLATILE AS $$
@@ -66,7 +66,7 @@ BEGIN
         EXIT WHEN v_locked @> ARRAY(SELECT g.n FROM generate_series(1, v_n) AS g(n) WHERE NOT p_bad[g.n] AND p_run_id[g.n] IS NULL);
     END LOOP;
     PERFORM set_config('lock_timeout', v_timeout, true) WHERE v_timeout IS NOT NULL;
-    SELECT array_agg(coalesce(p_run_id[g.n], k.active_run_id) ORDER BY g.n) INTO o_runs
+    SELECT array_agg(coalesce(@schema@.current_run(p_run_id[g.n]), k.active_run_id) ORDER BY g.n) INTO o_runs
     FROM generate_series(1, v_n) AS g(n)
     LEFT JOIN @schema@.agent_tasks k ON k.tenant_id = p_tenant[g.n] AND k.task_id = p_tasks[g.n];
     PERFORM 1 FROM @schema@.agent_runs r WHERE r.run_id = ANY (o_runs) ORDER BY r.run_id FOR NO KEY UPDATE;

@@ -5,7 +5,9 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT '{"content_differs": true}'::jsonb
               FROM @schema@.agent_runs r
-             CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x WHERE x.run_id = r.first_run_id OFFSET 0) f
+             CROSS JOIN LATERAL (SELECT coalesce(k.origin_run_id, x.run_id) AS run_id, coalesce(k.origin_at, x.created_at) AS created_at
+                                   FROM @schema@.agent_runs x LEFT JOIN @schema@.run_links k ON k.run_id = x.run_id
+                                  WHERE x.run_id = r.first_run_id OFFSET 0) f
              CROSS JOIN LATERAL (SELECT a.digest FROM @schema@.requests a
                                   WHERE a.created_at = f.created_at AND a.run_id = f.run_id AND a.outcome = 'created' OFFSET 0) q
              WHERE r.run_id = p_run_id AND q.digest <> p_digest LIMIT 1);

@@ -92,7 +92,8 @@ BEGIN
     PERFORM @schema@.forget_tasks(v_lock.o_made_tenants, v_lock.o_made_tasks);
     INSERT INTO @schema@.signals AS s (tenant_id, task_id, signal_id, run_id, name, payload, created_at, start, start_input, started_run,
                                        set_aside, consumed_by, consumed_at, sent_at, sent_via)
-    SELECT p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n], p_run_id[g.n], p_name[g.n], p_payload[g.n], t, p_start[g.n], p_start_input[g.n],
+    SELECT p_tenant[g.n], v_tasks[g.n], p_signal_id[g.n], CASE WHEN p_run_id[g.n] IS NOT NULL THEN v_run[g.n] END,
+           p_name[g.n], p_payload[g.n], t, p_start[g.n], p_start_input[g.n],
            CASE WHEN p_start[g.n] ->> 'run_id' = v_run[g.n]::text THEN v_run[g.n] END,
            CASE WHEN e.ended THEN 'run_ended' END, CASE WHEN e.ended THEN v_run[g.n] END, CASE WHEN e.ended THEN t END,
            @schema@.sent_time(p_source[g.n], t), @schema@.partition_of(p_source[g.n])

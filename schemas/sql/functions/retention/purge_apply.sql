@@ -43,6 +43,7 @@ BEGIN
     DELETE FROM @schema@.operation_evidence e WHERE e.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x));
     DELETE FROM @schema@.child_runs x WHERE x.parent_run_id = ANY (v_runs);
     DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);
+    DELETE FROM @schema@.run_links x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.deadlines x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.rollbacks x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.refusals x WHERE x.run_id = ANY (v_runs);

@@ -45,6 +45,13 @@ LANGUAGE sql STABLE AS $$
            SELECT (SELECT y.first_run_id FROM @schema@.agent_runs y WHERE y.run_id = c.parent_run_id)
              FROM @schema@.child_runs c WHERE c.run_id = r.run_id
            UNION ALL
+           -- The IDs of earlier links lead to the last one.
+           SELECT e.id FROM @schema@.run_links k
+            CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.run_links x WHERE x.origin_run_id = k.origin_run_id AND x.link < k.link
+                                UNION ALL
+                                SELECT x.run_id FROM @schema@.agent_runs x WHERE x.run_id = k.origin_run_id) e(id)
+            WHERE k.run_id = r.run_id AND k.run_id = @schema@.last_link(k.run_id)
+           UNION ALL
            -- The task row is deleted with the task's latest run.
            SELECT y.first_run_id FROM @schema@.agent_runs y
             WHERE y.tenant_id = r.tenant_id AND y.task_id = r.task_id AND y.first_run_id <> r.first_run_id

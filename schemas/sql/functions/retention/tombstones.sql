@@ -51,7 +51,11 @@ BEGIN
         ON CONFLICT (the_one) DO UPDATE SET run_id = greatest(h.run_id, excluded.run_id);
     END IF;
     DELETE FROM @schema@.signals s WHERE s.ctid = ANY (ARRAY(
-        SELECT x.ctid FROM @schema@.signals x WHERE x.purged_at < v_before LIMIT p_limit FOR UPDATE SKIP LOCKED));
+        SELECT x.ctid FROM @schema@.signals x WHERE x.purged_at < v_before
+           -- The tombstone of a keyed event keeps a later link from receiving the event again.
+           AND NOT EXISTS (SELECT FROM @schema@.keyed_events e
+                            WHERE e.tenant_id = x.tenant_id AND e.name = x.name COLLATE "C" AND e.signal_id = x.signal_id OFFSET 0)
+         LIMIT p_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_signals = ROW_COUNT;
     RETURN p_limit IN (cardinality(v_runs), v_signals);
 END $$;

@@ -23,9 +23,11 @@ DECLARE
     h           record;
 BEGIN
     SELECT array_agg(r.run_id) AS run_ids, array_agg(r.tenant_id) AS tenants, array_agg(r.task_id) AS tasks,
-           array_agg('run.' || r.status) AS types, array_agg(p_epochs[k.n]) AS epochs, array_agg(r.revision) AS revisions,
-           array_agg(jsonb_set('{}', CASE r.status WHEN 'succeeded' THEN '{output}'::text[] ELSE '{failure}' END,
-                               coalesce(p_outputs[k.n], 'null'))
+           array_agg(CASE WHEN r.continued_as IS NULL THEN 'run.' || r.status ELSE 'run.continued' END) AS types,
+           array_agg(p_epochs[k.n]) AS epochs, array_agg(r.revision) AS revisions,
+           array_agg(CASE WHEN r.continued_as IS NOT NULL THEN jsonb_build_object('continued_as', r.continued_as) ELSE
+                     jsonb_set('{}', CASE r.status WHEN 'succeeded' THEN '{output}'::text[] ELSE '{failure}' END,
+                               coalesce(p_outputs[k.n], 'null')) END
                      || CASE WHEN r.prev_run_id IS NULL THEN '{}' ELSE @schema@.left_over(r.run_id, r.first_run_id) END) AS bodies,
            array_agg(k.n) FILTER (WHERE r.succeeded_at IS NULL) AS stored
     INTO h

@@ -17,6 +17,8 @@
 --   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
 --                             rewind_signals() and close_mailboxes()
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
+--   p_next                    with p_finish = succeeded: {run_id, input, checkpoint} of the run that continues this one
+--   p_large                   the run's history has passed half of its limit
 --   p_retry_ms                the attempt failed with p_outputs and is due again after this time, or the run fails at max_attempts
 --   p_i_*  intents   p_w_*  operations waited for   p_e_*  events   p_d_*  operations that may outlive the run
 --   p_s_*  consumed signals. Each row names its item by its 1-based position in the batch.
@@ -33,14 +35,15 @@
 --   intent_conflict, effect_in_doubt, open_operations, event_too_large
 -- code: changed_request for an intent_conflict in which a retry changes the request of a call that succeeded;
 --       paused for an ok item whose handler is paused, so that its holder starts nothing more (its new calls wait);
---       next_run if waiting signals have started the task's next run, whose ID is in detail.
+--       next_run if waiting signals have started the task's next run, whose ID is in detail;
+--       history_large for the first item of a run that has p_large.
 -- adopted: intents that an earlier run of the submission has answered; they are not sent.
 -- claimed, claimed_at, timeline: the intents that the caller now has to send, and when and on which timeline they were claimed.
 -- current_owner: the pod of the lease's owner, without its token.
 -- due: the run is ready. live: it waits and has kept its lease. woke_reason: in both cases, why its wait is over.
 -- lock_wait_us, followups: the time taken to lock the leases, and whether followups_due() has new work; the same in every row.
 -- Errors: 22023, 25001; 55P03 when a row stays locked.
--- Locks: gate (shared, only to claim), leases, runs, operations, signals, tool_limits (SKIP LOCKED), event names (shared); ready, timers.
+-- Locks: gate (shared, only to claim), tasks (only to continue), leases, runs, operations, signals, tool_limits (SKIP LOCKED), event names (shared); ready, timers.
 CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_run_ids uuid[], p_owners text[], p_epochs bigint[], p_revisions bigint[], p_commit_ids uuid[], p_digests text[],
     p_checkpoints jsonb[], p_finish text[], p_outputs jsonb[], p_release boolean[],
@@ -57,7 +60,8 @@ CREATE OR REPLACE FUNCTION @iface@.commit_step(
     p_listen text[] DEFAULT NULL,
     p_open_waits jsonb[] DEFAULT NULL,
     p_mailbox jsonb[] DEFAULT NULL,
-    p_withdraw text[] DEFAULT NULL)
+    p_withdraw text[] DEFAULT NULL,
+    p_next jsonb[] DEFAULT NULL, p_large boolean[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, revision bigint, current_epoch bigint, current_owner text, checkpoint jsonb,
     due boolean, woke_reason text, detail text, adopted text[], lock_wait_us bigint, followups boolean,
     code text, live boolean, claimed text[], claimed_at timestamptz, timeline bigint)
@@ -75,6 +79,7 @@ DECLARE
         coalesce(cardinality(p_wait_ms), cardinality(p_run_ids)), coalesce(cardinality(p_journals), cardinality(p_run_ids)),
         coalesce(cardinality(p_stay), cardinality(p_run_ids))]);
     v_claims    boolean := (0 < ANY (p_i_claim_ms)) IS TRUE;
+    v_continues boolean := num_nonnulls(VARIADIC p_next) > 0;
     v_gate_open boolean := false;
     v_has_open  boolean := false; -- an operation that this batch must judge is unsettled
     c           record;
@@ -136,6 +141,9 @@ BEGIN
     IF v_claims OR true = ANY (p_stay) THEN
         v_gate_open := CASE WHEN v_claims THEN @schema@.gate_open() ELSE @schema@.gate_reason() IS NULL END;
     END IF;
+    IF v_continues THEN
+        PERFORM @schema@.lock_continuing_tasks(p_run_ids, p_next);
+    END IF;
     t := clock_timestamp();
     PERFORM 1 FROM @schema@.worker_leases l WHERE l.run_id = ANY (p_run_ids) ORDER BY l.run_id FOR NO KEY UPDATE;
     lock_wait_us := @schema@.lock_wait(t);
@@ -179,6 +187,9 @@ BEGIN
     v_problem := i.o_problems;
     IF cardinality(p_e_item) > 0 THEN
         v_problem := @schema@.event_problems(v_problem, p_e_item, p_e_type, p_e_body, c.max_event_bytes);
+    END IF;
+    IF v_continues THEN
+        v_problem := @schema@.continuation_problems(v_problem, p_finish, p_next, c.max_output_bytes);
     END IF;
     IF 'succeeded' = ANY (p_finish) AND (v_has_open OR cardinality(p_i_item) > 0) THEN
         v_problem := @schema@.open_operation_problems(v_problem, p_run_ids, p_finish, p_i_item, i.o_verdict, i.o_adopted,
@@ -310,6 +321,9 @@ BEGIN
         PERFORM @schema@.emit_step_events(t, p_run_ids, p_epochs, v_write, p_e_item, p_e_type, p_e_body);
     END IF;
     IF v_ended IS NOT NULL THEN
+        IF v_continues THEN
+            PERFORM @schema@.continue_runs(t, v_ended, p_run_ids, p_next);
+        END IF;
         followups := @schema@.commit_endings(t, v_ended, p_run_ids, p_owners, p_epochs, v_end, p_outputs,
                                              v_has_open OR cardinality(p_i_item) > 0) OR followups;
         m := @schema@.close_mailboxes(t, p_run_ids, p_mailbox, v_ended);
@@ -352,6 +366,9 @@ BEGIN
         IF v_next[n] IS NOT NULL THEN
             code := 'next_run';
             detail := v_next[n];
+        END IF;
+        IF p_large[n] AND v_write[n] AND code IS NULL THEN
+            code := CASE WHEN @schema@.note_large_history(t, p_run_ids[n]) THEN 'history_large' END;
         END IF;
         due := v_write[n] AND p_release[n] IS TRUE AND NOT v_waits[n] AND v_end[n] IS NULL;
         live := v_live[n];

@@ -36,7 +36,9 @@ RETURNS TABLE (id bigint, operation_id text, status text, options jsonb, parent_
     fresh boolean, task_id text, last_run_id uuid, first_run_id uuid)
 LANGUAGE sql STABLE AS $$
     SELECT f.id, o.operation_id, o.status, o.declaration, r.run_id, r.tenant_id, r.priority, r.fresh,
-           n.task_id, c.run_id, c.first_run_id
+           n.task_id, c.run_id,
+           -- A fresh parent starts a child that has continued from its beginning, in a new chain.
+           CASE WHEN NOT (r.fresh AND @schema@.is_later_link(c.first_run_id)) THEN c.first_run_id END
     FROM @schema@.followups f
     LEFT JOIN @schema@.tool_operations o ON o.operation_id = f.subject
     LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
@@ -61,14 +63,15 @@ END $$;
 
 -- existing_child_action: what a retried parent does with the child of an earlier run. Retrying the child in its own chain,
 -- instead of starting a new task, keeps its completed effects from being repeated. Locks the child's task and last run.
--- Returns attach, retry, resume, or NULL to wait.
+-- Returns attach, retry, resume, or NULL to wait. For a child that has continued, also restart and refuse: its last link cannot
+-- take a changed request, and its earlier links cannot be adopted.
 CREATE OR REPLACE FUNCTION @schema@.existing_child_action(p_operation_id text, p_last_run_id uuid) RETURNS text
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     c record;
     p record;
 BEGIN
-    SELECT r.tenant_id, r.task_id, r.status INTO c FROM @schema@.agent_runs r
+    SELECT r.tenant_id, r.task_id, r.status, @schema@.is_later_link(r.first_run_id) AS continued INTO c FROM @schema@.agent_runs r
     WHERE r.run_id = p_last_run_id FOR NO KEY UPDATE SKIP LOCKED;
     PERFORM FROM @schema@.agent_tasks k
     WHERE k.tenant_id = c.tenant_id AND k.task_id = c.task_id AND k.active_run_id = p_last_run_id FOR NO KEY UPDATE SKIP LOCKED;
@@ -77,7 +80,8 @@ BEGIN
     END IF;
     SELECT NOT r.fresh AND o.request_digest = (SELECT e.request_digest FROM @schema@.operations_of_chain(r.first_run_id, o.step_id) e
                                                WHERE e.remote_id = c.task_id ORDER BY e.created_at DESC LIMIT 1) AS same,
-           EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.detail ? 'resumed_from') AS resumed
+           EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.detail ? 'resumed_from') AS resumed,
+           r.fresh
     INTO p
     FROM @schema@.tool_operations o LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id WHERE o.operation_id = p_operation_id;
     RETURN CASE WHEN @schema@.rolling_back(p_last_run_id) THEN NULL
@@ -85,6 +89,8 @@ BEGIN
                      AND NOT EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = p_last_run_id)
                      AND NOT (c.status = 'succeeded' AND @schema@.changed_below(p_last_run_id)) THEN 'attach'
                 WHEN c.status IN ('pending', 'running') OR @schema@.in_doubt_before(p_last_run_id) IS NOT NULL THEN NULL
+                WHEN c.continued AND p.fresh THEN 'restart'
+                WHEN c.continued AND p.same IS NOT TRUE THEN 'refuse'
                 WHEN p.same AND p.resumed THEN 'resume'
                 ELSE 'retry' END;
 END $$;
@@ -117,8 +123,12 @@ BEGIN
            array_agg(d.options ->> 'handler') AS handlers,
            array_agg(coalesce((d.options ->> 'priority')::integer, d.priority)) AS priorities,
            array_agg((d.options ->> 'max_attempts')::integer) AS attempts, array_agg(d.first_run_id) AS firsts,
-           array_agg(d.last_run_id) AS prevs, array_agg(d.fresh AND d.last_run_id IS NOT NULL) AS fresh,
-           array_agg(p_inputs[d.n]) AS inputs, array_agg(d.labels) AS labels, array_agg(d.traceparent) AS traceparents,
+           array_agg(CASE WHEN d.first_run_id IS NOT NULL THEN d.last_run_id END) AS prevs, array_agg(d.last_run_id) AS lasts,
+           array_agg(d.fresh AND d.first_run_id IS NOT NULL) AS fresh,
+           array_agg(CASE WHEN @schema@.is_later_link(d.first_run_id)
+                          THEN (SELECT x.input FROM @schema@.run_data x WHERE x.run_id = d.last_run_id)
+                          ELSE p_inputs[d.n] END) AS inputs,
+           array_agg(d.labels) AS labels, array_agg(d.traceparent) AS traceparents,
            array_agg(d.tracestate) AS tracestates, array_agg(d.source) AS sources,
            array_agg(jsonb_strip_nulls(jsonb_build_object('parent_run_id', d.parent_run_id, 'resumed_from', d.source))) AS details,
            array_agg(d.options ->> 'concurrency_key') AS keys, array_agg((d.options ->> 'concurrency_limit')::integer) AS limits
@@ -126,9 +136,9 @@ BEGIN
     FROM (SELECT q.*, array_position(p_ids, q.id) AS n, x.labels, x.traceparent, x.tracestate,
                  CASE WHEN v_actions[array_position(o_done, q.id)] = 'resume' THEN @schema@.resume_source(q.last_run_id) END AS source
           FROM @schema@.child_requests(v_started) q LEFT JOIN @schema@.run_data x ON x.run_id = q.parent_run_id
-          WHERE v_actions[array_position(o_done, q.id)] IN ('create', 'retry', 'resume') ORDER BY q.id) d;
+          WHERE v_actions[array_position(o_done, q.id)] IN ('create', 'retry', 'resume', 'restart') ORDER BY q.id) d;
     INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
-    SELECT u.tenant_id, u.task_id, u.run_id FROM unnest(n.tenants, n.tasks, n.run_ids, n.prevs) AS u(tenant_id, task_id, run_id, prev)
+    SELECT u.tenant_id, u.task_id, u.run_id FROM unnest(n.tenants, n.tasks, n.run_ids, n.lasts) AS u(tenant_id, task_id, run_id, prev)
     WHERE u.prev IS NULL ORDER BY 1, 2;
     PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, n.firsts,
                                  n.prevs, n.fresh, n.inputs, n.labels, n.traceparents, n.tracestates, n.details);
@@ -137,12 +147,14 @@ BEGIN
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
     PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     o_runs := n.run_ids || @schema@.link_children(t, v_started,
-        ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action = 'reject'));
+        ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action IN ('reject', 'refuse')),
+        ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action = 'refuse'));
 END $$;
 
--- link_children: ties the operations of p_ids to the last runs of their child tasks. Detached children, and p_rejected whose
--- handler is unknown, are settled at once. Returns the parents that woke.
-CREATE OR REPLACE FUNCTION @schema@.link_children(p_t timestamptz, p_ids bigint[], p_rejected bigint[]) RETURNS uuid[]
+-- link_children: ties the operations of p_ids to the last runs of their child tasks. Detached children and p_rejected are
+-- settled at once. The latter have an unknown handler or, if they are in p_continued, a changed request. Returns the parents that woke.
+CREATE OR REPLACE FUNCTION @schema@.link_children(p_t timestamptz, p_ids bigint[], p_rejected bigint[], p_continued bigint[])
+RETURNS uuid[]
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     l record;
@@ -162,7 +174,9 @@ BEGIN
     WHERE (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = c.run_id) NOT IN ('pending', 'running');
     RETURN (SELECT @schema@.settle_operations(p_t, array_agg(q.operation_id),
                 array_agg(CASE WHEN q.id = ANY (p_rejected) THEN 'failed_final' ELSE 'succeeded' END), NULL,
-                array_agg(CASE WHEN q.id = ANY (p_rejected) THEN jsonb_build_object('reason', 'unknown_handler',
+                array_agg(CASE WHEN q.id = ANY (p_continued) THEN jsonb_build_object('reason', 'child_continued', 'detail',
+                    'the child has continued as new, so its request cannot change; raise effect_version to start another child')
+                               WHEN q.id = ANY (p_rejected) THEN jsonb_build_object('reason', 'unknown_handler',
                     'detail', format('no pod has declared the handler "%s"', q.options ->> 'handler')) END), NULL)
             FROM @schema@.child_requests(p_ids) q WHERE q.id = ANY (p_rejected) OR q.options -> 'detached' = 'true');
 END $$;
@@ -195,5 +209,7 @@ BEGIN
                                             FOR NO KEY UPDATE SKIP LOCKED));
     PERFORM @schema@.cancel_runs(clock_timestamp(), array_agg(r.run_id), array_agg('the parent run ended'::text), NULL)
     FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_locked) AND r.status IN ('pending', 'running');
-    o_done := ARRAY(SELECT u.id FROM unnest(v_ids, v_runs) AS u(id, run_id) WHERE u.run_id = ANY (v_locked));
+    -- A child that continued before it was locked is cancelled in the next round.
+    o_done := ARRAY(SELECT u.id FROM unnest(v_ids, v_runs) AS u(id, run_id)
+                    WHERE u.run_id = ANY (v_locked) AND @schema@.current_run(u.run_id) = u.run_id);
 END $$;

@@ -3,9 +3,10 @@
 -- progress, so any pod continues after a crash.
 
 -- child_links: the operations of a chain that started a child, with the child's chain. Detached children are independent.
+-- Of a child that has continued, only the last link counts: continuing makes a link's effects final.
 CREATE OR REPLACE FUNCTION @schema@.child_links(p_chain uuid) RETURNS TABLE (operation_id text, child uuid)
 LANGUAGE sql STABLE AS $$
-    SELECT o.operation_id, (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = c.run_id)
+    SELECT o.operation_id, (SELECT @schema@.last_link(r.first_run_id) FROM @schema@.agent_runs r WHERE r.run_id = c.run_id)
     FROM @schema@.operations_of_chain(p_chain) o
     CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.operation_id = o.operation_id OFFSET 0) c
     WHERE o.tool_name = 'holdfast.task' AND NOT o.detached AND NOT o.declaration @> '{"detached": true}'
@@ -184,6 +185,8 @@ BEGIN
                            'tool_name', s.tool_name, 'state', s.state, 'compensate_tool', s.compensate_tool,
                            'task_id', (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = s.run_id))
                            ORDER BY s.n) FILTER (WHERE s.n <= 200), '[]'))
+                   || (SELECT jsonb_strip_nulls(jsonb_build_object('earlier_links', sum(k.link - 1)))
+                       FROM @schema@.run_links k WHERE k.run_id = ANY (@schema@.chain_family(p_run_id)))
             FROM (SELECT o.operation_id, o.run_id, o.step_id, o.tool_name, @schema@.rollback_state(o) AS state,
                          nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, row_number() OVER () AS n
                   FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id)) o OFFSET 0) s);

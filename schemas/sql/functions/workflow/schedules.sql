@@ -26,7 +26,7 @@ BEGIN
         END IF;
         v_overlaps := s.overlap = 'skip' AND NOT v_late AND EXISTS ( -- the last task may have been retried
             SELECT FROM @schema@.agent_runs r
-            WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(s.last_run_id))) AND r.status IN ('pending', 'running'));
+            WHERE r.run_id = ANY (ARRAY(SELECT @schema@.chain_of(@schema@.last_link(s.last_run_id)))) AND r.status IN ('pending', 'running'));
         INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id)
         SELECT s.tenant_id, v_task, p_run_ids[n]
         WHERE NOT v_late AND NOT v_overlaps
@@ -54,7 +54,7 @@ CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS 
 LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
     SELECT to_jsonb(s) - 'input' - 'firing_id' || jsonb_build_object('paused', s.next_at IS NULL,
                'max_attempts', coalesce(s.max_attempts, @schema@.default_attempts(s.handler)),
-               'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = s.last_run_id))
+               'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = @schema@.current_run(s.last_run_id)))
 $$;
 
 -- schedule_set: creates or replaces a schedule. NULL options take their defaults.                     interface; operator

@@ -136,6 +136,7 @@ type Decision struct {
 	Signals      []string        `json:"signals,omitempty"`
 	MS           *int64          `json:"ms,omitempty"`
 	Output       json.RawMessage `json:"output,omitempty"`
+	Input        json.RawMessage `json:"input,omitempty"`
 	Detach       []string        `json:"detach,omitempty"`
 	Failure      json.RawMessage `json:"failure,omitempty"`
 	Retry        bool            `json:"retry,omitempty"`

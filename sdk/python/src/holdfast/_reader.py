@@ -95,7 +95,10 @@ class Wait:
 
     def latest(self) -> Event | None:
         if self.replaces:
-            return self.seen.get(self.run_id)
+            event = self.seen.get(self.run_id)
+            while isinstance(event, events.RunContinued) and event.continued_as in self.seen:
+                event = self.seen[event.continued_as]
+            return event
         return max(self.seen.values(), key=lambda event: event.time, default=None)
 
     @property

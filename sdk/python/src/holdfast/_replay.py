@@ -95,6 +95,8 @@ class Run:
         self._failed_before = any(e["type"] == "reset" for row in context.get("journal") or () for e in row["entries"])
         self.closed = False
         self.divergence: Object | None = None
+        self.continuing = False  # the function has called continue_as_new
+        self.next_input: Object | None = None  # and has ended with it
         self.input_rejected = False  # or a signal's payload; another build may accept it
         self.mismatch: tuple[Object, str] | None = None  # the first result that did not match its annotation
         self.progressed_at = 0.0  # the monotonic time at which the journal last grew
@@ -382,6 +384,8 @@ class Run:
         else:
             if skipped := self._skipped():
                 self._diverge(skipped)
+            if self.next_input is not None:
+                self._ending = self._ending or {"decision": "continue_as_new", "input": self.next_input}
             self._ending = self._ending or {"decision": "succeed", "output": output}
         # A success does not wait for the steps that it no longer needs.
         self._steps.cancel(linger=not self._ending or self._ending["decision"] != "succeed")
@@ -828,7 +832,7 @@ class Run:
     def _decide(self, decision: Object) -> None:
         send, self._send = self._send, None
         assert send is not None
-        if decision["decision"] == "succeed":
+        if decision["decision"] in ("succeed", "continue_as_new"):
             self._report_unawaited()
         if not decision.get("keep"):
             self.close()

@@ -10,7 +10,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-from . import _inputs, _json, _logs, _loop, _replay_check, _result_schema, _tools
+from . import _continuation, _inputs, _json, _logs, _loop, _replay_check, _result_schema, _tools
 from ._build import build_id
 from ._replay import Run, current_run
 from ._values import Object, dumps, plain_output
@@ -32,7 +32,9 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     args = _inputs.arguments(task, run)
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
     enter = functools.partial(_loop.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)
-    output = await around_task(task.hooks, task.name, run.context, enter)
+    output = await around_task(task.hooks, task.name, run.context, lambda: _continuation.call(task, run, enter))
+    if run.next_input is not None:
+        return None
     try:
         return plain_output(task.function, output, exclude_unset=task.exclude_unset)
     except ValueError as error:  # another attempt would repeat a plain job for nothing

@@ -11,10 +11,11 @@ import threading
 import uuid
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
+from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
 from . import _annotations, _arguments, _lingering, _live, _loop, _publish, _race, _undo
 from ._actions import Action, Retry
+from ._continuation import ContinueAsNew
 from ._event_waits import EventKey, signal_name
 from ._live import Request
 from ._replay import Handle, Run
@@ -86,6 +87,16 @@ class _Common:
     def stopped(self) -> bool:
         """True once this execution was cancelled, timed out or moved. Long synchronous steps should poll it."""
         return self._run.closed or _lingering.is_abandoned()
+
+    def continue_as_new(self, input: object = None) -> NoReturn:
+        """End this run like a return, and start the task again with `input` and an empty history.
+
+        The task keeps its ID, waiting signals, state and stream. This raises a BaseException, so `finally` blocks run.
+        """
+        if _loop.current.get() is not self._run.activity:
+            raise Fail("continue_as_new() cannot be used inside a step or another thread", reason="invalid_use")
+        self._run.continuing = True
+        raise ContinueAsNew(input)
 
 
 class Context(_Common):

@@ -32,6 +32,13 @@ class RunSucceeded(Event):
 
 
 @dataclass(frozen=True)
+class RunContinued(Event):
+    """The run ended with continue_as_new, and the task goes on in the run `continued_as`."""
+
+    continued_as: str
+
+
+@dataclass(frozen=True)
 class RunFailed(Event):
     failure: Any
 
@@ -74,6 +81,7 @@ class Emitted(Event):
 _CLASSES: dict[str, type[Event]] = {
     "run.started": RunStarted,
     "run.succeeded": RunSucceeded,
+    "run.continued": RunContinued,
     "run.failed": RunFailed,
     "run.cancelled": RunCancelled,
     "submission.rejected": SubmissionRejected,

@@ -114,6 +114,8 @@ class Run(Generic[Out]):
         self._runner, self._task, self._max_attempts = runner, task, max_attempts
         self._input = stored(plain_input(task, input))
         self._journal: list[Object] = []
+        self._link, self._first_input = 1, None
+        self._earlier_links: list[Object] = []  # their journal rows, which hold replies
         self._signals: list[Object] = []
         self._consumed: set[str] = set()
         self._effects: list[Call] = []  # the calls and children that its runs have made, oldest first
@@ -162,7 +164,7 @@ class Run(Generic[Out]):
         self._signal(name, payload, signal_id)
         self._runner._renew_lookups()
         while True:
-            for entry in (entry for row in self._journal for entry in row["entries"]):
+            for entry in (entry for row in self._earlier_links + self._journal for entry in row["entries"]):
                 if entry.get("name") == _live.REPLY + signal_id:
                     return json.loads(entry["value"])
             if self.status != "running":
@@ -368,10 +370,16 @@ class Run(Generic[Out]):
     @staticmethod
     def _rejoin(call: Call, child: "Run[Any]") -> None:
         """Take the child of an earlier run, or retry it, so that its effects are not repeated."""
-        if child._input != call.request or child.status in ("failed", "cancelled") or child.rolled_back:
+        changed = (child._input if child._link == 1 else child._first_input) != call.request
+        if changed or child.status in ("failed", "cancelled") or child.rolled_back:
             if not child._can_retry():
                 return
-            child._input = stored(call.request)
+            if changed and child._link > 1:
+                detail = "the child has continued as new, so its request cannot change"
+                call.status, call.result = "failed_final", {"reason": "child_continued", "detail": detail}
+                return
+            if changed:
+                child._input = stored(call.request)
             child._restart([])
         call.status = "succeeded" if call._detached else "dispatching"
 
@@ -409,6 +417,8 @@ class Run(Generic[Out]):
         self._wake_ms, self._awaited_calls, self._awaited_signals = 0, [], decision.get("signals", [])
         if decision["decision"] == "succeed":
             self._end("succeeded", decision["output"])
+        elif decision["decision"] == "continue_as_new":
+            self._continue(decision["input"])
         elif decision["decision"] == "fail":
             self._failures += 1
             first_ms = int(self._task.options.get("retry_ms", _RETRY_MS))
@@ -426,9 +436,23 @@ class Run(Generic[Out]):
                 i["id"] for i in decision.get("intents", ())
             ]
 
+    def _continue(self, input: Object) -> None:
+        """Start the next link. The state, the stream and the concurrency slot belong to the task."""
+        if self._link == 1:
+            self._first_input = self._input
+        self._input, self._link = stored(input), self._link + 1
+        self._earlier_links += self._journal
+        self._journal, self._effects = [], []
+        kept = self.state, self.chunks, self._began
+        self._begin()
+        self.state, self.chunks, self._began = kept
+
+    def _stream_name(self, step: str) -> str:
+        return step if self._link == 1 else f"{step}@{self._link}"
+
     def _reset(self, steps: set[str]) -> None:
         if steps:
-            self.chunks[:] = [chunk for chunk in self.chunks if chunk[0] not in steps]
+            self.chunks[:] = [chunk for chunk in self.chunks if chunk[0] not in map(self._stream_name, steps)]
             self._streaming = self._streaming - steps
 
     def _match_events(self) -> None:
@@ -496,7 +520,7 @@ class Run(Generic[Out]):
                     timer = asyncio.get_running_loop().call_later(delay, messages.put_nowait, ("expired", body))
                 elif verb == "chunk":
                     self._streaming.add(body["step"])
-                    self.chunks.append((body["step"], json.loads(body["data"])))
+                    self.chunks.append((self._stream_name(body["step"]), json.loads(body["data"])))
                 elif verb == "expired":
                     runner._now_ms = max(runner._now_ms, body["at"])
                     await runner._progress()

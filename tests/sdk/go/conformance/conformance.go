@@ -344,12 +344,33 @@ func crowd(ctx *hf.Context, _ input) (any, error) {
 	})
 }
 
+func basket(ctx *hf.Context, in input) (any, error) {
+	if len(in.Numbers) == 0 {
+		must(hf.Signal[any](ctx, "go"))
+	}
+	var end hf.Awaitable
+	if in.How == "sleep" {
+		end = ctx.StartSleep(0)
+	} else {
+		end = hf.StartSignal[any](ctx, "checkout")
+	}
+	for range in.Length {
+		item := hf.StartSignal[int](ctx, "item")
+		if must(hf.Race(ctx, item, end)) == 1 {
+			return in.Numbers, nil
+		}
+		in.Numbers = append(in.Numbers, must(item.Wait()))
+	}
+	hf.StartCall(ctx, "unawaited", effect, request{What: "link"})
+	return nil, ctx.ContinueAsNew(in)
+}
+
 func main() {
 	for name, task := range map[string]func(*hf.Context, input) (any, error){
 		"call": call, "replay": replay, "flaky": flaky, "broken": broken, "saga": saga, "branches": branches,
 		"signals": signals, "interleaved": interleaved, "overlap": overlap, "beside": beside, "interrupted": interrupted,
 		"epochs": epochs, "escalate": escalate, "parent": parent, "changing": changing, "chain": chain, "bulk": bulk,
-		"held": held, "poison": poison, "crowd": crowd,
+		"held": held, "poison": poison, "crowd": crowd, "basket": basket,
 	} {
 		hf.NewTask(app, name, task)
 	}

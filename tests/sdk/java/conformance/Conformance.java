@@ -4,6 +4,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.App;
 import holdfast.CallFailedException;
 import holdfast.Context;
@@ -334,6 +336,26 @@ public final class Conformance {
                     .mapToObj(n -> ctx.start().step("big", String.class, () -> "x".repeat(500_000)))
                     .toList();
             return ctx.all(steps).stream().mapToInt(String::length).sum();
+        });
+        task("basket", (ctx, input) -> {
+            List<Object> numbers = new ArrayList<>();
+            input.path("numbers").forEach(numbers::add);
+            if (numbers.isEmpty()) {
+                signal(ctx, "go").get();
+            }
+            Handle<?> end = input.get("how").asText().equals("sleep")
+                    ? ctx.start().sleep(Duration.ZERO)
+                    : signal(ctx, "checkout");
+            for (int n = 0; n < input.get("length").asInt(); n++) {
+                Handle<?> winner = ctx.race(signal(ctx, "item"), end);
+                if (winner == end) {
+                    return numbers;
+                }
+                numbers.add(winner.get());
+            }
+            ctx.start().call("unawaited", EFFECT, new Act("link", null));
+            return ctx.continueAsNew(
+                    input.<ObjectNode>deepCopy().set("numbers", new ObjectMapper().valueToTree(numbers)));
         });
         task("crowd", (ctx, input) -> {
             ctx.step("meet", () -> {

@@ -249,6 +249,13 @@ public interface Context {
         publish(topic, key, value, Map.of());
     }
 
+    /**
+     * Ends this run like a return, and starts the task again with this input and an empty history. The task keeps its
+     * ID, waiting signals, state and stream. It never returns: it throws an {@code Error}, so {@code finally} blocks
+     * run. Write {@code return ctx.continueAsNew(input)}.
+     */
+    <T> T continueAsNew(Object input);
+
     /** Returns the database's time in whole milliseconds, recorded for replay. */
     Instant now();
 

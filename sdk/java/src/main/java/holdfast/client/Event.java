@@ -29,7 +29,7 @@ import org.msgpack.value.Value;
 public record Event(
         String type, String eventId, String tenantId, String taskId, String runId, Instant time, JsonNode json) {
     private static final List<String> BODIES =
-            List.of("output", "failure", "operation", "data", "submission", "rollback", "takeover");
+            List.of("output", "failure", "operation", "data", "submission", "rollback", "takeover", "continued_as");
 
     /** Returns the output, failure, operation or emitted data, or a missing node if the event has none. */
     public JsonNode body() {

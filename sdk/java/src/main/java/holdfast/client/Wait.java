@@ -73,10 +73,22 @@ final class Wait {
         }
     }
 
+    private Event lastLink() {
+        Event event = seen.get(runId);
+        while (event != null && event.type().equals("run.continued")) {
+            Event next = seen.get(event.json().path("continued_as").asText());
+            if (next == null) {
+                break;
+            }
+            event = next;
+        }
+        return event;
+    }
+
     /** Call at the end of its partitions. Returns whether it must search them again from their beginning. */
     boolean decide() {
         Event latest = replaces
-                ? seen.get(runId)
+                ? lastLink()
                 : seen.values().stream().max(Comparator.comparing(Event::time)).orElse(null);
         if (latest != null && latest.endsRun()) {
             future.complete(latest);

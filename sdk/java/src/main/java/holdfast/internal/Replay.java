@@ -36,6 +36,8 @@ final class Replay {
     final Undos undos;
     ObjectNode ending; // the decision, once the function has ended
     ObjectNode divergence;
+    volatile boolean continuing; // the function has called continueAsNew
+    volatile JsonNode nextInput; // and has ended with it
     boolean inputRejected; // or a signal's payload; another build may accept it
     Pending.Order lastOrder = Pending.Order.FIRST;
 
@@ -483,7 +485,10 @@ final class Replay {
             if (run.mode != Run.Mode.CHECK) {
                 run.branches.reportUnawaited();
             }
-            end(Json.object("decision", "succeed", "output", output));
+            end(
+                    nextInput == null
+                            ? Json.object("decision", "succeed", "output", output)
+                            : Json.object("decision", "continue_as_new", "input", nextInput));
         }
     }
 

@@ -105,8 +105,21 @@ public final class Run {
             asBranch(branch -> replay.inputRejected = true);
             throw Failures.refused("invalid_input", e);
         }
-        Object output =
-                around(Invocation.Kind.TASK, task.name(), () -> entry.function().run(new TaskContext(this), input));
+        Object output = around(Invocation.Kind.TASK, task.name(), () -> {
+            try {
+                O returned = entry.function().run(new TaskContext(this), input);
+                if (replay.continuing) {
+                    throw Failures.invalidUse("the task returned after continueAsNew; catch Exception, not Throwable");
+                }
+                return returned;
+            } catch (Continuation next) {
+                replay.nextInput = next.encode(task.inputType());
+                return null;
+            }
+        });
+        if (replay.nextInput != null) {
+            return null;
+        }
         try {
             return Values.encode("the task's output", output, task.outputType());
         } catch (IllegalArgumentException e) { // another attempt would repeat a plain job for nothing
@@ -498,7 +511,7 @@ public final class Run {
         Consumer<Message> sender = pod;
         pod = null;
         LEASED.remove(this);
-        if (decision.has("output") && mode != Mode.CHECK) {
+        if ((decision.has("output") || decision.has("input")) && mode != Mode.CHECK) {
             replay.reportUnawaited();
         } else if (decision.has("failure") && replay.inputRejected) {
             decision.put("incompatible", true);

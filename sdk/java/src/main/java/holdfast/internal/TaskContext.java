@@ -232,6 +232,12 @@ final class TaskContext implements Context {
     }
 
     @Override
+    public <T> T continueAsNew(Object input) {
+        run.asBranch(branch -> run.replay.continuing = true);
+        throw new Continuation(input);
+    }
+
+    @Override
     public Instant now() {
         return Instant.ofEpochMilli(recorded("$now", run::nowMs).asLong());
     }

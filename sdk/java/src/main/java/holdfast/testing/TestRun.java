@@ -66,7 +66,11 @@ public final class TestRun<O> {
     private final List<Published> published = new ArrayList<>();
     private final Map<String, Call> calls = new LinkedHashMap<>();
     private final List<Chunk> chunks = new ArrayList<>();
+    private final List<JsonNode> earlierLinks = new ArrayList<>(); // their journal rows, which hold replies
+    private final List<Chunk> earlierChunks = new ArrayList<>();
     private JsonNode input;
+    private int link = 1;
+    private JsonNode firstInput; // once it has continued
     private JsonNode state;
     private String runId;
     private String status;
@@ -123,7 +127,8 @@ public final class TestRun<O> {
 
     /** Returns the chunks of the latest run, without those of attempts that were repeated. */
     public List<Chunk> chunks() {
-        return List.copyOf(chunks);
+        return Stream.concat(earlierChunks.stream(), chunks.stream().map(chunk -> streamed(chunk, link)))
+                .toList();
     }
 
     /** Returns the value of {@link Context#setState}, or a null node. */
@@ -177,8 +182,9 @@ public final class TestRun<O> {
     }
 
     private Optional<JsonNode> entry(String type, String name) {
-        return journal.stream()
-                .filter(row -> row.get("run_id").asText().equals(runId))
+        Stream<JsonNode> own =
+                journal.stream().filter(row -> row.get("run_id").asText().equals(runId));
+        return (name.startsWith("$reply:") ? Stream.concat(earlierLinks.stream(), own) : own)
                 .flatMap(row -> row.get("entries").valueStream())
                 .filter(entry -> entry.get("type").asText().equals(type)
                         && entry.path("name").asText().equals(name))
@@ -407,11 +413,16 @@ public final class TestRun<O> {
     /** Joins a retried parent, and is retried itself if necessary, so that its effects are not repeated. */
     private void rejoin(Call call) {
         boolean ended = status.equals("failed") || status.equals("cancelled") || effects.rolledBack;
-        if (ended || !Json.equal(input, call.request)) {
+        boolean changed = !Json.equal(link == 1 ? input : firstInput, call.request);
+        if (ended || changed) {
             if (!canRetry()) {
                 return;
+            } else if (changed && link > 1) {
+                String detail = "the child has continued as new, so its request cannot change";
+                call.settle(false, Json.object("reason", "child_continued", "detail", detail));
+                return;
             }
-            input = call.request;
+            input = changed ? call.request : input;
             restart(List.of());
         }
         call.status = call.detached ? "succeeded" : "dispatching";
@@ -469,6 +480,8 @@ public final class TestRun<O> {
         wakeMs = 0;
         if (next.has("output")) {
             end("succeeded", next.get("output"));
+        } else if (next.has("input")) {
+            continueAsNew(next.get("input"));
         } else if (next.has("failure")) {
             long backOffMs = Math.min(
                     option("retry_ms", RETRY_MS) << Math.min(failures++, 20), option("retry_max_ms", MAX_RETRY_MS));
@@ -483,6 +496,26 @@ public final class TestRun<O> {
                     ? runner.nowMs + next.get("ms").asLong()
                     : Long.MAX_VALUE;
         }
+    }
+
+    /** Starts the next link. The state and the stream belong to the task. */
+    private void continueAsNew(JsonNode nextInput) {
+        firstInput = link++ == 1 ? input : firstInput;
+        input = nextInput;
+        earlierLinks.addAll(journal);
+        journal.clear();
+        effects.all.clear();
+        JsonNode keptState = state;
+        long keptSlot = began;
+        earlierChunks.addAll(
+                chunks.stream().map(chunk -> streamed(chunk, link - 1)).toList());
+        begin();
+        state = keptState;
+        began = keptSlot;
+    }
+
+    private static Chunk streamed(Chunk chunk, int ofLink) {
+        return ofLink == 1 ? chunk : new Chunk(chunk.step + "@" + ofLink, chunk.data);
     }
 
     private static byte[] bytes(JsonNode base64) {

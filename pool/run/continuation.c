@@ -1,0 +1,52 @@
+#include "pool/run/continuation_int.h"
+
+#include "base/log.h"
+#include "base/metric.h"
+
+enum { WARN_BYTES = 24 << 20 }; // half of max_context_bytes()
+
+static struct span state_only(struct span checkpoint, struct arena *arena)
+{
+    const struct json_value *parsed;
+    struct json_error error;
+    const struct json_limits limits = {.any_number = true};
+    if (span_is_null(checkpoint) || !json_parse(checkpoint, &limits, arena, &parsed, &error) ||
+        json_get(parsed, "$state") == NULL)
+        return SPAN_NULL;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *kept = json_new_object(b);
+    json_put_copy(b, kept, "$state", json_get(parsed, "$state"));
+    return json_build(b, kept);
+}
+
+void continuation_decide(const struct session *s, struct decision *d, struct span input,
+                         struct arena *arena)
+{
+    struct span checkpoint = span_is_null(d->checkpoint.text) ? s->checkpoint : d->checkpoint.text;
+    d->word = "continue_as_new";
+    d->finish = SPAN_LIT("succeeded");
+    d->successor = (struct fence_successor){uuid_v7(), input, state_only(checkpoint, arena)};
+}
+
+void continuation_note_size(const struct session *s, struct decision *d)
+{
+    size_t loaded = s->history != NULL ? (size_t)s->history->bytes : s->operations.n;
+    d->large |= !s->live.warned && span_is_null(d->finish) &&
+                loaded + s->live.bytes + d->journal.text.n > WARN_BYTES;
+}
+
+void continuation_committed(struct session *s, const struct commit_request *r)
+{
+    if (r->outcome != OUTCOME_OK)
+        return;
+    if (!span_is_null(r->decision.successor.input))
+        hint_run(s->pool, r->decision.successor.run_id, 1, s->handler);
+    s->live.warned |= r->decision.large;
+    if (!span_eq_text(r->code, "history_large"))
+        return;
+    metric_add(METRIC_LARGE_HISTORIES, LABELS(s->config != NULL ? s->config->name : "plan"), 1);
+    log_event(LOG_WARN, "run.history_large", LOG_UUID("run_id", s->run_id),
+              LOG_SPAN("task_id", s->task), LOG_SPAN("handler", s->handler),
+              LOG_TEXT("detail", "the run's history has passed half of its 48 MiB limit; use "
+                                 "continue_as_new, or store large results elsewhere"));
+}

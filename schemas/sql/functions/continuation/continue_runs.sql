@@ -1,0 +1,70 @@
+-- The part of commit_step() that replaces a run with its next link. Internal.
+-- p_next has one element per item: NULL, or {run_id, input, checkpoint} with the values encrypted for that run.
+
+-- lock_continuing_tasks: a task's lock precedes those of its lease and run, and protects its active run.
+CREATE OR REPLACE FUNCTION @schema@.lock_continuing_tasks(p_run_ids uuid[], p_next jsonb[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    PERFORM 1 FROM unnest(p_run_ids, p_next) AS u(run_id, next)
+    CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
+    JOIN @schema@.agent_tasks k ON k.tenant_id = r.tenant_id AND k.task_id = r.task_id
+    WHERE u.next IS NOT NULL ORDER BY k.tenant_id, k.task_id FOR NO KEY UPDATE OF k;
+END $$;
+
+-- continuation_problems: see commit_problems.sql.
+CREATE OR REPLACE FUNCTION @schema@.continuation_problems(p_problems jsonb[], p_finish text[], p_next jsonb[], p_max_bytes integer)
+RETURNS jsonb[] LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    FOR n IN 1 .. cardinality(p_finish) LOOP
+        CONTINUE WHEN p_next[n] IS NULL OR p_problems[n] IS NOT NULL;
+        p_problems[n] := @schema@.commit_problem('invalid', CASE
+            WHEN p_finish[n] IS DISTINCT FROM 'succeeded' THEN 'only a run that succeeds can continue'
+            WHEN @schema@.as_uuid(p_next[n] ->> 'run_id') IS NULL OR jsonb_typeof(p_next[n] -> 'input') IS DISTINCT FROM 'object'
+                THEN 'the next run needs an ID, and an object as its input'
+            WHEN pg_column_size(p_next[n] -> 'input') > p_max_bytes THEN 'the input is larger than ' || p_max_bytes || ' bytes' END);
+    END LOOP;
+    RETURN p_problems;
+END $$;
+
+-- continue_runs: creates the next run of each item of p_ended that has one, and hands it everything that belongs to the task.
+-- Called before commit_endings(), which then finds no parent to notify and no concurrency slot to free.
+-- close_mailboxes() then passes on the signals that name the old run.
+CREATE OR REPLACE FUNCTION @schema@.continue_runs(t timestamptz, p_ended integer[], p_run_ids uuid[], p_next jsonb[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    n      integer;
+    v_next uuid;
+    r      @schema@.agent_runs;
+    d      record;
+BEGIN
+    FOREACH n IN ARRAY p_ended LOOP
+        CONTINUE WHEN p_next[n] IS NULL;
+        v_next := p_next[n] ->> 'run_id';
+        UPDATE @schema@.agent_runs x SET continued_as = v_next WHERE x.run_id = p_run_ids[n] RETURNING * INTO r;
+        SELECT x.labels, x.traceparent, x.tracestate INTO d FROM @schema@.run_data x WHERE x.run_id = r.run_id;
+        PERFORM @schema@.create_runs(t, ARRAY[v_next], ARRAY[r.tenant_id], ARRAY[r.task_id], ARRAY[r.handler], ARRAY[r.priority],
+            ARRAY[r.max_attempts], ARRAY[r.deadline], NULL, NULL, NULL, NULL, ARRAY[p_next[n] -> 'input'], ARRAY[d.labels],
+            ARRAY[d.traceparent], ARRAY[d.tracestate], ARRAY[jsonb_build_object('continued_from', r.run_id)]);
+        IF p_next[n] ? 'checkpoint' THEN
+            UPDATE @schema@.agent_runs x SET checkpoint = p_next[n] -> 'checkpoint' WHERE x.run_id = v_next;
+        END IF;
+        INSERT INTO @schema@.run_links (run_id, continued_from, origin_run_id, origin_at, link)
+        SELECT v_next, r.run_id, coalesce(k.origin_run_id, f.run_id), coalesce(k.origin_at, f.created_at), coalesce(k.link, 1) + 1
+        FROM @schema@.agent_runs f LEFT JOIN @schema@.run_links k ON k.run_id = f.run_id WHERE f.run_id = r.first_run_id;
+
+        UPDATE @schema@.keyed_runs k SET run_id = v_next WHERE k.run_id = r.run_id;
+        -- An operation that has, or is about to get, the result of an earlier run of this link stays with that run.
+        UPDATE @schema@.child_runs c SET run_id = v_next
+        WHERE c.run_id = ANY (ARRAY(SELECT @schema@.chain_of(r.first_run_id)))
+          AND (c.run_id = r.run_id
+               OR (SELECT o.status = 'failed_final' FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id));
+    END LOOP;
+END $$;
+
+-- note_large_history: records that a locked run's history has passed half of its limit. True only the first time.
+CREATE OR REPLACE FUNCTION @schema@.note_large_history(t timestamptz, p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    UPDATE @schema@.run_data d SET history_warned_at = t WHERE d.run_id = p_run_id AND d.history_warned_at IS NULL;
+    RETURN FOUND;
+END $$;
