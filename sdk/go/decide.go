@@ -218,9 +218,6 @@ func (r *run) commit(decision *wire.Decision) {
 		r.send("save", save)
 		return
 	}
-	if !decision.Keep {
-		batch.Consume = nil // the default consumes leftover signals, which must not reach the task's next run
-	}
 	decision.Batch = batch
 	r.decide(decision)
 }
@@ -310,7 +307,7 @@ func (r *run) diverge(entry *wire.Entry, problem string, cause *Failure) {
 	}
 	r.journal.discard()
 	r.divergence = jsonvalue.Must(failure)
-	r.ending = &wire.Decision{Decision: "fail", Failure: r.divergence, Retry: true}
+	r.ending = &wire.Decision{Decision: "fail", Failure: r.divergence, Retry: true, Batch: wire.Batch{Consume: []string{}}}
 	r.cancelSteps()
 }
 

@@ -147,17 +147,25 @@ func (r *run) due(wait *node) (when order, signal int, known bool) {
 	return order{at: wait.until * 1000, timer: 1}, -1, wait.until != 0
 }
 
+// awaitsUnseenSignal reports whether the pod has yet to show a signal that may precede every other signal and timer.
+func (r *run) awaitsUnseenSignal() bool {
+	return slices.ContainsFunc(r.more, func(name string) bool {
+		return !slices.ContainsFunc(r.signals, func(s wire.Signal) bool { return s.Name == name }) &&
+			slices.ContainsFunc(r.waits, func(wait *node) bool { return wait.signal == name && wait.awaited() })
+	})
+}
+
 // completeOne records and gives the earliest new result. It returns false if there is none.
 func (r *run) completeOne() bool {
 	for len(r.finished) > 0 && r.finished[0].action.done {
 		r.finished = r.finished[1:]
 	}
 	r.waits = slices.DeleteFunc(r.waits, func(n *node) bool { return n.done || n.suspended })
-	timersMayFire := r.timersMayFire()
+	timersMayFire, unseen := r.timersMayFire(), r.awaitsUnseenSignal()
 	first, firstSignal := result{}, -1
 	for _, wait := range r.waits {
 		when, signal, known := r.due(wait)
-		available := known && wait.awaited() && (signal >= 0 || timersMayFire && when.at <= r.asOf)
+		available := known && !unseen && wait.awaited() && (signal >= 0 || timersMayFire && when.at <= r.asOf)
 		if available && (first.action == nil || when.compare(first.order) < 0) {
 			first, firstSignal = result{order: when, action: wait}, signal
 		}

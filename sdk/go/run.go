@@ -62,6 +62,7 @@ type run struct {
 	// Results.
 	operations map[string]wire.Operation
 	signals    []wire.Signal
+	more       []string // names of which the pod has signals beyond the list
 	consumed   map[string]bool
 	finished   []result // in order
 	sequence   int
@@ -197,6 +198,12 @@ func (r *run) merge(news *wire.News) {
 	}
 	if news.Signals != nil {
 		r.signals = slices.DeleteFunc(slices.Clone(news.Signals), func(s wire.Signal) bool { return r.consumed[s.ID] })
+		r.more = nil
+		for _, signal := range news.Signals {
+			if signal.More {
+				r.more = append(r.more, signal.Name)
+			}
+		}
 	}
 	for _, operation := range news.Operations {
 		if !r.operations[operation.StepID].Settled() {

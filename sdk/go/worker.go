@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -25,6 +26,7 @@ import (
 const (
 	protocol          = 3
 	inputFD, outputFD = 3, 4
+	signalWindow      = 100 // how many signals of one name the pod shows at a time
 	maxKeptRuns       = 1000
 	maxQueuedBytes    = 1 << 20
 	maxKeptTime       = 10 * time.Minute
@@ -92,7 +94,8 @@ func (a *App) serve(input io.Reader, output io.Writer, build string) error {
 
 	tasks, tools := map[string]wire.Options{}, map[string]wire.Options{}
 	for name, task := range a.tasks {
-		tasks[name] = task.options
+		tasks[name] = wire.Options{"signal_window": signalWindow}
+		maps.Copy(tasks[name], task.options)
 	}
 	for name, tool := range a.tools {
 		tools[name] = tool.options

@@ -81,6 +81,12 @@ def test_a_task_that_continues_as_new_keeps_its_signals_and_has_one_result(clust
     assert (first.continued_as, second.continued_as) == (second.run_id, case.events("run.succeeded")[0].run_id)
 
 
+def test_more_signals_than_the_pod_shows_at_once_keep_their_order(cluster):
+    """Neither a later signal nor an expired sleep may overtake the items that the function has not been shown."""
+    cases = [fill(Case(cluster, "basket", how=how, length=1000), 250) for how in ("checkout", "sleep")]
+    assert [case.result() for case in cases] == [list(range(250))] * 2
+
+
 def test_replay_restores_values_and_order_and_repeats_nothing(cluster):
     text = "é\u2028😀\n"
     case, concurrent = Case(cluster, "replay", text=text), Case(cluster, "interleaved")

@@ -63,6 +63,28 @@ def test_a_retried_parent_retries_only_the_last_link_of_its_child():
     assert (run.status, inputs) == ("succeeded", [1, 2, 2])
 
 
+def test_signals_wait_for_the_retry_of_a_failed_link():
+    own, broken = holdfast.App(), [True]
+
+    @own.task
+    async def task(ctx, input):
+        if not input:
+            await ctx.signal("go")
+            ctx.continue_as_new({"second": True})
+        if broken:
+            raise holdfast.Fail("broken")
+        return [await ctx.signal("item"), await ctx.signal("item")]
+
+    run = Runner(own).start(task)
+    run.signal("item", "before")
+    run.signal("go")
+    assert run.status == "failed"
+    run.signal("item", "after")
+    broken.clear()
+    run.retry()
+    assert run.result() == ["before", "after"]
+
+
 async def swallowed(ctx):
     with contextlib.suppress(BaseException):
         ctx.continue_as_new()

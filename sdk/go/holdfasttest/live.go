@@ -26,10 +26,7 @@ func (t *task) State() json.RawMessage { return t.state }
 // Request sends a signal and skips time until the task replies. The error is [ErrNoReply] or [ErrBlocked].
 func (t *task) Request(name string, payload any) (json.RawMessage, error) {
 	signal := t.runner.signal(must(name, names.Identifier("signal name", name)), payload)
-	if t.status == running {
-		t.signals = append(t.signals, signal)
-	}
-	t.runner.settle()
+	t.send(signal)
 	t.runner.renewLookups()
 	for {
 		for _, row := range slices.Concat(t.earlier.journal, t.journal) {

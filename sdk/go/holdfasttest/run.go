@@ -89,8 +89,7 @@ func (t *task) Call(name string) *Call { return t.named[names.Operation(name)] }
 
 // Signal sends a signal, as a client would.
 func (t *task) Signal(name string, payload any) {
-	t.signals = append(t.signals, t.runner.signal(must(name, names.Identifier("signal name", name)), payload))
-	t.runner.settle()
+	t.send(t.runner.signal(must(name, names.Identifier("signal name", name)), payload))
 }
 
 // Resolve decides that a call with an unknown outcome succeeded, as an operator would.

@@ -68,11 +68,21 @@ func (t *task) begin() {
 	t.awaitedCalls, t.awaitedSignals, t.listen = nil, nil, nil
 }
 
+func (t *task) send(signal wire.Signal) {
+	if t.status == running || t.status == "failed" {
+		t.signals = append(t.signals, signal)
+	}
+	t.runner.settle()
+}
+
 func (t *task) end(status string, outcome json.RawMessage) {
 	if t.status != running {
 		return
 	}
-	t.status, t.outcome, t.signals = status, jsonvalue.Ordered(outcome), nil
+	t.status, t.outcome = status, jsonvalue.Ordered(outcome)
+	if status == "succeeded" { // otherwise they wait for a retry
+		t.signals = nil
+	}
 	for _, call := range t.calls {
 		if call.Status == "prepared" {
 			if call.Status = "cancelled"; call.Approval != "" {

@@ -69,6 +69,8 @@ export interface Signal {
   name: string;
   payload: unknown;
   at: string;
+  /** The pod has later signals of this name. */
+  more?: boolean;
 }
 
 export interface News {

@@ -75,7 +75,7 @@ const earliest = (times: number[]) => times.reduce((a, b) => Math.min(a, b), Inf
 
 /** Returns the decision for a run that this code cannot replay. Another pod may have the right code. */
 function divergenceDecision(failure: Divergence): Decision {
-  return { decision: "fail", failure, retry: true };
+  return { decision: "fail", failure, retry: true, consume: [] };
 }
 
 /** One execution of a task function. It outlives a lease if the worker keeps it. */
@@ -119,6 +119,8 @@ export class Run {
   private readonly events: EventWaits;
   private readonly names = new Map<string, number>();
   private signals: Signal[] = [];
+  /** Names of which the pod has signals beyond the list. */
+  private more: string[] = [];
   private readonly consumed = new Set<string>();
   /** Unfinished calls and children. */
   private readonly calls = new Set<Action>();
@@ -201,7 +203,10 @@ export class Run {
       this.received = performance.now();
     }
     if (this.timerMs * 1000 <= this.asOf) this.timerMs = Infinity;
-    if (news.signals !== undefined) this.signals = (news.signals ?? []).filter((s) => !this.consumed.has(s.signal_id));
+    if (news.signals !== undefined) {
+      this.signals = (news.signals ?? []).filter((s) => !this.consumed.has(s.signal_id));
+      this.more = (news.signals ?? []).filter((s) => s.more).map((s) => s.name);
+    }
     for (const operation of news.operations ?? []) {
       if (this.callResult(operation.step_id)) continue;
       this.operations.set(operation.step_id, operation);
@@ -663,13 +668,19 @@ export class Run {
     return true;
   }
 
+  /** Returns whether the pod has yet to show a signal that may precede every other signal and timer. */
+  private awaitsUnseenSignal(): boolean {
+    const unseen = this.more.filter((name) => !this.signals.some((signal) => signal.name === name));
+    return unseen.some((name) => [...this.waits].some((action) => action.signal === name && this.isAwaited(action)));
+  }
+
   protected completeOne(): boolean {
     if (!this.sorted) this.finished.sort((a, b) => compare(b.order, a.order));
     this.sorted = true;
     while (this.finished.at(-1)?.action.done) this.finished.pop();
     let first: Due | undefined;
     const asOf = this.events.timersMayFire(this.asOf) ? this.asOf : 0;
-    for (const action of this.waits) {
+    for (const action of this.awaitsUnseenSignal() ? [] : this.waits) {
       const due = this.isAwaited(action) ? this.due(action) : undefined;
       if (due && (due.signal || due.order[0] <= asOf) && (!first || compare(due.order, first.order) < 0))
         first = due;
@@ -970,8 +981,6 @@ export class Run {
         batch.intents ? { decision: "plan", wait: "none", ...batch } : { decision: "continue", ...batch },
       );
     }
-    // The default consumes leftover signals, which must not reach the task's next run.
-    if (!decision.keep) delete batch.consume;
     this.decide({ ...decision, ...batch });
   }
 

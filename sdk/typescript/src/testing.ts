@@ -206,6 +206,7 @@ export class TestRun<Out = unknown> {
   }
 
   private async send(name: string, payload: unknown, signalId: string): Promise<void> {
+    if (this.status === "succeeded" || this.status === "cancelled") return;
     this.signals.push({
       signal_id: signalId,
       name,
@@ -305,7 +306,7 @@ export class TestRun<Out = unknown> {
     if (this.status !== "running") return;
     this.status = status;
     this.outcome = inStoredOrder(outcome);
-    this.signals = [];
+    if (status === "succeeded") this.signals = []; // otherwise they wait for a retry
     for (const call of this.calls.values()) {
       if (call.approval === "pending") call.approval = "withdrawn";
       if (call.status === "prepared") call.status = "cancelled";

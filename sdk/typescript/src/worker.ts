@@ -16,6 +16,8 @@ import { scope } from "./scope.js";
 import { answer, TOOL_VERBS } from "./tools.js";
 
 const PROTOCOL = 3;
+/** How many signals of one name the pod shows at a time. */
+const SIGNAL_WINDOW = 100;
 const INPUT_FD = 3;
 const OUTPUT_FD = 4;
 const KEPT_RUNS = 1000;
@@ -48,9 +50,9 @@ class Worker {
   ) {}
 
   hello(): void {
-    const declare = (items: Map<string, Task | Tool>) =>
-      Object.fromEntries([...items.keys()].sort().map((name) => [name, items.get(name)?.options]));
-    this.send("0", "hello", { protocol: PROTOCOL, build: buildId(this.app), tasks: declare(this.app.tasks), tools: declare(this.app.tools) });
+    const declare = (items: Map<string, Task | Tool>, common = {}) =>
+      Object.fromEntries([...items.keys()].sort().map((name) => [name, { ...common, ...items.get(name)?.options }]));
+    this.send("0", "hello", { protocol: PROTOCOL, build: buildId(this.app), tasks: declare(this.app.tasks, { signal_window: SIGNAL_WINDOW }), tools: declare(this.app.tools) });
   }
 
   receive(line: string): void {

@@ -57,6 +57,7 @@ type Signal struct {
 	Name    string          `json:"name"`
 	Payload json.RawMessage `json:"payload"`
 	At      time.Time       `json:"at"`
+	More    bool            `json:"more,omitempty"` // the pod has later signals of this name
 }
 
 // Row holds the journal entries of one commit.

@@ -54,7 +54,7 @@ def _microseconds(text: str) -> int:
 
 def _divergence(failure: Object) -> Object:
     """Return the decision for a run that this code cannot replay. Another pod may have the right code."""
-    return {"decision": "fail", "failure": failure, "retry": True}
+    return {"decision": "fail", "failure": failure, "retry": True, "consume": []}
 
 
 class Handle(Generic[T_co]):
@@ -108,6 +108,7 @@ class Run:
         self._names: Counter[str] = Counter()
         self._operations: dict[str, Object] = {}
         self._signals: list[Object] = []
+        self._more: set[str] = set()  # names of which the pod has signals beyond the list
         self._consumed: set[str] = set()
         self._calls: dict[str, Action] = {}  # unfinished calls and children
         self._unregistered: dict[str, Action] = {}
@@ -160,6 +161,7 @@ class Run:
             self._timer_ms = None
         if "signals" in news:
             self._signals = [s for s in news["signals"] or () if s["signal_id"] not in self._consumed]
+            self._more = {s["name"] for s in news["signals"] or () if s.get("more")}
         for operation in news.get("operations") or ():
             name = operation["step_id"]
             if self._status(name) not in _SETTLED:
@@ -591,12 +593,17 @@ class Run:
                 break
         return None if deadline is None else ((deadline, True, 0), None)
 
+    def _awaits_unseen_signal(self) -> bool:
+        """Return whether the pod has yet to show a signal that may precede every other signal and timer."""
+        unseen = self._more and self._more - {signal["name"] for signal in self._signals}
+        return bool(unseen) and any(action.waiters and action.signal in unseen for action in self._waits.values())
+
     def _complete_one(self) -> bool:
         while self._finished and self._finished[0][1].done:
             heapq.heappop(self._finished)
         first: tuple[Order, Action, Object | None] | None = None
         as_of = self._as_of if self._events.timers_may_fire(self._waits.values(), self._as_of) else 0
-        for action in self._waits.values():
+        for action in () if self._awaits_unseen_signal() else self._waits.values():
             due = self._due(action) if action.waiters else None
             if due and (due[1] or due[0][0] <= as_of) and (first is None or due[0] < first[0]):
                 first = due[0], action, due[1]
@@ -825,8 +832,6 @@ class Run:
             kind = {"decision": "plan", "wait": "none"} if "intents" in batch else {"decision": "continue"}
             self._send("save", kind | batch)
             return
-        if not decision.get("keep"):
-            del batch["consume"]  # the default consumes leftover signals, which must not reach the task's next run
         self._decide(decision | batch)
 
     def _decide(self, decision: Object) -> None:

@@ -21,6 +21,7 @@ from .hooks import around_task
 
 PROTOCOL = 3
 INPUT_FD, OUTPUT_FD = 3, 4
+_SIGNAL_WINDOW = 100  # how many signals of one name the pod shows at a time
 _KEPT_RUNS = 1000
 _KEPT_SECONDS = 600
 _MAX_LINE_BYTES = 1 << 30
@@ -51,7 +52,7 @@ class Worker:
 
     def hello(self) -> None:
         self._app.hooks.finish_registration()
-        tasks = {name: task.options for name, task in sorted(self._app.tasks.items())}
+        tasks = {name: {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(self._app.tasks.items())}
         tools = {name: _result_schema.option(t.function) | t.options for name, t in sorted(self._app.tools.items())}
         self._send(0, "hello", {"protocol": PROTOCOL, "build": build_id(self._app), "tasks": tasks, "tools": tools})
 

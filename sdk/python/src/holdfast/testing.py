@@ -173,6 +173,8 @@ class Run(Generic[Out]):
                 raise Blocked(f'{self.task_id} waits without having replied to "{name}"')
 
     def _signal(self, name: str, payload: object, signal_id: str) -> None:
+        if self.status in ("succeeded", "cancelled"):
+            return
         self._signals.append(
             {
                 "signal_id": signal_id,
@@ -258,7 +260,9 @@ class Run(Generic[Out]):
     def _end(self, status: str, outcome: Any) -> None:
         if self.status != "running":
             return
-        self.status, self._outcome, self._signals = status, stored(outcome), []
+        self.status, self._outcome = status, stored(outcome)
+        if status == "succeeded":  # otherwise they wait for a retry
+            self._signals = []
         for call in self.calls.values():
             if call.status == "prepared":
                 call.status, call.approval = "cancelled", call.approval and "withdrawn"

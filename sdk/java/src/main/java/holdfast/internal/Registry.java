@@ -18,6 +18,7 @@ import java.util.regex.Pattern;
 /** What an App has registered. */
 public final class Registry {
     private static final Pattern NAME = Pattern.compile("[A-Za-z0-9_-]{1,40}");
+    private static final int SIGNAL_WINDOW = 100; // how many signals of one name the pod shows at a time
 
     public final Map<String, TaskEntry<?, ?>> tasks = new TreeMap<>();
     public final Map<String, ToolEntry<?, ?>> tools = new TreeMap<>();
@@ -111,7 +112,9 @@ public final class Registry {
         ObjectNode hello = Json.object("protocol", Transport.PROTOCOL, "build", BuildId.of(this));
         ObjectNode taskOptions = hello.putObject("tasks");
         ObjectNode toolOptions = hello.putObject("tools");
-        tasks.forEach((name, entry) -> taskOptions.set(name, Json.node(entry.task.options())));
+        tasks.forEach((name, entry) -> taskOptions.set(
+                name,
+                Json.object("signal_window", SIGNAL_WINDOW).setAll((ObjectNode) Json.node(entry.task.options()))));
         tools.forEach((name, entry) -> toolOptions.set(
                 name,
                 Json.object("result_schema", ResultSchema.of(entry.tool.outputType()))

@@ -53,6 +53,7 @@ final class Replay {
     private final Set<String> patched = new HashSet<>();
     private final Queue<Result> finished = new PriorityQueue<>(Comparator.comparing(Result::order));
     private final List<JsonNode> signals = new ArrayList<>();
+    private final Set<String> more = new HashSet<>(); // names of which the pod has signals beyond the list
     private List<Action<?>> unawaitedSteps = List.of();
     private int firstNew = Integer.MAX_VALUE; // the index of the first start that was not in the journal
     private long sequence;
@@ -95,6 +96,11 @@ final class Replay {
                     .valueStream()
                     .filter(signal -> !consumed.contains(signal.get("signal_id").asText()))
                     .forEach(signals::add);
+            more.clear();
+            news.get("signals")
+                    .valueStream()
+                    .filter(signal -> signal.path("more").asBoolean())
+                    .forEach(signal -> more.add(signal.get("name").asText()));
         }
         for (JsonNode operation : news.path("operations")) {
             String name = operation.get("step_id").asText();
@@ -399,14 +405,23 @@ final class Replay {
                 : new Result(new Pending.Order(wait.until * 1000, true, 0), wait, Json.object("error", error), null);
     }
 
+    /** Returns whether the pod has yet to show a signal that may precede every other signal and timer. */
+    private boolean awaitsUnseenSignal() {
+        return waits.values().stream()
+                .filter(wait -> !wait.waiters.isEmpty() && more.contains(wait.signal))
+                .anyMatch(wait -> signals.stream()
+                        .noneMatch(signal -> signal.get("name").asText().equals(wait.signal)));
+    }
+
     private boolean completeOne() {
         while (!finished.isEmpty() && finished.peek().action.done) {
             finished.remove();
         }
         long asOf = run.events.timersMayFire(run.asOf) ? run.asOf : Long.MIN_VALUE;
+        boolean unseen = awaitsUnseenSignal();
         Result first = null;
         for (Action<?> wait : waits.values()) {
-            Result due = wait.waiters.isEmpty() ? null : due(wait);
+            Result due = unseen || wait.waiters.isEmpty() ? null : due(wait);
             if (due != null
                     && (due.signal != null || due.order.micros() <= asOf)
                     && (first == null || due.order.compareTo(first.order) < 0)) {
@@ -585,7 +600,7 @@ final class Replay {
         }
         divergence = Json.object("reason", "replay_diverged", "step", name, "detail", detail, "cause", cause);
         journal.unsaved.clear();
-        end(Json.object("decision", "fail", "failure", divergence, "retry", true));
+        end(Json.object("decision", "fail", "failure", divergence, "retry", true, "consume", List.of()));
         return new Stopped();
     }
 

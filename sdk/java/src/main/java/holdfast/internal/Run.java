@@ -496,9 +496,6 @@ public final class Run {
             send("save", batch);
             return;
         }
-        if (!decision.has("keep")) {
-            batch.remove("consume"); // the default consumes leftover signals, which must not reach the task's next run
-        }
         decide(batch.setAll(decision));
     }
 

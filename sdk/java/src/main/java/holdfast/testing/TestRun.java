@@ -196,7 +196,7 @@ public final class TestRun<O> {
     }
 
     private void send(JsonNode signal) {
-        if (isRunning()) {
+        if (isRunning() || status.equals("failed")) {
             signals.add(signal);
             runner.settle();
         }
@@ -364,7 +364,9 @@ public final class TestRun<O> {
         }
         status = newStatus;
         outcome = Json.stored(result);
-        signals.clear();
+        if (status.equals("succeeded")) { // otherwise they wait for a retry
+            signals.clear();
+        }
         for (Call call : calls.values()) {
             if (call.status.equals("prepared")) {
                 call.cancel();
