@@ -91,8 +91,6 @@ struct fence_signal_item *sealed_signal(const struct seal *seal,
     return made;
 }
 
-/* The digest of a commit's content was made of the plain one: it is the same when the write is
- * repeated, and sealed anew. */
 static struct span sealed_successor(const struct seal *seal, const struct fence_successor *next,
                                     struct arena *arena)
 {
@@ -109,6 +107,8 @@ static struct span sealed_successor(const struct seal *seal, const struct fence_
     return json_build(b, o);
 }
 
+/* The digest of a commit's content was made of the plain one: it is the same when the write is
+ * repeated, and sealed anew. */
 struct fence_commit_batch sealed_commit(const struct seal *seal,
                                         const struct fence_commit_batch *batch, struct arena *arena)
 {

@@ -16,7 +16,7 @@ func (r *run) abandon(a *attempt) {
 
 // lingers reports whether an abandoned attempt, or the function of a run that has not succeeded, is still executing.
 func (r *run) lingers() bool {
-	succeeded := r.ending != nil && r.ending.Decision == "succeed"
+	succeeded := r.ending != nil && (r.ending.Decision == "succeed" || r.ending.Decision == "continue_as_new")
 	return len(r.steps.lingering) > 0 || r.closed && !succeeded && len(r.branches) > 0
 }
 

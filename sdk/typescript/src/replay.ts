@@ -459,7 +459,8 @@ export class Run {
     } catch (error) {
       if (!this.closed && !this.ending) this.fail(error);
     }
-    this.steps.cancel(this.ending?.decision !== "succeed"); // a success does not wait for steps that it no longer needs
+    // A success does not wait for steps that it no longer needs.
+    this.steps.cancel(this.ending?.decision !== "succeed" && this.ending?.decision !== "continue_as_new");
     this.touch();
   }
 

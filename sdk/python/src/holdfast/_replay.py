@@ -390,7 +390,7 @@ class Run:
                 self._ending = self._ending or {"decision": "continue_as_new", "input": self.next_input}
             self._ending = self._ending or {"decision": "succeed", "output": output}
         # A success does not wait for the steps that it no longer needs.
-        self._steps.cancel(linger=not self._ending or self._ending["decision"] != "succeed")
+        self._steps.cancel(linger=not self._ending or self._ending["decision"] not in ("succeed", "continue_as_new"))
         self.activity.touch()
 
     def _skipped(self) -> Object | None:

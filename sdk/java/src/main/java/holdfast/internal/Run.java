@@ -211,7 +211,7 @@ public final class Run {
     }
 
     boolean succeeded() {
-        return replay.ending != null && replay.ending.has("output");
+        return replay.ending != null && (replay.ending.has("output") || replay.ending.has("input"));
     }
 
     /** Returns whether an interrupted attempt, or the function of a run that has not succeeded, is still executing. */
