@@ -231,6 +231,7 @@ struct ledger_event {
     struct span tenant_id, task_id;
     struct uuid_opt run_id;
     struct span type;
+    struct span handler; // of the run, for the events run.*
     int64_t epoch, revision, timeline;
     struct db_time at;
     struct json_span body;

@@ -133,6 +133,7 @@ struct broker_message relay_message_of(struct relay_lane *lane, const struct sha
         .has_run = !row->run_id.is_null,
         .run_id = row->run_id.v,
         .type = row->type,
+        .handler = row->handler,
         .epoch = row->epoch,
         .revision = row->revision,
         .timeline = row->timeline,

@@ -174,6 +174,8 @@ void result_encode(const struct result_event *event, const struct result_options
         add_number(&r, "epoch", event->epoch, arena);
         add_number(&r, "revision", event->revision, arena);
     }
+    if (event->handler.n > 0)
+        add(&r, "handler", arena_dup(arena, event->handler));
     if (event->traceparent.n > 0) {
         add(&r, "traceparent", arena_dup(arena, event->traceparent));
         if (event->tracestate.n > 0)

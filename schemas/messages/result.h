@@ -27,6 +27,7 @@ struct result_event {
     int64_t at_us; /* Unix time */
     struct span
         body; /* JSON object: the type's own member; of a step's own event: what the step gave */
+    struct span handler; /* only a header; may be absent */
     struct span traceparent;
     struct span tracestate;
 };

@@ -3,10 +3,12 @@
 import contextlib
 import json
 import signal
+import subprocess
 import time
 
 import pytest
 
+import holdfast
 from tests.lib.schema_registry import Registry
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import APPS, PATIENCE, Cluster, python_worker, run
@@ -32,6 +34,25 @@ def cluster(build, postgres, kafka, tmp_path_factory, python_site, registry):
     made.start().await_events("pod.running", PATIENCE)
     yield made
     made.finish()
+
+
+def test_a_duplicate_for_another_handler_is_refused(cluster):
+    assert cluster.client.submit("nap", {"until": 1}, task_id="taken").result(PATIENCE) == "timeout"
+    refusal = 'already exists with handler "nap", not "race"'
+    with pytest.raises(holdfast.TaskFailed, match=f"rejected.*{refusal}"):
+        cluster.client.submit("race", task_id="taken").result(PATIENCE)
+    done = subprocess.run(
+        cluster.command("submit", "--handler", "race", "--task", "taken", "--dedup", "task_id", "--wait"),
+        capture_output=True,
+        text=True,
+    )
+    assert (done.returncode, refusal in done.stderr) == (1, True), done
+    wait_until(
+        lambda: "already exists with handler" in run(*cluster.command("dlq", "list", "--json")),
+        PATIENCE,
+        "the dead letter",
+    )
+    assert cluster.client.task("taken").result(PATIENCE) == "timeout"
 
 
 def test_only_what_kafka_had_in_time_wins(cluster, registry):

@@ -72,8 +72,9 @@ ALTER TABLE @schema@.agent_runs ADD COLUMN open_waits jsonb, ADD COLUMN held_rev
 ALTER TABLE @schema@.signals ADD COLUMN sent_at timestamptz, ADD COLUMN sent_via text;
 ALTER TABLE @schema@.keyed_events ADD COLUMN sent_at timestamptz;
 
--- It gains a parameter.
+-- These gain a parameter or a column.
 DROP FUNCTION IF EXISTS @iface@.commit_step;
+DROP FUNCTION IF EXISTS @iface@.events_read(integer[], text, bigint[], bigint[], integer[], bigint, boolean);
 
 -- Of a task's latest run, so that another handler cannot pass as its duplicate. NULL in older rows.
 ALTER TABLE @schema@.purged_runs ADD COLUMN handler text;

@@ -26,8 +26,10 @@ type wait struct {
 	requestID string
 	// replaces says that the task may have other runs. The record was sent twice, and the duplicate's event names its run.
 	replaces bool
-	giveUp   error   // the outcome if the search finds nothing
-	next     offsets // a missing partition is read from its beginning
+	// handler is that of a submission. Runs of other handlers are not its own, and may end before it is rejected.
+	handler string
+	giveUp  error   // the outcome if the search finds nothing
+	next    offsets // a missing partition is read from its beginning
 
 	tenantID   string
 	runID      string // that holdfast named when it reported the request as a duplicate
@@ -68,6 +70,16 @@ type remembered struct {
 	offset    int64
 	key       string
 	value     []byte
+	handler   string // the header of that name, which the events of a run have
+}
+
+func handlerOf(record *kgo.Record) string {
+	for _, header := range record.Headers {
+		if header.Key == "handler" {
+			return string(header.Value)
+		}
+	}
+	return ""
 }
 
 func (rs *readers) follow(ctx context.Context, w *wait) (*Event, error) {
@@ -241,7 +253,7 @@ func (rs *readers) take(r *reader, fetches kgo.Fetches) bool {
 			r.cursor[p] = record.Offset + 1
 			r.behind[p] = r.cursor[p] < fetched.LastStableOffset
 			if !record.Attrs.IsControl() {
-				r.remember(remembered{p, record.Offset, string(record.Key), slices.Clone(record.Value)})
+				r.remember(remembered{p, record.Offset, string(record.Key), slices.Clone(record.Value), handlerOf(record)})
 			}
 		}
 		if r.cursor[p] >= r.ends[p] {
@@ -309,6 +321,7 @@ func (w *wait) see(record remembered) {
 		if w.requestID != "" && (request.ID == w.requestID || request.ID == "" && len(w.seen) == 0) {
 			w.settle(event, nil)
 		}
+	case w.handler != "" && record.handler != "" && record.handler != w.handler:
 	case event.ofRun():
 		if !slices.Contains(w.partitions, record.partition) {
 			w.partitions = append(w.partitions, record.partition)

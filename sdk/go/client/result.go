@@ -32,12 +32,13 @@ type Submission[Out any] struct {
 	start     offsets
 	requestID string
 	replaces  bool
+	handler   string
 }
 
 // Result waits for the task's output until ctx ends, also through an outage of Kafka. It may be called again.
 // A task that failed, was cancelled or was rejected gives a [*holdfast.TaskError].
 func (s *Submission[Out]) Result(ctx context.Context) (Out, error) {
-	return result[Out](ctx, s.client, &wait{taskID: s.TaskID, requestID: s.requestID, replaces: s.replaces, next: maps.Clone(s.start)})
+	return result[Out](ctx, s.client, &wait{taskID: s.TaskID, requestID: s.requestID, replaces: s.replaces, handler: s.handler, next: maps.Clone(s.start)})
 }
 
 // Result is [Submission.Result] for a task that was submitted earlier.

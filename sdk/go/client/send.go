@@ -127,7 +127,7 @@ func sendAndFollow[Out any](ctx context.Context, c *Client, r record, maxAge tim
 	if err := names.ID("task ID", r.TaskID); err != nil {
 		return nil, err
 	}
-	s := &Submission[Out]{TaskID: r.TaskID, client: c, requestID: r.RequestID, replaces: r.OnActive != ""}
+	s := &Submission[Out]{TaskID: r.TaskID, client: c, requestID: r.RequestID, replaces: r.OnActive != "", handler: r.Handler}
 	err := c.request(ctx, func(ctx context.Context) (err error) {
 		s.start, err = c.topics.ends(ctx, maxAge)
 		return err

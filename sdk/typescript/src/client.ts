@@ -363,7 +363,8 @@ export class Client {
     const id = randomUUID();
     const record = this.record(checkTaskId(taskId), { ...fields, request_id: id });
     const request = await this.track(async () => {
-      const sent = { id, start: await this.reader.endOffsets(), replaces: fields.dedup === "none" };
+      const handler = typeof fields.handler === "string" ? fields.handler : undefined;
+      const sent = { id, start: await this.reader.endOffsets(), replaces: fields.dedup === "none", handler };
       await this.connection.send(record);
       if (sent.replaces) await this.connection.send(record);
       return sent;

@@ -16,6 +16,8 @@ export interface SentRequest {
   start: Offsets;
   /** The task may have other runs. The record was sent twice, and the duplicate's event names its own run. */
   replaces: boolean;
+  /** Of a submission. Runs of other handlers are not its own, and may end before it is rejected. */
+  handler?: string;
 }
 
 /** Settles with the event that ends the task's most recent run, or that rejects the request. */
@@ -118,6 +120,7 @@ export class Wait {
       const id = event.failure.request_id;
       if (request && (id ? id === request.id : !this.events.size)) this.resolve(event);
     } else if (event.type.startsWith("run.")) {
+      if (request?.handler && message.handler && message.handler !== request.handler) return;
       this.partitions.add(partition);
       this.events.set(request?.replaces ? event.run_id : partition, event);
     }

@@ -7,6 +7,7 @@ const result = async (submission) => (await submission).result({ timeout: "120s"
 
 assert.equal(await result(client.submit("square", { n: 3 }, { taskId: "once" })), 9);
 assert.equal(await result(client.submit("square", { n: 4 }, { taskId: "once" })), 9);
+await assert.rejects(result(client.submit("replay", {}, { taskId: "once" })), /already exists with handler/);
 assert.equal(await result(client.task("once")), 9);
 await assert.rejects(result(client.submit("square", {}, { priority: 5000 })), { status: "rejected" });
 await assert.rejects(result(client.retry("never-submitted")), { status: "rejected" });

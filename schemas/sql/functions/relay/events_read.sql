@@ -11,6 +11,7 @@
 -- Answer per shard, in the order asked: rows with outcome ok; none: nothing to publish; or a single row gate_closed or
 -- not_holder. item is the shard's ordinal in the call. Who is not the holder hears that, also while the gate is closed: it
 -- may be closed until the shards that he could take instead were compared with Kafka.
+-- handler: of the run, for the events run.*.
 -- lsn: what this server had flushed when the row was read: at or beyond its commit, and never lost by a crash.
 -- system_identifier, server_timeline, server_start: of the server that the row was read from.
 -- open_xid: every transaction before it that has written events had ended when the rows were read. next_xid: the one after the
@@ -27,7 +28,7 @@ CREATE OR REPLACE FUNCTION @iface@.events_read(p_shards integer[], p_owner text,
 RETURNS TABLE (item integer, outcome text, seq bigint, event_id uuid, tenant_id text, task_id text, run_id uuid,
                type text, epoch bigint, revision bigint, timeline bigint, at timestamptz, body jsonb, traceparent text,
                tracestate text, lsn text, system_identifier text, server_timeline bigint, server_start timestamptz,
-               open_xid bigint, next_xid bigint)
+               open_xid bigint, next_xid bigint, handler text)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
@@ -59,7 +60,7 @@ BEGIN
     RETURN QUERY
     SELECT n, CASE WHEN n = ANY (v_held) THEN 'gate_closed' ELSE 'not_holder' END, NULL::bigint, NULL::uuid, NULL::text, NULL::text,
            NULL::uuid, NULL::text, NULL::bigint, NULL::bigint, NULL::bigint, NULL::timestamptz, NULL::jsonb, NULL::text,
-           NULL::text, NULL::text, NULL::text, NULL::bigint, NULL::timestamptz, NULL::bigint, NULL::bigint
+           NULL::text, NULL::text, NULL::text, NULL::bigint, NULL::timestamptz, NULL::bigint, NULL::bigint, NULL::text
       FROM generate_series(1, cardinality(p_shards)) n WHERE NOT v_open OR n <> ALL (v_held);
     SELECT c.system_identifier::text INTO v_system FROM pg_control_system() c;
     -- An index scan per shard, which gives the order of the sequence.
@@ -67,7 +68,8 @@ BEGIN
     SELECT i.n::integer, 'ok', q.seq, q.event_id, q.tenant_id, q.task_id, q.run_id, q.type, q.epoch,
            q.revision, q.timeline, q.at, CASE WHEN NOT p_names_only THEN q.body END, q.traceparent, q.tracestate,
            (SELECT pg_current_wal_flush_lsn()::text), v_system, v_line, v_start,
-           v_writer, (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint)
+           v_writer, (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint),
+           CASE WHEN q.type LIKE 'run.%' THEN (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = q.run_id) END
       FROM unnest(p_shards, p_afters, p_limits) WITH ORDINALITY i (shard, after, most, n),
            LATERAL (SELECT * FROM @schema@.outbox_events e
                      WHERE e.shard = i.shard AND e.seq > coalesce(i.after, 0) AND e.at >= v_oldest

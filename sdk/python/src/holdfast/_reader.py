@@ -62,6 +62,8 @@ class Wait:
     future: Future[Event] = field(default_factory=Future)
     replaces: bool = False
     """The task may have other runs. The record was sent twice, and the duplicate's event names its own run."""
+    handler: str | None = None
+    """Of a submission. Runs of other handlers are not its own, and may end before it is rejected."""
     has_timeout: bool = False
     """The caller or the API will end the wait."""
     run_id: str | None = None
@@ -83,9 +85,13 @@ class Wait:
                 self.run_id = event.run_id
         elif self._is_refusal(event):
             settle(self.future, event)
-        elif event.type.startswith("run."):
+        elif event.type.startswith("run.") and not self._is_foreign(message):
             self.partitions.add(partition)
             self.seen[event.run_id if self.replaces else partition] = event
+
+    def _is_foreign(self, message: Message) -> bool:
+        handler = dict(message.headers() or ()).get("handler")
+        return bool(self.handler and handler and handler != self.handler.encode())
 
     def _is_refusal(self, event: Event) -> bool:
         if not isinstance(event, events.SubmissionRejected) or self.request_id is None:

@@ -100,6 +100,7 @@ class Submission(Generic[Out]):
     _request_id: str | None = field(default=None, repr=False)
     _function: Callable[..., Any] | None = field(default=None, repr=False)
     _replaces: bool = field(default=False, repr=False)
+    _handler: str | None = field(default=None, repr=False)
 
     def result(self, timeout: Duration | None = None) -> Out:
         """Wait for the output. Raises TaskFailed, TaskNotFound, ResultGone, or TimeoutError if the time is up."""
@@ -122,6 +123,7 @@ class Submission(Generic[Out]):
     def _watch(self, *, has_timeout: bool) -> Future[Event]:
         client, submitted = self._client, self._request_id is not None
         wait = Wait(client.tenant_id, self.task_id, self._request_id, dict(self._start), replaces=self._replaces)
+        wait.handler = self._handler
         connection = client._connection()
         wait.has_timeout = has_timeout or (submitted and connection.poller is not None)
         if submitted or connection.poller is None:
@@ -237,7 +239,7 @@ class Client:
         start = self._connection().end_offsets(_POSITION_SECONDS)
         for _ in range(2 if replaces else 1):  # see Wait.replaces
             self._send(dict(record))
-        return Submission(task_id, self, start, request_id, function, replaces)
+        return Submission(task_id, self, start, request_id, function, replaces, name)
 
     def task(self, task_id: str) -> Submission[Any]:
         """Refer to a task that was submitted earlier. Without the API, its result is searched for in Kafka."""

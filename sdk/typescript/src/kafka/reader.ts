@@ -23,6 +23,8 @@ export interface Message {
   offset: bigint;
   key: string;
   value: Buffer;
+  /** The header of that name, which the events of a run have. */
+  handler?: string;
 }
 
 export interface Read {
@@ -37,9 +39,10 @@ function take(partition: number, data: fetchV17.FetchResponsePartition, cursor: 
   const start = cursor.get(partition) ?? 0n;
   let next = start;
   for (const batch of data.records ?? []) {
-    for (const { offsetDelta, key, value } of batch.attributes & CONTROL_BATCH ? [] : batch.records) {
+    for (const { offsetDelta, key, value, headers } of batch.attributes & CONTROL_BATCH ? [] : batch.records) {
       const offset = batch.firstOffset + BigInt(offsetDelta);
-      if (offset >= start && value) messages.push({ partition, offset, key: String(key), value });
+      const handler = headers.find(([name]) => String(name) === "handler")?.[1]?.toString();
+      if (offset >= start && value) messages.push({ partition, offset, key: String(key), value, handler });
     }
     next = batch.firstOffset + BigInt(batch.lastOffsetDelta + 1);
   }

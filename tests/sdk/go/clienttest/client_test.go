@@ -93,6 +93,15 @@ func TestASecondSubmissionJoinsTheFirst(t *testing.T) {
 	equal(t, must(must(client.Submit(ctx, c, echo, value{N: 3}, opts)).Result(ctx)).N, int64(3))
 }
 
+func TestAnotherHandlerIsRejected(t *testing.T) {
+	ctx, c := connect(t, client.Config{})
+	first := must(client.Submit(ctx, c, await, none{}))
+	must(0, c.Signal(ctx, first.TaskID, "go", "yes"))
+	equal(t, must(first.Result(ctx)), "yes")
+	other := must(client.Submit(ctx, c, echo, value{}, client.SubmitOpts{TaskID: first.TaskID}))
+	equal(t, failure(other.Result(ctx)).Failure.Reason, "handler_mismatch")
+}
+
 func TestSignalsAndCancellation(t *testing.T) {
 	ctx, c := connect(t, client.Config{})
 	signalled, cancelled := must(client.Submit(ctx, c, await, none{})), must(client.Submit(ctx, c, await, none{}))

@@ -116,6 +116,12 @@ class ClientTest {
                 "cancelled",
                 assertThrows(TaskFailedException.class, () -> cancelled.result(PATIENCE))
                         .status());
+        Submission<String> other =
+                CLIENT.submit(Shop.MEND, new Shop.Key("k"), SubmitOptions.DEFAULT.taskId("cancelled"));
+        assertContains(
+                assertThrows(TaskFailedException.class, () -> other.result(PATIENCE))
+                        .getMessage(),
+                "already exists with handler");
         Submission<String> refused = ask("refused", "k", SubmitOptions.DEFAULT.labels(Map.of("k", "v".repeat(300))));
         assertEquals(
                 "rejected",

@@ -197,7 +197,8 @@ public final class Client implements AutoCloseable {
         for (int i = replaces ? 2 : 1; i > 0; i--) { // see Wait.replaces
             send(record.deepCopy());
         }
-        return new Submission<>(this, record.get("task_id").asText(), task.outputType(), position, requestId, replaces);
+        return new Submission<>(
+                this, record.get("task_id").asText(), task.outputType(), position, requestId, replaces, task.name());
     }
 
     private static ObjectNode start(Task<?, ?> task, Object input, Options<?> options) {
@@ -207,7 +208,7 @@ public final class Client implements AutoCloseable {
 
     /** Refers to a task that was submitted earlier. Without the API, its result is searched for in Kafka. */
     public <O> Submission<O> task(Task<?, O> task, String taskId) {
-        return new Submission<>(this, Names.id("task ID", taskId), task.outputType(), Map.of(), null, false);
+        return new Submission<>(this, Names.id("task ID", taskId), task.outputType(), Map.of(), null, false, null);
     }
 
     /** Sends a signal to the task's active run. */
@@ -334,7 +335,7 @@ public final class Client implements AutoCloseable {
         Map<TopicPartition, Long> position = kafka.endOffsets(Duration.ZERO);
         String requestId = UUID.randomUUID().toString();
         send(Json.object("type", "retry", "task_id", taskId, "fresh", fresh, "request_id", requestId));
-        return new Submission<>(this, taskId, task.outputType(), position, requestId, false);
+        return new Submission<>(this, taskId, task.outputType(), position, requestId, false, null);
     }
 
     private void send(ObjectNode record) {

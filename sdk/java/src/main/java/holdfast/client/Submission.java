@@ -21,6 +21,7 @@ public final class Submission<O> {
     private final Map<TopicPartition, Long> start; // the events that this request causes come later
     private final String requestId;
     private final boolean replaces;
+    private final String handler; // null unless the request is a submission
 
     Submission(
             Client client,
@@ -28,13 +29,15 @@ public final class Submission<O> {
             JavaType type,
             Map<TopicPartition, Long> start,
             String requestId,
-            boolean replaces) {
+            boolean replaces,
+            String handler) {
         this.client = client;
         this.taskId = taskId;
         this.type = type;
         this.start = start;
         this.requestId = requestId;
         this.replaces = replaces;
+        this.handler = handler;
     }
 
     public String taskId() {
@@ -91,7 +94,7 @@ public final class Submission<O> {
 
     private CompletableFuture<Event> watch(boolean hasTimeout) {
         boolean submitted = requestId != null;
-        var wait = new Wait(client.tenantId, taskId, requestId, start, replaces);
+        var wait = new Wait(client.tenantId, taskId, requestId, start, replaces, handler);
         wait.hasTimeout = hasTimeout || submitted && client.poller != null;
         if (submitted || client.poller == null) {
             client.reader.add(wait);

@@ -1,5 +1,7 @@
 package holdfast.client;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Comparator;
@@ -31,6 +33,8 @@ final class Wait {
     private final String tenantId;
     /** The task may have other runs. The record was sent twice, and the duplicate's event names its own run. */
     private final boolean replaces;
+    /** Of a submission, or null. Runs of other handlers are not its own, and may end before it is rejected. */
+    private final String handler;
     /** The last event by partition, or by run if the request replaces one. */
     private final Map<Object, Event> seen = new HashMap<>();
 
@@ -39,12 +43,19 @@ final class Wait {
     /** The run that holdfast named when it reported the request as a duplicate. */
     private volatile String runId;
 
-    Wait(String tenantId, String taskId, String requestId, Map<TopicPartition, Long> start, boolean replaces) {
+    Wait(
+            String tenantId,
+            String taskId,
+            String requestId,
+            Map<TopicPartition, Long> start,
+            boolean replaces,
+            String handler) {
         this.tenantId = tenantId;
         this.taskId = taskId;
         this.requestId = requestId;
         this.start = new HashMap<>(start);
         this.replaces = replaces;
+        this.handler = handler;
     }
 
     /** Returns whether the wait is for a task that existed before it. */
@@ -67,7 +78,7 @@ final class Wait {
         } else if (event.type().equals("submission.rejected")
                 && (ours || requestId != null && request == null && seen.isEmpty())) {
             future.complete(event);
-        } else if (event.type().startsWith("run.")) {
+        } else if (event.type().startsWith("run.") && !isForeign(record)) {
             partitions.add(partition);
             seen.put(replaces ? event.runId() : partition, event);
         }
@@ -83,6 +94,11 @@ final class Wait {
             event = next;
         }
         return event;
+    }
+
+    private boolean isForeign(ConsumerRecord<byte[], byte[]> record) {
+        var header = record.headers().lastHeader("handler");
+        return handler != null && header != null && !handler.equals(new String(header.value(), UTF_8));
     }
 
     /** Call at the end of its partitions. Returns whether it must search them again from their beginning. */
