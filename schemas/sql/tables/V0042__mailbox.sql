@@ -64,4 +64,4 @@ ALTER TABLE @schema@.followups DROP CONSTRAINT IF EXISTS followups_kind_check;
 
 -- These gain parameters.
 DROP FUNCTION IF EXISTS @iface@.signal, @iface@.signal_or_start, @iface@.commit_step, @schema@.context_limits;
-DROP FUNCTION IF EXISTS @schema@.signal_bytes;
+DROP FUNCTION IF EXISTS @schema@.signal_bytes, @schema@.pending_signals;

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 import pytest
 from database import arrays, intent, item, lease, of_claim
 from psycopg.types.json import Jsonb
-from workflow_calls import drain
+from workflow_calls import declare, drain
 
 OWNER = f"pod/{uuid.uuid4()}"
 DEADLINE, IN_TIME, LATE = -60, -70, -50
@@ -163,6 +163,14 @@ def test_a_late_signal_does_not_hide_one_that_was_in_time(intake):
     assert shown(intake.take(run)) == [in_time, late]
 
 
+def test_a_window_of_late_signals_does_not_hide_one_that_was_in_time(intake, db):
+    declare(db, signal_window=2)
+    run = intake.wait("go", ("$signal:go", DEADLINE))
+    late, in_time = [intake.signal(topic=None) for _ in range(3)], intake.signal(IN_TIME)
+    intake.report(end=1, position=1)
+    assert shown(intake.take(run)) == [in_time, *late]
+
+
 def test_signals_of_one_partition_keep_their_order(intake):
     run = intake.wait("go", ("$signal:go", DEADLINE))
     signals = [intake.signal(LATE, offset=0), intake.signal(IN_TIME, offset=1)]
@@ -279,8 +287,9 @@ def test_a_wait_that_is_awaited_later_keeps_its_timeout_back(intake):
 
 def test_open_waits_are_bounded_and_hold_no_key(intake, db):
     run = intake.start()
-    intake.commit(run, *[(f"$signal:paid@secret-{n}", 600) for n in range(100)])
-    assert len(db.run(run.run_id).open_waits) == 32
+    intake.commit(run, *[(f"$signal:paid@secret-{n}", 600) for n in range(1100)])
+    intake.commit(run, *[(f"$sleep#{n}", 600) for n in range(100)])
+    assert len(db.run(run.run_id).open_waits) == 1000 + 32
     assert "secret" not in str(db.run(run.run_id).open_waits)
 
 

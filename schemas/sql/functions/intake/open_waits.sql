@@ -24,16 +24,18 @@ BEGIN
             FROM ROWS FROM (jsonb_to_recordset(p_open) AS (id bigint, signal text, hash bigint, until bigint, idle boolean))
                  WITH ORDINALITY AS o(id, signal, hash, until, idle, n)
             UNION ALL
-            SELECT c.id, regexp_replace(c.signal, '@.*', '@'), hashtextextended(c.signal, 0), c.until, false, c.n + 100
+            SELECT c.id, regexp_replace(c.signal, '@.*', '@'), hashtextextended(c.signal, 0), c.until, false, c.n + 2000
             FROM changes c WHERE NOT c.done),
         marked AS (
             SELECT w.id, w.signal, w.hash, w.until, w.n,
                    CASE WHEN p_parks THEN (w.until < v_first OR (w.hash IS NOT NULL AND w.hash <> ALL (v_awaited))) IS TRUE ELSE w.idle END AS idle
             FROM waits w WHERE w.id NOT IN (SELECT c.id FROM changes c WHERE c.done))
-        SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(k) - 'n') ORDER BY k.n)
-        FROM (SELECT * FROM marked m WHERE NOT m.idle OR (m.signal IS NOT NULL AND m.until IS NOT NULL)
-              -- The losers of races never end, so the list needs a limit.
-              ORDER BY m.idle, m.signal IS NULL, m.n DESC LIMIT 32) k);
+        SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(k) - '{n,timed,nth}'::text[]) ORDER BY k.n)
+        FROM (SELECT m.*, x.timed, row_number() OVER (PARTITION BY x.timed ORDER BY m.idle, m.signal IS NULL, m.n DESC) AS nth
+              FROM marked m, LATERAL (SELECT m.signal IS NOT NULL AND m.until IS NOT NULL AND NOT m.idle) AS x(timed)
+              WHERE NOT m.idle OR (m.signal IS NOT NULL AND m.until IS NOT NULL)) k
+        -- The losers of races never end, so the list needs a limit. That for timeouts is the number of events a run can wait for.
+        WHERE k.nth <= CASE WHEN k.timed THEN 1000 ELSE 32 END);
 END $$;
 
 -- is_overdue: whether the run has a signal wait and a deadline that has passed. Only such a run depends on intake.

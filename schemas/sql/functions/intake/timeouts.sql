@@ -43,10 +43,13 @@ END $$;
 
 -- timely_context: the as_of and signals to show to an overdue run, given its pending signals.
 -- A signal's `at` becomes the time when Kafka received it. That time never decreases within a partition, so their order is kept.
-CREATE OR REPLACE FUNCTION @schema@.timely_context(p_run_id uuid, t timestamptz, p_signals jsonb, OUT as_of timestamptz, OUT signals jsonb)
+-- p_whole: p_signals is not limited by a window.
+CREATE OR REPLACE FUNCTION @schema@.timely_context(p_run_id uuid, t timestamptz, p_signals jsonb, p_whole boolean DEFAULT false,
+    OUT as_of timestamptz, OUT signals jsonb)
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
-    b record := @schema@.intake_bounds(p_run_id, t);
+    b     record := @schema@.intake_bounds(p_run_id, t);
+    v_cut boolean;
 BEGIN
     -- SDKs cannot read an infinite time.
     as_of := greatest(b.as_of, 'epoch');
@@ -70,8 +73,17 @@ BEGIN
         SELECT d.*, d.at > b.first_due AS late, row_number() OVER (PARTITION BY d.item -> 'name' ORDER BY d.at > b.first_due, d.n) AS nth
         FROM dated d WHERE d.at <= coalesce(b.cutoff, 'infinity'))
     SELECT jsonb_agg(s.item - 'awaited' || jsonb_build_object('at', s.at)
-                     || CASE WHEN s.awaited AND s.nth = 1 THEN jsonb '{"awaited": true}' ELSE '{}' END ORDER BY s.late, s.n)
-    INTO signals FROM shown s;
+                     || CASE WHEN s.awaited AND s.nth = 1 THEN jsonb '{"awaited": true}' ELSE '{}' END ORDER BY s.late, s.n),
+           EXISTS (SELECT FROM dated d WHERE d.item ? 'more' AND d.at > least(b.first_due, b.cutoff))
+    INTO signals, v_cut FROM shown s;
+    -- A window that ends with a late signal may hide one that was in time. The rest of the queue arrived after the deadline,
+    -- so reading it does not cost in proportion to a backlog.
+    IF v_cut AND NOT p_whole THEN
+        SELECT c.signals INTO signals FROM @schema@.agent_runs r,
+            @schema@.timely_context(p_run_id, t, @schema@.pending_signals(r.run_id, r.tenant_id, r.task_id,
+                                                                          coalesce(r.wait_signal, r.awaited_signal), 100000), true) c
+        WHERE r.run_id = p_run_id;
+    END IF;
 END $$;
 
 -- release_timeouts: locks and returns held runs whose topic has caught up, for the sweep to wake. Also does the sweep's upkeep.

@@ -49,14 +49,16 @@ BEGIN
 END $$;
 
 -- pending_signals: the signals of a held run's context. p_awaited: the names that it waited for, separated by spaces.
-CREATE OR REPLACE FUNCTION @schema@.pending_signals(p_run_id uuid, p_tenant text, p_task text, p_awaited text) RETURNS jsonb
+-- p_window replaces the handler's.
+CREATE OR REPLACE FUNCTION @schema@.pending_signals(p_run_id uuid, p_tenant text, p_task text, p_awaited text,
+    p_window integer DEFAULT NULL) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_awaited text[] := coalesce(string_to_array(p_awaited, ' '), '{}');
     v_window  integer;
 BEGIN
-    SELECT @schema@.signal_window((SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = p_run_id),
-                                  (SELECT l.owner FROM @schema@.worker_leases l WHERE l.run_id = p_run_id)) INTO v_window
+    SELECT coalesce(p_window, @schema@.signal_window((SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = p_run_id),
+                                                     (SELECT l.owner FROM @schema@.worker_leases l WHERE l.run_id = p_run_id))) INTO v_window
     WHERE @schema@.has_waiting_signals(p_tenant, p_task);
     IF v_window IS NULL THEN
         RETURN NULL;
