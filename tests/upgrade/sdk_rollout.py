@@ -1,4 +1,4 @@
-"""Parks SDK runs with the SDKs of 0.2.0, migrates, and finishes one cohort of them on each mix of pods and SDKs."""
+"""Parks SDK runs with release 0.2.0, migrates, and finishes one cohort of them on each mix of pods and SDKs."""
 
 import json
 import os

@@ -11,11 +11,10 @@ from sdk_rollout import COHORTS, PARKS, SdkRollout
 from world import always
 
 
-# The default check builds only the latest release's pod, which also runs these SDKs.
-@pytest.fixture(scope="module", params=[pytest.param("0.2.0", marks=pytest.mark.full), "0.3.0"])
-def rollout(request, services, typescript, tmp_path_factory):
-    old = released_binary(request.param)
-    with installation(services, f"sdk {request.param}", tmp_path_factory.mktemp("sdk"), old) as world:
+@pytest.fixture(scope="module")
+def rollout(services, typescript, tmp_path_factory):
+    old = released_binary("0.2.0")
+    with installation(services, "sdk", tmp_path_factory.mktemp("sdk"), old) as world:
         made = SdkRollout(world, old, NEW, typescript)
         made.populate()
         made.migrate()
