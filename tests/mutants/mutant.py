@@ -6,6 +6,7 @@ tests named for the guard; one that stays green does not kill it, one that goes 
     sql          a test below tests/sql, by pytest's name
     unit         a program of the unit tests
     integration  a test below tests/integration, by pytest's name
+    sdk          a test below tests/sdk that needs no server, by pytest's name
     scene        a scene of tests/scenario
 """
 from dataclasses import dataclass

@@ -19,6 +19,7 @@ from guards_rollback import ROLLBACK
 from guards_run import RUN
 from guards_sagas import SAGAS
 from guards_scenes import scenes
+from guards_sdk import SDK
 from guards_streams import STREAMS
 from mutant import FUNCTIONS, Mutant, integration, ledger, scene, sql, unit
 
@@ -135,4 +136,5 @@ LISTED = (
 GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
 GUARDS += ATTEMPTS + CONTINUATION
 SCENES = scenes(GUARDS)
+GUARDS += SDK
 MUTANTS = GUARDS + SCENES

@@ -39,7 +39,7 @@ BUILD_SECONDS, TEST_SECONDS = 900, 300
 TAIL = 25
 BEGIN = time.monotonic()
 # What the tests of each kind need built.
-PROGRAMS = {"sql": [], "scene": ["holdfast-test"], "integration": ["outbox_probe"]}
+PROGRAMS = {"sql": [], "sdk": [], "scene": ["holdfast-test"], "integration": ["outbox_probe"]}
 
 
 class CannotRun(Exception):
@@ -221,9 +221,9 @@ class Bench:
         if kind == "sql":
             return [sys.executable, self.tree / "tests/sql/run.py", "--dsn", self.url, "--processes", 3 if all_of_them else 1, "--",
                     *until, *[self.tree / "tests/sql" / n for n in names]]
-        if kind == "integration":
+        if kind in ("integration", "sdk"):
             return [sys.executable, "-m", "pytest", "-q", *until, "-p", "no:cacheprovider",
-                    *[self.tree / "tests/integration" / n for n in names]]
+                    *[self.tree / "tests" / kind / n for n in names]]
         if kind == "scene":
             return [sys.executable, self.tree / "tests/scenario/run.py", *names]
         [program] = names
