@@ -10,7 +10,7 @@ import (
 // RequireApproval gives a configured tool the option approval = required.
 func (r *Runner) RequireApproval(tool holdfast.AnyTool) { r.guarded[tool.Name()] = true }
 
-// Approve lets a call that waits for approval be sent.
+// Approve lets a call be sent that waits for approval, or that a retry holds because it may repeat an effect.
 func (t *task) Approve(call string) {
 	t.pending(call).Approval = "approved"
 	t.runner.settle()

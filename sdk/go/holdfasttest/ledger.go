@@ -12,6 +12,8 @@ import (
 )
 
 const (
+	undoTool, rollbackTool = "holdfast.undo", "holdfast.rollback" // built in
+
 	maxSends      = 10
 	maxLookups    = 100     // before a run counts as blocked
 	responseBytes = 262_144 // the default of tool.NAME.max_response_bytes
@@ -40,8 +42,11 @@ type Call struct {
 	created     int // a sequence number
 	runID       string
 	version     int
+	intent      *wire.Intent
+	held        bool // because it may repeat an earlier effect
 	detached    bool
-	undo        *Call // its compensation
+	registered  *wire.Undo // by the task
+	undo        *Call      // its compensation
 	// Decided by an operator after the compensation failed. A child is gone once it was rolled back.
 	gone, stands bool
 }
@@ -68,17 +73,35 @@ func newCall(name, tool, runID string, version int) *Call {
 func (t *task) register(intent *wire.Intent) {
 	r, call := t.runner, t.planned(intent)
 	t.calls, t.named[call.Name] = append(t.calls, call), call
-	if call.Status != "prepared" {
+	call.registered = cmp.Or(intent.Undo, call.registered) // new code may add one to an adopted call
+	t.rollingBack = t.rollingBack || call.Tool == rollbackTool
+	if call.Status != "prepared" || call.Tool == rollbackTool {
 		return
 	}
+	r.sequence++
+	call.created, call.intent, t.effects = r.sequence, intent, append(t.effects, call)
+	switch {
+	case call.Tool == undoTool:
+		call.Status = "succeeded"
+	case t.hasRival(call):
+		call.held, call.Approval, call.approvalMS = true, "pending", never
+	default:
+		t.admit(call)
+	}
+}
+
+func (t *task) admit(call *Call) {
+	r, intent := t.runner, call.intent
 	earlier := slices.IndexFunc(t.effects, func(c *Call) bool {
 		return c.child != nil && c.Name == call.Name && c.version == call.version
 	})
-	r.sequence++
-	call.created, t.effects = r.sequence, append(t.effects, call)
+	if call.held = false; call.Approval == "pending" {
+		call.Approval = ""
+	}
 	switch {
-	case intent.Handler == "":
+	case intent.Handler == "" && call.Approval == "":
 		r.requestApproval(call)
+	case intent.Handler == "":
 	case earlier >= 0:
 		call.child = t.effects[earlier].child
 	default:
@@ -86,6 +109,14 @@ func (t *task) register(intent *wire.Intent) {
 		call.child.key, call.child.keyLimit = intent.ConcurrencyKey, cmp.Or(intent.ConcurrencyLimit, 1)
 		call.started()
 	}
+}
+
+// withUndos returns the intents of a decision, after one for each undo of a step.
+func withUndos(d *wire.Decision) (intents []*wire.Intent) {
+	for _, undo := range d.Undos {
+		intents = append(intents, &wire.Intent{ID: undo.ID, Tool: undoTool, Request: undo.Request, Undo: undo})
+	}
+	return append(intents, d.Intents...)
 }
 
 // started notes that the child exists.
@@ -96,7 +127,11 @@ func (c *Call) started() {
 }
 
 func (t *task) advance(call *Call) {
+	if call.held && call.Status == "prepared" && (call.Approval == "approved" || !t.hasRival(call)) {
+		t.admit(call)
+	}
 	switch {
+	case call.Tool == rollbackTool:
 	case call.Approval == "pending":
 		if call.approvalMS <= t.runner.nowMS {
 			call.refuse("expired", "approval_timeout", "the call was not approved in time")

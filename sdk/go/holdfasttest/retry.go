@@ -35,11 +35,18 @@ func (t *task) retry(steps []string) {
 func (t *task) canRetry() bool { return t.status != running && !t.rollingBack && !t.unsettled() }
 
 func (t *task) unsettled() bool {
-	return slices.ContainsFunc(t.calls, (*Call).open) || slices.ContainsFunc(t.effects, (*Call).undoFailed)
+	return slices.ContainsFunc(t.calls, func(c *Call) bool { return c.open() && c.Tool != rollbackTool }) ||
+		slices.ContainsFunc(t.effects, (*Call).undoFailed)
 }
 
 func (t *task) restart(steps []string) {
+	for _, call := range t.calls {
+		if call.Tool == rollbackTool {
+			steps = append(append(steps, call.Name), t.undoneNames()...)
+		}
+	}
 	t.rewind(steps, t.status == "cancelled")
+	t.earlierCalls = append(t.earlierCalls, t.named)
 	t.begin()
 }
 
@@ -54,14 +61,15 @@ func (t *task) recordedNames() map[string]bool {
 	return names
 }
 
-// inherited returns the entries that a retry of the last run keeps.
+// inherited returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure.
 func (t *task) inherited() (kept []*wire.Entry) {
 	for i, row := range t.journal {
 		kept = append(kept, row.Entries...)
 		if len(kept) > 0 && (i+1 == len(t.journal) || t.journal[i+1].RunID != row.RunID) {
 			reset := kept[len(kept)-1].Names
 			kept = slices.DeleteFunc(kept, func(e *wire.Entry) bool {
-				return e.Type != "start" && e.Type != "done" || slices.Contains(reset, e.Name)
+				marks := e.Type == "response" && i+1 == len(t.journal)
+				return e.Type != "start" && e.Type != "done" && !marks || slices.Contains(reset, e.Name)
 			})
 		}
 	}
@@ -76,7 +84,14 @@ func (t *task) rewind(steps []string, interrupted bool) {
 	}
 	entries, forgotten := t.inherited(), t.recordedNames()
 	for _, entry := range entries {
-		if slices.Contains(steps, entry.Name) {
+		if step, ok := entry.Value.(string); ok && entry.Kind == "undo" && slices.Contains(steps, entry.Name) {
+			steps = append(steps, step)
+		}
+	}
+	for _, entry := range entries {
+		if entry.Type == "response" {
+			continue
+		} else if slices.Contains(steps, entry.Name) {
 			break
 		}
 		delete(forgotten, entry.Name)
@@ -121,6 +136,31 @@ func (t *task) conflicts(intent *wire.Intent) bool {
 	call := t.planned(intent)
 	return call.Status == "prepared" && slices.ContainsFunc(t.effects, func(earlier *Call) bool {
 		return earlier.Name == call.Name && earlier.version == call.version && earlier.remains() && !earlier.sameRequest(call)
+	})
+}
+
+// hasRival reports whether the call may repeat an effect of an earlier run under another name.
+func (t *task) hasRival(call *Call) bool {
+	if len(t.earlierCalls) == 0 || t.runner.option(call, "capability") == "safe_to_repeat" {
+		return false
+	}
+	return slices.ContainsFunc(t.effects, func(old *Call) bool {
+		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler {
+			return false
+		}
+		distinct := slices.ContainsFunc(t.earlierCalls, func(calls map[string]*Call) bool {
+			return calls[old.Name] != nil && calls[call.Name] != nil && (!old.sameRequest(call) || calls[call.Name].sameRequest(call))
+		})
+		replaced := slices.ContainsFunc(t.effects, func(c *Call) bool {
+			return c.Name == old.Name && c.version > old.version && c.Status == "succeeded"
+		})
+		return !distinct && !replaced && (old.remains() || old.child != nil && old.child.hasEffects())
+	})
+}
+
+func (t *task) hasEffects() bool {
+	return slices.ContainsFunc(t.family(), func(member *task) bool {
+		return slices.ContainsFunc(member.effects, func(c *Call) bool { return c.child == nil && c.remains() })
 	})
 }
 

@@ -3,6 +3,7 @@
 package holdfasttest
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
@@ -53,51 +54,92 @@ func (t *task) family() []*task {
 func (t *task) advanceRollback() bool {
 	family := t.family()
 	for _, child := range family[1:] {
-		child.rollingBack = false // this rollback covers it
+		child.rollingBack = child.rollingBack && child.status == running // this rollback covers one that has ended
 	}
-	var owner *task
-	var newest *Call
+	var pending []*Call
+	owners := map[*Call]*task{}
 	for _, member := range family {
-		if member.status == running || member.unsettled() {
+		if member.unsettled() || member.status == running && member != t {
 			return false
 		}
 		for _, call := range member.effects {
-			pending := call.remains() && call.undo == nil && t.runner.option(call, "compensate_tool") != ""
-			if pending && (newest == nil || call.created > newest.created) {
-				owner, newest = member, call
+			if call.remains() && call.undo == nil {
+				pending, owners[call] = append(pending, call), member
 			}
 		}
 	}
-	if newest != nil {
-		owner.startUndo(newest)
-		return true
+	slices.SortFunc(pending, func(a, b *Call) int { return a.created - b.created })
+	for i, call := range slices.Backward(pending) {
+		if call.registered != nil || t.runner.option(call, "compensate_tool") != "" {
+			owners[call].startUndo(call, pending[i+1:])
+			return true
+		}
 	}
 	for _, member := range slices.Backward(family) { // children first
-		var undone []string
 		for _, call := range member.effects {
 			call.gone = call.gone || call.child != nil && !call.detached && call.child.rolledBack
-			if call.undone() {
-				undone = append(undone, call.Name)
-			}
 		}
-		member.rewind(undone, false)
-		member.rolledBack = member.rolledBack || member == t || len(undone) > 0
+		if member.status != running { // otherwise the retry does it
+			member.rewind(member.undoneNames(), false)
+		}
+		member.rolledBack = member.rolledBack || member == t || len(member.undoneNames()) > 0
 	}
 	t.rollingBack = false
+	for _, call := range t.calls {
+		if call.Tool == rollbackTool && call.open() {
+			call.Status = "succeeded"
+		}
+	}
 	return true
+}
+
+func (t *task) undoneNames() (names []string) {
+	for _, call := range t.effects {
+		if call.undone() {
+			names = append(names, call.Name)
+		}
+	}
+	return names
 }
 
 // compensate undoes a call that succeeded after its run was cancelled.
 func (t *task) compensate(call *Call) {
 	if t.status == "cancelled" && call.Status == "succeeded" && call.undo == nil && slices.Contains(t.effects, call) &&
-		t.runner.option(call, "on_cancel") == "compensate" {
-		t.startUndo(call)
+		call.registered == nil && t.runner.option(call, "on_cancel") == "compensate" {
+		t.startUndo(call, nil)
 	}
 }
 
-func (t *task) startUndo(call *Call) {
-	undo := newCall(call.Name+".compensate", t.runner.option(call, "compensate_tool"), call.runID, call.version)
+// startUndo adds the call that undoes an effect, unless the task has done that itself with one of the later calls.
+func (t *task) startUndo(call *Call, later []*Call) {
+	undo, err := t.compensation(call)
+	for _, own := range later {
+		if own.Tool == undo.Tool && bytes.Equal(own.Request, undo.Request) {
+			call.gone, own.gone = true, true
+			return
+		} else if own.Tool == undo.Tool && call.registered == nil && call.Tool != undo.Tool {
+			err = fmt.Errorf("the task called %s itself, with another request", own.Tool)
+		}
+	}
 	call.undo, t.calls, t.named[undo.Name] = undo, append(t.calls, undo), undo
+	if err != nil {
+		undo.Status, undo.Result = "failed_final", jsonvalue.Must(map[string]string{"detail": err.Error()})
+	} else {
+		t.runner.requestApproval(undo)
+	}
+}
+
+func (t *task) compensation(call *Call) (undo *Call, err error) {
+	if registered := call.registered; registered != nil {
+		name := call.Name + ".compensate"
+		if call.Tool != undoTool {
+			name = call.Name + ".undo.compensate"
+		}
+		undo = newCall(name, registered.Tool, call.runID, call.version)
+		undo.Request = jsonvalue.Ordered(registered.Request)
+		return undo, nil
+	}
+	undo = newCall(call.Name+".compensate", t.runner.option(call, "compensate_tool"), call.runID, call.version)
 	original := map[string]any{
 		"operation_id": call.Key, "key": call.Key, "tenant_id": "default", "task_id": t.id, "run_id": call.runID,
 		"step_id": call.Name, "remote_id": nil, "request": call.Request, "result": call.Result,
@@ -105,10 +147,6 @@ func (t *task) startUndo(call *Call) {
 	if call.RemoteID != "" {
 		original["remote_id"] = call.RemoteID
 	}
-	var err error
-	if undo.Request, err = compensationRequest(t.runner.option(call, "compensate_request"), original); err != nil {
-		undo.Status, undo.Result = "failed_final", jsonvalue.Must(map[string]string{"detail": err.Error()})
-	} else {
-		t.runner.requestApproval(undo)
-	}
+	undo.Request, err = compensationRequest(t.runner.option(call, "compensate_request"), original)
+	return undo, err
 }

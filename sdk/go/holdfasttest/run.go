@@ -75,6 +75,14 @@ func (t *task) TaskID() string { return t.id }
 // Status returns "running", "succeeded", "failed" or "cancelled".
 func (t *task) Status() string { return t.status }
 
+// FailureHook returns the run of the [holdfast.TaskOpts.OnFailure] task once this one has failed, or else nil.
+func (t *task) FailureHook() *Run[json.RawMessage] {
+	if t.hook == nil {
+		return nil
+	}
+	return &Run[json.RawMessage]{t.hook}
+}
+
 // Events returns the emitted events in order.
 func (t *task) Events() []Event { return slices.Clone(t.events) }
 

@@ -36,7 +36,8 @@ type task struct {
 	journal                []wire.Row
 	signals                []wire.Signal
 	consumed               map[string]bool
-	effects                []*Call // the calls and children that its runs have made, oldest first
+	earlierCalls           []map[string]*Call // of each earlier run
+	effects                []*Call            // the calls and children that its runs have made, oldest first
 	events                 []Event
 	published              []Message
 	executing, rollingBack bool
@@ -45,6 +46,8 @@ type task struct {
 	// The latest run.
 	runID, status                        string
 	began                                int // a sequence number
+	hook                                 *task
+	diverged                             bool
 	rolledBack                           bool
 	outcome                              json.RawMessage
 	calls                                []*Call
@@ -60,7 +63,7 @@ type task struct {
 
 func (t *task) begin() {
 	t.runner.sequence++
-	t.began, t.rolledBack = t.runner.sequence, false
+	t.began, t.rolledBack, t.diverged, t.hook = t.runner.sequence, false, false, nil
 	t.runID, t.status, t.outcome = names.UUID(), running, nil
 	t.state, t.chunks, t.finishedSteps = nil, nil, map[string]bool{}
 	t.calls, t.named = nil, map[string]*Call{}
@@ -83,19 +86,30 @@ func (t *task) end(status string, outcome json.RawMessage) {
 	if status == "succeeded" { // otherwise they wait for a retry
 		t.signals = nil
 	}
+	if failure, _ := jsonvalue.Decode[holdfast.Failure](outcome); status == "failed" {
+		t.diverged = failure.Reason == "replay_diverged" || failure.Reason == "intent_conflict" ||
+			slices.ContainsFunc(t.calls, func(c *Call) bool { return c.child != nil && c.Status == "failed_final" && c.child.diverged })
+	}
 	for _, call := range t.calls {
-		if call.Status == "prepared" {
+		if call.Status == "prepared" && (call.Tool == rollbackTool || slices.Contains(t.effects, call)) {
 			if call.Status = "cancelled"; call.Approval != "" {
 				call.Approval = "withdrawn"
 			}
 		} else if call.child != nil && call.open() && status != "succeeded" {
+			call.child.diverged = call.child.diverged || t.diverged
 			call.child.end("cancelled", cancelled)
 		} else if call.Status == "unknown" && status == "cancelled" && t.runner.option(call, "on_cancel") == "remote_cancel" {
 			t.runner.refuse("tool", call.Tool, "remote_cancel_tool", "")
 		}
 	}
 	cause := map[string]string{"cancelled": "cancel", "failed": "failure"}[status]
-	t.rollingBack = t.rollingBack || cause != "" && strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause)
+	wanted := strings.Contains(fmt.Sprint(t.options["rollback_on"]), cause) ||
+		slices.ContainsFunc(t.effects, func(c *Call) bool { return c.registered != nil })
+	t.rollingBack = t.rollingBack || cause != "" && wanted && !t.diverged
+	if hook := t.options["on_failure"]; hook != nil && status == "failed" && !strings.HasPrefix(t.id, "failure:") {
+		failed := map[string]any{"task_id": t.id, "run_id": t.runID, "handler": t.handler, "input": t.input, "failure": t.outcome}
+		t.hook = t.runner.create(fmt.Sprint(hook), jsonvalue.Must(failed), "failure:"+t.runID, 0)
+	}
 }
 
 // app returns the one that has the task's function.
@@ -117,9 +131,10 @@ func (t *task) queued() bool {
 
 // refusal returns the failure with which the run ends instead of committing the decision, or nil.
 func (t *task) refusal(d *wire.Decision) json.RawMessage {
-	if i := slices.IndexFunc(d.Intents, t.conflicts); i >= 0 {
+	intents := withUndos(d)
+	if i := slices.IndexFunc(intents, t.conflicts); i >= 0 {
 		return jsonvalue.Must(holdfast.Failure{Reason: "intent_conflict", Detail: fmt.Sprintf(
-			"step %q already succeeded with a different request, so the new one was not sent", d.Intents[i].ID)})
+			"step %q already succeeded with a different request, so the new one was not sent", intents[i].ID)})
 	}
 	if failure, _ := jsonvalue.Decode[holdfast.Failure](d.Failure); failure.Reason == "replay_diverged" && t.options["on_diverged"] == "wait" {
 		t.runner.refuse("task", t.handler, "on_diverged", " ("+failure.Detail+")")
@@ -159,8 +174,13 @@ func (t *task) apply(d *wire.Decision) {
 	t.signals = slices.DeleteFunc(t.signals, func(s wire.Signal) bool { return t.consumed[s.ID] })
 	t.listen = d.Listen
 	t.matchEvents()
-	for _, intent := range d.Intents {
+	for _, intent := range withUndos(d) {
 		t.register(intent)
+	}
+	for _, name := range d.Withdraw {
+		if call := t.named[name]; call != nil && call.Approval == "pending" {
+			call.Status, call.Approval = "cancelled", "withdrawn"
+		}
 	}
 	t.wakeMS, t.awaitedCalls, t.awaitedSignals = 0, nil, d.Signals
 	switch {
@@ -213,7 +233,7 @@ func (t *task) due() bool {
 func (t *task) context() *wire.Context {
 	return &wire.Context{
 		TenantID: "default", TaskID: t.id, RunID: t.runID, Handler: t.handler, Epoch: 1, Revision: t.revision,
-		Failures: t.failures, Now: t.runner.Now(), Input: t.input, Journal: t.journal, News: *t.news(),
+		Failures: t.failures, MaxAttempts: t.maxAttempts, Now: t.runner.Now(), Input: t.input, Journal: t.journal, News: *t.news(),
 	}
 }
 
@@ -337,7 +357,7 @@ func (t *task) execute() {
 				execution.Deliver(t.news())
 			}
 			execution.Saved(false)
-			if len(decision.Intents) > 0 {
+			if len(decision.Intents)+len(decision.Withdraw) > 0 {
 				r.settle()
 				execution.Deliver(t.news())
 			}

@@ -1,15 +1,17 @@
 // The test runner's model of how the pod rewinds a journal for a retry (schemas/messages/journal.c).
 import type { JournalRow } from "./protocol.js";
 
-type Entry = { type: string; name?: string; kind?: string; error?: unknown; names?: string[] };
+type Entry = { type: string; name?: string; kind?: string; value?: unknown; error?: unknown; names?: string[] };
 
-/** Returns the entries that a retry of the last run keeps. */
+/** Returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure. */
 function inherited(journal: JournalRow[]): Entry[] {
   let kept: Entry[] = [];
   for (const runId of new Set(journal.map((row) => row.run_id))) {
     const entries: Entry[] = journal.filter((row) => row.run_id === runId).flatMap((row) => row.entries);
     const reset = new Set(entries.at(-1)?.names);
-    kept = [...kept, ...entries].filter((e) => ["start", "done", "lost", "fired"].includes(e.type) && !reset.has(e.name!));
+    kept = [...kept.filter(({ type }) => type !== "response"), ...entries].filter(
+      ({ type, name }) => ["start", "done", "lost", "fired", "response"].includes(type) && !reset.has(name!),
+    );
   }
   return kept;
 }
@@ -24,8 +26,10 @@ export function recordedNames(journal: JournalRow[]): Set<string> {
  */
 export function rewind(journal: JournalRow[], steps: string[], interrupted: boolean): { type: "reset"; names: string[] } {
   const entries = inherited(journal);
-  const first = entries.findIndex(({ name }) => steps.includes(name!));
-  const kept = new Set(entries.slice(0, first < 0 ? undefined : first).map(({ name }) => name));
+  const undone = entries.filter(({ kind, name }) => kind === "undo" && steps.includes(name!)).map(({ value }) => value);
+  const actions = entries.filter(({ type }) => type !== "response").map(({ name }) => name!);
+  const first = actions.findIndex((name) => steps.includes(name) || undone.includes(name));
+  const kept = new Set<string | undefined>(actions.slice(0, first < 0 ? undefined : first));
   for (const entry of interrupted ? entries.reverse() : []) {
     if (entry.type !== "done" || (entry.kind === "step" && entry.error === undefined)) break;
     if (entry.error !== undefined) kept.delete(entry.name);

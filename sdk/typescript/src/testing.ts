@@ -20,6 +20,9 @@ import { runLookup, runTool } from "./tools.js";
 import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainObject } from "./values.js";
 import { runTask } from "./worker.js";
 
+/** Built-in tools. */
+const UNDO = "holdfast.undo";
+const ROLLBACK = "holdfast.rollback";
 const MAX_SENDS = 10;
 /** The default of tool.NAME.max_attempts. */
 const SAFE_ATTEMPTS = 5;
@@ -77,6 +80,11 @@ interface Effect {
   runId: string;
   version: number;
   detached: boolean;
+  intent: Intent;
+  /** Because it may repeat an earlier effect. */
+  held?: boolean;
+  /** An undo that the task has registered. */
+  registered?: { tool: string; request?: unknown };
   undo?: Call;
   /** Decided by an operator, or for a child by a rollback. */
   gone?: boolean;
@@ -135,6 +143,8 @@ export class TestRun<Out = unknown> {
   runId: string = randomUUID();
   /** Whether a rollback of the latest run has ended. */
   rolledBack = false;
+  /** The run of the `onFailure` task, once this one has failed. */
+  failureHook?: TestRun;
   /** @internal */
   wakeMs = 0;
   /** @internal */
@@ -142,6 +152,7 @@ export class TestRun<Out = unknown> {
   /** @internal A sequence number. */
   began: number;
   private rollingBack = false;
+  private diverged = false;
   private outcome: unknown;
   private failures = 0;
   private idleWakes = 0;
@@ -159,6 +170,8 @@ export class TestRun<Out = unknown> {
   private listen: string[] = [];
   /** Of all its runs, oldest first. */
   private readonly effects: Effect[] = [];
+  /** Of each earlier run. */
+  private readonly earlierCalls: Map<string, Call>[] = [];
   private awaitedCalls: Call[] = [];
   private awaitedSignals: string[] = [];
 
@@ -226,7 +239,7 @@ export class TestRun<Out = unknown> {
     await this.runner.settle();
   }
 
-  /** Lets a call that waits for approval be sent. */
+  /** Lets a call be sent that waits for approval, or that a retry holds because it may repeat an effect. */
   async approve(name: string): Promise<void> {
     this.pending(name).approval = "approved";
     await this.runner.settle();
@@ -279,7 +292,7 @@ export class TestRun<Out = unknown> {
   }
 
   private isUnsettled(): boolean {
-    return [...this.calls.values()].some(isOpen) || this.effects.some(undoFailed);
+    return [...this.calls.values()].some((call) => isOpen(call) && call.tool !== ROLLBACK) || this.effects.some(undoFailed);
   }
 
   private rewind(steps: string[], interrupted = false): void {
@@ -289,8 +302,12 @@ export class TestRun<Out = unknown> {
   }
 
   private restart(steps: string[]): void {
-    this.rewind(steps, this.status === "cancelled");
-    this.rolledBack = false;
+    const requests = [...this.calls.values()].filter(({ tool }) => tool === ROLLBACK);
+    const undone = requests.length ? this.effects.filter(isUndone).map(({ call }) => call) : [];
+    this.rewind([...steps, ...[...requests, ...undone].map(({ name }) => name)], this.status === "cancelled");
+    this.earlierCalls.push(new Map(this.calls));
+    this.rolledBack = this.diverged = false;
+    this.failureHook = undefined;
     this.began = this.runner.sequence++;
     this.calls.clear();
     this.settledAt.clear();
@@ -307,7 +324,13 @@ export class TestRun<Out = unknown> {
     this.status = status;
     this.outcome = inStoredOrder(outcome);
     if (status === "succeeded") this.signals = []; // otherwise they wait for a retry
+    if (status === "failed")
+      this.diverged =
+        ["replay_diverged", "intent_conflict"].includes((outcome as Divergence).reason) ||
+        [...this.calls.values()].some((call) => call.status === "failed_final" && call.child?.diverged);
     for (const call of this.calls.values()) {
+      if (this.effects.some(({ undo }) => undo === call)) continue;
+      if (call.child && isOpen(call)) call.child.diverged ||= this.diverged;
       if (call.approval === "pending") call.approval = "withdrawn";
       if (call.status === "prepared") call.status = "cancelled";
       else if (isOpen(call) && status !== "succeeded") call.child?.end("cancelled", { reason: "cancelled" });
@@ -315,7 +338,13 @@ export class TestRun<Out = unknown> {
         this.runner.refuse("tool", call.tool, "remote_cancel_tool");
     }
     const causes = String(this.task.options.rollback_on).split("_or_");
-    this.rollingBack ||= status !== "succeeded" && causes.includes(status === "failed" ? "failure" : "cancel");
+    const wanted = causes.includes(status === "failed" ? "failure" : "cancel") || this.effects.some((effect) => effect.registered);
+    this.rollingBack ||= wanted && status !== "succeeded" && !this.diverged;
+    const { taskId: task_id, runId: run_id, task, input } = this;
+    if (task.options.on_failure && status === "failed" && !task_id.startsWith("failure:")) {
+      const failed = { task_id, run_id, handler: task.name, input, failure: this.outcome };
+      this.failureHook = this.runner.create(String(task.options.on_failure), failed, `failure:${run_id}`);
+    }
   }
 
   /** Returns this task and the children that a rollback covers. */
@@ -327,44 +356,56 @@ export class TestRun<Out = unknown> {
   /** Starts the next compensation, or ends the rollback. Returns false if it has to wait. */
   private advanceRollback(): boolean {
     const family = this.family();
-    for (const child of family.slice(1)) child.rollingBack = false; // this rollback covers it
-    if (family.some((run) => run.status === "running" || run.isUnsettled())) return false;
-    const [newest] = family
+    for (const child of family.slice(1)) child.rollingBack &&= child.status === "running"; // this one covers the others
+    if (family.some((run) => run.isUnsettled() || (run.status === "running" && run !== this))) return false;
+    const later: Effect[] = [];
+    const pending = family
       .flatMap((run) => run.effects.map((effect) => ({ run, effect })))
-      .filter(({ effect }) => remains(effect) && !effect.undo && this.runner.optionsOf(effect.call).compensate_tool)
-      .sort((a, b) => b.effect.created - a.effect.created);
-    if (newest) {
-      newest.run.startUndo(newest.effect);
-      return true;
+      .filter(({ effect }) => remains(effect) && !effect.undo);
+    for (const { run, effect } of pending.sort((a, b) => b.effect.created - a.effect.created)) {
+      if (effect.registered || this.runner.optionsOf(effect.call).compensate_tool) {
+        run.startUndo(effect, later);
+        return true;
+      }
+      later.unshift(effect);
     }
     for (const run of family.reverse()) {
       for (const effect of run.effects) if (!effect.detached && effect.call.child?.rolledBack) effect.gone = true;
       const undone = run.effects.filter(isUndone).map(({ call }) => call.name);
-      run.rewind(undone);
+      if (run.status !== "running") run.rewind(undone); // otherwise the retry does it
       run.rolledBack ||= run === this || undone.length > 0;
     }
     this.rollingBack = false;
+    for (const call of this.calls.values()) if (call.tool === ROLLBACK && isOpen(call)) call.status = "succeeded";
     return true;
   }
 
   /** Undoes a call that has succeeded after the cancellation. */
   private compensate(call: Call): void {
     const effect = this.effects.find((effect) => effect.call === call);
-    if (effect && !effect.undo && this.runner.optionsOf(call).on_cancel === "compensate") this.startUndo(effect);
+    if (effect && !effect.undo && !effect.registered && this.runner.optionsOf(call).on_cancel === "compensate")
+      this.startUndo(effect, []);
   }
 
-  private startUndo(effect: Effect): void {
-    const { call, runId, version } = effect;
+  /** With one of the `later` calls, the task may have undone the effect itself. */
+  private startUndo(effect: Effect, later: Effect[]): void {
+    const { call, runId, version, registered } = effect;
     const options = this.runner.optionsOf(call);
-    const undo = (effect.undo = newCall(`${call.name}.compensate`, String(options.compensate_tool), null, runId, version));
+    const name = call.name + (registered && call.tool !== UNDO ? ".undo.compensate" : ".compensate");
+    const undo = newCall(name, registered?.tool ?? String(options.compensate_tool), null, runId, version);
     const original = { ...this.runner.invocation(this, call), run_id: runId, step_id: call.name, result: call.result };
-    this.calls.set(undo.name, undo);
+    const own = later.filter((other) => other.call.tool === undo.tool);
     try {
-      undo.request = compensationRequest(options.compensate_request, original);
+      undo.request = registered ? registered.request : compensationRequest(options.compensate_request, original);
+      const same = own.find((other) => isDeepStrictEqual(other.call.request, undo.request));
+      if (same) return void (effect.gone = same.gone = true);
+      if (own.length && !registered && undo.tool !== call.tool)
+        throw new RangeError(`the task called ${undo.tool} itself, with another request`);
       this.runner.requestApproval(undo);
     } catch (error) {
       Object.assign(undo, { status: "failed_final", result: { detail: (error as Error).message } });
     }
+    this.calls.set(name, (effect.undo = undo));
   }
 
   /** Returns the earlier effect that answers the intent. */
@@ -388,22 +429,50 @@ export class TestRun<Out = unknown> {
   private register(intent: Intent): Call {
     const { runner, runId } = this;
     const { id: name, effect_version: version = 1, detached = false } = intent;
-    const call = this.adoptable(intent)?.call ?? newCall(name, toolOf(intent), intent.input ?? intent.request, runId, version);
+    const adopted = this.adoptable(intent);
+    if (adopted && intent.undo) adopted.registered = intent.undo; // new code may have added it
+    const call = adopted?.call ?? newCall(name, toolOf(intent), intent.input ?? intent.request, runId, version);
     this.calls.set(name, call);
-    if (call.status !== "prepared") return call;
-    const earlier = this.namesakes(intent).find((effect) => effect.call.child);
-    this.effects.push({ call, created: runner.sequence++, runId, version, detached });
+    this.rollingBack ||= call.tool === ROLLBACK;
+    if (call.status !== "prepared" || call.tool === ROLLBACK) return call;
+    const effect: Effect = { call, created: runner.sequence++, runId, version, detached, intent, registered: intent.undo };
+    this.effects.push(effect);
+    if (call.tool === UNDO) call.status = "succeeded";
+    else if ((effect.held = this.hasRival(effect))) call.approval = "pending";
+    else this.admit(effect);
+    return call;
+  }
+
+  /** Returns whether the call may repeat an effect of an earlier run under another name. */
+  private hasRival({ call, intent }: Effect): boolean {
+    if (!this.earlierCalls.length || this.runner.optionsOf(call).capability === "safe_to_repeat") return false;
+    return this.effects.some((old) => {
+      const { name, child } = old.call;
+      if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
+      const below = (child?.family() ?? []).flatMap((run) => run.effects).filter((effect) => !effect.call.child);
+      const beside = this.earlierCalls.flatMap((calls) => (calls.has(name) && calls.get(call.name)) || []);
+      const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));
+      const newer = this.effects.filter((other) => other.call.name === name && other.version > old.version);
+      return [old, ...below].some(remains) && !distinct && !newer.some((other) => other.call.status === "succeeded");
+    });
+  }
+
+  private admit(effect: Effect): void {
+    const { runner } = this;
+    const { call, intent, detached } = effect;
+    const earlier = this.namesakes(intent).find((other) => other.call.child);
+    effect.held = false;
+    if (call.approval === "pending") delete call.approval;
     if (!intent.handler) {
-      runner.requestApproval(call);
+      if (!call.approval) runner.requestApproval(call);
     } else if (earlier) {
       call.child = earlier.call.child;
     } else {
       const { concurrency_key: key, concurrency_limit: limit = 1 } = intent;
-      call.child = runner.create(intent.handler, intent.input, `${this.taskId}:${name}`, intent.max_attempts);
+      call.child = runner.create(intent.handler, intent.input, `${this.taskId}:${call.name}`, intent.max_attempts);
       call.child.concurrency = key === undefined ? undefined : { key, limit };
       call.status = detached ? "succeeded" : "dispatching";
     }
-    return call;
   }
 
   /** Takes the child of an earlier run, or retries it, so that its effects are not repeated. */
@@ -424,7 +493,8 @@ export class TestRun<Out = unknown> {
   }
 
   private apply(decision: Decision): void {
-    const conflict = decision.intents?.find((intent) => this.conflicts(intent));
+    const undos = (decision.undos ?? []).map((undo) => ({ ...undo, tool: UNDO, undo }));
+    const conflict = [...undos, ...(decision.intents ?? [])].find((intent) => this.conflicts(intent));
     if (conflict) {
       const detail = `step "${conflict.id}" already succeeded with a different request, so the new one was not sent`;
       return this.end("failed", { reason: "intent_conflict", detail });
@@ -441,7 +511,10 @@ export class TestRun<Out = unknown> {
     for (const event of decision.events ?? []) this.events.push([event.type, event.body]);
     this.published.push(...(decision.publish ?? []).map(message));
     this.signals = this.signals.filter((signal) => !decision.consume?.includes(signal.signal_id));
+    for (const undo of undos) this.register(undo);
     this.awaitedCalls = (decision.intents ?? []).map((intent) => this.register(intent));
+    for (const call of (decision.withdraw ?? []).map((name) => this.calls.get(name)))
+      if (call?.approval === "pending") Object.assign(call, { status: "cancelled", approval: "withdrawn" });
     this.awaitedCalls.push(...(decision.operations ?? []).map((id) => this.calls.get(id.split("/")[2]!)!));
     this.awaitedSignals = decision.signals ?? [];
     for (const id of decision.consume ?? []) this.consumed.add(id);
@@ -501,6 +574,7 @@ export class TestRun<Out = unknown> {
       epoch: 1,
       revision: this.journal.length,
       failures: this.failures,
+      max_attempts: this.maxAttempts,
       now: this.runner.now.toISOString(),
       input: this.input,
       journal: this.journal,
@@ -565,7 +639,7 @@ export class TestRun<Out = unknown> {
           if (body.listen) run.deliver(this.news());
           run.saved(false);
           deadline.refresh();
-          if (!body.intents) continue;
+          if (!body.intents && !body.withdraw) continue;
           await runner.progress();
           run.deliver(this.news());
         }
@@ -581,7 +655,11 @@ export class TestRun<Out = unknown> {
   /** @internal Does what is possible without time passing. Returns whether there was anything. */
   async progress(): Promise<boolean> {
     const open = [...this.calls.values()].filter(isOpen);
+    const held = this.effects.filter(({ held, call }) => held && call.status === "prepared");
+    const released = held.filter((effect) => effect.call.approval === "approved" || !this.hasRival(effect));
+    for (const effect of released) this.admit(effect);
     for (const call of this.calls.values()) {
+      if (call.tool === ROLLBACK) continue;
       if (call.status === "prepared" && call.child) this.rejoin(call, call.child);
       if (call.approval === "pending" && this.runner.approvalEnds.get(call)! <= this.runner.nowMs)
         refuse(call, "expired", "approval_timeout", "the call was not approved in time");
@@ -599,7 +677,7 @@ export class TestRun<Out = unknown> {
       !this.awaitedCalls.every(isOpen) ||
       this.signals.some((signal) => this.awaitedSignals.includes(signal.name));
     if (this.rollingBack && this.advanceRollback()) return true;
-    if (this.status !== "running" || this.executing || !due || this.runner.isQueued(this)) return !open.every(isOpen);
+    if (this.status !== "running" || this.executing || !due || this.runner.isQueued(this)) return released.length > 0 || !open.every(isOpen);
     await this.execute();
     return true;
   }

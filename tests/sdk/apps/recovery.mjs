@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { appendFileSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { Accepted, ActionFailed, App, Fail, Rejected, TaskFailed } from "holdfast-sdk";
+import { Accepted, ActionFailed, App, Fail, Rejected, TaskFailed, undo } from "holdfast-sdk";
 import { NotModelled, Runner } from "holdfast-sdk/testing";
 
 const app = new App();
@@ -32,6 +32,7 @@ function work(id, name) {
 async function run(ctx, id, node, seen) {
   const { op, name, items } = node;
   const inner = (item) => run(ctx, id, item, seen);
+  const options = node.undo ? { undo: undo("undo", { case: id, value: node.value }) } : {};
   if (op === "seq") {
     for (const item of items) await inner(item);
   } else if (op === "all") {
@@ -41,19 +42,22 @@ async function run(ctx, id, node, seen) {
   } else if (op === "try") {
     await inner(node.body).catch((error) => (error instanceof ActionFailed ? inner(node.handler) : Promise.reject(error)));
   } else if (op === "step") {
-    seen.push(await ctx.step(name, () => work(id, name)));
+    seen.push(await ctx.step(name, () => work(id, name), options));
   } else if (op === "call") {
-    seen.push(await ctx.call(name, node.tool, { case: id, value: node.value }, { effectVersion: node.version }));
+    seen.push(await ctx.call(name, node.tool, { case: id, value: node.value }, { ...options, effectVersion: node.version }));
   } else if (op === "child") {
     seen.push(...(await ctx.child(name, node.task, { case: id, body: name }, node.keyed ? { concurrencyKey: id } : {})));
   } else if (op === "spawn") {
     await ctx.spawn(name, node.task, { case: id, body: name });
   } else if (op === "signal") {
     await ctx.signal(name);
+  } else if (op === "rollback") {
+    await ctx.rollback();
+    seen.length = 0;
   } else if (op === "fail") {
     throw new Fail("gave up", { reason: "gave_up" });
   } else {
-    log(id, "throw");
+    log(id, `throw${ctx.attempt}${ctx.isLastAttempt ? "-last" : ""}`);
     throw new Error("broken");
   }
 }
@@ -63,6 +67,8 @@ async function task(ctx, { case: id, body }) {
   await run(ctx, id, read(id).bodies[body], seen);
   return seen;
 }
+
+app.task("hook", (ctx, { input, handler, failure }) => ctx.step("log", () => log(input.case, `hook:${handler}:${failure.reason}`)));
 
 const { tasks, tools } = read("declarations");
 for (const [name, options] of Object.entries(tasks)) app.task(name, options, task);

@@ -44,6 +44,7 @@ def work(case, name):
 
 async def run(ctx, case, node, seen):
     op, name = node["op"], node.get("name")
+    undo = {"undo": holdfast.Undo("undo", {"case": case, "value": node["value"]})} if node.get("undo") else {}
     if op == "seq":
         for item in node["items"]:
             await run(ctx, case, item, seen)
@@ -57,10 +58,10 @@ async def run(ctx, case, node, seen):
         except holdfast.ActionFailed:
             await run(ctx, case, node["handler"], seen)
     elif op == "step":
-        seen.append(await ctx.step(name, work, case, name))
+        seen.append(await ctx.step(name, work, case, name, **undo))
     elif op == "call":
         request = {"case": case, "value": node["value"]}
-        seen.append(await ctx.call(name, node["tool"], request, effect_version=node["version"]))
+        seen.append(await ctx.call(name, node["tool"], request, effect_version=node["version"], **undo))
     elif op == "child":
         options = {"concurrency_key": case} if node["keyed"] else {}
         seen += await ctx.child(name, node["task"], {"case": case, "body": name}, **options)
@@ -68,10 +69,13 @@ async def run(ctx, case, node, seen):
         await ctx.spawn(name, node["task"], {"case": case, "body": name})
     elif op == "signal":
         await ctx.signal(name)
+    elif op == "rollback":
+        await ctx.rollback()
+        seen.clear()
     elif op == "fail":
         raise holdfast.Fail("gave up", reason="gave_up")
     else:
-        log(case, "throw")
+        log(case, f"throw{ctx.attempt}" + "-last" * ctx.is_last_attempt)
         raise OSError("broken")
 
 
@@ -79,6 +83,11 @@ async def task(ctx, input):
     seen = []
     await run(ctx, input["case"], read(input["case"])["bodies"][input["body"]], seen)
     return seen
+
+
+@app.task
+async def hook(ctx, failed):
+    await ctx.step("log", log, failed["input"]["case"], f"hook:{failed['handler']}:{failed['failure']['reason']}")
 
 
 for name, options in read("declarations")["tasks"].items():

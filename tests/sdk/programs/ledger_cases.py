@@ -6,7 +6,7 @@ executed meanwhile, in order; "!" marks a refusal. Before the command, it may re
 
 from dataclasses import dataclass
 
-from tests.sdk.programs.recovery import FAIL, THROW, attempt, both, call, child, seq, step, wait
+from tests.sdk.programs.recovery import FAIL, ROLLBACK, THROW, attempt, both, call, child, race, seq, step, wait
 
 
 @dataclass
@@ -19,6 +19,7 @@ class Turn:
 
 
 PAY, BOOK, MAIL, QUOTE, PACK = call("pay"), call("book"), call("mail"), step("quote"), step("pack")
+RESERVE, CHARGE = step("reserve", 7, undo=True), call("charge", "pay", 8, undo=True)
 NO_MAIL, FIXED = {"mail": "rejected"}, {}
 FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
 
@@ -69,6 +70,34 @@ CASES = {
         Turn("signal go", "running"),
         Turn("signal a/go", "succeeded", "book"),
     ],
+    "each signal ends one wait": [
+        Turn("start plain", "running", "", [wait(), PAY, wait(), BOOK]),
+        Turn("signal go", "running", "pay"),
+        Turn("signal go", "succeeded", "book"),
+    ],
+    "a losing branch starts nothing": [
+        Turn("start plain", "running", "", [race(seq(wait("a"), PAY), wait("b")), wait()]),
+        Turn("signal b", "running"),
+        Turn("signal a", "running"),
+        Turn("signal go", "succeeded"),
+    ],
+    "a losing branch withdraws its approval": [
+        Turn("start plain", "running", "", [race(call("wire"), wait("b")), wait()]),
+        Turn("signal b", "running"),
+        Turn("approve wire", "refused: running"),
+        Turn("signal go", "succeeded"),
+    ],
+    # Attempts
+    "a task declares its attempts": [Turn("start twice", "failed exception", "throw1 throw2-last", [THROW])],
+    "a child has its own attempts": [
+        Turn("start plain", "failed child_failed", "throw1 throw2-last", [child("a", THROW, task="twice")])
+    ],
+    "the hook starts once for each failed run": [
+        Turn("start hooked", "failed exception", "throw1 throw2 throw3-last hook:hooked:exception", [THROW]),
+        Turn("retry", FAILED, "hook:hooked:gave_up", [FAIL]),
+        Turn("retry", "running", "", [wait()]),
+        Turn("cancel", "cancelled"),
+    ],
     # Retries
     "a retry adopts calls and keeps steps": [
         Turn("start plain", "failed call_failed", "quote pay mail!", [QUOTE, PAY, MAIL], NO_MAIL),
@@ -107,6 +136,12 @@ CASES = {
         Turn("start plain", FAILED, "mail! book", [attempt(MAIL, BOOK, FAIL)], NO_MAIL),
         Turn("retry", FAILED, "", faults=FIXED),
     ],
+    "a failure that was handled is not sent beside an adoption": [
+        Turn("start plain", "running", "mail", [both(attempt(MAIL, BOOK), seq(wait(), PAY)), FAIL], {"mail": "lost"}),
+        Turn("signal go", "running", "pay"),
+        Turn("resolve_failed mail", FAILED, "book"),
+        Turn("retry", FAILED, "", faults=FIXED),
+    ],
     "a retry after cancellation repeats the last failure": [
         Turn("start plain", "running", "mail!", [both(wait(), MAIL)], NO_MAIL),
         Turn("cancel", "cancelled"),
@@ -124,6 +159,118 @@ CASES = {
             "start plain", "failed child_failed", "book pay mail!", [child("a", BOOK), child("b", PAY, MAIL)], NO_MAIL
         ),
         Turn("retry", "succeeded", "mail", faults=FIXED),
+    ],
+    "a failure that was answered with a step stands": [
+        Turn("start plain", FAILED, "mail! pack", [attempt(MAIL, PACK, FAIL)], NO_MAIL),
+        Turn("retry", FAILED, "", faults=FIXED),
+    ],
+    "a renamed call is held": [
+        Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
+        Turn("retry quote", "running", "quote", [QUOTE, call("payment", "pay")]),
+        Turn("approve payment", "succeeded", "payment"),
+    ],
+    "a renamed child is held": [
+        Turn("start plain", "failed child_failed", "quote pay", [QUOTE, child("a", PAY, FAIL)]),
+        Turn("retry quote", "running", "quote", [QUOTE, child("b", PAY)]),
+        Turn("approve b", "succeeded", "pay"),
+    ],
+    "a hold ends when the earlier effect is adopted": [
+        Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
+        Turn("retry quote", "running", "quote", [QUOTE, both(call("tip", "pay", 2), seq(wait(), PAY))]),
+        Turn("signal go", "succeeded", "tip"),
+    ],
+    "calls of one run may change their order": [
+        Turn(
+            "start plain",
+            "failed call_failed",
+            "quote pay tip!",
+            [QUOTE, PAY, call("tip", "pay", 2)],
+            {"tip": "rejected"},
+        ),
+        Turn("retry quote", "succeeded", "quote tip", [QUOTE, call("tip", "pay", 2), PAY], FIXED),
+    ],
+    # Undos
+    "undos and compensations run newest first": [
+        Turn(
+            "start plain",
+            UNDONE,
+            "quote reserve book charge charge.undo.compensate book.compensate reserve.undo.compensate",
+            [QUOTE, RESERVE, BOOK, CHARGE, FAIL],
+        ),
+        Turn("retry", "succeeded", "reserve book charge", [QUOTE, RESERVE, BOOK, CHARGE]),
+    ],
+    "a failed step is undone but a failed call is not": [
+        Turn(
+            "start plain",
+            "failed call_failed, rolled back",
+            "reserve! charge! reserve.undo.compensate",
+            [attempt(RESERVE), CHARGE],
+            {"reserve": "rejected", "charge": "rejected"},
+        ),
+        Turn("retry", "succeeded", "reserve charge", faults=FIXED),
+    ],
+    "the undo of a call waits for its outcome": [
+        Turn("start plain", "running", "reserve charge", [RESERVE, CHARGE], {"charge": "lost"}),
+        Turn("cancel", "cancelled"),
+        Turn("resolve charge", CANCELLED_UNDONE, "charge.undo.compensate reserve.undo.compensate"),
+    ],
+    "an undo that new code adds to an adopted call is sent": [
+        Turn("start plain", FAILED, "mail", [MAIL, FAIL]),
+        Turn("retry", UNDONE, "mail.undo.compensate", [call("mail", undo=True), FAIL]),
+    ],
+    "a failed undo waits for an operator": [
+        Turn(
+            "start plain",
+            FAILED,
+            "book reserve reserve.undo.compensate!",
+            [BOOK, RESERVE, FAIL],
+            {"reserve.undo.compensate": "rejected"},
+        ),
+        Turn("gone reserve.undo", UNDONE, "book.compensate"),
+        Turn("retry", "succeeded", "book reserve", [BOOK, RESERVE]),
+    ],
+    "the undos of a child run only with its parent's rollback": [
+        Turn("start plain", FAILED, "reserve", [child("a", RESERVE), FAIL]),
+        Turn("rollback", UNDONE, "reserve.undo.compensate"),
+        Turn("retry", "succeeded", "reserve", [child("a", RESERVE)]),
+    ],
+    "a function rolls back and continues": [
+        Turn(
+            "start plain",
+            "succeeded, rolled back",
+            "reserve pay mail! pay.compensate reserve.undo.compensate book",
+            [attempt(seq(RESERVE, PAY, MAIL), ROLLBACK, BOOK)],
+            NO_MAIL,
+        ),
+    ],
+    "a retry repeats what the function rolled back": [
+        Turn(
+            "start plain",
+            UNDONE,
+            "quote pay mail! pay.compensate",
+            [QUOTE, attempt(seq(PAY, MAIL), ROLLBACK, FAIL)],
+            NO_MAIL,
+        ),
+        Turn("retry", "succeeded", "pay mail", faults=FIXED),
+    ],
+    "a function's rollback outlives its cancellation": [
+        Turn("start plain", "running", "pay guarded", [PAY, call("guarded"), ROLLBACK, BOOK]),
+        Turn("cancel", "cancelled"),
+        Turn("approve guarded.compensate", CANCELLED_UNDONE, "guarded.compensate pay.compensate"),
+    ],
+    "an undo that the function sent itself is not repeated": [
+        Turn("start plain", UNDONE, "charge refund", [CHARGE, call("refund", "undo", 8), FAIL]),
+        Turn("retry", "succeeded", "charge", [CHARGE]),
+    ],
+    "another request to the compensating tool needs an operator": [
+        Turn("start failure", FAILED, "pay refund", [PAY, call("refund", "undo"), FAIL]),
+        Turn("gone pay", UNDONE),
+    ],
+    "a divergence starts no rollback": [
+        Turn("start failure", "running", "quote pay", [QUOTE, PAY, wait()]),
+        Turn("cancel", "cancelled"),
+        Turn("retry", "failed replay_diverged", "", [PAY]),
+        Turn("retry", "running", "", [QUOTE, PAY, wait()]),
     ],
     # Compensation
     "a success after cancellation is compensated": [
@@ -146,7 +293,12 @@ CASES = {
         Turn("retry", "succeeded", "pay pack book", [QUOTE, MAIL, PAY, PACK, BOOK]),
     ],
     "a rollback waits for the last attempt": [
-        Turn("start failure", "failed exception, rolled back", "pay throw throw throw pay.compensate", [PAY, THROW])
+        Turn(
+            "start failure",
+            "failed exception, rolled back",
+            "pay throw1 throw2 throw3-last pay.compensate",
+            [PAY, THROW],
+        )
     ],
     "a success is not rolled back": [
         Turn("start cancel_or_failure", "succeeded", "pay", [PAY]),

@@ -2,7 +2,7 @@
 
 act() takes a command for each of several cases, and returns their states once nothing more happens. A command is a
 verb and an argument: start TASK, retry [STEP], cancel, rollback, signal NAME, or one of resolve, resolve_failed, approve,
-deny, gone and stands with a call's name. CHILD/NAME is a call of a child.
+deny, gone and stands with a call's name. CHILD/NAME is a call of a child. A pod also takes adopt NAME OPERATION.
 """
 
 import contextlib
@@ -52,7 +52,7 @@ def in_runner(request, language, folder, declarations=DECLARATIONS):
 BUSY = """
     SELECT 'run ' || r.task_id FROM @schema@.agent_runs r
     WHERE r.run_id IN (SELECT run_id FROM @schema@.ready UNION SELECT run_id FROM @schema@.timers WHERE at < now() + '1 minute')
-       OR r.status = 'running' AND r.wait_mode IS NULL
+       OR r.status = 'running' AND r.run_id IN (SELECT run_id FROM @schema@.worker_leases WHERE owner IS NOT NULL)
     UNION ALL
     SELECT o.status || ' ' || o.operation_id FROM @schema@.tool_operations o
     WHERE CASE o.status WHEN 'prepared' THEN o.tool_name NOT LIKE 'holdfast.%%'
@@ -71,7 +71,14 @@ STATE = """
     JOIN @schema@.run_data d ON d.run_id = r.run_id WHERE t.task_id = %s"""
 OPERATION = """
     SELECT o.* FROM @schema@.tool_operations o JOIN @schema@.agent_runs r USING (run_id)
-    WHERE r.task_id = %s AND o.step_id = %s AND o.adopted_from IS NULL ORDER BY o.created_at DESC LIMIT 1"""
+    WHERE r.task_id = %s AND o.step_id = %s AND @schema@.undo_is_open(o) = %s
+    ORDER BY o.status IN ('prepared', 'unknown') DESC, o.created_at DESC LIMIT 1"""
+
+OPERATIONS = """
+    SELECT o.operation_id, o.step_id, o.tool_name, o.status, o.result, o.remote_id, o.run_id = t.active_run_id AS latest,
+           o.approval = 'pending' AND o.status = 'prepared' AS pending, @schema@.undo_is_open(o) AS undo_failed
+    FROM @schema@.agent_tasks t JOIN @schema@.agent_runs r USING (tenant_id, task_id)
+    JOIN @schema@.tool_operations o USING (run_id) WHERE t.task_id = %s ORDER BY o.created_at, o.operation_id"""
 
 
 class OnPod:
@@ -81,8 +88,8 @@ class OnPod:
     def act(self, commands):
         refusals = {case: self.ask(case, *words.partition(" ")[::2]) for case, words in commands.items()}
         wait_until(lambda: all(self.db.sql(STATE, case) for case in commands), PATIENCE, "every task exists")
-        try:
-            wait_until(lambda: not self.db.sql(BUSY), PATIENCE, "the pod is idle")
+        try:  # several times, because the functions of BUSY see later snapshots than its tables
+            wait_until(lambda: not any(self.db.sql(BUSY) for _ in range(3)), PATIENCE, "the pod is idle")
         except Exception as error:
             raise AssertionError(f"{error}: {self.db.sql(BUSY)}\n{self.cluster.pods[0].tail()}") from None
         return {case: vars(self.db.sql(STATE, case)[0]) | refusal for case, refusal in refusals.items()}
@@ -91,21 +98,60 @@ class OnPod:
         if verb == "start":
             self.cluster.client.submit(argument, {"case": case, "body": "main"}, task_id=case)
             return {}
-        words = self.words(case, verb, argument) + ["--reason", "test"] * (verb != "signal")
-        done = execute(self.cluster.command(*words, settings={"postgres.dsn": self.cluster.boss_dsn}), None)
+        done = self.cli(*self.words(case, verb, argument), *["--reason", "test"] * (verb != "signal"))
         return {"refused": done.stderr} if done.returncode else {}
 
-    def words(self, task, verb, argument):
-        *children, name = argument.split("/")
+    def cli(self, *words):
+        return execute(self.cluster.command(*words, settings={"postgres.dsn": self.cluster.boss_dsn}), None)
+
+    def family(self, task, path=""):
+        """Yield the operations of all runs of a task and its children, each with the path of its task."""
+        operations = self.db.sql(OPERATIONS, task)
+        yield from ((path, operation) for operation in operations)
+        children = {o.remote_id: o.step_id for o in operations if o.tool_name == "holdfast.task" and o.remote_id}
+        for child, name in children.items():
+            yield from self.family(child, f"{path}{name}/")
+
+    def decisions(self, task):
+        """Return the kind and path of everything that waits for an operator, with held calls last."""
+        found, held = [], []
+        for path, o in self.family(task):
+            if o.status == "unknown" or o.undo_failed:
+                found.append(("failed undo" if o.undo_failed else "unknown", path + o.step_id))
+            elif o.pending:
+                rivals = self.db.one("SELECT @schema@.held_for(%s)", o.operation_id)
+                held.append((" ".join(["held for", *(rival["operation_id"] for rival in rivals)]), path + o.step_id))
+        return found + held
+
+    def shown(self, task, keys):
+        """Return the keys of the effects that the task's last run builds on, and those that `show` calls left over."""
+        adopted, left_over = set(), set()
+        operations = self.db.sql(OPERATIONS, task)
+        children = {o.remote_id for o in operations if o.latest and o.tool_name == "holdfast.task" and o.remote_id}
         for child in children:
-            task = self.db.sql(OPERATION, task, child)[0].remote_id
+            below = self.shown(child, keys)
+            adopted, left_over = adopted | below[0], left_over | below[1]
+        adopted |= {o.result for o in operations if o.latest and o.status == "succeeded" and isinstance(o.result, str)}
+        if any(o.operation_id in keys - adopted - left_over for _, o in self.family(task)):
+            runs = json.loads(self.cli("show", task, "--json").stdout)["runs"]
+            for effect in (effect for run in runs for effect in run.get("left_over", ())):
+                below = self.family(effect["child_task_id"]) if effect["child_task_id"] else ()
+                left_over |= {effect["operation_id"], *(o.operation_id for _, o in below)}
+        return adopted, left_over
+
+    def words(self, task, verb, argument):
+        path, _, earlier = argument.partition(" ")
+        *children, name = path.split("/")
+        for child in children:
+            task = [o.remote_id for o in self.db.sql(OPERATIONS, task) if o.step_id == child and o.remote_id][-1]
         if verb == "rollback" and self.db.sql(STATE, task)[0].status == "running":
             return ["cancel", task, "--rollback"]
         if verb in ("retry", "cancel", "rollback", "signal"):
             return [verb, task, *["--from"] * (verb == "retry" and name != ""), *name.split()]
-        [call] = self.db.sql(OPERATION, task, name)
-        if verb in ("approve", "deny"):
-            return ["approval", verb, call.operation_id, "--digest", call.request_digest]
+        [call] = self.db.sql(OPERATION, task, name, verb in ("gone", "stands"))
+        if verb in ("approve", "deny", "adopt"):
+            options = {"approve": ["--anyway"], "adopt": ["--from", earlier]}.get(verb, [])
+            return ["approval", verb, call.operation_id, "--digest", call.request_digest, *options]
         return [
             *["op", "undone" if verb in ("gone", "stands") else "resolve", call.operation_id],
             *["--revision", str(call.revision), "--evidence", "log"],
@@ -122,7 +168,7 @@ def on_pod(request, language, folder):
     (folder / "declarations.json").write_text(json.dumps(DECLARATIONS))
     servers = map(request.getfixturevalue, ("build", "postgres", "kafka"))
     cluster = Cluster(*servers, folder, worker(request, language, "recovery"))
-    cluster.settings |= {"dispatch.retry_max_ms": 200}
+    cluster.settings |= {"dispatch.retry_max_ms": 200, "pool.live_ms": 0}
     try:
         cluster.start().await_events("pod.running", PATIENCE)
         yield OnPod(cluster, folder)

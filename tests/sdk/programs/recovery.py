@@ -4,7 +4,8 @@ The application reads its declarations, and each case's code and faults, from fi
 between two runs by rewriting the file. Every execution of a step or tool appends a line to the case's log.
 
 A fault belongs to the name of a step or call: rejected, accepted, lost, lost_once or large. A step or call returns a
-key that identifies its execution, and a task returns all keys that it and its children received.
+key that identifies its execution, and a task returns all keys that it and its children received since its last rollback. An undo
+calls the tool "undo" with the value of its step or call.
 """
 
 import json
@@ -32,9 +33,10 @@ TOOLS = {
     "misdeclared": COMPENSATED | {"compensate_request": json.dumps({"id": {"$ref": "/result/id"}})},
 }
 TASKS = {"plain": {}} | {cause: {"rollback_on": cause} for cause in ("failure", "cancel", "cancel_or_failure")}
+TASKS |= {"twice": {"max_attempts": 2}, "hooked": {"on_failure": "hook"}}
 DECLARATIONS = {"tasks": {name: {"retry_ms": 10} | options for name, options in TASKS.items()}, "tools": TOOLS}
 
-FAIL, THROW = {"op": "fail"}, {"op": "throw"}
+FAIL, THROW, ROLLBACK = {"op": "fail"}, {"op": "throw"}, {"op": "rollback"}
 
 
 def seq(*items):
@@ -53,12 +55,12 @@ def attempt(body, *handler):
     return {"op": "try", "body": body, "handler": seq(*handler)}
 
 
-def step(name):
-    return {"op": "step", "name": name}
+def step(name, value=1, undo=False):
+    return {"op": "step", "name": name, "value": value, "undo": undo}
 
 
-def call(name, tool=None, value=1, version=1):
-    return {"op": "call", "name": name, "tool": tool or name, "value": value, "version": version}
+def call(name, tool=None, value=1, version=1, undo=False):
+    return {"op": "call", "name": name, "tool": tool or name, "value": value, "version": version, "undo": undo}
 
 
 def child(name, *body, task="plain", keyed=False, op="child"):

@@ -8,7 +8,7 @@ from .errors import HoldfastError
 
 # Each of these is modelled, cannot change a result, or is refused at the point where it would.
 _ACCEPTED = {
-    "task": """timeout_ms retry_ms retry_max_ms rollback_on max_attempts
+    "task": """timeout_ms retry_ms retry_max_ms rollback_on max_attempts on_failure
         max_in_flight max_concurrency rate_limit rate_period_ms rate_burst signals mask on_diverged""".split(),
     "tool": """capability max_attempts replays_errors lookup query approval approval_timeout_ms on_cancel
         compensate_tool compensate_request max_response_bytes
@@ -51,10 +51,9 @@ def fill(template: Any, original: Object) -> Any:
         return {key: fill(value, original) for key, value in template.items()}
     value: Any = original
     for token in template["$ref"].split("/")[1:]:
-        if isinstance(value, list) and token.isdecimal():
-            value = value[int(token)]
-        elif isinstance(value, dict):
-            value = value[token.replace("~1", "/").replace("~0", "~")]
-        else:
-            raise LookupError(template["$ref"])
+        key = token.replace("~1", "/").replace("~0", "~")
+        items = {str(index): item for index, item in enumerate(value)} if isinstance(value, list) else value
+        if not isinstance(items, dict) or key not in items:
+            raise LookupError(f"compensate_request refers to no value: {template['$ref']}")
+        value = items[key]
     return value

@@ -7,12 +7,15 @@ from ._values import Object
 
 
 def _inherited(journal: list[Object]) -> list[Object]:
-    """Return the entries that a retry of the last run keeps."""
+    """Return the entries that a retry of the last run keeps, and that run's marks of a response to a failure."""
     kept: list[Object] = []
     for _, rows in itertools.groupby(journal, lambda row: row["run_id"]):
         entries = [entry for row in rows for entry in row["entries"]]
         reset = set(entries[-1].get("names", ())) if entries else set()
-        kept = [e for e in kept + entries if e["type"] in ("start", "done", "lost", "fired") and e["name"] not in reset]
+        kept = [entry for entry in kept if entry["type"] != "response"] + entries
+        kept = [
+            e for e in kept if e["type"] in ("start", "done", "lost", "fired", "response") and e["name"] not in reset
+        ]
     return kept
 
 
@@ -22,7 +25,9 @@ def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool =
     If the run was `interrupted`, it also forgets the failures after which the function began nothing.
     """
     entries = _inherited(journal)
-    kept = {entry["name"] for entry in itertools.takewhile(lambda entry: entry["name"] not in steps, entries)}
+    steps = {*steps, *(entry["value"] for entry in entries if entry.get("kind") == "undo" and entry["name"] in steps)}
+    actions = (entry["name"] for entry in entries if entry["type"] != "response")
+    kept = set(itertools.takewhile(lambda name: name not in steps, actions))
     for entry in reversed(entries) if interrupted else ():
         if entry["type"] != "done" or (entry["kind"] == "step" and "error" not in entry):
             break

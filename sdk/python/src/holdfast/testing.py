@@ -14,7 +14,7 @@ import os
 import time
 import uuid
 from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
@@ -33,6 +33,7 @@ from .streams import NoReply
 In = TypeVar("In")
 Out = TypeVar("Out")
 _OPEN = ("prepared", "dispatching", "unknown")
+_UNDO, _ROLLBACK = "holdfast.undo", "holdfast.rollback"  # built-in tools
 _MAX_SENDS = 10
 _SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
 _RESPONSE_BYTES = 262_144  # the default of tool.NAME.max_response_bytes
@@ -79,8 +80,14 @@ class Call:
     _created: int = 0  # a sequence number
     _version: int = 1
     _detached: bool = False
+    _intent: Object = field(default_factory=dict)
+    _held: bool = False  # because it may repeat an earlier effect
+    _registered: Object | None = None  # the tool and request of an undo that the task has registered
     _undo: "Call | None" = None  # its compensation
     _gone: bool | None = None  # decided by an operator, or for a child by a rollback
+
+    def _target(self) -> tuple[str, str | None]:
+        return self.tool, self._intent.get("handler")
 
     def _is_undone(self) -> bool:
         return bool(self._gone or (self._undo and self._undo.status == "succeeded"))
@@ -119,6 +126,7 @@ class Run(Generic[Out]):
         self._signals: list[Object] = []
         self._consumed: set[str] = set()
         self._effects: list[Call] = []  # the calls and children that its runs have made, oldest first
+        self._earlier_calls: list[dict[str, Call]] = []  # of each earlier run
         self._rolling_back = False
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._executing = False
@@ -133,6 +141,9 @@ class Run(Generic[Out]):
         """The step and value of each chunk, as a reader has them after applying the resets."""
         self.rolled_back = False
         """Whether a rollback of the latest run has ended."""
+        self.failure_hook: Run[Any] | None = None
+        """The run of the `on_failure` task, once this one has failed."""
+        self._diverged = False
         self._began = next(self._runner._sequence)
         self._streaming: set[str] = set()
         self._outcome: Any = None
@@ -196,7 +207,7 @@ class Run(Generic[Out]):
         self._runner._settle()
 
     def approve(self, name: str) -> None:
-        """Let a call that waits for approval be sent."""
+        """Let a call be sent that waits for approval, or that a retry holds because it may repeat an effect."""
         self._pending(name).approval = "approved"
         self._runner._settle()
 
@@ -244,11 +255,14 @@ class Run(Generic[Out]):
         return not (self.status == "running" or self._rolling_back or self._is_unsettled())
 
     def _is_unsettled(self) -> bool:
-        is_open = any(call.status in _OPEN for call in self.calls.values())
+        is_open = any(call.status in _OPEN and call.tool != _ROLLBACK for call in self.calls.values())
         return is_open or any(call._undo_failed() for call in self._effects)
 
     def _restart(self, steps: list[str]) -> None:
+        if requests := [call.name for call in self.calls.values() if call.tool == _ROLLBACK]:
+            steps = steps + requests + [call.name for call in self._effects if call._is_undone()]
         self._rewind(steps, interrupted=self.status == "cancelled")
+        self._earlier_calls.append(self.calls)
         self._begin()
 
     def _rewind(self, steps: list[str], *, interrupted: bool = False) -> None:
@@ -263,16 +277,29 @@ class Run(Generic[Out]):
         self.status, self._outcome = status, stored(outcome)
         if status == "succeeded":  # otherwise they wait for a retry
             self._signals = []
+        if status == "failed":
+            children = [call.child for call in self.calls.values() if call.child and call.status == "failed_final"]
+            diverged = outcome.get("reason") in ("replay_diverged", "intent_conflict")
+            self._diverged = diverged or any(child._diverged for child in children)
         for call in self.calls.values():
-            if call.status == "prepared":
+            if call.status == "prepared" and not any(effect._undo is call for effect in self._effects):
                 call.status, call.approval = "cancelled", call.approval and "withdrawn"
             elif call.child and call.status in _OPEN and status != "succeeded":
+                call.child._diverged |= self._diverged
                 call.child._end("cancelled", {"reason": "cancelled"})
             elif call.status == "unknown" and status == "cancelled":
                 if self._runner._options(call).get("on_cancel") == "remote_cancel":
                     self._runner._refuse("tool", call.tool, "remote_cancel_tool")
-        cause = {"cancelled": "cancel", "failed": "failure"}.get(status)
-        self._rolling_back |= cause in self._task.options.get("rollback_on", "never").split("_or_")
+        causes = self._task.options.get("rollback_on", "never").split("_or_")
+        wanted = (
+            any(call._registered for call in self._effects) or ("failure" if status == "failed" else "cancel") in causes
+        )
+        self._rolling_back |= wanted and status != "succeeded" and not self._diverged
+        hook = self._task.options.get("on_failure")
+        if hook and status == "failed" and not self.task_id.startswith("failure:"):
+            failed = {"task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
+            failed |= {"input": self._input, "failure": self._outcome}
+            self.failure_hook = self._runner._create(hook, failed, f"failure:{self._run_id}", None)
 
     def _family(self) -> list["Run[Any]"]:
         """Return this task and the children that a rollback covers."""
@@ -283,47 +310,60 @@ class Run(Generic[Out]):
         """Start the next compensation, or end the rollback. Return False if it has to wait."""
         family = self._family()
         for child in family[1:]:
-            child._rolling_back = False  # this rollback covers it
-        if any(run.status == "running" or run._is_unsettled() for run in family):
+            child._rolling_back &= child.status == "running"  # this rollback covers one that has ended
+        if any(run._is_unsettled() or (run.status == "running" and run is not self) for run in family):
             return False
         pending = [(run, call) for run in family for call in run._effects if call._remains() and not call._undo]
         for run, call in sorted(pending, key=lambda pair: -pair[1]._created):
-            if self._runner._options(call).get("compensate_tool"):
-                run._start_undo(call)
+            if call._registered or self._runner._options(call).get("compensate_tool"):
+                later = [other for _, other in pending if other._created > call._created and not other._registered]
+                run._start_undo(call, later)
                 return True
         for run in reversed(family):  # children first
             for call in run._effects:
                 if call.child and not call._detached and call.child.rolled_back:
                     call._gone = True
             undone = [call.name for call in run._effects if call._is_undone()]
-            run._rewind(undone)
+            if run.status != "running":  # otherwise the retry does it
+                run._rewind(undone)
             run.rolled_back |= run is self or bool(undone)
         self._rolling_back = False
+        for call in self.calls.values():
+            if call.tool == _ROLLBACK and call.status == "prepared":
+                call.status = "succeeded"
         return True
 
     def _compensate(self, call: Call) -> None:
         """Undo a call that has succeeded after the cancellation."""
-        is_effect = any(call is effect for effect in self._effects)
+        is_effect = any(call is effect for effect in self._effects) and not call._registered
         if is_effect and not call._undo and self._runner._options(call).get("on_cancel") == "compensate":
-            self._start_undo(call)
+            self._start_undo(call, [])
 
-    def _start_undo(self, call: Call) -> None:
-        options, name = self._runner._options(call), f"{call.name}.compensate"
+    def _start_undo(self, call: Call, later: list[Call]) -> None:
+        """With one of the `later` calls, the task may have undone the effect itself."""
+        options, registered = self._runner._options(call), call._registered or {}
+        name = call.name + (".undo.compensate" if registered and call.tool != _UNDO else ".compensate")
         tenant, run_id, _, version = call.key.split("/")
         original = self._runner._invocation(self, call) | {
             "run_id": run_id,
             "step_id": call.name,
             "result": call.result,
         }
-        undo = Call(name, options["compensate_tool"], None, f"{tenant}/{run_id}/{name}/{version}")
-        call._undo = self.calls[name] = undo
+        tool = registered.get("tool") or options["compensate_tool"]
+        undo = call._undo = Call(name, tool, None, f"{tenant}/{run_id}/{name}/{version}")
+        own = [other for other in later if other.tool == tool]
         try:
             template = json.loads(options.get("compensate_request") or _testing_options.DEFAULT_COMPENSATION)
-            undo.request = _testing_options.fill(template, original)
-        except LookupError as error:
-            undo.status, undo.result = "failed_final", {"detail": f"compensate_request refers to no value: {error}"}
-        else:
+            undo.request = registered["request"] if registered else _testing_options.fill(template, original)
+            if same := [other for other in own if other.request == undo.request]:
+                call._undo, call._gone, same[0]._gone = None, True, True
+                return
+            if own and not registered and tool != call.tool:
+                raise LookupError(f"the task called {tool} itself, with another request")
             self._request_approval(undo)
+        except LookupError as error:
+            undo.status, undo.result = "failed_final", {"detail": str(error)}
+        self.calls[name] = undo
 
     def _request_approval(self, call: Call) -> None:
         options = self._runner._options(call)
@@ -355,14 +395,47 @@ class Run(Generic[Out]):
 
     def _register(self, intent: Object) -> None:
         call = self.calls[intent["id"]] = self._planned(intent)
+        call._registered = intent.get("undo", call._registered)  # new code may add one to an adopted call
         if call.status != "prepared":
             return
+        if call.tool == _ROLLBACK:
+            self._rolling_back = True
+            return
+        call._created, call._intent = next(self._runner._sequence), intent
+        self._effects.append(call)
+        if call.tool == _UNDO:
+            call.status = "succeeded"
+        elif self._has_rival(call):
+            call._held, call.approval = True, "pending"
+        else:
+            self._admit(call)
+
+    def _has_rival(self, call: Call) -> bool:
+        """Return whether the call may repeat an effect of an earlier run under another name."""
+        if not self._earlier_calls or self._runner._options(call).get("capability") == "safe_to_repeat":
+            return False
+        for old in self._effects:
+            if old.name in self.calls or old._target() != call._target():
+                continue
+            below = [effect for run in old.child._family() for effect in run._effects] if old.child else []
+            beside = [calls[call.name] for calls in self._earlier_calls if {old.name, call.name} <= calls.keys()]
+            distinct = any(old.request != call.request or other.request == call.request for other in beside)
+            newer = (other for other in self._effects if other.name == old.name and other._version > old._version)
+            replaced = any(other.status == "succeeded" for other in newer)
+            remains = old._remains() or any(effect._remains() and not effect.child for effect in below)
+            if remains and not distinct and not replaced:
+                return True
+        return False
+
+    def _admit(self, call: Call) -> None:
+        intent, call._held = call._intent, False
         same = (c for c in self._effects if c.child and (c.name, c._version) == (call.name, call._version))
         earlier = next(same, None)
-        call._created = next(self._runner._sequence)
-        self._effects.append(call)
+        if call.approval == "pending":
+            call.approval = None
         if "handler" not in intent:
-            self._request_approval(call)
+            if not call.approval:
+                self._request_approval(call)
         elif earlier:
             call.child = earlier.child
         else:
@@ -395,7 +468,8 @@ class Run(Generic[Out]):
         return sum(run._began < self._began for run in holders) >= limit
 
     def _apply(self, decision: Object) -> None:
-        for intent in filter(self._conflict, decision.get("intents", ())):
+        undos = [undo | {"tool": _UNDO, "undo": undo} for undo in decision.get("undos", ())]
+        for intent in filter(self._conflict, undos + decision.get("intents", [])):
             detail = f'step "{intent["id"]}" already succeeded with a different request, so the new one was not sent'
             return self._end("failed", {"reason": "intent_conflict", "detail": detail})
         if decision.get("failure", {}).get("reason") == "replay_diverged":
@@ -416,8 +490,11 @@ class Run(Generic[Out]):
         self._consumed.update(decision.get("consume", ()))
         self._listen = decision.get("listen", [])
         self._match_events()
-        for intent in decision.get("intents", ()):
+        for intent in undos + decision.get("intents", []):
             self._register(intent)
+        for name in decision.get("withdraw", ()):
+            if (call := self.calls.get(name)) and call.approval == "pending":
+                call.status, call.approval = "cancelled", "withdrawn"
         self._wake_ms, self._awaited_calls, self._awaited_signals = 0, [], decision.get("signals", [])
         if decision["decision"] == "succeed":
             self._end("succeeded", decision["output"])
@@ -478,6 +555,7 @@ class Run(Generic[Out]):
         """Return what the run has recorded, as JSON values that replay() accepts."""
         identity = {"tenant_id": "default", "task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
         state = {"epoch": 1, "revision": self._revision, "failures": self._failures, "now": self._runner.now}
+        state["max_attempts"] = self._max_attempts
         history: Object = json.loads(dumps(identity | state | {"input": self._input, "journal": self._journal}))
         return history | self._news()
 
@@ -538,7 +616,7 @@ class Run(Generic[Out]):
                     if "listen" in body:
                         run.deliver(self._news())
                     run.saved(drain=False)
-                    if "intents" in body:
+                    if "intents" in body or "withdraw" in body:
                         await runner._progress()
                         run.deliver(self._news())
         finally:
@@ -551,12 +629,14 @@ class Run(Generic[Out]):
         """Do what is possible without time passing. Return whether there was anything."""
         before = [call.status for call in self.calls.values()]
         for call in list(self.calls.values()):
+            if call._held and call.status == "prepared" and (call.approval == "approved" or not self._has_rival(call)):
+                self._admit(call)
             if call.approval == "pending":
                 if call._approval_ms <= self._runner._now_ms:
                     _refuse(call, "expired", "approval_timeout", "the call was not approved in time")
             elif call.status == "prepared" and call.child:
                 self._rejoin(call, call.child)
-            elif call.status == "prepared":
+            elif call.status == "prepared" and call.tool != _ROLLBACK:
                 await self._runner._dispatch(self, call)
             elif call.status == "unknown" and call._lookup_ms <= self._runner._now_ms:
                 if await self._runner._look_up(self, call) and self.status == "cancelled":

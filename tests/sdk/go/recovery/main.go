@@ -22,7 +22,7 @@ type (
 	node   struct {
 		Op, Name, Tool, Task string
 		Value, Version       int
-		Keyed                bool
+		Keyed, Undo          bool
 		Items                []node
 		Body, Handler        *node
 	}
@@ -108,6 +108,10 @@ func (in *interpreter) branches(items []node) (futures []hf.Awaitable) {
 
 func (in *interpreter) run(n node) (err error) {
 	ctx, task := in.ctx, hf.TaskNamed[input, []string](n.Task)
+	var undo *hf.Undo
+	if n.Undo {
+		undo = hf.UndoWith(hf.ToolNamed[object, string]("undo"), object{"case": in.id, "value": n.Value})
+	}
 	switch n.Op {
 	case "seq":
 		for i := 0; i < len(n.Items) && err == nil; i++ {
@@ -128,10 +132,10 @@ func (in *interpreter) run(n node) (err error) {
 				return "", hf.Fail(errors.New("declined"))
 			}
 			return key, nil
-		}))
+		}, hf.StepOpts{Undo: undo}))
 	case "call":
 		request := object{"case": in.id, "value": n.Value}
-		err = in.see(hf.Call(ctx, n.Name, hf.ToolNamed[object, string](n.Tool), request, hf.CallOpts{EffectVersion: n.Version}))
+		err = in.see(hf.Call(ctx, n.Name, hf.ToolNamed[object, string](n.Tool), request, hf.CallOpts{EffectVersion: n.Version, Undo: undo}))
 	case "child":
 		var opts hf.ChildOpts
 		if n.Keyed {
@@ -144,10 +148,12 @@ func (in *interpreter) run(n node) (err error) {
 		err = hf.Spawn(ctx, n.Name, task, input{in.id, n.Name})
 	case "signal":
 		_, err = hf.Signal[any](ctx, n.Name)
+	case "rollback":
+		in.seen, err = []string{}, ctx.Rollback()
 	case "fail":
 		err = &hf.FailError{Reason: "gave_up", Err: errors.New("gave up")}
 	default:
-		log(in.id, "throw", nil)
+		log(in.id, fmt.Sprint("throw", ctx.Attempt(), map[bool]string{true: "-last"}[ctx.IsLastAttempt()]), nil)
 		err = errors.New("broken")
 	}
 	return err
@@ -245,6 +251,11 @@ func answer(c command) (reply object) {
 }
 
 func main() {
+	hf.NewTask(app, "hook", func(ctx *hf.Context, failed hf.FailedRun[input]) (string, error) {
+		return hf.Step(ctx, "log", func(context.Context) (string, error) {
+			return log(failed.Input.Case, "hook:"+failed.Handler+":"+failed.Failure.Reason, nil), nil
+		})
+	})
 	declared := read[struct{ Tasks, Tools map[string]object }]("declarations")
 	for name, options := range declared.Tasks {
 		hf.NewTask(app, name, task, hf.TaskOpts{Options: options})

@@ -3,6 +3,7 @@ package apps;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
+import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
@@ -13,12 +14,14 @@ import holdfast.ChildOptions;
 import holdfast.Context;
 import holdfast.Definition;
 import holdfast.FailException;
+import holdfast.FailedRun;
 import holdfast.Handle;
 import holdfast.Operation;
 import holdfast.RejectedException;
 import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.Tool;
+import holdfast.Undo;
 import holdfast.testing.NotModelledException;
 import holdfast.testing.Runner;
 import holdfast.testing.TestRun;
@@ -108,6 +111,8 @@ public final class Recovery {
 
     private List<String> run(JsonNode node) throws IOException {
         String name = node.path("name").asText();
+        JsonNode request = JSON.createObjectNode().put("case", id).set("value", node.get("value"));
+        Undo<?> undo = node.path("undo").asBoolean() ? Undo.of(tool("undo"), request) : null;
         switch (node.get("op").asText()) {
             case "seq" -> {
                 for (JsonNode item : node.get("items")) {
@@ -123,14 +128,22 @@ public final class Recovery {
                     run(node.get("handler"));
                 }
             }
-            case "step" -> seen.add(ctx.step(name, String.class, () -> work(name)));
+            case "step" ->
+                seen.add(
+                        undo == null
+                                ? ctx.step(name, String.class, () -> work(name))
+                                : ctx.step(name, String.class, undo, () -> work(name)));
             case "call" -> {
-                JsonNode request = JSON.createObjectNode().put("case", id).set("value", node.get("value"));
-                seen.add(ctx.call(
-                        name,
-                        tool(node.get("tool").asText()),
-                        request,
-                        node.get("version").asInt()));
+                var tool = tool(node.get("tool").asText());
+                seen.add(
+                        undo == null
+                                ? ctx.call(
+                                        name, tool, request, node.get("version").asInt())
+                                : ctx.call(name, tool, request, undo));
+            }
+            case "rollback" -> {
+                ctx.rollback();
+                seen.clear();
             }
             case "child" -> {
                 var options =
@@ -141,7 +154,7 @@ public final class Recovery {
             case "signal" -> ctx.signal(name, Object.class);
             case "fail" -> throw new FailException("gave up", "gave_up", null);
             default -> {
-                log(id, "throw", null, null);
+                log(id, "throw" + ctx.attempt() + (ctx.isLastAttempt() ? "-last" : ""), null, null);
                 throw new IOException("broken");
             }
         }
@@ -205,6 +218,11 @@ public final class Recovery {
     }
 
     public static void main(String[] args) throws IOException {
+        APP.task(Task.of("hook", new TypeReference<FailedRun<Input>>() {}, String.class), (ctx, failed) -> {
+            String name = "hook:" + failed.handler() + ":"
+                    + failed.failure().get("reason").asText();
+            return ctx.step("log", String.class, () -> log(failed.input().id(), name, null, null));
+        });
         JsonNode declarations = read("declarations");
         declarations
                 .get("tasks")

@@ -7,6 +7,9 @@ import java.util.List;
 
 /** A tool call or child task in the simulated ledger. */
 public final class Call {
+    static final String UNDO = "holdfast.undo"; // built-in tools
+    static final String ROLLBACK = "holdfast.rollback";
+
     final TestRun<?> owner;
     final String name;
     final String tool;
@@ -27,7 +30,10 @@ public final class Call {
     long settledMs;
     long settledSequence; // 0 until then
     long created; // a sequence number
+    JsonNode intent;
+    boolean held; // because it may repeat an earlier effect
     boolean detached;
+    JsonNode registered; // the tool and request of an undo that the task has registered; may be null
     Call undo; // its compensation
     boolean gone; // decided by an operator, or for a child by a rollback
     boolean stands;

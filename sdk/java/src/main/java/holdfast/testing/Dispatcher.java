@@ -93,6 +93,14 @@ final class Dispatcher {
         }
     }
 
+    /** Returns whether the call waits for approval, also if it has only just been registered. */
+    boolean needsApproval(Call call) {
+        return call.status.equals("prepared")
+                && tools.containsKey(call.tool)
+                && !isApproved(tool(call.tool), call)
+                && call.isOpen();
+    }
+
     private boolean isApproved(Registry.ToolEntry<?, ?> tool, Call call) {
         if (call.approval == null && "required".equals(tool.options.get("approval"))) {
             long timeoutMs = ((Number) tool.options.getOrDefault("approval_timeout_ms", 0)).longValue();

@@ -8,8 +8,8 @@ import holdfast.internal.Json;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Map;
 import java.util.NoSuchElementException;
-import java.util.Optional;
 
 /** The calls and children that all runs of one task have made: what a retry adopts, and what a rollback undoes. */
 final class Effects {
@@ -19,7 +19,9 @@ final class Effects {
         """;
 
     final List<Call> all = new ArrayList<>(); // oldest first
+    final List<Map<String, Call>> earlierCalls = new ArrayList<>(); // of each earlier run
     boolean rollingBack;
+    boolean diverged;
     boolean rolledBack; // the latest run
 
     private final Runner runner;
@@ -40,6 +42,7 @@ final class Effects {
                 intent.path("effect_version").asInt(1),
                 intent.get(intent.has("tool") ? "request" : "input"));
         call.detached = intent.path("detached").asBoolean();
+        call.intent = intent;
         for (int i = all.size() - 1; i >= 0; i--) {
             Call earlier = all.get(i);
             if (earlier.name.equals(call.name) && earlier.remains() && earlier.hasRequestOf(call)) {
@@ -57,8 +60,33 @@ final class Effects {
                 && all.stream().anyMatch(old -> old.hasNameOf(call) && old.remains() && !old.hasRequestOf(call));
     }
 
+    /** Returns whether the call may repeat an effect of an earlier run under another name. */
+    boolean hasRival(Call call) {
+        return !earlierCalls.isEmpty()
+                && !runner.dispatcher.option(call, "capability").equals("safe_to_repeat")
+                && all.stream().anyMatch(old -> !run.calls().containsKey(old.name) && isRival(old, call));
+    }
+
+    private boolean isRival(Call old, Call call) {
+        if (!old.tool.equals(call.tool) || !old.intent.path("handler").equals(call.intent.path("handler"))) {
+            return false;
+        }
+        boolean distinct = earlierCalls.stream()
+                .filter(calls -> calls.containsKey(old.name) && calls.containsKey(call.name))
+                .anyMatch(
+                        calls -> !old.hasRequestOf(call) || calls.get(call.name).hasRequestOf(call));
+        boolean replaced = all.stream()
+                .anyMatch(other ->
+                        other.name.equals(old.name) && other.version > old.version && other.status.equals("succeeded"));
+        boolean below = old.child != null
+                && old.child.effects.family().stream()
+                        .flatMap(member -> member.all.stream())
+                        .anyMatch(effect -> effect.child == null && effect.remains());
+        return !distinct && !replaced && (old.remains() || below);
+    }
+
     boolean isUnsettled() {
-        return run.calls().values().stream().anyMatch(Call::isOpen)
+        return run.calls().values().stream().anyMatch(call -> call.isOpen() && !call.tool.equals(Call.ROLLBACK))
                 || all.stream().anyMatch(Call::undoFailed);
     }
 
@@ -76,49 +104,102 @@ final class Effects {
     /** Starts the next compensation, or ends the rollback. Returns false if it has to wait. */
     boolean advanceRollback() {
         List<Effects> family = family();
-        family.forEach(member -> member.rollingBack = member == this); // this rollback covers the children
-        if (family.stream().anyMatch(member -> member.run.isRunning() || member.isUnsettled())) {
+        for (Effects child : family.subList(1, family.size())) {
+            child.rollingBack &= child.run.isRunning(); // this rollback covers one that has ended
+        }
+        if (family.stream().anyMatch(member -> member.isUnsettled() || member.run.isRunning() && member != this)) {
             return false;
         }
-        Optional<Call> newest = family.stream()
+        List<Call> pending = family.stream()
                 .flatMap(member -> member.all.stream())
                 .filter(call -> call.remains() && call.undo == null)
-                .filter(call ->
-                        !runner.dispatcher.option(call, "compensate_tool").isEmpty())
-                .max(Comparator.comparingLong(call -> call.created));
-        if (newest.isPresent()) {
-            startUndo(newest.get());
-            return true;
+                .sorted(Comparator.comparingLong(call -> call.created))
+                .toList();
+        for (int i = pending.size() - 1; i >= 0; i--) {
+            Call call = pending.get(i);
+            if (call.registered != null
+                    || !runner.dispatcher.option(call, "compensate_tool").isEmpty()) {
+                startUndo(call, pending.subList(i + 1, pending.size()));
+                return true;
+            }
         }
         for (int i = family.size() - 1; i >= 0; i--) { // children first
             family.get(i).forgetUndone();
         }
         rolledBack = true;
         rollingBack = false;
+        requests().stream().filter(Call::isOpen).forEach(call -> call.settle(true, NullNode.instance));
         return true;
+    }
+
+    /** Returns the rollbacks that the latest run has asked for. */
+    private List<Call> requests() {
+        return run.calls().values().stream()
+                .filter(call -> call.tool.equals(Call.ROLLBACK))
+                .toList();
+    }
+
+    /** Returns what a retry forgets because of them. The journal could not be rewound while the run was active. */
+    List<String> requestedRewind() {
+        List<String> steps = new ArrayList<>(requests().isEmpty() ? List.of() : undoneNames());
+        requests().forEach(call -> steps.add(call.name));
+        return steps;
+    }
+
+    private List<String> undoneNames() {
+        return all.stream().filter(Call::isUndone).map(call -> call.name).toList();
     }
 
     private void forgetUndone() {
         for (Call call : all) {
             call.gone |= call.child != null && !call.detached && call.child.effects.rolledBack;
         }
-        List<String> undone =
-                all.stream().filter(Call::isUndone).map(call -> call.name).toList();
-        run.rewind(undone, false);
-        rolledBack |= !undone.isEmpty();
+        if (!run.isRunning()) {
+            run.rewind(undoneNames(), false);
+        }
+        rolledBack |= !undoneNames().isEmpty();
     }
 
     /** Undoes a call that has succeeded after the cancellation. */
     void compensate(Call call) {
-        boolean late = run.status().equals("cancelled") && call.status.equals("succeeded") && all.contains(call);
+        boolean late = run.status().equals("cancelled")
+                && call.status.equals("succeeded")
+                && all.contains(call)
+                && call.registered == null;
         if (late
                 && call.undo == null
                 && runner.dispatcher.option(call, "on_cancel").equals("compensate")) {
-            startUndo(call);
+            startUndo(call, List.of());
         }
     }
 
-    private void startUndo(Call call) {
+    /** With one of the later calls, the task may have undone the effect itself. */
+    private void startUndo(Call call, List<Call> later) {
+        boolean declared = call.registered == null;
+        String name = call.name + (declared || call.tool.equals(Call.UNDO) ? ".compensate" : ".undo.compensate");
+        String tool = declared
+                ? runner.dispatcher.option(call, "compensate_tool")
+                : call.registered.get("tool").asText();
+        var undo = new Call(call.owner, name, tool, call.runId, call.version, NullNode.instance);
+        try {
+            undo.request = declared ? declaredRequest(call) : call.registered.get("request");
+        } catch (NoSuchElementException e) {
+            undo.settle(false, Json.object("detail", e.getMessage()));
+        }
+        for (Call own : later) {
+            if (own.hasRequestOf(undo)) {
+                call.gone = true;
+                own.gone = true;
+                return;
+            } else if (own.tool.equals(tool) && declared && !call.tool.equals(tool)) {
+                undo.settle(false, Json.object("detail", "the task called " + tool + " itself, with another request"));
+            }
+        }
+        call.undo = undo;
+        call.owner.add(undo);
+    }
+
+    private JsonNode declaredRequest(Call call) {
         String template = runner.dispatcher.option(call, "compensate_request");
         ObjectNode original = Json.object("request", call.request, "result", call.result)
                 .put("operation_id", call.key)
@@ -128,14 +209,7 @@ final class Effects {
                 .put("run_id", call.runId)
                 .put("step_id", call.name)
                 .put("remote_id", call.remoteId);
-        String tool = runner.dispatcher.option(call, "compensate_tool");
-        call.undo = new Call(call.owner, call.name + ".compensate", tool, call.runId, call.version, NullNode.instance);
-        call.owner.add(call.undo);
-        try {
-            call.undo.request = fill(Json.parse(template.isEmpty() ? DEFAULT_COMPENSATION : template), original);
-        } catch (NoSuchElementException e) {
-            call.undo.settle(false, Json.object("detail", e.getMessage()));
-        }
+        return fill(Json.parse(template.isEmpty() ? DEFAULT_COMPENSATION : template), original);
     }
 
     /** Replaces each {"$ref": POINTER} in place. */

@@ -8,16 +8,16 @@ import java.util.Set;
 final class ModelledOptions {
     // Each of these is modelled, cannot change a result, or is refused at the point where it would.
     private static final Map<String, Set<String>> ACCEPTED = Map.of("task", words("""
-        timeout_ms retry_ms retry_max_ms rollback_on max_attempts
+        timeout_ms retry_ms retry_max_ms rollback_on max_attempts on_failure
         max_in_flight max_concurrency rate_limit rate_period_ms rate_burst signals mask on_diverged
         """), "tool", words("""
-                capability max_attempts replays_errors lookup query approval approval_timeout_ms on_cancel
-                compensate_tool compensate_request max_response_bytes
-                timeout_ms retention_ms escalate_after_ms max_in_flight max_in_flight_total rate_per_s rate_burst scope
-                key_scope key_length key_secret_env key_secret_file remote_id result_schema mask
-                absent_is_final_after_ms remote_cancel_tool remote_cancel_request query_url query_found query_absent
-                allow_private state state_succeeded state_failed tag owner owner_is spec spec_is
-                """));
+            capability max_attempts replays_errors lookup query approval approval_timeout_ms on_cancel
+            compensate_tool compensate_request max_response_bytes
+            timeout_ms retention_ms escalate_after_ms max_in_flight max_in_flight_total rate_per_s rate_burst scope
+            key_scope key_length key_secret_env key_secret_file remote_id result_schema mask
+            absent_is_final_after_ms remote_cancel_tool remote_cancel_request query_url query_found query_absent
+            allow_private state state_succeeded state_failed tag owner owner_is spec spec_is
+            """));
 
     final Set<String> ignored = new HashSet<>();
 

@@ -28,9 +28,14 @@ final class Rewind {
     static JsonNode reset(List<JsonNode> journal, List<String> steps, boolean interrupted) {
         List<JsonNode> entries = inherited(journal);
         Set<String> forgotten = recordedNames(journal);
+        List<String> from = new ArrayList<>(steps);
         entries.stream()
+                .filter(entry -> text(entry, "kind").equals("undo") && steps.contains(text(entry, "name")))
+                .forEach(entry -> from.add(text(entry, "value")));
+        entries.stream()
+                .filter(entry -> !text(entry, "type").equals("response"))
                 .map(entry -> text(entry, "name"))
-                .takeWhile(name -> !steps.contains(name))
+                .takeWhile(name -> !from.contains(name))
                 .forEach(forgotten::remove);
         for (int i = entries.size() - 1; interrupted && i >= 0; i--) {
             JsonNode entry = entries.get(i);
@@ -44,7 +49,7 @@ final class Rewind {
         return Json.object("type", "reset", "names", List.copyOf(forgotten));
     }
 
-    /** Returns the entries that a retry of the last run keeps. */
+    /** Returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure. */
     private static List<JsonNode> inherited(List<JsonNode> journal) {
         List<JsonNode> kept = new ArrayList<>();
         for (int i = 0; i < journal.size(); i++) {
@@ -54,8 +59,10 @@ final class Rewind {
             if (runEnds && !kept.isEmpty()) {
                 Set<String> reset = new HashSet<>();
                 kept.get(kept.size() - 1).path("names").forEach(name -> reset.add(name.asText()));
-                kept.removeIf(
-                        entry -> !INHERITABLE.contains(text(entry, "type")) || reset.contains(text(entry, "name")));
+                String mark = i + 1 == journal.size() ? "response" : "";
+                kept.removeIf(entry -> reset.contains(text(entry, "name"))
+                        || !INHERITABLE.contains(text(entry, "type"))
+                                && !text(entry, "type").equals(mark));
             }
         }
         return kept;

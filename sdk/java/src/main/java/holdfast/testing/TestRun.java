@@ -71,6 +71,7 @@ public final class TestRun<O> {
     private JsonNode input;
     private int link = 1;
     private JsonNode firstInput; // once it has continued
+    private TestRun<?> hook;
     private JsonNode state;
     private String runId;
     private String status;
@@ -97,6 +98,8 @@ public final class TestRun<O> {
         status = "running";
         began = ++runner.sequence;
         effects.rolledBack = false;
+        effects.diverged = false;
+        hook = null;
         decision = Json.object();
         calls.clear();
         chunks.clear();
@@ -119,6 +122,11 @@ public final class TestRun<O> {
     /** Returns the calls and children of the latest run, by name. */
     public Map<String, Call> calls() {
         return Collections.unmodifiableMap(calls);
+    }
+
+    /** Returns the run of the {@link Task#onFailure} task once this one has failed, or else null. */
+    public TestRun<?> failureHook() {
+        return hook;
     }
 
     public List<Emitted> events() {
@@ -223,7 +231,7 @@ public final class TestRun<O> {
         runner.settle();
     }
 
-    /** Approves a call of a tool with {@link Tool#requireApproval}. */
+    /** Approves a call of a tool with {@link Tool#requireApproval}, or one that a retry holds. */
     public void approve(String callName) {
         pending(callName).approval = "approved";
         runner.settle();
@@ -299,7 +307,8 @@ public final class TestRun<O> {
     }
 
     private void restart(List<String> steps) {
-        rewind(steps, status.equals("cancelled"));
+        rewind(Stream.concat(steps.stream(), effects.requestedRewind().stream()).toList(), status.equals("cancelled"));
+        effects.earlierCalls.add(Map.copyOf(calls));
         begin();
     }
 
@@ -316,6 +325,7 @@ public final class TestRun<O> {
                 .put("epoch", 1)
                 .put("revision", revision)
                 .put("failures", failures)
+                .put("max_attempts", maxAttempts)
                 .put("now", runner.now().toString());
         context.setAll(identity());
         context.setAll(news());
@@ -367,10 +377,19 @@ public final class TestRun<O> {
         if (status.equals("succeeded")) { // otherwise they wait for a retry
             signals.clear();
         }
+        if (status.equals("failed")) {
+            effects.diverged = List.of("replay_diverged", "intent_conflict")
+                            .contains(result.path("reason").asText())
+                    || calls.values().stream()
+                            .anyMatch(call -> call.child != null
+                                    && call.status.equals("failed_final")
+                                    && call.child.effects.diverged);
+        }
         for (Call call : calls.values()) {
-            if (call.status.equals("prepared")) {
+            if (call.status.equals("prepared") && (call.tool.equals(Call.ROLLBACK) || effects.all.contains(call))) {
                 call.cancel();
             } else if (call.child != null && call.isOpen() && !status.equals("succeeded")) {
+                call.child.effects.diverged |= effects.diverged;
                 call.child.end("cancelled", Json.object("reason", "cancelled"));
             } else if (call.isOpen()
                     && status.equals("cancelled")
@@ -379,8 +398,24 @@ public final class TestRun<O> {
             }
         }
         String causes = task.options().getOrDefault("rollback_on", "never").toString();
-        effects.rollingBack |=
-                !status.equals("succeeded") && causes.contains(status.equals("failed") ? "failure" : "cancel");
+        boolean wanted = causes.contains(status.equals("failed") ? "failure" : "cancel")
+                || effects.all.stream().anyMatch(call -> call.registered != null);
+        effects.rollingBack |= wanted && !status.equals("succeeded") && !effects.diverged;
+        if (task.options().get("on_failure") instanceof String name
+                && status.equals("failed")
+                && !taskId.startsWith("failure:")) {
+            ObjectNode failed = Json.object("handler", task.name(), "input", input, "failure", outcome);
+            hook = runner.create(name, failed.put("task_id", taskId).put("run_id", runId), "failure:" + runId, 0);
+        }
+    }
+
+    /** Returns the intents of a decision, after one for each undo of a step. */
+    private static List<JsonNode> withUndos(JsonNode next) {
+        Stream<JsonNode> undos = next.path("undos")
+                .valueStream()
+                .map(undo -> Json.object(
+                        "id", undo.get("id"), "tool", Call.UNDO, "request", undo.get("request"), "undo", undo));
+        return Stream.concat(undos, next.path("intents").valueStream()).toList();
     }
 
     void add(Call call) {
@@ -390,16 +425,32 @@ public final class TestRun<O> {
     private void register(JsonNode intent) {
         Call call = effects.planned(intent, runId);
         add(call);
-        if (!call.isOpen()) {
+        call.registered = intent.has("undo") ? intent.get("undo") : call.registered; // also of an adopted call
+        effects.rollingBack |= call.tool.equals(Call.ROLLBACK);
+        if (!call.isOpen() || call.tool.equals(Call.ROLLBACK)) {
             return;
         }
+        call.created = ++runner.sequence;
+        effects.all.add(call);
+        if (call.tool.equals(Call.UNDO)) {
+            call.status = "succeeded";
+        } else if (effects.hasRival(call)) {
+            call.held = true;
+            call.approval = "pending";
+        } else {
+            admit(call);
+        }
+    }
+
+    private void admit(Call call) {
+        JsonNode intent = call.intent;
+        call.held = false;
+        call.approval = call.awaitsApproval() ? null : call.approval;
         if (intent.has("handler")) {
             effects.all.stream()
                     .filter(old -> old.child != null && old.hasNameOf(call))
                     .forEach(old -> call.child = old.child);
         }
-        call.created = ++runner.sequence;
-        effects.all.add(call);
         if (intent.has("handler") && call.child == null) {
             call.child = runner.create(
                     intent.get("handler").asText(),
@@ -432,7 +483,7 @@ public final class TestRun<O> {
 
     /** Returns whether the run has ended instead of committing the decision. */
     private boolean refuses(JsonNode next) {
-        for (JsonNode intent : next.path("intents")) {
+        for (JsonNode intent : withUndos(next)) {
             if (effects.conflicts(effects.planned(intent, runId))) {
                 String detail = "step " + intent.get("id")
                         + " already succeeded with a different request, so the new one was not sent";
@@ -478,7 +529,12 @@ public final class TestRun<O> {
         next.path("consume").forEach(consumed::add);
         signals.removeIf(signal -> consumed.contains(signal.get("signal_id")));
         matchEvents();
-        next.path("intents").forEach(this::register);
+        withUndos(next).forEach(this::register);
+        next.path("withdraw")
+                .valueStream()
+                .map(name -> calls.get(name.asText()))
+                .filter(call -> call != null && (call.awaitsApproval() || runner.dispatcher.needsApproval(call)))
+                .forEach(Call::cancel);
         wakeMs = 0;
         if (next.has("output")) {
             end("succeeded", next.get("output"));
@@ -561,9 +617,14 @@ public final class TestRun<O> {
         boolean changed = false;
         for (Call call : List.copyOf(calls.values())) {
             String before = call.status;
-            if (before.equals("prepared") && call.child != null) {
+            if (call.held) {
+                if (before.equals("prepared") && !(call.awaitsApproval() && effects.hasRival(call))) {
+                    admit(call);
+                    changed = true;
+                }
+            } else if (before.equals("prepared") && call.child != null) {
                 call.child.rejoin(call);
-            } else if (before.equals("prepared")) {
+            } else if (before.equals("prepared") && !call.tool.equals(Call.ROLLBACK)) {
                 runner.dispatcher.send(identity(), call);
             } else if (before.equals("unknown") && call.lookupMs <= runner.nowMs) {
                 runner.dispatcher.lookUp(identity(), call);
@@ -653,7 +714,7 @@ public final class TestRun<O> {
             run.deliver(news());
         }
         run.saved(false);
-        if (decision.has("intents")) {
+        if (decision.has("intents") || decision.has("withdraw")) {
             runner.settle();
             run.deliver(news());
         }
