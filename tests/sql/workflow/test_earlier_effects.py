@@ -255,6 +255,7 @@ def test_a_renamed_child_is_held_and_keeps_its_effects(db, ending):
     drain(db)
     run = retry(db, first)
     [new] = plan(db, run, "new", **CHILD)
+    assert db.sql("SELECT id FROM @schema@.followups WHERE subject = %s", new) == []
     assert claim(db) == []
     assert adopt(db, new, old) == "ok"
     if ending == "failed":
