@@ -1,9 +1,12 @@
-"""An operator who cancels and retries labelled runs in bulk, with the real commands, while faults happen."""
+"""An operator who cancels, retries and rolls back labelled runs in bulk, with the real commands, while faults happen."""
 
 import contextlib
 import itertools
+import random
 import subprocess
 import threading
+
+import repairs
 
 OPERATOR = "bulk-operator"
 BATCHES = 3
@@ -48,15 +51,23 @@ class Operator:
         self.stopping.set()
         self.thread.join()
 
-    def _run(self):
+    def _command(self, *words, acts=True):
+        """Returns the output, which is empty if a fault stalls the command."""
         world = self.world
-        common = ["--limit", "5", "--reason", "chaos", "--by", OPERATOR, "--config", world.config(False)]
-        common += ["--set", f"postgres.dsn={world.stack.pg.dsn}"]
+        command = [world.binary, *words, "--config", world.config(False), "--set", f"postgres.dsn={world.stack.pg.dsn}"]
+        command += ["--reason", "chaos", "--by", OPERATOR] if acts else []
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+            if done.returncode not in (0, 1, 2):
+                world.trouble.append(f"{' '.join(words[:2])} ended with {done.returncode}: {done.stderr[-300:]}")
+            return done.stdout
+        return ""
+
+    def _run(self):
+        rng = random.Random(0)
         for batch, action in itertools.cycle(itertools.product(range(BATCHES), ACTIONS)):
             if self.stopping.wait(0.5):
                 return
-            command = [world.binary, "bulk", *action, "--label", f"batch={batch}", *common]
-            with contextlib.suppress(subprocess.TimeoutExpired):  # a fault may refuse or stall the command
-                done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
-                if done.returncode not in (0, 1, 2):
-                    world.trouble.append(f"bulk {action[0]} ended with {done.returncode}: {done.stderr[-300:]}")
+            self._command("bulk", *action, "--label", f"batch={batch}", "--limit", "5")
+            if action == ACTIONS[0]:
+                repairs.repair(self._command, rng)

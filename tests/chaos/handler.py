@@ -11,6 +11,7 @@ or succeeds. The work is a wait: what matters is that the run is held while faul
     {"drop": tool, "work_ms": m}      calls that tool, and fails after m milliseconds, whatever became of that
     {"drop": tool, "listen": true}    waits for signals instead, for ever
     {"children": [intent, …]}         starts these child tasks and waits for all of them
+    {"order": n, "runs": [calls, …]}  each run makes its calls [name, item] in turn; every run but the last then fails
     {"wrong": mistake}                calls a tool and then decides what must be refused; after that, what is right
 """
 import json
@@ -89,9 +90,22 @@ def wrong(context, wanted):
     return {"decision": "succeed"}
 
 
+def order(context, wanted):
+    turn = min(len(context["earlier"]), len(wanted["runs"]) - 1)
+    made = {o["step_id"] for o in context["operations"]}
+    for name, item in wanted["runs"][turn]:
+        if name not in made:
+            request = {"order": wanted["order"], "item": item}
+            return {"decision": "plan", "intents": [{"id": name, "tool": "booking", "request": request}]}
+    if turn < len(wanted["runs"]) - 1:
+        return {"decision": "fail", "failure": {"reason": "after its call"}}
+    return {"decision": "succeed"}
+
+
 def step(context):
     wanted = context["input"]
-    for word, act in (("collect", collect), ("sleep_ms", sleep), ("flaky", flaky), ("drop", drop), ("wrong", wrong)):
+    for word, act in (("collect", collect), ("sleep_ms", sleep), ("flaky", flaky), ("drop", drop), ("wrong", wrong),
+                      ("order", order)):
         if word in wanted:
             return act(context, wanted)
     if context.get("operations"):

@@ -9,6 +9,7 @@ from datetime import datetime
 
 import bulk
 import entities
+import repairs
 import workflows
 from acts import Acts
 
@@ -115,11 +116,12 @@ class Judge:
         events = await self.results()
         await Acts(self.world, events, self.wrong).all()
         await entities.judge(self.world, events, self.wrong)
+        await repairs.judge(self.world, events, self.wrong)
         await self.leases()
         return self.violations
 
     async def by_sql(self):
-        for what, sql in (QUERIES | workflows.QUERIES | bulk.QUERIES).items():
+        for what, sql in (QUERIES | workflows.QUERIES | bulk.QUERIES | repairs.QUERIES).items():
             found = await self.world.sql(sql)
             if found:
                 self.wrong(f"{what} ({len(found)})", str([tuple(map(str, row)) for row in found[:3]]))

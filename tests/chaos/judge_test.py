@@ -7,6 +7,7 @@ from accounts import total
 from acts import judge_run, judge_undoing
 from judge import acts_of, without_letter
 from meter import Cost, said_again, too_much
+from repairs import Call, judge_order
 
 T = datetime(2026, 1, 1, tzinfo=timezone.utc)
 
@@ -97,3 +98,21 @@ def test_a_loop_without_a_pause_shows():
     assert said_again(lines) == 20
     assert said_again([b'{"level":"info","event":"worker.output","text":"a"}'] * 9) == 0
     assert said_again([b'{"level":"debug","event":"a"}'] * 9 + [b'{"level":"error","event":"a"}'] * 9) == 8
+
+
+PAID = Call("a", "run 1", 1, 1, None, None)
+
+
+@pytest.mark.parametrize(("later", "left_over", "wrong"), [
+    ([Call("b", "run 2", 1, 0, "a", None)], "", None),
+    ([], "a", None),
+    ([Call("u", "run 1", None, 1, None, "a"), Call("b", "run 2", 1, 1, None, None)], "", None),
+    ([], "", "neither adopted"),
+    ([Call("b", "run 2", 1, 1, None, None)], "a", "paid twice"),
+    ([Call("b", "run 2", 1, 0, "a", None)], "a", "reported as left over"),
+    ([Call("b", "run 2", 1, 0, "a", None), Call("u", "run 1", None, 1, None, "a"), Call("v", "run 2", None, 1, None, "b")], "",
+     "compensated twice"),
+])
+def test_each_effect_of_an_order_is_accounted_for(later, left_over, wrong):
+    found = list(judge_order([PAID, *later], "run 2", set(left_over)))
+    assert [wrong in text for text in found] == [True] if wrong else found == []

@@ -6,6 +6,7 @@ import json
 import threading
 import time
 
+import repairs
 from bulk import BATCHES
 from entities import Feed
 
@@ -15,7 +16,7 @@ MIX = (("noop", 66), ("safe", 8), ("chain", 3), ("bare", 2), ("refused", 1), ("e
        ("entry", 3), ("signals", 2), ("limit", 1), ("sleep", 1), ("not_yet", 1), ("deadline", 1), ("flaky", 1), ("early_cancel", 0.7),
        ("orphan", 0.5), ("doubt", 0.7), ("again", 0.7), ("compensate", 1.5), ("remote_cancel", 1.5),
        ("unsent", 3), ("closed", 3), ("queued", 3), ("absent", 1.5), ("told", 1), ("told_no", 1.5), ("denied", 0.7), ("drop", 6), ("overdue", 2), ("wrong", 1.5),
-       ("gated", 1.5), ("gated_later", 1.5))
+       ("gated", 1.5), ("gated_later", 1.5), ("repaired", 1))
 # Kinds of tasks whose request has a plan with one call of a tool: kind -> tool.
 CALLS = {"safe": "safe", "bare": "bare", "refused": "strict", "doubt": "lost", "compensate": "charge", "remote_cancel": "order",
          "unsent": "shut", "closed": "closed", "queued": "narrow", "absent": "asked", "told": "told", "told_no": "told_no", "denied": "denied",
@@ -255,6 +256,10 @@ class Load:
         child = {"input": {"saves": 2, "work_ms": 400}, "concurrency_key": f"batch-family{n}"}
         self.steps(f"batch-family-{n}", {"children": [child] * 3, "fail_first": self.rng.random() < 0.5},
                    labels={"batch": str(n % BATCHES)}, handler="brief")
+
+    def repaired(self, _):
+        self.steps(f"{repairs.PREFIX}{self.sent}", repairs.order(self.rng, self.sent), handler="brief",
+                   labels={"repair": self.rng.choice(repairs.LABELS)})
 
     # ---- calls that do not come to their end ----
 

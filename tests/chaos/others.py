@@ -10,6 +10,7 @@ import urllib.request
 import psycopg
 from psycopg.types.json import Jsonb
 
+import repairs
 from database import Database, item
 
 EVERY_S = 0.2
@@ -33,7 +34,7 @@ class Others:
 
     def _run(self):
         acts = [self.remotes_speak, self.person_decides, self.remotes_speak, self.person_takes_back, self.remotes_speak,
-                self.clone_writes, self.person_approves, self.remotes_speak, self.clone_speaks]
+                self.clone_writes, self.person_approves, self.remotes_speak, self.clone_speaks, self.person_adopts]
         turn = 0
         while not self.stopping.wait(EVERY_S):
             turn += 1
@@ -119,6 +120,9 @@ class Others:
                     "operation": operation.operation_id, "digest": operation.request_digest, "decision": decision,
                     "by": "chaos", "reason": "chaos"}), "jsonb"))
         self.db.call("admin_lift_approval", p_query=(Jsonb({"tool": "gated_later"}), "jsonb"))
+
+    def person_adopts(self):
+        repairs.decide_held_calls(self.db)
 
     def awaiting_approval(self, status):
         return self.db.sql("select o.* from holdfast.pending_approvals p join holdfast.tool_operations o using (operation_id)"

@@ -32,6 +32,7 @@ import encryption  # noqa: E402
 import entities  # noqa: E402
 import judge    # noqa: E402
 import meter    # noqa: E402
+import repairs  # noqa: E402
 import steps    # noqa: E402
 import workflows  # noqa: E402
 from coverage_rules import Coverage  # noqa: E402
@@ -102,7 +103,7 @@ async def coverage(options, world, nemesis, decrypted):
               "operations": (int(operations), options.operations)}
     workloads = {f"fault {kind}": nemesis.injected.get(kind, 0) for kind in nemesis.kinds}
     workloads["a pod measured while the database answered errors"] = len(world.costs)
-    for name, sql in (entities.SEEN | judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN).items():
+    for name, sql in (entities.SEEN | judge.SEEN | acts.SEEN | workflows.SEEN | bulk.SEEN | repairs.SEEN).items():
         if decrypted or "run_data" not in sql:   # its values are encrypted until the run is judged
             workloads[name] = (await world.sql(sql))[0][0]
     return Coverage(volume, workloads, await steps.reached(world))

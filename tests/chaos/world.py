@@ -207,6 +207,7 @@ class World:
         sections |= {
             "tool.charge": {**tool, **KEY, "url": f"{remote_at}/charge?delay_ms=500", "on_cancel": "compensate",
                             "compensate_tool": "refund"},
+            "tool.booking": {**tool, **KEY, "url": f"{remote_at}/booking", "compensate_tool": "refund"},
             "tool.refund": {**tool, **KEY, "url": f"{remote_at}/refund"},
             "tool.order": {**tool, **KEY, "url": f"{remote_at}/order?delay_ms=700", "on_cancel": "remote_cancel",
                            "remote_cancel_tool": "stop"},
@@ -320,8 +321,9 @@ class World:
             " (select count(*) from holdfast.worker_leases where owner is not null),"
             " (select count(*) from holdfast.requests where outcome = 'waiting' or letter_due is not null),"
             " (select count(*) from holdfast.tool_operations where undo_state = 'due' and ((undo = 'compensate'"
-            "    and status = 'succeeded') or (undo = 'remote_cancel' and status in ('dispatching', 'unknown'))))"))[0]
-        waiting = dict(zip(("open runs", "events", "operations", "leases", "controls", "undoings"), facts),
+            "    and status = 'succeeded') or (undo = 'remote_cancel' and status in ('dispatching', 'unknown')))),"
+            " (select count(*) from holdfast.rollbacks where ended_at is null)"))[0]
+        waiting = dict(zip(("open runs", "events", "operations", "leases", "controls", "undoings", "rollbacks"), facts),
                        lag=await self.in_thread(self.lag))
         return waiting if any(waiting.values()) else None
 
