@@ -74,6 +74,22 @@ def test_every_bad_ending_runs_the_undos_newest_first(db, run, ending):
     assert rewound(db, run) == {"charge", "declared", "reserve.undo"}
 
 
+@pytest.mark.parametrize("ending", ["failure", "cancellation"])
+def test_a_run_keeps_its_concurrency_key_until_its_undos_have_been_sent(db, ending):
+    declare(db, kind="worker")
+    db.submit({"task": "t", "concurrency_key": "k"}, {"task": "next", "concurrency_key": "k"})
+    [run] = claim(db)
+    step(db, run, "reserve")
+    if ending == "failure":
+        end(db, run)
+    else:
+        cancel(db)
+        expire_leases(db)
+    assert claim(db) == []
+    assert undo_all(db) == ["reserve.undo"]
+    assert [one.task_id for one in claim(db)] == ["next"]
+
+
 def test_a_divergence_leaves_the_undos_to_a_later_run(db, run):
     step(db, run, "reserve")
     call(db, "give_back_run", run=str(run.run_id), owner="pod", epoch=run.epoch)

@@ -1,5 +1,6 @@
 -- Concurrency keys. A run with a key is created parked, and holds a slot from its admission until it ends. Internal.
 -- A run that is cancelled while a pod executes it is `stopping`, and keeps the slot until its lease is released or expires.
+-- So is a run whose undos are being sent: they would otherwise undo the next holder's work.
 
 -- queue_by_key: parks runs that this transaction has just created, in array order. Items without a key are ignored.
 CREATE OR REPLACE FUNCTION @schema@.queue_by_key(p_run_ids uuid[], p_keys text[], p_limits integer[]) RETURNS void
@@ -78,7 +79,8 @@ BEGIN
     IF cardinality(v_stopping) > 0 THEN
         UPDATE @schema@.keyed_runs k SET state = 'ended' WHERE k.run_id = ANY (ARRAY(
             SELECT l.run_id FROM @schema@.worker_leases l
-            WHERE l.run_id = ANY (v_stopping) AND (l.owner IS NULL OR l.expires_at <= clock_timestamp()) FOR NO KEY UPDATE SKIP LOCKED));
+            WHERE l.run_id = ANY (v_stopping) AND (l.owner IS NULL OR l.expires_at <= clock_timestamp())
+              AND NOT @schema@.sending_undos(l.run_id) FOR NO KEY UPDATE SKIP LOCKED));
     END IF;
     o_runs := ARRAY(SELECT @schema@.admissible(k.tenant_id, k.subject)
                     FROM (SELECT DISTINCT f.tenant_id, f.subject FROM @schema@.followups f WHERE f.id = ANY (p_ids)) k);

@@ -10,6 +10,15 @@ BEGIN
     RETURN EXISTS (SELECT FROM @schema@.operations_of_chain(p_chain) o WHERE o.tool_name = 'holdfast.undo');
 END $$;
 
+-- sending_undos: the run has undos and an unfinished rollback of its own. A parent's rollback does not count, because it can be
+-- waiting for a sibling that needs this run's concurrency key.
+CREATE OR REPLACE FUNCTION @schema@.sending_undos(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE WHEN (SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)
+                THEN @schema@.has_undos((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)) ELSE false END;
+END $$;
+
 -- call_undo: the undo of a call, if any: the one that a rollback has chosen, or else that of the latest run with this effect.
 -- A corrected call has a higher version than its undo.
 CREATE OR REPLACE FUNCTION @schema@.call_undo(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
