@@ -37,8 +37,9 @@ CREATE INDEX signals_name_idx ON @schema@.signals (tenant_id, task_id, name, seq
 -- Only a query that repeats "seq >= 0" can use this, so a lookup by name never reads the whole mailbox.
 CREATE INDEX signals_queue_idx ON @schema@.signals (tenant_id, task_id, seq, created_at, signal_id)
     WHERE consumed_by IS NULL AND seq >= 0;
-CREATE INDEX signals_bound_idx ON @schema@.signals (coalesce(run_id, started_run))
-    WHERE consumed_by IS NULL AND coalesce(run_id, started_run) IS NOT NULL;
+-- One expression, because a separate "consumed_by IS NULL" would let stale statistics choose a full scan of signals_name_idx.
+CREATE INDEX signals_bound_idx ON @schema@.signals ((CASE WHEN consumed_by IS NULL THEN coalesce(run_id, started_run) END))
+    WHERE CASE WHEN consumed_by IS NULL THEN coalesce(run_id, started_run) END IS NOT NULL;
 CREATE INDEX signals_run_idx ON @schema@.signals (consumed_by, name) WHERE consumed_by IS NOT NULL;
 CREATE INDEX signals_aside_idx ON @schema@.signals (consumed_at, seq) WHERE set_aside IS NOT NULL AND purged_at IS NULL;
 

@@ -63,7 +63,7 @@ ELSEWHERE = {
     "signal_or_start": "workflow/test_keyed_events.py", "store_events": "workflow/test_keyed_events.py: no run's rows",
     "expire_events": "workflow/test_keyed_events.py: no run's rows", "admin_events": "reads",
     "admin_signals": "reads", "mailbox_stats": "reads", "admin_move_signals": "workflow/test_mailbox.py",
-    "step_history": "reads",
+    "step_history": "reads", "intake_report": "workflow/test_intake.py",
     "commit_step": "is what commit calls",
     "run_updates": "never waits for a row; effects/test_live.py races it against record_result",
     "take_notices": "touches only its caller's notices",

@@ -27,7 +27,8 @@ DECLARE
     s record;
 BEGIN
     FOR s IN SELECT x.ctid, x.name, x.run_id, x.start @> '{"is_input": true}' AS is_input FROM @schema@.signals x
-             WHERE x.consumed_by IS NULL AND coalesce(x.run_id, x.started_run) IN (r.run_id, r.first_run_id) FOR NO KEY UPDATE
+             WHERE CASE WHEN x.consumed_by IS NULL THEN coalesce(x.run_id, x.started_run) END IN (r.run_id, r.first_run_id)
+             FOR NO KEY UPDATE
     LOOP
         IF r.continued_as IS NOT NULL THEN
             UPDATE @schema@.signals x SET run_id = CASE WHEN x.run_id IS NOT NULL THEN r.continued_as END,
