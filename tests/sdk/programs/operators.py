@@ -51,7 +51,9 @@ def in_runner(request, language, folder, declarations=DECLARATIONS):
 # Work that a pod will do without an operator.
 BUSY = """
     SELECT 'run ' || r.task_id FROM @schema@.agent_runs r
-    WHERE r.run_id IN (SELECT run_id FROM @schema@.ready UNION SELECT run_id FROM @schema@.timers WHERE at < now() + '1 minute')
+    WHERE r.run_id IN (SELECT run_id FROM @schema@.ready)
+       OR r.run_id IN (SELECT run_id FROM @schema@.timers WHERE at < now() + '1 minute')
+          AND coalesce(cardinality(r.wait_operations), 0) = 0 -- a back-off, not a poll
        OR r.status = 'running' AND r.run_id IN (SELECT run_id FROM @schema@.worker_leases WHERE owner IS NOT NULL)
     UNION ALL
     SELECT o.status || ' ' || o.operation_id FROM @schema@.tool_operations o
