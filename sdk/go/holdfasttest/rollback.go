@@ -113,11 +113,16 @@ func (t *task) compensate(call *Call) {
 // startUndo adds the call that undoes an effect, unless the task has done that itself with one of the later calls.
 func (t *task) startUndo(call *Call, later []*Call) {
 	undo, err := t.compensation(call)
+	failure := slices.IndexFunc(t.calls, func(other *Call) bool { return other.Status == "failed_final" })
 	for _, own := range later {
+		doubtful := call.Tool != undo.Tool
+		if call.registered != nil {
+			doubtful = failure >= 0 && slices.Index(t.calls, own) > failure
+		}
 		if own.Tool == undo.Tool && bytes.Equal(own.Request, undo.Request) {
 			call.gone, own.gone = true, true
 			return
-		} else if own.Tool == undo.Tool && call.registered == nil && call.Tool != undo.Tool {
+		} else if own.Tool == undo.Tool && doubtful {
 			err = fmt.Errorf("the task called %s itself, with another request", own.Tool)
 		}
 	}

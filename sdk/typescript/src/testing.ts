@@ -399,7 +399,10 @@ export class TestRun<Out = unknown> {
       undo.request = registered ? registered.request : compensationRequest(options.compensate_request, original);
       const same = own.find((other) => isDeepStrictEqual(other.call.request, undo.request));
       if (same) return void (effect.gone = same.gone = true);
-      if (own.length && !registered && undo.tool !== call.tool)
+      const calls = [...this.calls.values()];
+      const failure = calls.findIndex((other) => other.status === "failed_final");
+      const responded = failure >= 0 && own.some((other) => calls.indexOf(other.call) > failure);
+      if (registered ? responded : own.length && undo.tool !== call.tool)
         throw new RangeError(`the task called ${undo.tool} itself, with another request`);
       this.runner.requestApproval(undo);
     } catch (error) {

@@ -266,6 +266,11 @@ CASES = {
         Turn("start failure", FAILED, "pay refund", [PAY, call("refund", "undo"), FAIL]),
         Turn("gone pay", UNDONE),
     ],
+    "another request to an undo's tool after a failed call needs an operator": [
+        Turn(
+            "start plain", FAILED, "charge mail! refund", [CHARGE, attempt(MAIL, call("refund", "undo"), FAIL)], NO_MAIL
+        ),
+    ],
     "a divergence starts no rollback": [
         Turn("start failure", "running", "quote pay", [QUOTE, PAY, wait()]),
         Turn("cancel", "cancelled"),

@@ -269,6 +269,20 @@ def test_another_refund_by_the_task_is_left_to_an_operator(db, run):
     assert compensate(db, {"operation_id": pay, "tool": "refund"})[0].outcome == "registered"
 
 
+@pytest.mark.parametrize("after_failure", [True, False])
+def test_an_undo_is_left_to_an_operator_if_the_task_answered_a_failure_with_its_tool(db, run, after_failure):
+    call_with_undo(db, run, "charge")
+    if after_failure:
+        effect(db, run, "ship", verdict="failed_final")
+    own = intent(run, "own", tool="release", digest="sha256:other")
+    commit(db, run, intents=[own])
+    answered(db, db.dispatch("d1", own["operation_id"])[0])
+    end(db, run)
+    if after_failure:
+        assert "the task called release itself" in try_to_compensate(db)
+    assert undo_all(db) == ([] if after_failure else ["charge.undo"])
+
+
 @pytest.mark.parametrize("seed", range(5))
 def test_random_sagas_undo_each_effect_once_and_in_order(db, run, seed):
     rng = random.Random(seed)

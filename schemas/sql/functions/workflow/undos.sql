@@ -137,11 +137,17 @@ BEGIN
 END $$;
 
 -- compensation_doubt: why a rollback must leave a due effect to an operator, or NULL. Another request to the compensating tool may be
--- a full refund, a partial one or unrelated. The request of a registered undo is the task's own, so only an equal one counts there.
+-- a full refund, a partial one or unrelated. The tool of a registered undo may be a general one, such as a mailer, so
+-- only a call that follows a failed call counts there.
 CREATE OR REPLACE FUNCTION @schema@.compensation_doubt(o @schema@.tool_operations) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT format('the task called %s itself, as %s and with another request; check whether the effect remains',
                           u.tool_name, u.operation_id)
-            FROM @schema@.own_compensations(o) u WHERE o.tool_name NOT IN ('holdfast.undo', u.tool_name) LIMIT 1);
+            FROM @schema@.own_compensations(o) u
+            WHERE o.tool_name <> u.tool_name
+              AND (o.tool_name <> 'holdfast.undo'
+                   OR EXISTS (SELECT FROM @schema@.tool_operations f
+                              WHERE f.run_id = u.run_id AND f.status = 'failed_final' AND f.created_at < u.created_at OFFSET 0))
+            LIMIT 1);
 END $$;

@@ -358,7 +358,8 @@ class Run(Generic[Out]):
             if same := [other for other in own if other.request == undo.request]:
                 call._undo, call._gone, same[0]._gone = None, True, True
                 return
-            if own and not registered and tool != call.tool:
+            after_failure = itertools.dropwhile(lambda other: other.status != "failed_final", self.calls.values())
+            if any(other in own for other in after_failure) if registered else own and tool != call.tool:
                 raise LookupError(f"the task called {tool} itself, with another request")
             self._request_approval(undo)
         except LookupError as error:

@@ -191,12 +191,18 @@ final class Effects {
                 call.gone = true;
                 own.gone = true;
                 return;
-            } else if (own.tool.equals(tool) && declared && !call.tool.equals(tool)) {
+            } else if (own.tool.equals(tool) && (declared ? !call.tool.equals(tool) : followsFailure(own))) {
                 undo.settle(false, Json.object("detail", "the task called " + tool + " itself, with another request"));
             }
         }
         call.undo = undo;
         call.owner.add(undo);
+    }
+
+    private static boolean followsFailure(Call call) {
+        return call.owner.calls().values().stream()
+                .dropWhile(other -> !other.status.equals("failed_final"))
+                .anyMatch(other -> other == call);
     }
 
     private JsonNode declaredRequest(Call call) {
