@@ -3,7 +3,9 @@
 import concurrent.futures
 import uuid
 
+import pytest
 from database import arrays, intent, item
+from mailbox_calls import move, send, stalled
 from retention_calls import call, dump, publish, purge, race, sweep, transaction
 from run_calls import later, settle
 from stack import wait_until
@@ -122,6 +124,26 @@ def test_waiting_signals_and_controls_follow_the_task(db):
     newer = start(db)  # another submission, which the old IDs must not reach
     assert db.cancel(run_id=first.run_id)[0].outcome == "already_terminal"
     assert row(db, newer).status == "running"
+
+
+@pytest.mark.parametrize("source", ["t/0/1/{now}", "api"])
+def test_no_signal_starts_a_run_without_the_state_of_a_failed_link(db, source):
+    source = source.format(now=db.one("SELECT (extract(epoch FROM now()) * 1000)::bigint"))
+    send(db, "a", "b", "c")
+    second = go_on(db, claim(db)[0], signals=["a"], total=1)
+    step(db, second, signals=["b"], finish="failed")
+    [late] = send(db, "d", source=source)
+    assert (late.outcome, late.run_id, late.woke) == ("delivered", second.run_id, False)
+    assert move(db, "waiting", "b")["outcome"] == "not_allowed"
+    assert move(db, "waiting")["run_id"] is None
+    assert (claim(db), stalled(db)) == ([], 1)
+
+    assert db.retry(task="t")[0].outcome == "created"
+    [again] = claim(db)
+    assert (again.input, shown(again)[-2:], stalled(db)) == ({"total": 1}, ["c", "d"], 0)
+    step(db, again, finish="failed")
+    assert send(db, "e", source=source)[0].outcome == "delivered"
+    assert shown(start(db, input={"total": 2}))[-3:] == ["c", "d", "e"]
 
 
 def test_a_retry_repeats_only_the_last_link(db):

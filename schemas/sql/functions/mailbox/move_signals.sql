@@ -19,7 +19,7 @@ BEGIN
     RETURN CASE WHEN v_last.status NOT IN ('failed', 'cancelled')
                     THEN format('it was consumed, and run %s has not failed', v_last.run_id)
                 -- That run's retry would also find the signal in its journal.
-                WHEN v_last.run_id = r.run_id AND s.start IS NULL
+                WHEN v_last.run_id = r.run_id AND (s.start IS NULL OR @schema@.awaits_retry(r))
                     THEN 'the task''s last run consumed it; retry the task instead' END;
 END $$;
 

@@ -1,5 +1,16 @@
 -- Starts a task's next run for the signal_or_start signals that its last run has left. Internal.
 
+-- awaits_retry: r has failed, and continue_as_new gave it its input. That input is the task's state, which a run started by a
+-- signal would lack, so signals wait for a retry or a submission.
+CREATE OR REPLACE FUNCTION @schema@.awaits_retry(r @schema@.agent_runs) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF r.status IS DISTINCT FROM 'failed' THEN
+        RETURN false;
+    END IF;
+    RETURN EXISTS (SELECT FROM @schema@.run_links l WHERE l.run_id = r.first_run_id) AND NOT @schema@.is_erased(r.run_id);
+END $$;
+
 -- next_starter: the oldest waiting signal that can start a run after r, or NULL. One that has already started a run qualifies
 -- only if r reads its name; otherwise an input that always fails would be run again after every later signal.
 CREATE OR REPLACE FUNCTION @schema@.next_starter(r @schema@.agent_runs) RETURNS @schema@.signals
@@ -56,6 +67,9 @@ DECLARE
     v_rows  tid[];
 BEGIN
     o_queued := false;
+    IF @schema@.awaits_retry(r) THEN
+        RETURN;
+    END IF;
     LOOP
         s := @schema@.next_starter(r);
         IF r.status = 'succeeded' THEN

@@ -77,6 +77,7 @@ BEGIN
               WHEN r.tenant_id <> p_tenant[g.n] OR r.task_id <> v_tasks[g.n] THEN 'run_mismatch'
               WHEN s.signal_id IS NOT NULL AND (s.set_aside = 'run_ended' AND s.purged_at IS NULL) IS NOT TRUE
                   THEN 'duplicate' -- under another request key
+              WHEN p_start[g.n] IS NOT NULL AND @schema@.awaits_retry(r) THEN 'delivered'
               WHEN r.status NOT IN ('pending', 'running')
                    AND (p_run_id[g.n] IS NOT NULL OR NOT @schema@.outlives_run(r, p_source[g.n])) THEN 'terminal'
               ELSE 'delivered' END AS outcome

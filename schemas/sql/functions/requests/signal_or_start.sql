@@ -7,6 +7,7 @@
 --   p_task_wait_ms              as in submit
 --
 -- Outcomes: created (a run was started and signalled); otherwise those of signal, except waiting.
+-- No run is started after a failed link of continue_as_new. The signal is delivered to the mailbox, and waits for a retry.
 -- woke, epoch: the run may be acquired now, and would get epoch + 1.
 -- Errors: as in submit. Locks: tasks, runs, then those of submit and signal.
 CREATE OR REPLACE FUNCTION @iface@.signal_or_start(
@@ -52,7 +53,8 @@ BEGIN
     WHERE NOT v_bad[g.n]
       AND NOT @schema@.bad_signal(p_signal_id[g.n], p_name[g.n], p_payload[g.n], c.max_body_bytes)
       AND NOT @schema@.record_too_old(p_source[g.n], v_oldest)
-      AND NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = v_lock.o_runs[g.n] AND r.status IN ('pending', 'running') OFFSET 0)
+      AND NOT EXISTS (SELECT FROM @schema@.agent_runs r WHERE r.run_id = v_lock.o_runs[g.n]
+                        AND (r.status IN ('pending', 'running') OR @schema@.awaits_retry(r)) OFFSET 0)
       AND NOT EXISTS (SELECT FROM @schema@.requests q WHERE q.tenant_id = p_tenant[g.n] AND q.request_key = v_keys[g.n] OFFSET 0)
       AND NOT EXISTS (SELECT FROM @schema@.signals x
                       WHERE x.tenant_id = p_tenant[g.n] AND x.task_id = p_task[g.n] AND x.signal_id = p_signal_id[g.n]
