@@ -228,7 +228,7 @@ const struct command command_table[] = {
                         "wake a run that waits for approval"})},
     {"mailbox list", "[TASK]", 0, 1, command_mailbox_list, "list signals and their states",
      "A signal is waiting, consumed by a run, or set aside. Without a task, lists those that need\n"
-     "an operator: the signals that were set aside, and those that wait after a run has failed.",
+     "an operator: the signals that were set aside, that a failed run consumed, or that wait behind one.",
      OPTIONS({"state", 0, "STATE", "only waiting, consumed or set_aside"},
              {"run", 0, "RUN", "only those that this run consumed"},
              {"tenant", 't', "NAME", "the task's tenant; without a task, only this tenant"},

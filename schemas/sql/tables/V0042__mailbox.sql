@@ -27,6 +27,7 @@ CREATE SEQUENCE @schema@.signal_seq CACHE 1;
 ALTER TABLE @schema@.signals
     ADD COLUMN seq         bigint NOT NULL DEFAULT 0,
     ADD COLUMN set_aside   text,  -- why no run received it; consumed_by is then the run that it is purged with
+    ADD COLUMN failed_once boolean, -- a signal_or_start signal whose consumer failed; a retry may have succeeded since
     ADD COLUMN start       jsonb, -- of signal_or_start: the options of the run that it can start
     ADD COLUMN start_input jsonb, -- that run's input, encrypted for the run_id in start
     ADD COLUMN started_run uuid;  -- the retry chain that it has started
@@ -41,6 +42,7 @@ CREATE INDEX signals_queue_idx ON @schema@.signals (tenant_id, task_id, seq, cre
 CREATE INDEX signals_bound_idx ON @schema@.signals ((CASE WHEN consumed_by IS NULL THEN coalesce(run_id, started_run) END))
     WHERE CASE WHEN consumed_by IS NULL THEN coalesce(run_id, started_run) END IS NOT NULL;
 CREATE INDEX signals_run_idx ON @schema@.signals (consumed_by, name) WHERE consumed_by IS NOT NULL;
+CREATE INDEX signals_failed_idx ON @schema@.signals (seq) WHERE failed_once AND purged_at IS NULL;
 CREATE INDEX signals_aside_idx ON @schema@.signals (consumed_at, seq) WHERE set_aside IS NOT NULL AND purged_at IS NULL;
 
 -- Tasks that have waiting signals and will get no run without a retry, a replay or another signal_or_start.

@@ -84,7 +84,7 @@ def test_a_failure_keeps_the_mailbox(db, how, successor):
     step(db, first, signals=["a"], journal=[{"got": "a"}])
     fail(db, first, how)
     assert (db.claim("pod"), stalled(db)) == ([], 1)
-    assert [signal["signal_id"] for signal in listed(db)] == ["b", "c"]
+    assert [signal["signal_id"] for signal in listed(db, state="waiting")] == ["b", "c"]
     assert (plan(db)["kept"], purge(db)) == ({"active" if how == "cancel" else "signals": 1}, 0)
     if successor == "retry":
         db.retry(task="t")
@@ -95,6 +95,26 @@ def test_a_failure_keeps_the_mailbox(db, how, successor):
     second = take(db)
     assert (shown(second)[:2], stalled(db)) == (["b", "c"], 0)
     assert second.input == {"id": "a" if successor == "retry" else "b"}
+
+
+@pytest.mark.parametrize("successor", ["retry", "signal"])
+def test_the_events_of_a_failed_run_are_listed_until_they_are_processed(db, successor):
+    send(db, "a", "b")
+    first = take(db)
+    step(db, first, signals=["a", "b"], journal=[{"got": "a"}])
+    end(db, first, status="failed")
+    unprocessed = [("a", True), ("b", True)]
+    assert [(signal["signal_id"], signal["run_failed"]) for signal in listed(db)] == unprocessed
+    if successor == "retry":
+        db.retry(task="t")
+    else:
+        send(db, "c")
+        end(db, take(db), "c")
+        assert [(signal["signal_id"], signal["run_failed"]) for signal in listed(db)] == unprocessed
+        assert move(db, "waiting", run=str(first.run_id))["moved"] == 2
+    run = take(db)
+    end(db, run, *shown(run))
+    assert listed(db) == []
 
 
 def test_an_input_that_always_fails_does_not_block_later_signals(db):

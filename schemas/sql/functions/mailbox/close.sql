@@ -88,14 +88,16 @@ BEGIN
     o_queued := false;
     FOR r IN SELECT x.* FROM @schema@.agent_runs x
              WHERE x.run_id = ANY (p_run_ids) AND coalesce(array_position(p_run_ids, x.run_id) = ANY (p_items), true)
-               AND EXISTS (SELECT FROM @schema@.signals s
-                           WHERE s.tenant_id = x.tenant_id AND s.task_id = x.task_id AND s.consumed_by IS NULL OFFSET 0)
+               AND (EXISTS (SELECT FROM @schema@.signals s
+                            WHERE s.tenant_id = x.tenant_id AND s.task_id = x.task_id AND s.consumed_by IS NULL OFFSET 0)
+                    OR (x.status = 'failed' AND EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = x.run_id OFFSET 0)))
              ORDER BY x.run_id
     LOOP
         n := array_position(p_run_ids, r.run_id);
         PERFORM @schema@.close_bound_signals(t, r);
         CONTINUE WHEN r.continued_as IS NOT NULL;
         IF r.status <> 'succeeded' THEN
+            UPDATE @schema@.signals s SET failed_once = true WHERE r.status = 'failed' AND s.consumed_by = r.run_id AND s.start IS NOT NULL;
             PERFORM @schema@.note_stalled(t, r);
             CONTINUE;
         END IF;

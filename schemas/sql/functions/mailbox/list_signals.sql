@@ -1,5 +1,14 @@
 -- What operators see of mailboxes.
 
+-- chain_failed: whether the last retry of this run, or else the run itself, has failed. Internal.
+CREATE OR REPLACE FUNCTION @schema@.chain_failed(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_last uuid := @schema@.last_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id));
+BEGIN
+    RETURN (SELECT r.status = 'failed' FROM @schema@.agent_runs r WHERE r.run_id = v_last);
+END $$;
+
 -- signal_item: a signal without its payload. It takes the row's address, because passing the row would read the payload. Internal.
 CREATE OR REPLACE FUNCTION @schema@.signal_item(p_row tid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
@@ -9,6 +18,7 @@ BEGIN
         'reason', s.set_aside, 'set_aside_at', CASE WHEN s.set_aside IS NOT NULL THEN s.consumed_at END,
         'starts', s.start ->> 'handler', 'consumed_by', CASE WHEN s.set_aside IS NULL THEN s.consumed_by END,
         'consumed_at', CASE WHEN s.set_aside IS NULL THEN s.consumed_at END,
+        'run_failed', CASE WHEN s.failed_once AND s.set_aside IS NULL THEN @schema@.chain_failed(s.consumed_by) END IS TRUE,
         'consumed_revision', s.consumed_revision, 'consumed_decision', s.consumed_decision)
     FROM @schema@.signals s WHERE s.ctid = p_row;
 END $$;
@@ -38,8 +48,8 @@ END $$;
 -- admin_signals(p_query) → document                                     interface; worker, operator, viewer
 --
 -- One page of signals in order of arrival. With {tenant, task}, those of the task. Without a task, those that need an operator:
--- the ones that were set aside, and the waiting ones of stalled tasks. Filters: tenant, name, run (that consumed them), and state:
--- waiting, consumed or set_aside. Payloads are not returned.
+-- the ones that were set aside, the waiting ones of stalled tasks, and those of signal_or_start that a failed run consumed.
+-- Filters: tenant, name, run (that consumed them), and state: waiting, consumed or set_aside. Payloads are not returned.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_signals(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -63,8 +73,6 @@ BEGIN
         RAISE EXCEPTION 'state must be waiting, consumed or set_aside' USING ERRCODE = '22023';
     ELSIF v_run IS NULL AND p_query ->> 'run' IS NOT NULL THEN
         RAISE EXCEPTION 'run must be a run ID' USING ERRCODE = '22023';
-    ELSIF v_task IS NULL AND v_run IS NULL AND v_state = 'consumed' THEN
-        RAISE EXCEPTION 'consumed signals are listed for a task or a run; name one' USING ERRCODE = '22023';
     ELSIF v_page.id <> '' AND v_after IS NULL THEN
         RAISE EXCEPTION 'cursor must be the next_cursor of an earlier page' USING ERRCODE = '22023';
     END IF;
@@ -79,6 +87,10 @@ BEGIN
                     UNION ALL
                     SELECT a.ctid FROM @schema@.signals a
                      WHERE v_task IS NULL AND v_run IS NULL AND a.set_aside IS NOT NULL AND a.purged_at IS NULL
+                    UNION ALL
+                    SELECT a.ctid FROM @schema@.signals a
+                     WHERE v_task IS NULL AND v_run IS NULL AND a.failed_once AND a.purged_at IS NULL AND a.set_aside IS NULL
+                       AND @schema@.chain_failed(a.consumed_by)
                     UNION ALL
                     SELECT a.ctid FROM @schema@.stalled_tasks k JOIN @schema@.signals a USING (tenant_id, task_id)
                      WHERE v_task IS NULL AND v_run IS NULL AND a.consumed_by IS NULL) c
