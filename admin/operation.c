@@ -257,14 +257,18 @@ static bool with_registered_tool(struct admin *a, struct span name, struct op_ac
 // The tool as it is declared now.
 static bool with_tool(struct admin *a, struct span name, struct op_act *item)
 {
-    const struct config_tool *tool =
-        span_is_null(name) ? NULL : config_tool(a->cfg, arena_dup_text(a->arena, name));
+    if (name.n == 0) {
+        admin_fail(a, OUTCOME_INVALID, "if its task registered an undo, use holdfast rollback",
+                   "there is no tool that is declared to undo the call");
+        return false;
+    }
+    const struct config_tool *tool = config_tool(a->cfg, arena_dup_text(a->arena, name));
     bool is_function = tool == NULL || (tool->kind == TOOL_WORKER && *tool->worker == '\0');
-    if (is_function && !span_is_null(name) && with_registered_tool(a, name, item))
+    if (is_function && with_registered_tool(a, name, item))
         return true;
     if (tool == NULL) {
         admin_fail(a, OUTCOME_INVALID, "declare it in the configuration, or name one with --tool",
-                   "there is no tool \"%.*s\"", (int)name.n, name.n > 0 ? name.p : "");
+                   "there is no tool \"%.*s\"", (int)name.n, name.p);
         return false;
     }
     item->tool = span_of(tool->name);
