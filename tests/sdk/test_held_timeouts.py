@@ -60,6 +60,8 @@ def test_only_what_kafka_had_in_time_wins(cluster, registry):
         cluster.produce("payments", when, b"\0" + schema["id"].to_bytes(4, "big") + b"\0", 0)
         for kind in WAITS[1:]:
             cluster.client.signal(f"{kind}-{when}", "go")
+        for _ in range(10):
+            cluster.client.signal("window", "go")
 
     def waiting(task):
         shown = run(*cluster.command("show", task, "--json"))
@@ -74,7 +76,8 @@ def test_only_what_kafka_had_in_time_wins(cluster, registry):
         for when in ("early", "late")
     }
     nap = cluster.client.submit("nap", {"until": until})
-    started = "SELECT count(*) = 9 FROM @schema@.agent_runs WHERE open_waits IS NOT NULL"
+    window = cluster.client.submit("window", {"until": until}, task_id="window")
+    started = "SELECT count(*) = 10 FROM @schema@.agent_runs WHERE open_waits IS NOT NULL"
     wait_until(lambda: cluster.db.one(started), PATIENCE, "the waits")
     cluster.pods[-1].signal(signal.SIGKILL)
     cluster.pods[-1].wait(PATIENCE)
@@ -91,6 +94,7 @@ def test_only_what_kafka_had_in_time_wins(cluster, registry):
             "signal",
             "timeout",
         )
+    assert window.result(PATIENCE) == 10
     assert waiting("keyed-early")["topic"] == cluster.topic("payments")
     registry.fault = None
     assert [tasks["keyed", when].result(PATIENCE) for when in ("early", "late")] == ["signal", "timeout"]

@@ -42,6 +42,14 @@ async def busy(ctx, input):
 
 
 @app.task
+async def window(ctx, input):
+    close, count = ctx.sleep(deadline(input)), 0
+    while (await ctx.race(close=close, item=ctx.signal("go")))[0] == "item":
+        count += await ctx.step("count", int, 1)
+    return count
+
+
+@app.task
 async def nap(ctx, input):
     await ctx.sleep(deadline(input))
     return "timeout"

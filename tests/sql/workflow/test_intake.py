@@ -267,11 +267,32 @@ def test_a_sleep_that_races_a_signal_waits_while_a_step_executes(intake, db):
     assert intake.update(run).as_of > intake.zero
 
 
-def test_a_finished_signal_wait_holds_no_sleep(intake):
+def test_a_finished_signal_wait_holds_no_later_sleep(intake):
     run = intake.start()
-    intake.commit(run, ("$signal:go", DEADLINE), ("$sleep", DEADLINE))
-    intake.commit(run, open_waits=[{"action": "$signal:go", "done": True}])
+    intake.commit(run, ("$signal:go", DEADLINE))
+    intake.commit(
+        run, open_waits=[{"action": "$signal:go", "done": True}, {"action": "$sleep", "until": intake.ms(-60)}]
+    )
     assert intake.update(run).as_of > intake.zero
+
+
+@pytest.mark.parametrize("work", ["step", "call"])
+def test_a_loop_that_races_one_sleep_gets_every_signal_that_was_in_time(intake, db, work):
+    run = intake.start()
+    intake.commit(run, ("$sleep", DEADLINE), ("$signal:go", None))
+    intake.commit(run, open_waits=[{"action": "$signal:go", "done": True}])
+    if work == "call":
+        call = intent(run, "a")
+        intake.commit(run, intents=[call], wait_mode="any", waits=[call["operation_id"]])
+        db.answer(of_claim(db.dispatch("d")[0], "d"))
+        run = intake.take(run)
+    intake.signal(IN_TIME)
+    update = intake.update(run)
+    assert update.as_of < intake.time(DEADLINE)
+    assert [datetime.fromisoformat(signal["at"]) for signal in update.signals] == [intake.time(IN_TIME)]
+    intake.commit(run, ("$signal:go#2", None))
+    intake.commit(run, open_waits=[{"action": "$signal:go#2", "done": True}, {"action": "$sleep", "done": True}])
+    assert db.run(run.run_id).open_waits is None
 
 
 def test_the_loser_of_an_earlier_race_hides_no_signal(intake):

@@ -6,6 +6,8 @@
 --   p_parks    the commit stores a wait for p_signals until p_until, which shows what the function still awaits
 -- An item is {id, signal, hash, until, idle}. A sleep has no signal, and a keyed event's is NAME@, so no key is stored.
 -- idle: not awaited at the last park. The function may await it later, so its own timeout still waits for intake.
+-- A signal wait that ends beside a sleep leaves an idle item with the sleep's id and deadline, because a loop may race that sleep
+-- against the next signal after a step or call.
 CREATE OR REPLACE FUNCTION @schema@.track_waits(p_open jsonb, p_changes jsonb, p_parks boolean, p_signals text,
     p_until timestamptz, t timestamptz) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
@@ -19,13 +21,19 @@ BEGIN
             SELECT hashtextextended(c.item ->> 'action', 0) AS id, (c.item ->> 'until')::bigint AS until, c.item ? 'done' AS done, c.n,
                    substring(regexp_replace(c.item ->> 'action', '#[0-9]+$', '') FROM '^\$signal:(.*)') AS signal
             FROM jsonb_array_elements(p_changes) WITH ORDINALITY AS c(item, n)),
-        waits AS (
+        started AS (
             SELECT o.id, o.signal, o.hash, o.until, o.idle, o.n
             FROM ROWS FROM (jsonb_to_recordset(p_open) AS (id bigint, signal text, hash bigint, until bigint, idle boolean))
                  WITH ORDINALITY AS o(id, signal, hash, until, idle, n)
             UNION ALL
             SELECT c.id, regexp_replace(c.signal, '@.*', '@'), hashtextextended(c.signal, 0), c.until, false, c.n + 2000
             FROM changes c WHERE NOT c.done),
+        waits AS (
+            SELECT * FROM started
+            UNION ALL
+            SELECT DISTINCT s.id, c.signal, hashtextextended(c.signal, 0), s.until, true, s.n
+            FROM changes c JOIN started s ON s.signal IS NULL AND s.n < c.n + 2000
+            WHERE c.done AND c.signal NOT LIKE '%@%' AND NOT EXISTS (SELECT FROM started x WHERE x.id = s.id AND x.signal = c.signal)),
         marked AS (
             SELECT w.id, w.signal, w.hash, w.until, w.n,
                    CASE WHEN p_parks THEN (w.until < v_first OR (w.hash IS NOT NULL AND w.hash <> ALL (v_awaited))) IS TRUE ELSE w.idle END AS idle
