@@ -133,6 +133,7 @@ static struct admin_reply move_signals(struct api_call *c)
     const struct json_value *request =
         value_with(c->arena, c->body, "task_id", json_get(c->params, "task_id"));
     request = value_with(c->arena, request, "tenant_id", json_get(c->params, "tenant"));
+    request = value_with(c->arena, request, "run_id", json_get(c->body, "consumed_by"));
     return admin_move_signals(c->admin, c->who, operation_starts_with(c, "replay"), request);
 }
 
