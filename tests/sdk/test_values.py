@@ -51,7 +51,7 @@ class Price(BaseModel):
 def arrivals(annotation, value):
     app, seen = holdfast.App(), []
 
-    @app.tool
+    @app.tool(max_response_bytes=900_000)
     def send(op, it: annotation) -> annotation:
         seen.append(it)
         return it
