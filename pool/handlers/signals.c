@@ -121,7 +121,7 @@ bool signals_rewind(const struct session *s, struct arena *arena, struct decisio
             received += !span_is_null(received_by(it.value, NULL));
     if (received == 0)
         return false;
-    const struct journal_entry *entries = journal_entries(rows, SPAN_NULL, arena, &n);
+    const struct journal_entry *entries = journal_sdk_entries(rows, arena, &n);
     struct tally kept = tally_new(received, arena);
     for (size_t i = 0; i < n; i++) {
         struct span name = entries[i].kept ? received_by(entries[i].value, NULL) : SPAN_NULL;

@@ -10,6 +10,7 @@ struct walk {
     struct span run;
     const struct json_value *reset; /* the names of the run's last entry, if that is a reset */
     const struct journal_entry *unguarded; /* the earliest patch that unguard() has forgotten */
+    bool literal; /* resets mean what they say, as for an SDK */
 };
 
 static bool is_type(const struct json_value *entry, const char *type)
@@ -165,7 +166,7 @@ static bool resets_a_response(const struct walk *w, struct names names)
 static void apply_reset(struct walk *w)
 {
     struct names names = names_of(w->reset, w->arena);
-    if (resets_a_response(w, names))
+    if (!w->literal && resets_a_response(w, names))
         forget_last_failures(w);
     else
         forget(w, names);
@@ -227,6 +228,18 @@ struct journal_entry *journal_entries(const struct json_value *rows, struct span
     apply_reset(&w);
     if (!span_is_null(from))
         rewind_to(&w, (struct names){&from, 1});
+    *ret_n = w.n;
+    return w.entries;
+}
+
+struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct arena *arena,
+                                          size_t *ret_n)
+{
+    struct walk w = walk_for(rows, arena);
+    w.literal = true;
+    for (struct json_iter it = json_iter(rows); json_next(&it);)
+        (void)read_row(&w, it.value);
+    apply_reset(&w);
     *ret_n = w.n;
     return w.entries;
 }

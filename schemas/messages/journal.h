@@ -25,4 +25,8 @@ struct journal_entry *journal_entries(const struct json_value *rows, struct span
  * a reset that would forget the response to a failure is followed by one that does not. */
 struct span journal_for_sdk(struct span rows, struct arena *arena);
 
+/* Like journal_entries(), for rows that journal_for_sdk() has returned. */
+struct journal_entry *journal_sdk_entries(const struct json_value *rows, struct arena *arena,
+                                          size_t *ret_n);
+
 #endif

@@ -81,7 +81,7 @@ def test_a_failure_keeps_the_queue_and_its_event_can_be_replayed(bank):
     bank.send("b", 1, 2, 0, 3, 4)
     failed = bank.failed_run("b")
     bank.until("b", consumed=3, waiting=2)
-    assert [signal["state"] for signal in bank.listed()] == ["waiting"] * 2
+    assert [signal["state"] for signal in bank.listed()] == ["consumed"] * 3 + ["waiting"] * 2
     assert "2 waiting, 3 consumed" in bank.cli("show", "b")
     wait_until(lambda: "holdfast_mailboxes_stalled 1" in bank.get("/metrics"), PATIENCE, "the gauge")
     bank.send("b", 5)
