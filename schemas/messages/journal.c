@@ -10,7 +10,7 @@ struct walk {
     struct span run;
     const struct json_value *reset; /* the names of the run's last entry, if that is a reset */
     const struct journal_entry *unguarded; /* the earliest patch that unguard() has forgotten */
-    bool literal; /* resets mean what they say, as for an SDK */
+    bool literal;                          /* resets mean what they say, as for an SDK */
 };
 
 static bool is_type(const struct json_value *entry, const char *type)

@@ -52,7 +52,9 @@ class Worker:
 
     def hello(self) -> None:
         self._app.hooks.finish_registration()
-        tasks = {name: {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(self._app.tasks.items())}
+        tasks = {
+            name: {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(self._app.tasks.items())
+        }
         tools = {name: _result_schema.option(t.function) | t.options for name, t in sorted(self._app.tools.items())}
         self._send(0, "hello", {"protocol": PROTOCOL, "build": build_id(self._app), "tasks": tasks, "tools": tools})
 
