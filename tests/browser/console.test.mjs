@@ -136,6 +136,18 @@ describe("web console", () => {
     await see(BIG, card("Output"));
   });
 
+  it("replays a signal that no run consumed", async () => {
+    await stack.submit("parcel-3", { wait: "scanned" });
+    await stack.run("parcel-3", (run) => run.waits_for);
+    await stack.api("/tasks/parcel-3/cancel", { reason: "Returned" });
+    await stack.api("/tasks/parcel-3/signal", { name: "scanned", reason: "Too late" });
+    await openTask("parcel-3");
+    await see("No run consumed 1 signal.", ".notice");
+    await press("Replay");
+    await confirm();
+    await until(async () => (await stack.api("/tasks/parcel-3")).mailbox.waiting === 1);
+  });
+
   it("finds and cancels a run by keyboard, keeping the input across refreshes", async () => {
     async function tabTo(text) {
       for (let n = 0; (await page.evaluate(() => document.activeElement.textContent)) !== text; n++) {

@@ -47,7 +47,7 @@ DECLARE
     v_tenant text := coalesce(p_query ->> 'tenant', 'default');
     v_task   text := p_query ->> 'task';
     v_replay boolean := p_query ->> 'to' = 'waiting';
-    v_ids    text[] := nullif(ARRAY(SELECT DISTINCT jsonb_array_elements_text(p_query -> 'signal_ids')), '{}');
+    v_ids    text[] := nullif(ARRAY(SELECT DISTINCT jsonb_array_elements_text(nullif(p_query -> 'signal_ids', 'null'))), '{}');
     v_from   uuid := @schema@.as_uuid(p_query ->> 'run');
     v_active boolean;
     v_answer text[]; -- outcome and detail
