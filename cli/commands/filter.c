@@ -43,8 +43,8 @@ const struct json_value *filter_read(const struct invocation *inv, struct admin 
         {"search", "search", false}, {"since", "since", false},
         {"until", "until", false},   {"ended-since", "ended_since", false},
         {"group", "group", false},   {"tool", "tool", false},
-        {"build", "build", false},
-        {"label", "label", true},    {"run", "run", true},
+        {"build", "build", false},   {"label", "label", true},
+        {"run", "run", true},
     };
     struct json_builder *b = json_builder_new(a->arena);
     struct json_node *node = json_new_object(b);
