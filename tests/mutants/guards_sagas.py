@@ -46,7 +46,7 @@ SAGAS = (
     guard("earlier_refund", "a refund counts for a later charge", OWN,
           "undos", " AND u.created_at > o.created_at"),
     guard("other_refund", "a refund with another request is repeated", "another_refund_by_the_task_is_left_to_an_operator",
-          "undos", "WHERE o.tool_name NOT IN ('holdfast.undo', u.tool_name)", "WHERE false"),
+          "undos", "WHERE o.tool_name <> u.tool_name", "WHERE false"),
     journal("response", "a retry ships without the stock that a step released",
             "if (is_work && has(", "if (!is_work && is_work && has("),
     journal("interrupted", "a retry forgets a response that a cancellation interrupted",

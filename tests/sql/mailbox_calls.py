@@ -3,7 +3,7 @@
 import uuid
 
 from database import arrays, item
-from retention_calls import call
+from workflow_calls import call
 
 START = {
     name: ("p_" + name, kind)

@@ -7,13 +7,9 @@ from database import intent, item
 from psycopg.types.json import Jsonb
 from stack import wait_until
 from verbs import answered, converge, signal
-from workflow_calls import claim, commit, declare, drain
+from workflow_calls import call, claim, commit, declare, drain
 
 SECRET = {"card": "s-e-c-r-e-t"}
-
-
-def call(db, function, **query):
-    return db.one(f"SELECT document FROM @iface@.{function}(%s)", Jsonb(query))
 
 
 def plan(db, older_than="0s"):

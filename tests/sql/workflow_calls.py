@@ -6,6 +6,10 @@ from database import intent, item
 from psycopg.types.json import Jsonb
 
 
+def call(db, function, **query):
+    return db.one(f"SELECT document FROM @iface@.{function}(%s)", Jsonb(query))
+
+
 def declare(db, handler="plan", **declaration):
     db.sql(
         "SELECT @iface@.register('{handler}', %s, %s, %s, 'pod')", [handler], [str(declaration)], [Jsonb(declaration)]
