@@ -27,6 +27,7 @@ def cpu_ms(system: systems.System, depth: int, count: int) -> float:
         [run] = db.claim("pod", handlers=[HANDLER])
         calls.step(db, run, signals=calls.shown(run)[:1], wait_signal="item")
 
+    system.run("plan", 1)  # waits for the failover gate
     importlib.import_module("workflow_calls").declare(db, HANDLER, signal_window=WINDOW)
     for sent in range(0, depth, 500):
         send(min(500, depth - sent))
