@@ -180,7 +180,7 @@ NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
       "JSON pointers into checkpoints, outputs and failures of its runs, separated by commas. These values are hidden from operators")
 
-NAMED(source, topic, TEXT, "", 0, 0, "", REQUIRED, "Full name of an existing topic of your own events; see [Sources](../guides/events.md#sources)")
+NAMED(source, topic, TEXT, "", 0, 0, "", REQUIRED, "Full name of an existing topic of your own events; see [Sources](../guides/sources.md)")
 NAMED(source, action, CHOICE, "start", 0, 0, "start|signal|signal_or_start|cancel|event|complete", 0, "What an event does")
 NAMED(source, handler, TEXT, "", 0, 0, "", 0, "start, signal_or_start: the handler that receives the event as its input")
 NAMED(source, signal, TEXT, "", 0, 0, "", 0, "signal, signal_or_start: the name of the signal")
@@ -200,7 +200,7 @@ NAMED(source, start_time, TEXT, "", 0, 0, "", 0, "Skip events with a Kafka times
 NAMED(source, tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the tasks")
 NAMED(source, max_attempts, INT, "0", 0, 1000, "", 0, "Attempts before a run fails. 0: the handler's max_attempts")
 NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
-      "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](../guides/events.md#formats)")
+      "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](sources.md#formats)")
 
 NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see the [SDK guide](../guides/sdk.md)")
 NAMED(worker, env, TEXT, "", 0, 0, "", 0,

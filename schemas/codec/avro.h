@@ -1,4 +1,4 @@
-/* Avro's binary encoding as JSON text; docs/guides/events.md lists the mapping of types.
+/* Avro's binary encoding as JSON text; docs/reference/sources.md lists the mapping of types.
  * Results and error messages live in the arena. Threads: one at a time parses schemas (libavro has
  * global state); any number may decode with one schema. */
 #ifndef HOLDFAST_SCHEMAS_CODEC_AVRO_H

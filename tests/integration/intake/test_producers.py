@@ -85,7 +85,7 @@ class Shop(FullPods):
     def start(self):
         script = Path(self.folder, "handler.py")
         script.write_text(HANDLER)
-        documented = re.search(r"```ini\n(\[source.orders][^`]*)", Path(ROOT, "docs/guides/events.md").read_text())[1]
+        documented = re.search(r"```ini\n(\[source.orders][^`]*)", Path(ROOT, "docs/guides/sources.md").read_text())[1]
         own = CONFIG.format(prefix=self.prefix, handler=f"{sys.executable} {script}")
         self.create_topics("orders", "clicks", partitions=1)
         self.producer = Producer({"bootstrap.servers": self.kafka.bootstrap, "log_level": 0})
