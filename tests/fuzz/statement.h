@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_TESTS_FUZZ_STATEMENT_H
 #define HOLDFAST_TESTS_FUZZ_STATEMENT_H
 
-#include "admin/statement_int.h"
+#include "admin/statements/statement_int.h"
 
 static inline void fuzz_statement(struct span bytes, struct arena *arena)
 {

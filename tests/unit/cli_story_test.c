@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#include "cli/commands/story_text.h"
+#include "cli/commands/runs/story_text.h"
 
 static const char story_json[] =
     "{\"tenant_id\":\"default\",\"task_id\":\"t1\",\"runs\":[{\"run_id\":\"r-2\",\"status\":"

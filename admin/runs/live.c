@@ -1,5 +1,5 @@
 // Reads a run's state from its checkpoint, and the reply to a signal from its journal.
-#include "admin/live_int.h"
+#include "admin/runs/live_int.h"
 
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"

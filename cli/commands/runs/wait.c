@@ -1,5 +1,5 @@
 // Standard output gets only the run's output, so that it can be piped.
-#include "cli/commands/wait.h"
+#include "cli/commands/runs/wait.h"
 
 #include "admin/queries.h"
 #include "admin/value.h"

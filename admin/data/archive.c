@@ -1,4 +1,4 @@
-#include "admin/archive_int.h"
+#include "admin/data/archive_int.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 // Reads unknown operations with their requests and keys, and writes them as CSV or JSON Lines.
-#include "admin/unknown_int.h"
+#include "admin/operations/unknown_int.h"
 
 #include <csv.h>
 

@@ -1,5 +1,5 @@
 // Detects the encoding and format of a statement, and reads JSON.
-#include "admin/statement_int.h"
+#include "admin/statements/statement_int.h"
 
 #include <ctype.h>
 #include <iconv.h>

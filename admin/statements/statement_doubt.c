@@ -1,5 +1,5 @@
 // Finds operations that a damaged row may stand for. Their absence proves nothing.
-#include "admin/statement_match_int.h"
+#include "admin/statements/statement_match_int.h"
 
 #include <ctype.h>
 #include <stdio.h>

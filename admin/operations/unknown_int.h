@@ -3,7 +3,7 @@
 #define HOLDFAST_ADMIN_UNKNOWN_INT_H
 
 #include "admin/query_int.h"
-#include "admin/statement_int.h"
+#include "admin/statements/statement_int.h"
 #include "admin/unknown.h"
 
 // Valid during the visit only.

@@ -1,5 +1,5 @@
 // Decides about every operation first, then applies the decisions.
-#include "admin/unknown_int.h"
+#include "admin/operations/unknown_int.h"
 
 #include "admin/repair.h"
 #include "schemas/codec/canon.h"

@@ -1,7 +1,7 @@
 // holdfast purge: plans a batch, archives it, deletes it, and repeats.
 #include <unistd.h>
 
-#include "admin/archive_int.h"
+#include "admin/data/archive_int.h"
 #include "admin/query_int.h"
 #include "admin/retention.h"
 #include "fence/calls/retention.h"

@@ -1,7 +1,7 @@
 // holdfast submit: records from flags, a file or a pipe onto the tasks topic.
 #include "cli/commands.h"
-#include "cli/commands/submit_file.h"
-#include "cli/commands/wait.h"
+#include "cli/commands/runs/submit_file.h"
+#include "cli/commands/runs/wait.h"
 #include "cli/session.h"
 #include "schemas/messages/message.h"
 

@@ -1,7 +1,7 @@
 // holdfast show: a task's or a run's story.
 #include "admin/queries.h"
 #include "cli/commands.h"
-#include "cli/commands/story_text.h"
+#include "cli/commands/runs/story_text.h"
 #include "cli/session.h"
 
 int command_show(struct invocation *inv)

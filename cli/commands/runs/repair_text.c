@@ -1,4 +1,4 @@
-#include "cli/commands/repair_text.h"
+#include "cli/commands/runs/repair_text.h"
 
 #include "cli/session.h"
 

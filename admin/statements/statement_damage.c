@@ -1,5 +1,5 @@
 // Recognizes the values that spreadsheets and exports leave in place of the original ones.
-#include "admin/statement_int.h"
+#include "admin/statements/statement_int.h"
 
 #include <pthread.h>
 #include <regex.h>

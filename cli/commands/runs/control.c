@@ -3,8 +3,8 @@
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
-#include "cli/commands/live.h"
-#include "cli/commands/repair_text.h"
+#include "cli/commands/runs/live.h"
+#include "cli/commands/runs/repair_text.h"
 #include "cli/session.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "cli/commands/submit_file.h"
+#include "cli/commands/runs/submit_file.h"
 
 #include <errno.h>
 

@@ -1,5 +1,5 @@
 // Lists runs by filter, and retries or cancels them in bulk.
-#include "admin/failures_int.h"
+#include "admin/runs/failures_int.h"
 
 #include "base/clock.h"
 #include "schemas/codec/canon.h"

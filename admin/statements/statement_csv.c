@@ -1,6 +1,6 @@
 // Reads CSV as spreadsheets save it. The header is the first row that has the required columns,
 // which also settles the delimiter and skips titles.
-#include "admin/statement_int.h"
+#include "admin/statements/statement_int.h"
 
 #include <csv.h>
 

@@ -2,7 +2,7 @@
 #ifndef HOLDFAST_ADMIN_STATEMENT_MATCH_INT_H
 #define HOLDFAST_ADMIN_STATEMENT_MATCH_INT_H
 
-#include "admin/unknown_int.h"
+#include "admin/operations/unknown_int.h"
 
 // A row or a candidate under its key.
 struct entry {

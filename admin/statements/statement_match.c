@@ -1,6 +1,6 @@
 // Pairs operations with the rows of a statement. A wrong "absent" can make a payment happen twice,
 // so an operation that only resembles a row is ambiguous.
-#include "admin/statement_match_int.h"
+#include "admin/statements/statement_match_int.h"
 
 #include <stdlib.h>
 

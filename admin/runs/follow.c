@@ -1,5 +1,5 @@
 // Merges a run's stream in Redis with its state and status in PostgreSQL.
-#include "admin/live_int.h"
+#include "admin/runs/live_int.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 // holdfast steps: the recorded steps of an SDK run, with their whole values.
 #include "admin/repair.h"
 #include "cli/commands.h"
-#include "cli/commands/repair_text.h"
+#include "cli/commands/runs/repair_text.h"
 #include "cli/session.h"
 
 static void print_steps(const struct admin_reply *r)

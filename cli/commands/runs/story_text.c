@@ -1,10 +1,10 @@
 // A task's story for a person.
-#include "cli/commands/story_text.h"
+#include "cli/commands/runs/story_text.h"
 
 #include <stdio.h>
 
 #include "base/outcome.h"
-#include "cli/commands/repair_text.h"
+#include "cli/commands/runs/repair_text.h"
 
 enum { TIME_SHOWN = 23 }; // "2026-12-01T06:51:21.820" of the server's rendering
 

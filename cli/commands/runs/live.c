@@ -1,5 +1,5 @@
 // holdfast stream, holdfast state and holdfast signal --reply.
-#include "cli/commands/live.h"
+#include "cli/commands/runs/live.h"
 
 #include <poll.h>
 #include <unistd.h>

@@ -1,6 +1,6 @@
 // Reduces a stored failure to one line, and assigns it to a group. This cannot be done in SQL,
 // because failures may be encrypted.
-#include "admin/failures_int.h"
+#include "admin/runs/failures_int.h"
 
 #include <ctype.h>
 #include <strings.h>
