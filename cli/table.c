@@ -523,7 +523,7 @@ const struct command command_table[] = {
      "Replays the open runs of APP's tasks, or of the configured workers, and lists divergent\n"
      "runs by step. Executes no step or tool and writes nothing. Needs a replayer, worker or\n"
      "operator login, and accepts a standby. Progress goes to standard error. Exits with 1 if\n"
-     "a run diverges. See docs/guides/sdk.md.",
+     "a run diverges. See docs/reference/code-changes.md.",
      OPTIONS({"worker", 0, "NAME", "the configured worker that APP replaces (default: app)"},
              {"export", 0, "DIR", "also write each history, masked, to DIR/RUN_ID.json"},
              {"failed", 0, NULL, "check what a retry of each failed run would replay instead"},

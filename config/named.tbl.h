@@ -165,16 +165,16 @@ NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", 0, "Invocations that may st
 NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long an invocation may take before the attempt fails")
 NAMED(handler, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails, unless its submission sets max_attempts")
 NAMED(handler, on_failure, TEXT, "", 0, 0, "", 0,
-      "The handler of a task that starts when a run has failed for good; see [Failure hooks](../guides/sdk.md#failure-hooks)")
+      "The handler of a task that starts when a run has failed for good; see [Failure hooks](tasks.md#failure-hooks)")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
       "First back-off after a failed attempt; doubles with every failure")
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")
 NAMED(handler, signals, CHOICE, "next_decision", 0, 0, "next_decision|until_waited", 0,
       "When a signal is consumed. until_waited (recommended, and the default for kinds other than exec): by the invocation after a wait_signal for its name. next_decision: by the first invocation that sees it")
 NAMED(handler, signal_window, INT, "100000", 1, 100000, "", 0,
-      "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](../guides/handlers.md#consuming-signals) cheap. The SDKs set it themselves")
+      "How many waiting signals of each name a context shows. A small number keeps a long [mailbox](handlers.md#consuming-signals) cheap. The SDKs set it themselves")
 NAMED(handler, on_diverged, CHOICE, "fail", 0, 0, "fail|wait", 0,
-      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](../guides/sdk.md#changing-code)")
+      "kind = worker: what happens when no live build can replay a run or accept one of its calls; see [Changing code](code-changes.md)")
 NAMED(handler, rollback_on, CHOICE, "never", 0, 0, "never|cancel|failure|cancel_or_failure", 0,
       "When a run is [rolled back](../operations/managing-runs.md#rolling-back) automatically: after it is cancelled, after it has failed for good, or both")
 NAMED(handler, mask, TEXT, "", 0, 0, "", 0,
@@ -209,7 +209,7 @@ NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it 
 NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each executes many runs at once")
 NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")
 NAMED(worker, stop_timeout_ms, INT, "5000", 100, 86400000, "ms", 0,
-      "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](../guides/sdk.md#timeouts)")
+      "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](tasks.md#timeouts)")
 NAMED(worker, heartbeat_timeout_ms, INT, "30000", 100, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced")
 
 NAMED(key, env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the key: 32 bytes in base64 or hexadecimal")

@@ -45,7 +45,7 @@ def test_a_stale_case_name_is_an_error(tmp_path):
 @pytest.fixture(scope="module")
 def cited():
     """The scenario names, paths and pytest node IDs in the last column of "What is guaranteed"."""
-    page = (ROOT / "docs/guides/concepts.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/guarantees.md").read_text(encoding="utf-8")
     section = page.split("## What is guaranteed\n")[1].split("\n## ")[0]
     rows = [line for line in section.splitlines() if line.startswith("|")][2:]
     tests = {row: re.findall(r"`([^`]+)`", row.split("|")[-2]) for row in rows}

@@ -61,7 +61,7 @@ def broker(request):
 
 
 def documented(name):
-    text = (ROOT / "docs/guides/submitting.md").read_text()
+    text = (ROOT / "docs/guides/kafka-clients.md").read_text()
     return re.search(rf"```\w+\n((?:#|//) {re.escape(name)}\n.*?)```", text, re.DOTALL)[1]
 
 

@@ -95,7 +95,8 @@ class Terminals:
 
 
 @pytest.mark.parametrize(
-    ("page", "heading"), [("README.md", "## Your first task"), ("docs/guides/tutorial.md", "## 1.")]
+    ("page", "heading"),
+    [("README.md", "## Your first task"), ("docs/guides/tutorial.md", "## 1.")],
 )
 def test_commands_print_what_the_page_shows(page, heading, build):
     text = Path(ROOT, page).read_text(encoding="utf-8").replace("8089", str(free_port()))
@@ -112,9 +113,8 @@ def test_different_output_is_detected():
     assert missing_lines("run ... failed\n[1,2]\nrun", "  run  7 failed\n[1,2,2]\n") == ["[1,2]", "run"]
 
 
-@pytest.mark.parametrize("index", ["README.md", "docs/README.md"])
-def test_index_links_every_page(index):
-    index = Path(ROOT, index)
+def test_index_links_every_page():
+    index = Path(ROOT, "docs/README.md")
     links = [page.relative_to(index.parent) for page in Path(ROOT, "docs").glob("*/*.md")]
     assert links
     assert [link for link in links if f"({link})" not in index.read_text(encoding="utf-8")] == []
