@@ -4,9 +4,12 @@
 
 #include "base/arena.h"
 #include "db/db.h"
+#include "schemas/codec/json.h"
 
 // Names each setting that differs and its groups of pods, or says why the comparison failed. The
 // text is in the arena. NULL: the pods agree.
-const char *pod_config_problem(struct db *db, struct arena *arena);
+// If the reports can be read, *ret_sources is the result of the SQL function source_counts().
+const char *pod_config_problem(struct db *db, struct arena *arena,
+                               const struct json_value **ret_sources);
 
 #endif

@@ -496,15 +496,19 @@ const struct command command_table[] = {
     {"dlq show", "ID", 1, 1, command_dlq_show, "show a dead letter and its record",
      "ID is PARTITION:OFFSET, the first column of dlq list. Masks apply.", NULL,
      EXAMPLES_AND_JSON({"holdfast dlq show 0:17", "see why a record was rejected"})},
-    {"dlq replay", "ID...", 1, INT_MAX, command_dlq_replay,
+    {"dlq replay", "[ID...]", 0, INT_MAX, command_dlq_replay,
      "send dead letters to their topic again (operator)",
      "Fix the cause first, or pass a corrected record. Needs --reason. The record gets a new "
      "request ID\n"
      "derived from the original, so repeating a successful replay does nothing.",
      OPTIONS({"record", 0, "FILE", "send this JSON record instead (\"-\": standard input)"},
+             {"search", 0, "TEXT", "instead of IDs: those whose key, topic, reason or detail has TEXT"},
+             {"since", 0, "TIME", "instead of IDs: those rejected at or after TIME, or an age such as 2h"},
+             {"limit", 'n', "N", "instead of IDs: at most the last N (default: all that match)"},
              OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON(
          {"holdfast dlq replay 0:17 3:2 --reason 'handler deployed'", "replay unchanged"},
+         {"holdfast dlq replay --search bad_schema --since 2h -r imported", "replay all that match"},
          {"holdfast dlq replay 0:17 --record fixed.json --reason typo", "replay corrected"})},
 
     {"migrate", "", 0, 0, command_migrate, "install or upgrade the schema in PostgreSQL",

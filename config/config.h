@@ -159,7 +159,20 @@ bool config_publishes_to(const struct config *cfg, struct span topic);
 
 /* The format of the sources that read this topic; JSON if there are none. Thread: any. */
 enum config_source_format config_topic_format(const struct config *cfg, struct span topic);
-/* Whether one of the source's selectors reads the record's key. Thread: any. */
+/* The first source of this topic, or NULL. Thread: any. */
+const struct config_topic_source *config_first_source(const struct config *cfg, struct span topic);
+/* Whether the text is a selector (docs/reference/sources.md). Thread: any. */
+bool config_is_selector(const char *text);
+#define CONFIG_SELECTOR_HELP                                                                       \
+    "must be a JSON pointer such as /order_id, key, key:/POINTER, key:long, key:int, "             \
+    "header:NAME, type, topic, partition, offset, timestamp or position"
+/* Whether a selector reads the record's value, which a tombstone lacks. Thread: any. */
+bool config_selector_needs_value(const char *selector);
+/* Whether a filter_value selects this text. Thread: any. */
+bool config_filter_matches(const char *values, struct span text);
+/* Whether release 0.3.0 would understand the source. Thread: any. */
+bool config_source_is_basic(const struct config_topic_source *source);
+/* Whether one of the source's selectors needs the record's key decoded. Thread: any. */
 bool config_source_selects_key(const struct config_topic_source *source);
 /* Takes the next item of a comma-separated list, without blanks around it. False: none is left. */
 bool config_next_item(const char **list, struct span *ret);

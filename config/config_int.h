@@ -110,7 +110,11 @@ void config_read_masks(struct loading *l);      /* masks.c: the pointers of all 
 const char *config_place(const struct config *cfg, const char *section, const char *option);
 void config_check_rules(struct loading *l);
 void config_check_dedup(struct loading *l);
-void config_check_formats(struct loading *l); /* source_formats.c */
+void config_check_formats(struct loading *l);
+/* Whether one of the source's selectors is a JSON pointer into the value. */
+bool config_source_has_pointer(const struct config_topic_source *source);
+/* Takes the next value of a filter_value, unescaped. False: none is left. */
+bool config_next_filter_value(const char **list, struct text *ret); /* source_formats.c */
 bool config_lists_topic(const char *list, struct span topic);
 /* topic_sources.c; also sets start_ms. */
 void config_check_sources(struct loading *l, struct config_topic_source *sources, size_t n);

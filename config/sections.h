@@ -94,6 +94,8 @@ enum config_source_action {
     ACTION_COMPLETE
 };
 enum config_source_outcome { COMPLETES_SUCCEEDED, COMPLETES_FAILED };
+enum config_tombstones { TOMBSTONES_SKIP, TOMBSTONES_INCLUDE, TOMBSTONES_ONLY };
+enum config_connect_types { CONNECT_DECIMALS, CONNECT_ALL, CONNECT_NONE };
 struct config_topic_source {
     const char *name;
     enum config_source_action action;
@@ -108,6 +110,9 @@ struct config_topic_source {
     int64_t start_ms; /* start_time as Unix time; 0 if it is not set */
     int64_t max_attempts;
     enum config_source_format format;
+    enum config_connect_types connect_types;
+    enum config_tombstones tombstones;
+    bool fan_out;
 };
 
 struct config_sweep {

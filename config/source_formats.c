@@ -3,28 +3,18 @@
 
 #include "config/config_int.h"
 
-enum config_source_format config_topic_format(const struct config *cfg, struct span topic)
+const struct config_topic_source *config_first_source(const struct config *cfg, struct span topic)
 {
     for (size_t i = 0; i < cfg->n_sources; i++)
         if (span_eq_text(topic, cfg->sources[i].topic))
-            return cfg->sources[i].format;
-    return SOURCE_FORMAT_JSON;
+            return &cfg->sources[i];
+    return NULL;
 }
 
-/* Whether one of the source's selectors starts with `prefix`. */
-static bool has_selector(const struct config_topic_source *s, const char *prefix)
+enum config_source_format config_topic_format(const struct config *cfg, struct span topic)
 {
-    const char *const selectors[] = {s->task_id,   s->dedup_key,     s->filter,
-                                     s->event_key, s->operation_key, s->remote_id};
-    for (size_t i = 0; i < COUNT_OF(selectors); i++)
-        if (span_starts_with(span_of(selectors[i]), span_of(prefix)))
-            return true;
-    return false;
-}
-
-bool config_source_selects_key(const struct config_topic_source *source)
-{
-    return has_selector(source, "key");
+    const struct config_topic_source *first = config_first_source(cfg, topic);
+    return first != NULL ? first->format : SOURCE_FORMAT_JSON;
 }
 
 bool config_next_item(const char **list, struct span *ret)
@@ -88,7 +78,7 @@ void config_check_formats(struct loading *l)
             problem = "must be the same for all sources of a topic";
         else if (s->format == SOURCE_FORMAT_AVRO && !*cfg->schema_registry.url)
             problem = "= avro needs schema_registry.url";
-        else if (s->format == SOURCE_FORMAT_BYTES && has_selector(s, "/"))
+        else if (s->format == SOURCE_FORMAT_BYTES && config_source_has_pointer(s))
             problem = "= bytes leaves the value undecoded; select key, header:NAME or position "
                       "instead of a JSON pointer";
         const char *section = arena_printf(l->arena, "source.%s", s->name);

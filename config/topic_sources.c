@@ -31,13 +31,6 @@ static bool is_word(const char *text, const char *characters, size_t max)
     return n > 0 && n <= max && text[n] == '\0';
 }
 
-static bool is_selector(const char *text)
-{
-    return text[0] == '/' || same(text, "key") || same(text, "position") ||
-           strncmp(text, "key:/", 5) == 0 ||
-           (strncmp(text, "header:", 7) == 0 && text[7] != '\0' && text[7] != ' ');
-}
-
 static bool is_reserved_topic(struct loading *l, const char *topic)
 {
     static const char *const own[] = {"tasks", "dead-letters", "intents", "wakeups"};
@@ -126,35 +119,65 @@ static void check_completion(const struct source_check *c, const struct config_t
             "cannot find a key that the tool hashes (key_length); use remote_id");
 }
 
+static void check_tombstones(const struct source_check *c, const struct config_topic_source *s)
+{
+    const char *const selectors[][2] = {
+        {"task_id", s->task_id},     {"dedup_key", s->dedup_key},
+        {"event_key", s->event_key}, {"operation_key", s->operation_key},
+        {"remote_id", s->remote_id}, {"filter", s->tombstones == TOMBSTONES_ONLY ? s->filter : ""}};
+    for (size_t i = 0; s->tombstones != TOMBSTONES_SKIP && i < COUNT_OF(selectors); i++)
+        require(c, !config_selector_needs_value(selectors[i][1]), selectors[i][0],
+                "reads the value, which a tombstone lacks; select the key or a header");
+}
+
 static void check_options(const struct source_check *c, struct config_topic_source *s)
 {
     static const char name[] = "must be 1 to 64 characters out of A-Z a-z 0-9 _ . : -";
-    static const char selector[] =
-        "must be a JSON pointer such as /order_id, key, key:/POINTER, header:NAME or position";
+    static const char selector[] = CONFIG_SELECTOR_HELP;
     require(c, is_word(s->topic, TOPIC_CHARACTERS, 249), "topic", "must name one Kafka topic");
     require(c, !is_reserved_topic(c->loading, s->topic), "topic",
             "already carries holdfast records; name a topic of your own events");
     check_action(c, s);
+    check_tombstones(c, s);
     require(c, is_name(c, "handler", s->handler), "handler", "must name a handler");
     require(c, is_name(c, "signal", s->signal), "signal", name);
     require(c, is_name(c, "event", s->event), "event", name);
     require(c, is_name(c, "tool", s->tool), "tool", "must name a tool");
-    require(c, s->action != ACTION_EVENT || is_selector(s->event_key), "event_key", selector);
-    require(c, !*s->operation_key || is_selector(s->operation_key), "operation_key", selector);
-    require(c, !*s->remote_id || is_selector(s->remote_id), "remote_id", selector);
+    require(c, s->action != ACTION_EVENT || config_is_selector(s->event_key), "event_key",
+            selector);
+    require(c, !*s->operation_key || config_is_selector(s->operation_key), "operation_key",
+            selector);
+    require(c, !*s->remote_id || config_is_selector(s->remote_id), "remote_id", selector);
     if (s->action == ACTION_COMPLETE)
         check_completion(c, s);
     require(c, is_word(s->tenant, TOPIC_CHARACTERS ":", 64), "tenant", name);
-    require(c, is_selector(s->task_id), "task_id", selector);
+    require(c, config_is_selector(s->task_id), "task_id", selector);
     require(c, !*s->task_id_prefix || is_word(s->task_id_prefix, TOPIC_CHARACTERS ":/", 64),
             "task_id_prefix", "must be up to 64 characters out of A-Z a-z 0-9 _ . : - /");
-    require(c, !*s->dedup_key || is_selector(s->dedup_key), "dedup_key", selector);
+    require(c, !*s->dedup_key || config_is_selector(s->dedup_key), "dedup_key", selector);
     require(c, !*s->dedup_key || s->action != ACTION_START || !same(s->task_id, "position"),
             "dedup_key", "needs task_id, because a resent event has a new position");
-    require(c, !*s->filter || is_selector(s->filter), "filter", selector);
+    require(c, !*s->filter || config_is_selector(s->filter), "filter", selector);
     require(c, !*s->filter == !*s->filter_value, "filter", "and filter_value must be set together");
     require(c, !*s->start_time || parse_start(s), "start_time",
             "must be a time with a zone, such as 2026-12-01T09:30:00Z");
+}
+
+/* Whether an earlier source of the topic takes every event that s selects. */
+static bool is_shadowed(const struct config_topic_source *s,
+                        const struct config_topic_source *earlier)
+{
+    if (s->fan_out || earlier->fan_out || earlier->start_ms > s->start_ms ||
+        (earlier->tombstones != TOMBSTONES_INCLUDE && earlier->tombstones != s->tombstones))
+        return false;
+    if (!*earlier->filter ||
+        (s->tombstones == TOMBSTONES_ONLY && config_selector_needs_value(earlier->filter)))
+        return true;
+    struct text value CLEANUP(text_free) = TEXT_EMPTY;
+    for (const char *list = s->filter_value; config_next_filter_value(&list, &value);)
+        if (!config_filter_matches(earlier->filter_value, text_span(&value)))
+            return false;
+    return same(s->filter, earlier->filter);
 }
 
 /* Either mistake would drop events without an error. */
@@ -162,17 +185,20 @@ static void check_pair(const struct source_check *c, const struct config_topic_s
                        const struct config_topic_source *earlier)
 {
     struct arena *arena = c->loading->arena;
-    if (same(s->topic, earlier->topic) && earlier->start_ms <= s->start_ms &&
-        (!*earlier->filter ||
-         (same(s->filter, earlier->filter) && same(s->filter_value, earlier->filter_value))))
+    bool same_topic = same(s->topic, earlier->topic);
+    require(c, !same_topic || s->connect_types == earlier->connect_types, "connect_types",
+            "must be the same for all sources of a topic");
+    if (same_topic && is_shadowed(s, earlier))
         require(c, false, "filter",
                 arena_printf(arena,
                              "can never match: source.%s takes these events first; give the "
-                             "sources different filters",
+                             "sources different filters, or set fan_out = true",
                              earlier->name));
     if (s->action == ACTION_START && earlier->action == ACTION_START &&
         same(s->tenant, earlier->tenant) && same(s->task_id_prefix, earlier->task_id_prefix) &&
-        !same(s->task_id, "position") && !same(earlier->task_id, "position"))
+        (same(s->task_id, "position")
+             ? same(earlier->task_id, "position") && same_topic && (s->fan_out || earlier->fan_out)
+             : !same(earlier->task_id, "position")))
         require(c, false, "task_id_prefix",
                 arena_printf(arena, "must differ from that of source.%s, or task IDs may collide",
                              earlier->name));

@@ -136,6 +136,7 @@ struct fence_submit_item {
     bool cancel_previous, allow_unsettled;
     bool dedup; /* a task that already has a run gets no new one */
     struct json_span labels;
+    struct json_span kafka_record;
     struct span concurrency_key;
     int32_t concurrency_limit; /* ignored without a key */
     struct span traceparent, tracestate, reason;
@@ -238,7 +239,7 @@ struct fence_acquired {
     int32_t attempt, failures, max_attempts;
     bool takeover, started;
     int64_t takeover_ms; /* since the previous lease ran out */
-    struct json_span checkpoint, input;
+    struct json_span checkpoint, input, kafka_record;
     struct span woke_reason;
     struct json_span operations, signals, earlier;
     bool history_deferred; /* operations, earlier and journal come from fence_history() */

@@ -44,6 +44,10 @@ struct fence_submit_item *sealed_submit(const struct seal *seal,
         made[i] = items[i];
         /* a retry has the input of the first run */
         made[i].input.text = sealed_run(seal, items[i].input.text, items[i].run_id, "input", arena);
+        if (!seal_leaves(seal, items[i].kafka_record.text))
+            made[i].kafka_record.text = seal_value(
+                seal, items[i].kafka_record.text,
+                seal_kafka_record_place(items[i].of.tenant, items[i].of.task, arena), arena);
         if (seal_is_on(seal))
             made[i].reject.text = without_input_keys(items[i].reject.text, arena);
     }
@@ -189,6 +193,17 @@ static bool open_checkpoint(const struct seal *seal, struct fence_acquired *row,
     return false;
 }
 
+static bool open_kafka_record(const struct seal *seal, struct fence_acquired *row,
+                              struct arena *arena)
+{
+    const struct span stored = row->kafka_record.text;
+    if (seal_has_none(stored))
+        return true;
+    struct span place = seal_kafka_record_place(row->tenant_id, row->task_id, arena);
+    row->sealed = seal_open(seal, stored, place, arena, &row->kafka_record.text, &row->sealed_why);
+    return is_opened(seal, row, stored, arena);
+}
+
 static bool open_list(const struct seal *seal, struct fence_acquired *row, struct json_span *value,
                       struct arena *arena)
 {
@@ -207,7 +222,7 @@ void sealed_open_acquired(const struct seal *seal, struct fence_acquired *rows, 
         row->sealed_why = SPAN_NULL;
         if (row->outcome == OUTCOME_ACQUIRED)
             (void)(open_one(seal, row, &row->input, row->first_run_id, "input", arena) &&
-                   open_checkpoint(seal, row, arena) &&
+                   open_checkpoint(seal, row, arena) && open_kafka_record(seal, row, arena) &&
                    open_list(seal, row, &row->operations, arena) &&
                    open_list(seal, row, &row->signals, arena) &&
                    open_list(seal, row, &row->earlier, arena));

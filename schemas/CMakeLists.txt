@@ -1,1 +1,1 @@
-holdfast_room(schemas DEPENDS base config LIBS avro msgpack yyjson crypto)
+holdfast_room(schemas DEPENDS base config LIBS msgpack yyjson crypto)

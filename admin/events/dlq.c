@@ -1,6 +1,8 @@
 // Lists the dead letters.
 #include "admin/query_int.h"
 
+#include <stdio.h>
+
 #include "schemas/messages/dead_letter.h"
 
 enum { SCAN_MS = 30000 };
@@ -17,6 +19,9 @@ static struct json_node *line_json(const struct broker_record *record,
                                    const struct dead_letter_facts *f, struct json_builder *b)
 {
     struct json_node *o = json_new_object(b);
+    char id[48];
+    (void)snprintf(id, sizeof id, "%d:%lld", record->partition, (long long)record->offset);
+    json_put_text(b, o, "id", span_of(id));
     json_put_integer(b, o, "partition", record->partition);
     json_put_integer(b, o, "offset", record->offset);
     json_put_text(b, o, "reason", f->reason);

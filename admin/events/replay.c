@@ -12,6 +12,7 @@
 #include "pool/ingest/ingest.h"
 #include "pool/ingest/registry.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/kafka_record.h"
 #include "schemas/messages/publication.h"
 #include "schemas/messages/source.h"
 
@@ -48,7 +49,8 @@ static bool send_message(struct admin *a, const struct broker_message *message)
     return sent;
 }
 
-// Sends JSON. Of the original headers, only the trace context still applies.
+// Sends JSON. Of the original headers, only the trace context and the record of an event still
+// apply.
 static bool produce(struct admin *a, const struct stored_letter *letter, struct span key,
                     struct span value)
 {
@@ -61,7 +63,8 @@ static bool produce(struct admin *a, const struct stored_letter *letter, struct 
                                      .headers = headers};
     for (size_t i = 0; i < letter->record.n_headers; i++) {
         const struct raw_header *h = &letter->record.headers[i];
-        if (strcasecmp(h->name.p, "traceparent") == 0 || strcasecmp(h->name.p, "tracestate") == 0)
+        if (strcasecmp(h->name.p, "traceparent") == 0 || strcasecmp(h->name.p, "tracestate") == 0 ||
+            span_eq_text(h->name, KAFKA_RECORD_HEADER))
             headers[message.header_count++] = (struct broker_header){h->name, h->value};
     }
     return send_message(a, &message);
@@ -108,7 +111,9 @@ static const char *id_field(const struct json_value *record)
 }
 
 // The same for every dead letter of one request, including those of its rejected replays.
-static const char *original_hash(const struct stored_letter *letter, struct arena *arena)
+// `fan_out_source` tells the requests of one event apart, and is otherwise empty.
+static const char *original_hash(const struct stored_letter *letter, const char *fan_out_source,
+                                 struct arena *arena)
 {
     struct span id = value_text(letter->parsed, id_field(letter->parsed));
     if (span_starts_with(id, span_of(id_prefix)) &&
@@ -117,10 +122,11 @@ static const char *original_hash(const struct stored_letter *letter, struct aren
     const struct dead_letter_facts *f = &letter->facts;
     bool has_id =
         id.n > 0 || json_is(json_get(letter->parsed, id_field(letter->parsed)), JSON_NUMBER);
-    struct span identity =
-        has_id ? canon_write(letter->parsed, arena)
-               : span_of(arena_printf(arena, "%s/%d/%lld/%lld", f->topic.p, f->partition,
-                                      (long long)f->offset, (long long)f->timestamp_ms));
+    struct span identity = has_id
+                               ? canon_write(letter->parsed, arena)
+                               : span_of(arena_printf(arena, "%s/%d/%lld/%lld%s", f->topic.p,
+                                                      f->partition, (long long)f->offset,
+                                                      (long long)f->timestamp_ms, fan_out_source));
     struct span digest = digest_span(identity, arena);
     return digest.p + digest.n - HASH_CHARS;
 }
@@ -171,13 +177,54 @@ static struct span own_topic(struct admin *a, bool is_control)
                        : arena_printf(a->arena, "%stasks", a->cfg->topics.prefix));
 }
 
+// Removes the headers that a dead letter adds, and returns the one that names the source, if any.
+static struct raw_header strip_letter(struct raw_record *record)
+{
+    while (record->n_headers > 0)
+        if (span_eq_text(record->headers[--record->n_headers].name, DEAD_LETTER_TOPIC))
+            break;
+    struct span last =
+        record->n_headers > 0 ? record->headers[record->n_headers - 1].name : SPAN_NULL;
+    if (span_eq_text(last, SOURCE_HEADER) || span_eq_text(last, SOURCE_FAN_OUT_HEADER))
+        return record->headers[--record->n_headers];
+    return (struct raw_header){SPAN_NULL, SPAN_NULL};
+}
+
+// Sources with fan_out have dead letters of their own, so a replay must not reach them again.
+static const struct source_request *request_for(struct admin *a, const struct raw_record *event,
+                                                struct raw_header source)
+{
+    struct source_requests requests = {0};
+    source_decode(a->cfg, event, a->arena, &requests);
+    const struct source_request *r =
+        source.value.n > 0 ? source_request_of(&requests, source.value.p) : NULL;
+    if (r != NULL || span_eq_text(source.name, SOURCE_FAN_OUT_HEADER))
+        return r;
+    r = requests.first;
+    while (r != NULL && r->fan_out)
+        r = r->next;
+    return r;
+}
+
+// The name of the source that made a stored request if it has fan_out, and otherwise "".
+static const char *fan_out_source_of(struct admin *a, const struct json_value *request)
+{
+    for (size_t i = 0; i < a->cfg->n_sources; i++) {
+        const struct config_topic_source *s = &a->cfg->sources[i];
+        if (s->fan_out &&
+            span_eq_text(value_text(request, "by"), arena_printf(a->arena, "source.%s", s->name)))
+            return s->name;
+    }
+    return "";
+}
+
 // Other systems read a source's topic too, so the event goes to holdfast's own as a request.
 static struct admin_reply replay_event(struct admin *a, struct stored_letter letter,
                                        struct span corrected)
 {
     // A cancel or signal that waited in vain is stored as the request, not as the event.
     if (span_eq_text(letter.facts.reason, "missing")) {
-        const char *hash = original_hash(&letter, a->arena);
+        const char *hash = original_hash(&letter, fan_out_source_of(a, letter.parsed), a->arena);
         letter.facts.topic = own_topic(a, true);
         return replay_request(
             a, &letter,
@@ -188,33 +235,36 @@ static struct admin_reply replay_event(struct admin *a, struct stored_letter let
     event.partition = letter.facts.partition;
     event.offset = letter.facts.offset;
     event.timestamp_ms = letter.facts.timestamp_ms;
+    const struct raw_header source = strip_letter(&event);
     const struct raw_record original = event;
     const char *problem = registry_convert(a->cfg, &original, a->arena, &event);
     if (problem != NULL)
         return admin_fail(a, OUTCOME_CHECK_FAILED, "check [schema_registry], then replay again",
                           "Schema Registry: %s", problem);
-    struct message message;
-    struct reject reject;
-    enum source_result result = source_decode(a->cfg, &event, a->arena, &message, &reject);
-    letter.parsed = result == SOURCE_ACCEPTED
-                        ? envelope_object(message_record(&message, a->arena), a->arena)
+    const struct source_request *request = request_for(a, &event, source);
+    letter.parsed = request != NULL && request->accepted
+                        ? envelope_object(message_record(&request->message, a->arena), a->arena)
                         : NULL;
     if (!span_is_null(corrected)) {
-        struct raw_header *headers = arena_array(a->arena, event.n_headers + 1, sizeof *headers);
-        memcpy(headers, event.headers, event.n_headers * sizeof *headers);
-        headers[event.n_headers++] =
-            (struct raw_header){SPAN_LIT("content-type"), SPAN_LIT("application/json")};
-        event.headers = headers;
         event.value = corrected;
+        event.converted = true;
         event.undecodable = NULL;
-        result = source_decode(a->cfg, &event, a->arena, &message, &reject);
+        request = request_for(a, &event, source);
     }
-    if (result != SOURCE_ACCEPTED)
+    if (request == NULL || !request->accepted)
         return admin_fail(a, OUTCOME_INVALID, pass_record, "the event is still invalid: %s",
-                          result == SOURCE_REJECTED ? reject.detail.p : "no source selects it");
+                          request != NULL ? request->reject.detail.p : "no source selects it");
+    const struct message message = request->message;
     if (message.type == MESSAGE_EVENT) // no record can carry it
         return admin_store_event(a, &message);
-    const char *hash = original_hash(&letter, a->arena);
+    const char *hash = original_hash(
+        &letter, span_eq_text(source.name, SOURCE_FAN_OUT_HEADER) ? source.value.p : "", a->arena);
+    struct raw_header *headers = arena_array(a->arena, event.n_headers + 1, sizeof *headers);
+    memcpy(headers, event.headers, event.n_headers * sizeof *headers);
+    headers[event.n_headers] =
+        (struct raw_header){SPAN_LIT(KAFKA_RECORD_HEADER), message.kafka_record};
+    letter.record.headers = headers;
+    letter.record.n_headers = event.n_headers + 1;
     letter.facts.topic = own_topic(a, message.type != MESSAGE_SUBMIT);
     return replay_request(a, &letter, envelope_object(message_record(&message, a->arena), a->arena),
                           hash);
@@ -229,9 +279,9 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
     if (span_eq_text(letter.facts.reason, dead_reason_word(DEAD_NOT_PUBLISHED)))
         return replay_publication(a, id, &letter, corrected != NULL);
     const struct json_value *record = corrected != NULL ? corrected : letter.parsed;
-    bool is_binary = corrected == NULL && !letter.facts.omitted &&
-                     config_topic_format(a->cfg, letter.facts.topic) != SOURCE_FORMAT_JSON;
-    if (is_binary)
+    bool is_event = corrected == NULL && !letter.facts.omitted &&
+                    config_first_source(a->cfg, letter.facts.topic) != NULL;
+    if (is_event)
         return replay_event(a, letter, SPAN_NULL);
     if (!json_is(record, JSON_OBJECT))
         return admin_fail(a, OUTCOME_INVALID, pass_record, "the record is %s",
@@ -242,16 +292,15 @@ static struct admin_reply replay_letter(struct admin *a, struct span id,
         return admin_fail(a, OUTCOME_INVALID, "restore the real values",
                           "the corrected record contains \"[masked]\"");
 
-    for (size_t i = 0; i < a->cfg->n_sources; i++)
-        if (span_eq_text(letter.facts.topic, a->cfg->sources[i].topic))
-            return replay_event(a, letter, corrected != NULL ? json : SPAN_NULL);
+    if (config_first_source(a->cfg, letter.facts.topic) != NULL)
+        return replay_event(a, letter, json);
 
     // The topic comes from a header, so accept only this installation's own.
     const char *topics[INGEST_TOPICS_MAX];
     for (size_t n = ingest_topics(a->cfg, topics, a->arena); n-- > 0;)
         if (span_eq_text(letter.facts.topic, topics[n]))
             return replay_request(a, &letter, envelope_object(json, a->arena),
-                                  original_hash(&letter, a->arena));
+                                  original_hash(&letter, "", a->arena));
     if (!span_eq_text(letter.facts.topic,
                       arena_printf(a->arena, "%scompletions", a->cfg->topics.prefix)))
         return admin_fail(a, OUTCOME_NOT_ALLOWED, NULL,

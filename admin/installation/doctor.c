@@ -328,6 +328,25 @@ static void check_slots(struct doctor *d)
     }
 }
 
+static void check_source(struct doctor *d, const struct json_value *counts)
+{
+    const char *name = arena_printf(d->arena, "source.%s", json_text(json_get(counts, "name")).p);
+    double read = json_number(json_get(counts, "read"));
+    double selected = json_number(json_get(counts, "selected"));
+    if (json_bool(json_get(counts, "waits_for_schema")))
+        found(d, VERDICT_WARN, name, "see schema_registry.failed in the pods' logs",
+              "a partition is paused until the registry returns a schema");
+    else if (read > 0 && selected == 0)
+        found(d, VERDICT_WARN, name,
+              "check filter and filter_value, and whether an earlier source takes the events",
+              "has read %.0f events since the pods started, and selected none", read);
+    else if (json_number(json_get(counts, "numeric_times")) > 0)
+        found(d, VERDICT_WARN, name, "set connect_types = all, and declare the fields as times",
+              "dates or times arrive as numbers without a unit");
+    else
+        found(d, VERDICT_OK, name, NULL, "has selected %.0f of %.0f events", selected, read);
+}
+
 static void check_workflows(struct doctor *d, struct db *db)
 {
     struct problem_row *rows;
@@ -410,9 +429,12 @@ static void check_postgres(struct doctor *d)
     check_login(d, row);
     check_direct_writers(d, db);
     check_keys(d, db);
-    const char *differing = pod_config_problem(db, d->arena);
+    const struct json_value *sources = NULL;
+    const char *differing = pod_config_problem(db, d->arena, &sources);
     must(d, differing == NULL, VERDICT_WARN, "pods.config", "the live pods agree", differing,
          "finish the deploy, or give every pod the same settings (docs/operations/upgrading.md)");
+    for (struct json_iter it = json_iter(sources); json_next(&it);)
+        check_source(d, it.value);
     check_workflows(d, db);
     check_retention(d);
     check_slots(d);

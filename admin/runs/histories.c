@@ -24,6 +24,27 @@ static const struct json_value *parse(struct admin *a, struct span json, struct 
     return NULL;
 }
 
+static const struct json_value *undecryptable(const struct reader *r, struct span why)
+{
+    admin_fail(r->admin, OUTCOME_CHECK_FAILED, "configure the keys that the pods use",
+               "a history cannot be decrypted: %.*s", SPAN_ARG(why));
+    return NULL;
+}
+
+static const struct json_value *with_record(const struct reader *r,
+                                            const struct json_value *context, struct span stored,
+                                            struct arena *arena)
+{
+    if (context == NULL || span_is_null(stored))
+        return context;
+    struct span record, why;
+    struct span place = seal_kafka_record_place(value_text(context, "tenant_id"),
+                                                value_text(context, "task_id"), arena);
+    if (seal_open(r->seal, stored, place, arena, &record, &why) != SEAL_OPENED)
+        return undecryptable(r, why);
+    return value_with(arena, context, "record", parse(r->admin, record, arena));
+}
+
 static const struct json_value *open_row(const struct reader *r, const struct open_run_row *row,
                                          struct arena *arena)
 {
@@ -32,12 +53,10 @@ static const struct json_value *open_row(const struct reader *r, const struct op
     struct span place = seal_run_place(row->first_run_id.v, "input", arena);
     if (seal_open(r->seal, row->input.text, place, arena, &input, &why) != SEAL_OPENED ||
         seal_document(r->seal, SEAL_ACT_OPEN, row->context.text, &none, arena, &context, &why) !=
-            SEAL_OPENED) {
-        admin_fail(r->admin, OUTCOME_CHECK_FAILED, "configure the keys that the pods use",
-                   "a history cannot be decrypted: %.*s", SPAN_ARG(why));
-        return NULL;
-    }
-    const struct json_value *rest = parse(r->admin, context, arena);
+            SEAL_OPENED)
+        return undecryptable(r, why);
+    const struct json_value *rest =
+        with_record(r, parse(r->admin, context, arena), row->kafka_record.text, arena);
     const struct json_value *value =
         parse(r->admin, span_is_null(input) ? SPAN_LIT("{}") : input, arena);
     if (rest == NULL || value == NULL)

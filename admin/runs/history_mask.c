@@ -46,6 +46,24 @@ static struct json_node *hide_in_text(const struct masker *m, const struct json_
     return json_new_text(m->b, json_write(value, m->arena));
 }
 
+// No mask can name a key or header, and either may repeat a masked field, so both are withheld.
+static struct json_node *hide_record(const struct masker *m, const struct json_value *record)
+{
+    struct json_node *made = json_new_copy(m->b, record), *headers = json_new_array(m->b);
+    for (struct json_iter it = json_iter(json_get(record, "headers")); json_next(&it);) {
+        struct json_node *header = json_new_object(m->b);
+        json_put_copy(m->b, header, "name", json_get(it.value, "name"));
+        json_put_text(m->b, header, "value", SPAN_LIT("[masked]"));
+        json_push(m->b, headers, header);
+    }
+    json_set(m->b, made, SPAN_LIT("headers"), headers);
+    if (json_get(record, "key") != NULL) {
+        json_set(m->b, made, SPAN_LIT("key"), json_new_text(m->b, SPAN_LIT("[masked]")));
+        json_set(m->b, made, SPAN_LIT("key_base64"), json_new_text(m->b, SPAN_LIT("")));
+    }
+    return made;
+}
+
 static struct json_node *copy(const struct masker *m, const struct json_value *value);
 
 // NULL: the field is left out.
@@ -55,6 +73,8 @@ static struct json_node *copy_field(const struct masker *m, const struct json_it
     struct span key = field->key;
     if (span_eq_text(key, "input"))
         return json_new_copy(m->b, hide(m, field->value));
+    if (span_eq_text(key, "record") && json_is(field->value, JSON_OBJECT))
+        return hide_record(m, field->value);
     if (span_eq_text(key, "result"))
         return json_new_copy(m->b, span_eq_text(value_text(object, "status"), "succeeded")
                                        ? hide(m, field->value)

@@ -39,6 +39,7 @@ static const struct db_param start_params[] = {
     START(deadline),
     START(max_attempts),
     START(labels),
+    START(kafka_record),
     START(traceparent),
     START(tracestate),
     START(concurrency_key),

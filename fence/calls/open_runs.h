@@ -6,7 +6,7 @@
 
 struct open_run_row {
     struct uuid_opt first_run_id;
-    struct json_span input, context;
+    struct json_span input, context, kafka_record;
 };
 
 extern const struct db_call read_open_runs;      /* returns a struct document_row */

@@ -21,6 +21,7 @@ static const struct db_param submit_params[] = {
     SUBMIT(cancel_previous),
     SUBMIT(allow_unsettled),
     SUBMIT(labels),
+    SUBMIT(kafka_record),
     SUBMIT(traceparent),
     SUBMIT(tracestate),
     SUBMIT(reason),
@@ -65,6 +66,7 @@ struct fence_acquired fence_first_context(const struct fence *f,
         .tracestate = item->tracestate,
     };
     sealed_open_acquired(fence_seal(f), &row, 1, arena);
+    row.kafka_record = item->kafka_record;
     return row;
 }
 

@@ -80,6 +80,22 @@ static struct broker_message dead_letter_of(struct relay_lane *lane, const struc
     };
 }
 
+// A trace context that the task set itself is kept.
+static void add_trace_context(struct publication *p, const struct ledger_event *row)
+{
+    for (size_t i = 0; i < p->n_headers; i++) {
+        if (span_eq_text(p->headers[i].name, "traceparent")) {
+            return;
+        }
+    }
+    if (row->traceparent.n > 0) {
+        p->headers[p->n_headers++] = (struct raw_header){SPAN_LIT("traceparent"), row->traceparent};
+    }
+    if (row->traceparent.n > 0 && row->tracestate.n > 0) {
+        p->headers[p->n_headers++] = (struct raw_header){SPAN_LIT("tracestate"), row->tracestate};
+    }
+}
+
 static struct broker_message publication_of(struct relay_lane *lane, const struct shard *s,
                                             const struct ledger_event *row)
 {
@@ -88,6 +104,7 @@ static struct broker_message publication_of(struct relay_lane *lane, const struc
         p = (struct publication){.value = row->body.text};
         return dead_letter_of(lane, s, row, &p, "the stored message cannot be read");
     }
+    add_trace_context(&p, row);
     char *id = arena_alloc(lane->arena, UUID_TEXT_SIZE);
     p.headers[p.n_headers++] = (struct raw_header){SPAN_LIT(PUBLICATION_ID_HEADER),
                                                    span_of(uuid_format(row->event_id, id))};

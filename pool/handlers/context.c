@@ -54,6 +54,8 @@ void context_write(const struct session *s, struct text *t)
     json_put_bool(b, c, "takeover", s->takeover);
     if (!s->live.changes_only || s->live.echo)
         put_json(b, c, "input", s->input, "{}");
+    if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->kafka_record))
+        json_put_raw(b, c, "record", s->kafka_record);
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
     put_json(b, c, "operations", s->operations, "[]");
     put_json(b, c, "signals", s->signals, "[]");

@@ -197,6 +197,14 @@ void dead_send(struct dead_letters *d, struct task_record *r, enum dead_reason r
                struct span detail)
 {
     r->origin = record_raw(r->raw, SPAN_NULL, r->arena);
+    if (!span_is_null(r->source.name)) {
+        struct raw_header *headers =
+            arena_array(r->arena, r->origin.n_headers + 1, sizeof(*headers));
+        for (size_t i = 0; i < r->origin.n_headers; i++)
+            headers[i] = r->origin.headers[i];
+        headers[r->origin.n_headers++] = r->source;
+        r->origin.headers = headers;
+    }
     r->dead_reason = reason;
     r->dead_detail = arena_dup(r->arena, detail);
     send(d, r);

@@ -126,51 +126,75 @@ static void check_topic(const struct pool *p, struct task_record *r)
                                            message_type_word(r->message.type), r->raw->topic)));
 }
 
-/* To submit, or, if it is unusable, on its way as a dead letter. See held_take_fn. */
-static bool take(void *opaque, struct broker_record *raw)
+/* To submit, or, if it is unusable, on its way as a dead letter. `reject` is NULL if it is valid.
+ */
+static void pass_on(struct ingest *in, struct task_record *r, const struct reject *reject)
 {
-    struct ingest *in = opaque;
     struct pool *p = in->pool;
-    struct task_record *r = record_new(raw);
-    struct raw_record bytes = record_raw(raw, span_of(in->cluster), r->arena);
-    struct message_limits limits = {.tenant = tenant_of(p->cfg, bytes.topic),
-                                    .ignore_unknown_fields = p->cfg->ingest.ignore_unknown_fields};
-    struct reject reject;
-    r->origin = bytes;
-    const struct schema_lookup schemas = registry_lookup(in->registry);
-    enum source_result mapped =
-        peers_decode(p->peers, &schemas, &bytes, r->arena, &r->message, &reject);
-    if (mapped == SOURCE_PENDING) {
-        r->raw = NULL;
-        record_free(r);
-        return false;
-    }
-    metric_add(METRIC_RECORDS, LABELS(raw->topic), 1);
-    if (mapped == SOURCE_SKIPPED) {
-        metric_add(METRIC_SOURCE_SKIPPED, LABELS(raw->topic), 1);
-        record_done(r);
-        return true;
-    }
-    bool fine = mapped == SOURCE_NONE
-                    ? message_decode(&bytes, &limits, r->arena, &r->message, &reject)
-                    : mapped == SOURCE_ACCEPTED;
     record_count(r, &p->record_bytes);
-    if (fine) {
-        if (mapped == SOURCE_NONE)
-            check_topic(p, r);
-    } else if (reject.has_task) {
-        r->reject = reject_json(&reject, r->arena);
-        r->dead_reason = dead_reason_of(reject.reason);
-        r->dead_detail = reject.detail;
-    } else {
-        dead_send(p->dead, r, dead_reason_of(reject.reason), reject.detail);
+    if (reject != NULL && reject->has_task) {
+        r->reject = reject_json(reject, r->arena);
+        r->dead_reason = dead_reason_of(reject->reason);
+        r->dead_detail = reject->detail;
+    } else if (reject != NULL) {
+        dead_send(p->dead, r, dead_reason_of(reject->reason), reject->detail);
         dead_hold_back(p->dead, in->consumer); /* at once: the next may be as large */
-        return true;
+        return;
     }
     r->run_id = uuid_v7();
     /* there is room, but for one that slipped through a pause */
     if (!queue_force_push(p->records, r))
         record_free(r);
+}
+
+static bool take_event(struct ingest *in, struct task_record *r)
+{
+    const struct schema_lookup schemas = registry_lookup(in->registry);
+    struct source_requests requests;
+    if (!peers_decode(in->pool->peers, &schemas, &r->origin, r->arena, &requests)) {
+        r->raw = NULL;
+        record_free(r);
+        return false;
+    }
+    metric_add(METRIC_RECORDS, LABELS(r->raw->topic), 1);
+    if (requests.n == 0) {
+        metric_add(METRIC_SOURCE_SKIPPED, LABELS(r->raw->topic), 1);
+        record_done(r);
+        return true;
+    }
+    struct task_record *rest = record_split(r, requests.n);
+    while (rest != NULL) {
+        /* A copy, because passing on the last record can free the list. */
+        const struct source_request request = *requests.first;
+        requests.first = request.next;
+        r = rest;
+        rest = r->next;
+        r->next = NULL;
+        r->message = request.message;
+        r->source.name = span_of(request.fan_out ? SOURCE_FAN_OUT_HEADER : SOURCE_HEADER);
+        r->source.value = span_of(request.source);
+        pass_on(in, r, request.accepted ? NULL : &request.reject);
+    }
+    return true;
+}
+
+/* See held_take_fn. */
+static bool take(void *opaque, struct broker_record *raw)
+{
+    struct ingest *in = opaque;
+    struct pool *p = in->pool;
+    struct task_record *r = record_new(raw);
+    r->origin = record_raw(raw, span_of(in->cluster), r->arena);
+    if (config_first_source(p->cfg, r->origin.topic) != NULL)
+        return take_event(in, r);
+    struct message_limits limits = {.tenant = tenant_of(p->cfg, r->origin.topic),
+                                    .ignore_unknown_fields = p->cfg->ingest.ignore_unknown_fields};
+    struct reject reject;
+    metric_add(METRIC_RECORDS, LABELS(raw->topic), 1);
+    bool fine = message_decode(&r->origin, &limits, r->arena, &r->message, &reject);
+    if (fine)
+        check_topic(p, r);
+    pass_on(in, r, fine ? NULL : &reject);
     return true;
 }
 

@@ -10,6 +10,12 @@
 #include "pool/ingest/settings_int.h"
 #include "schemas/codec/canon.h"
 
+/* What one of this pod's sources has seen since the pod started, for `holdfast doctor`. */
+struct source_counts {
+    int64_t read, selected, numeric_times;
+    int64_t pending_since_us, pending_us; /* when it began to wait for schemas, and last did */
+};
+
 struct peers {
     const struct config *cfg;
     struct digest digest; /* of this pod's sources */
@@ -21,6 +27,8 @@ struct peers {
     struct config adopted;           /* only its sources are set */
     int64_t until_us;
     bool registered, admitted, logged_wait;
+
+    struct source_counts *counts; /* by source; under the lock */
 };
 
 /* clang-format off */
@@ -49,6 +57,14 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
     for (size_t i = 0; i < cfg->n_sources; i++) {
         struct config_topic_source source = cfg->sources[i];
         struct json_node *item = json_new_object(b);
+        /* Release 0.3.0 would apply such a source wrongly, so it is shown one without a topic. */
+        if (!config_source_is_basic(&source)) {
+            json_put_text(b, item, "extended_topic", span_of(source.topic));
+            json_put_bool(b, item, "fan_out", source.fan_out);
+            json_put_integer(b, item, "tombstones", source.tombstones);
+            json_put_integer(b, item, "connect_types", source.connect_types);
+            source.topic = "";
+        }
         for (size_t f = 0; f < COUNT_OF(text_fields); f++)
             json_put_text(b, item, text_fields[f].name, span_of(*field_of(&source, f)));
         json_put_integer(b, item, "start_ms", source.start_ms);
@@ -65,6 +81,24 @@ static struct json_node *encode_sources(const struct config *cfg, bool for_diges
         json_push(b, list, item);
     }
     return list;
+}
+
+static bool decode_extended(const struct json_value *item, struct arena *arena,
+                            struct config_topic_source *ret)
+{
+    struct span topic = json_text(json_get(item, "extended_topic"));
+    int64_t tombstones = 0, types = 0;
+    if (span_is_null(topic))
+        return true;
+    if (!json_integer(json_get(item, "tombstones"), &tombstones) || tombstones < 0 ||
+        tombstones > TOMBSTONES_ONLY || !json_integer(json_get(item, "connect_types"), &types) ||
+        types < 0 || types > CONNECT_NONE)
+        return false;
+    ret->topic = arena_dup_text(arena, topic);
+    ret->fan_out = json_bool(json_get(item, "fan_out"));
+    ret->tombstones = (enum config_tombstones)tombstones;
+    ret->connect_types = (enum config_connect_types)types;
+    return true;
 }
 
 static bool decode_source(const struct json_value *item, struct arena *arena,
@@ -88,7 +122,8 @@ static bool decode_source(const struct json_value *item, struct arena *arena,
     ret->max_attempts = 0;
     ret->action = (enum config_source_action)action;
     ret->outcome = outcome == COMPLETES_FAILED ? COMPLETES_FAILED : COMPLETES_SUCCEEDED;
-    return json_integer(json_get(item, "keep_ms"), &ret->keep_ms) &&
+    return decode_extended(item, arena, ret) &&
+           json_integer(json_get(item, "keep_ms"), &ret->keep_ms) &&
            json_integer(json_get(item, "start_ms"), &ret->start_ms) &&
            (json_get(item, "handler_attempts") != NULL ||
             json_integer(json_get(item, "max_attempts"), &ret->max_attempts));
@@ -104,6 +139,7 @@ struct peers *peers_new(const struct config *cfg)
     struct peers *peers = memory_new(1, sizeof(*peers));
     peers->cfg = cfg;
     peers->arena = arena_new();
+    peers->counts = memory_new(cfg->n_sources + 1, sizeof(*peers->counts));
     lock_init(&peers->lock);
     struct json_builder *b = json_builder_new(peers->arena);
     peers->digest = digest_bytes(json_build(b, encode_sources(cfg, true, b)));
@@ -116,7 +152,27 @@ void peers_free(struct peers *peers)
         return;
     lock_destroy(&peers->lock);
     arena_free(peers->arena);
+    free(peers->counts);
     free(peers);
+}
+
+static struct json_node *encode_counts(struct peers *peers, struct json_builder *b)
+{
+    struct json_node *list = json_new_array(b);
+    LOCK_SCOPE(&peers->lock);
+    for (size_t i = 0; i < peers->cfg->n_sources; i++) {
+        const struct source_counts *c = &peers->counts[i];
+        struct json_node *item = json_new_object(b);
+        json_put_text(b, item, "name", span_of(peers->cfg->sources[i].name));
+        json_put_integer(b, item, "read", c->read);
+        json_put_integer(b, item, "selected", c->selected);
+        json_put_integer(b, item, "numeric_times", c->numeric_times);
+        json_put_bool(b, item, "waits_for_schema",
+                      clock_mono_us() - c->pending_us < CLOCK_SECOND &&
+                          c->pending_us - c->pending_since_us > 6 * CLOCK_SECOND);
+        json_push(b, list, item);
+    }
+    return list;
 }
 
 struct json_node *peers_describe(struct peers *peers, struct json_builder *b, struct arena *arena)
@@ -136,6 +192,7 @@ struct json_node *peers_describe(struct peers *peers, struct json_builder *b, st
     json_put_text(b, config, "digest", span_of(peers->digest.text));
     json_put_node(b, config, "sources", encode_sources(cfg, false, b));
     json_put_node(b, config, "applies", applies);
+    json_put_node(b, config, "source_counts", encode_counts(peers, b));
     return config;
 }
 
@@ -210,26 +267,62 @@ bool peers_allow_reading(struct peers *peers)
     return !reads_sources(peers->cfg) || (peers->admitted && clock_mono_us() < peers->until_us);
 }
 
-static enum source_result decode(const struct config *cfg, const struct schema_lookup *schemas,
-                                 const struct raw_record *record, struct arena *arena,
-                                 struct message *ret, struct reject *ret_reject)
+static bool decode(const struct config *cfg, const struct schema_lookup *schemas,
+                   const struct raw_record *record, struct arena *arena,
+                   struct source_requests *requests)
 {
+    bool wanted = !requests->taken;
+    for (size_t i = 0; !wanted && i < cfg->n_sources; i++)
+        wanted = cfg->sources[i].fan_out && span_eq_text(record->topic, cfg->sources[i].topic);
     struct raw_record event;
-    return format_convert(cfg, schemas, record, arena, &event)
-               ? source_decode(cfg, &event, arena, ret, ret_reject)
-               : SOURCE_PENDING;
+    if (!wanted)
+        return true;
+    if (!format_convert(cfg, schemas, record, arena, &event))
+        return false;
+    source_decode(cfg, &event, arena, requests);
+    return true;
 }
 
-enum source_result peers_decode(struct peers *peers, const struct schema_lookup *schemas,
-                                const struct raw_record *record, struct arena *arena,
-                                struct message *ret, struct reject *ret_reject)
+static void count_pending(struct source_counts *c)
 {
-    enum source_result own = decode(peers->cfg, schemas, record, arena, ret, ret_reject);
-    if (own != SOURCE_SKIPPED)
-        return own;
+    int64_t now_us = clock_mono_us();
+    if (now_us - c->pending_us >= CLOCK_SECOND)
+        c->pending_since_us = now_us;
+    c->pending_us = now_us;
+}
+
+static void count_event(struct source_counts *c, const struct config_topic_source *source,
+                        const struct source_request *request)
+{
+    /* An undecodable event says nothing about the filter. */
+    c->read += request == NULL || request->accepted;
+    if (request == NULL || !request->accepted)
+        return;
+    c->selected++;
+    if (source->connect_types == CONNECT_DECIMALS &&
+        json_bool(json_get(request->message.kafka_record_value, "numeric_times")) &&
+        c->numeric_times++ == 0)
+        log_event(
+            LOG_WARN, "source.numeric_times", LOG_TEXT("source", source->name),
+            LOG_TEXT("detail",
+                     "dates or times arrive as numbers without a unit; set connect_types = all"));
+}
+
+bool peers_decode(struct peers *peers, const struct schema_lookup *schemas,
+                  const struct raw_record *record, struct arena *arena, struct source_requests *ret)
+{
+    *ret = (struct source_requests){0};
+    bool decoded = decode(peers->cfg, schemas, record, arena, ret);
     LOCK_SCOPE(&peers->lock);
-    enum source_result other = decode(&peers->adopted, schemas, record, arena, ret, ret_reject);
-    if (other == SOURCE_REJECTED) /* it can point into the adopted source, which may be replaced */
-        ret_reject->place = arena_dup(arena, ret_reject->place);
-    return other == SOURCE_NONE ? SOURCE_SKIPPED : other;
+    decoded = decoded && decode(&peers->adopted, schemas, record, arena, ret);
+    for (size_t i = 0; i < peers->cfg->n_sources; i++) {
+        const struct config_topic_source *source = &peers->cfg->sources[i];
+        if (!span_eq_text(record->topic, source->topic))
+            continue;
+        if (!decoded)
+            count_pending(&peers->counts[i]);
+        else if (source_considers(source, record->timestamp_ms, ret->tombstone))
+            count_event(&peers->counts[i], source, source_request_of(ret, source->name));
+    }
+    return decoded;
 }

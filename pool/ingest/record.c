@@ -5,6 +5,12 @@
 #include "base/clock.h"
 #include "base/memory.h"
 
+struct record_share {
+    struct arena *arena;
+    size_t bytes; /* of the arena, for each record */
+    _Atomic size_t alive, undone;
+};
+
 struct task_record *record_new(struct broker_record *raw)
 {
     struct task_record *r = memory_new(1, sizeof(*r));
@@ -12,6 +18,27 @@ struct task_record *record_new(struct broker_record *raw)
     r->polled_us = clock_mono_us();
     r->arena = arena_new();
     return r;
+}
+
+struct task_record *record_split(struct task_record *r, size_t n)
+{
+    if (n == 1)
+        return r;
+    struct record_share *share = arena_alloc(r->arena, sizeof(*share));
+    share->arena = r->arena;
+    share->bytes = arena_size(r->arena) / n;
+    atomic_init(&share->alive, n);
+    atomic_init(&share->undone, n);
+    struct task_record *first = NULL;
+    for (size_t i = 0; i < n; i++) {
+        struct task_record *part = record_new(r->raw);
+        part->origin = r->origin;
+        part->share = share;
+        part->next = first;
+        first = part;
+    }
+    free(r);
+    return first;
 }
 
 static size_t raw_size(const struct broker_record *raw)
@@ -25,6 +52,7 @@ static size_t raw_size(const struct broker_record *raw)
 void record_count(struct task_record *r, _Atomic size_t *bytes)
 {
     r->size = arena_size(r->arena) + (r->raw != NULL ? raw_size(r->raw) : 0);
+    r->size += r->share != NULL ? r->share->bytes : 0;
     r->counted = bytes;
     atomic_fetch_add(bytes, r->size);
 }
@@ -35,14 +63,19 @@ void record_free(struct task_record *r)
         return;
     if (r->counted != NULL)
         atomic_fetch_sub(r->counted, r->size);
-    broker_record_free(r->raw);
+    if (r->share == NULL) {
+        broker_record_free(r->raw);
+    } else if (atomic_fetch_sub(&r->share->alive, 1) == 1) {
+        broker_record_free(r->raw);
+        arena_free(r->share->arena);
+    }
     arena_free(r->arena);
     free(r);
 }
 
 void record_done(struct task_record *r)
 {
-    if (r->raw != NULL)
+    if (r->raw != NULL && (r->share == NULL || atomic_fetch_sub(&r->share->undone, 1) == 1))
         broker_done(r->raw);
     record_free(r);
 }

@@ -15,6 +15,8 @@
 struct task_record {
     struct broker_record
         *raw; /* owned; NULL: a control out of the database, there is no offset to store */
+    struct record_share *share; /* owns `raw` instead, if several sources act on it */
+    struct raw_header source;   /* names the source in a dead letter; without one, null spans */
     _Atomic size_t *counted; /* where its size is part of; NULL: not yet */
     size_t size;
     struct raw_record origin; /* of `raw`, or of the control: its place, and what a dead letter is
@@ -35,6 +37,9 @@ struct task_record {
 
 /* Takes the raw record. */
 MUST_CHECK struct task_record *record_new(struct broker_record *raw);
+/* Replaces r by n records, linked by `next`, that share its raw record and what is in its arena.
+ * The offset passes when all are done. */
+MUST_CHECK struct task_record *record_split(struct task_record *r, size_t n);
 void record_free(struct task_record *r);
 /* Adds the memory it takes now to *bytes, until it is freed. */
 void record_count(struct task_record *r, _Atomic size_t *bytes);

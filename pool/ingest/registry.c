@@ -12,6 +12,8 @@
 enum {
     MAX_SCHEMAS = 1000,
     MAX_CACHE_BYTES = 64 << 20,
+    ID_SIZE = 40,
+    SUBJECT_SIZE = 256,
     MAX_FETCHES = 8,
     RETRY_MS = 250,
     RETRY_MAX_MS = 5000,
@@ -26,7 +28,8 @@ enum {
 struct entry {
     struct entry *next; /* most recently used first */
     struct registry *registry;
-    char id[40];
+    char id[ID_SIZE];
+    char subject[SUBJECT_SIZE]; /* an ID is unique only within the context of its subject */
     struct arena *arena; /* of the last result; NULL before the first */
     enum fetch_result result;
     struct schema schema;
@@ -73,10 +76,11 @@ void registry_free(struct registry *r)
     free(r);
 }
 
-static struct entry *use_entry(struct registry *r, const char *id)
+static struct entry *use_entry(struct registry *r, const char *id, const char *subject)
 {
     struct entry **link = &r->entries;
-    while (*link != NULL && strcmp((*link)->id, id) != 0)
+    while (*link != NULL &&
+           (strcmp((*link)->id, id) != 0 || strcmp((*link)->subject, subject) != 0))
         link = &(*link)->next;
     struct entry *e = *link;
     if (e != NULL) {
@@ -86,6 +90,7 @@ static struct entry *use_entry(struct registry *r, const char *id)
         e->registry = r;
         e->result = FETCH_FAILED;
         (void)snprintf(e->id, sizeof(e->id), "%s", id);
+        (void)snprintf(e->subject, sizeof(e->subject), "%s", subject);
     }
     e->next = r->entries;
     r->entries = e;
@@ -101,10 +106,10 @@ static bool is_surely_missing(const struct entry *e, int64_t timestamp_ms)
             e->answered_us - e->missing_us >= MISSING_GRACE_MS * CLOCK_MS);
 }
 
-static struct schema find(void *opaque, const char *id, int64_t timestamp_ms)
+static struct schema find(void *opaque, const char *id, const char *subject, int64_t timestamp_ms)
 {
     struct registry *r = opaque;
-    struct entry *e = use_entry(r, id);
+    struct entry *e = use_entry(r, id, subject);
     if (e->result == FETCH_DONE || is_surely_missing(e, timestamp_ms))
         return e->schema;
     e->wanted_us = clock_mono_us();
@@ -153,7 +158,13 @@ static void start(struct registry *r, struct entry *e)
     e->url = r->url;
     e->fetching = true;
     r->n_fetching++;
-    fetch_start(r->cfg, r->http, url, e->id, on_fetched, e);
+    struct fetch_target target = {.id = e->id, .subject = e->subject};
+    for (const struct entry *k = r->entries; k != NULL && target.known_id == NULL; k = k->next)
+        if (k->result == FETCH_DONE) {
+            target.known_id = k->id;
+            target.known_subject = k->subject;
+        }
+    fetch_start(r->cfg, r->http, url, &target, on_fetched, e);
 }
 
 /* Also evicts the least recently used entries, since the cache grows only with pending ones. */
@@ -222,7 +233,7 @@ const char *registry_check(const struct config *cfg, struct arena *arena)
     const char *problem = NULL;
     r->quiet = true;
     /* Only a registry that accepts the credentials says that a schema does not exist. */
-    while (problem == NULL && find(r, "2147483647", -1).state == SCHEMA_PENDING)
+    while (problem == NULL && find(r, FETCH_UNUSED_ID, "", -1).state == SCHEMA_PENDING)
         problem = await(r, arena);
     registry_free(r);
     return problem;

@@ -18,6 +18,7 @@ enum {
 struct open_schema {
     struct open_schema *parent;
     struct span text;
+    struct span context; /* such as ":.eu:"; empty for the default context */
     struct json_iter references;
 };
 
@@ -25,7 +26,12 @@ struct fetch {
     const struct config *cfg;
     struct http_client *http;
     struct arena *arena; /* holds this struct */
-    const char *url, *id, *authorization;
+    const char *url, *id, *subject, *authorization;
+    struct span context;   /* of the reference that is being fetched */
+    const char *probes[4]; /* URLs that show whether the registry works; NULL-terminated */
+    size_t n_probed;
+    const char *refused; /* the URL of a request with an ambiguous refusal */
+    int refused_status;
     const char *target; /* of the request in progress */
     fetch_done_fn *done;
     void *opaque;
@@ -153,6 +159,31 @@ static void compile(struct fetch *f)
 
 static void on_schema(void *opaque, const struct http_answer *answer);
 
+static struct span context_of(struct span subject)
+{
+    const char *end = span_starts_with(subject, SPAN_LIT(":.")) ? strchr(subject.p + 1, ':') : NULL;
+    return end != NULL ? (struct span){subject.p, (size_t)(end + 1 - subject.p)} : SPAN_LIT("");
+}
+
+static bool is_guid(const char *id)
+{
+    return strchr(id + 1, '-') != NULL;
+}
+
+static const char *schema_url(const struct fetch *f, const char *id, const char *subject,
+                              const char *suffix)
+{
+    if (is_guid(id))
+        return arena_printf(f->arena, "%s/schemas/guids/%s%s", f->url, id, suffix);
+    return arena_printf(f->arena, "%s/schemas/ids/%s%s%s%s", f->url, id, suffix,
+                        *subject ? "?subject=" : "", escaped(span_of(subject), f->arena));
+}
+
+static void get_schema(struct fetch *f)
+{
+    request(f, schema_url(f, f->id, f->subject, ""), NULL, on_schema);
+}
+
 /* Depth first. A type that several schemas refer to is fetched and defined once. */
 static void next_reference(struct fetch *f)
 {
@@ -181,6 +212,10 @@ static void next_reference(struct fetch *f)
             return;
         }
         f->names[f->n_names++] = name;
+        if (context_of(subject).n == 0)
+            subject =
+                span_of(arena_printf(f->arena, "%.*s%s", SPAN_ARG(f->open->context), subject.p));
+        f->context = context_of(subject);
         /* Old records can depend on a version that has since been soft-deleted. */
         request(f,
                 arena_printf(f->arena, "%s/subjects/%s/versions/%s?deleted=true", f->url,
@@ -201,6 +236,90 @@ static bool says_missing(const struct http_answer *answer, const struct json_val
            code / 100 == 404;
 }
 
+/* These may concern one ID, or mean that the URL or the credentials are wrong. */
+static bool is_refusal(const struct http_answer *answer)
+{
+    int s = answer->status;
+    return answer->fault == HTTP_FAULT_NONE &&
+           (s == 400 || s == 403 || s == 404 || s == 405 || s == 422 || s == 501);
+}
+
+static void on_probe(void *opaque, const struct http_answer *answer)
+{
+    struct fetch *f = opaque;
+    const struct json_value *body = parse_body(f, answer);
+    bool has_data = json_get(body, "schema") != NULL || json_is(json_at(body, 0), JSON_STRING);
+    if (says_missing(answer, body) || (answer->status == 200 && has_data)) {
+        /* Ask again, because an outage may have ended just now. */
+        request(f, f->refused, NULL, on_schema);
+    } else if (f->probes[++f->n_probed] != NULL) {
+        request(f, f->probes[f->n_probed], NULL, on_probe);
+    } else {
+        f->target = f->refused;
+        request_failed(f, &(struct http_answer){.status = f->refused_status});
+    }
+}
+
+/* A refusal is final only if the registry answers other requests. */
+static void on_refusal(struct fetch *f, int status)
+{
+    if (f->refused == f->target) {
+        give_up(f, FETCH_MISSING, "%s not in the registry, or may not be read (status %d)",
+                f->open == NULL ? "is" : "refers to a schema that is", status);
+        return;
+    }
+    f->refused = f->target;
+    f->refused_status = status;
+    f->n_probed = 0;
+    request(f, f->probes[0], NULL, on_probe);
+}
+
+/* The name of a rule that encrypts fields or the whole value, or NULL. */
+static const char *encrypting_rule(const struct json_value *body)
+{
+    for (struct json_iter rules = json_iter(json_get(body, "ruleSet")); json_next(&rules);)
+        for (struct json_iter it = json_iter(rules.value); json_next(&it);)
+            if (span_starts_with(json_text(json_get(it.value, "type")), SPAN_LIT("ENCRYPT")) &&
+                !json_bool(json_get(it.value, "disabled"))) {
+                struct span name = json_text(json_get(it.value, "name"));
+                return name.n > 0 ? name.p : "ENCRYPT";
+            }
+    return NULL;
+}
+
+/* The reply lists the subjects of an ID, or the contexts of a GUID. A registry without this route
+ * has no contexts. */
+static void on_context(void *opaque, const struct http_answer *answer)
+{
+    struct fetch *f = opaque;
+    if (!is_refusal(answer) && (answer->status != 200 || answer->fault != HTTP_FAULT_NONE)) {
+        request_failed(f, answer);
+        return;
+    }
+    const struct json_value *first = json_at(parse_body(f, answer), 0);
+    struct span name = json_text(json_get(first, "context"));
+    f->open->context =
+        context_of(name.n > 1 ? span_of(arena_printf(f->arena, ":%s:", name.p)) : json_text(first));
+    next_reference(f);
+}
+
+/* References are relative to the schema's context, which older registries do not name. */
+static void open_schema(struct fetch *f, const struct json_value *body)
+{
+    const struct json_value *references = json_get(body, "references");
+    struct span subject = json_text(json_get(body, "subject"));
+    struct open_schema *open = arena_alloc(f->arena, sizeof(*open));
+    *open = (struct open_schema){f->open, json_text(json_get(body, "schema")),
+                                 f->open != NULL ? f->context : context_of(subject),
+                                 json_iter(references)};
+    f->open = open;
+    if (open->parent == NULL && span_is_null(subject) && json_count(references) > 0)
+        request(f, schema_url(f, f->id, f->subject, is_guid(f->id) ? "/ids" : "/subjects"), NULL,
+                on_context);
+    else
+        next_reference(f);
+}
+
 static void on_schema(void *opaque, const struct http_answer *answer)
 {
     struct fetch *f = opaque;
@@ -209,37 +328,32 @@ static void on_schema(void *opaque, const struct http_answer *answer)
     struct span type = json_text(json_get(body, "schemaType"));
     bool ok = answer->status == 200;
     f->bytes += answer->body.n;
-    if (says_missing(answer, body)) {
+    if (says_missing(answer, body) && f->open == NULL && *f->subject && !is_guid(f->id)) {
+        /* Subjects may be named after record types instead of topics. */
+        f->subject = "";
+        get_schema(f);
+    } else if (says_missing(answer, body)) {
         give_up(f, FETCH_MISSING, "%s in the registry",
                 f->open == NULL ? "is not" : "refers to a schema that is not");
     } else if (ok && (answer->fault == HTTP_FAULT_TOO_LARGE || f->bytes > MAX_RESPONSE_BYTES)) {
         give_up(f, FETCH_DONE, "is larger than %d bytes", AVRO_MAX_SCHEMA_BYTES);
+    } else if (is_refusal(answer)) {
+        on_refusal(f, answer->status);
     } else if (!ok || span_is_null(text)) {
         request_failed(f, answer);
+    } else if (f->open == NULL && encrypting_rule(body) != NULL) {
+        give_up(f, FETCH_DONE,
+                "has the rule \"%.100s\", which encrypts fields; to decrypt them in the handler, "
+                "set format = bytes",
+                encrypting_rule(body));
     } else if (f->open == NULL && span_eq_text(type, "JSON")) {
         finish(f, FETCH_DONE, (struct schema){.state = SCHEMA_JSON}, arena_new());
     } else if (type.n > 0 && !span_eq_text(type, "AVRO")) {
         give_up(f, FETCH_DONE, "has the type %.20s; to pass it on undecoded, set format = bytes",
                 type.p);
     } else {
-        struct open_schema *open = arena_alloc(f->arena, sizeof(*open));
-        *open = (struct open_schema){f->open, text, json_iter(json_get(body, "references"))};
-        f->open = open;
-        next_reference(f);
+        open_schema(f, body);
     }
-}
-
-static bool is_guid(const char *id)
-{
-    return strchr(id + 1, '-') != NULL;
-}
-
-static void get_schema(struct fetch *f)
-{
-    request(
-        f,
-        arena_printf(f->arena, "%s/schemas/%s/%s", f->url, is_guid(f->id) ? "guids" : "ids", f->id),
-        NULL, on_schema);
 }
 
 static void on_token(void *opaque, const struct http_answer *answer)
@@ -255,7 +369,7 @@ static void on_token(void *opaque, const struct http_answer *answer)
 }
 
 void fetch_start(const struct config *cfg, struct http_client *http, struct span url,
-                 const char *id, fetch_done_fn *done, void *opaque)
+                 const struct fetch_target *target, fetch_done_fn *done, void *opaque)
 {
     const struct config_schema_registry *r = &cfg->schema_registry;
     struct arena *arena = arena_new();
@@ -266,9 +380,19 @@ void fetch_start(const struct config *cfg, struct http_client *http, struct span
                         .http = http,
                         .arena = arena,
                         .url = arena_dup_text(arena, url),
-                        .id = arena_dup_text(arena, span_of(id)),
+                        .id = arena_dup_text(arena, span_of(target->id)),
+                        .subject = arena_dup_text(arena, span_of(target->subject)),
                         .done = done,
                         .opaque = opaque};
+    if (target->known_id != NULL) {
+        f->probes[0] = schema_url(f, target->known_id, target->known_subject, "");
+    } else {
+        f->probes[0] = schema_url(f, FETCH_UNUSED_ID, "", "");
+        f->probes[1] = arena_printf(arena, "%s/subjects", f->url);
+        if (*f->subject)
+            f->probes[2] = arena_printf(arena, "%s/subjects/%s/versions", f->url,
+                                        escaped(span_of(f->subject), arena));
+    }
     const char *password = secret(f, "password", r->password);
     if (url.n == 0) {
         give_up(f, FETCH_FAILED, "schema_registry.url is not set");

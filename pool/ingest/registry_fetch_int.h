@@ -8,7 +8,7 @@
 
 enum fetch_result {
     FETCH_DONE,    /* the registry returned the schema, which may still be unusable */
-    FETCH_MISSING, /* the registry says that the schema does not exist */
+    FETCH_MISSING, /* the registry works, but lacks or withholds the schema */
     FETCH_FAILED,  /* no usable response; schema.problem says why */
 };
 
@@ -16,8 +16,15 @@ enum fetch_result {
 typedef void fetch_done_fn(void *opaque, enum fetch_result result, struct schema schema,
                            struct arena *arena);
 
-/* Copies `url` and `id`. May call `done` before it returns. */
+#define FETCH_UNUSED_ID "2147483647"
+
+struct fetch_target {
+    const char *id, *subject;             /* the subject may be empty */
+    const char *known_id, *known_subject; /* of a schema that was fetched before, or NULL */
+};
+
+/* Copies `url` and `target`. May call `done` before it returns. */
 void fetch_start(const struct config *cfg, struct http_client *http, struct span url,
-                 const char *id, fetch_done_fn *done, void *opaque);
+                 const struct fetch_target *target, fetch_done_fn *done, void *opaque);
 
 #endif

@@ -69,6 +69,9 @@ static bool first_of_all(struct marks *set, const struct task_record *r)
     bool first = add_mark(set, mark_of('r', m->tenant_id, m->request_key));
     if (!span_is_null(m->task_id))
         first &= add_mark(set, task_mark('t', r)) || extends_signals(set, r);
+    /* submit() stores a repeated request ID under the record's position. */
+    if (r->share != NULL && m->own_key && (m->type == MESSAGE_SUBMIT || !span_is_null(r->reject)))
+        first &= add_mark(set, mark_of('p', m->tenant_id, m->source));
     if (m->has_run) {
         struct span run = {(const char *)m->run_id.b, sizeof(m->run_id.b)};
         first &= add_mark(set, mark_of('n', m->tenant_id, run));
@@ -116,7 +119,8 @@ static bool goes_with(const struct task_record *first, const struct task_record 
 static size_t size_of(const struct task_record *r)
 {
     const struct message *m = &r->message;
-    return 512 + m->input.n + m->labels.n + m->payload.n + m->record.n + r->reject.n;
+    return 512 + m->input.n + m->labels.n + m->payload.n + m->record.n + m->kafka_record.n +
+           r->reject.n;
 }
 
 size_t round_pick(struct task_record **records, size_t n, const struct aside *aside,
@@ -182,6 +186,7 @@ struct fence_submit_item submit_item(const struct task_record *r)
     item.cancel_previous = m->cancel_previous;
     item.allow_unsettled = m->allow_unsettled;
     item.dedup = span_eq_text(m->dedup, "task_id");
+    item.kafka_record.text = m->kafka_record;
     item.labels.text = m->labels;
     item.concurrency_key = m->concurrency_key;
     item.concurrency_limit = m->concurrency_limit != 0 ? m->concurrency_limit : 1;

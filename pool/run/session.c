@@ -84,6 +84,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
         row->traceparent,
         row->tracestate,
         row->input.text,
+        row->kafka_record.text,
         row->operations.text,
         row->signals.text,
         row->earlier.text,
@@ -105,6 +106,7 @@ struct session *session_new(const struct fence_acquired *row, struct span owner,
     s->run_traceparent = pack(&p, row->traceparent);
     s->tracestate = pack(&p, row->tracestate);
     s->input = pack(&p, row->input.text);
+    s->kafka_record = pack(&p, row->kafka_record.text);
     s->operations = pack(&p, row->operations.text);
     s->signals = pack(&p, row->signals.text);
     s->earlier = pack(&p, row->earlier.text);

@@ -15,6 +15,7 @@ struct reader {
     struct text out;
     size_t max_bytes; /* of out; every value adds to it, so this also limits the time */
     struct arena *scratch;
+    struct logical_types *types;
     enum reject_reason reason;
     const char *problem;
 };
@@ -99,8 +100,12 @@ static bool decode_integer(struct reader *r, const struct avro_type *type)
         return false;
     if (type->kind == AVRO_INT32 && (v < INT32_MIN || v > INT32_MAX))
         return fail(r, REJECT_NOT_AVRO, "an int has more than 32 bits");
-    if (type->logical == LOGICAL_NONE || !avro_format_time(&r->out, type, v))
-        text_addf(&r->out, "%lld", (long long)v);
+    if (type->connect != NULL && r->types->convert == CONNECT_ALL)
+        type = type->connect;
+    if (type->logical != LOGICAL_NONE && avro_format_time(&r->out, type, v))
+        return true;
+    r->types->numeric_times |= type->logical != LOGICAL_NONE || type->connect != NULL;
+    text_addf(&r->out, "%lld", (long long)v);
     return true;
 }
 
@@ -149,6 +154,12 @@ static bool decode_real(struct reader *r, const struct avro_type *type)
     return true;
 }
 
+static bool add_decimal(struct reader *r, struct span unscaled, int64_t scale)
+{
+    return avro_format_decimal(&r->out, unscaled, scale) ||
+           fail(r, REJECT_BAD_NUMBER, "a decimal exceeds 166 bytes or a scale of 400");
+}
+
 static bool decode_decimal(struct reader *r, const struct avro_type *type, struct span bytes)
 {
     int64_t scale = type->scale;
@@ -156,8 +167,7 @@ static bool decode_decimal(struct reader *r, const struct avro_type *type, struc
     if (type->logical == LOGICAL_BIG_DECIMAL &&
         (!read_bytes(&inner, &bytes) || !read_long(&inner, &scale) || inner.rest.n > 0))
         return fail(r, REJECT_NOT_AVRO, "a big-decimal is malformed");
-    return avro_format_decimal(&r->out, bytes, scale) ||
-           fail(r, REJECT_BAD_NUMBER, "a decimal exceeds 166 bytes or a scale of 400");
+    return add_decimal(r, bytes, scale);
 }
 
 static bool decode_binary(struct reader *r, const struct avro_type *type)
@@ -184,8 +194,23 @@ static bool decode_binary(struct reader *r, const struct avro_type *type)
 
 static bool decode(struct reader *r, const struct avro_type *type, int depth);
 
+static bool is_variable_decimal(const struct avro_type *type)
+{
+    return type->connect != NULL && type->n_members == 2 &&
+           type->members[0].type->kind == AVRO_INT32 && type->members[1].type->kind == AVRO_BYTES;
+}
+
+static bool decode_variable_decimal(struct reader *r)
+{
+    int64_t scale = 0;
+    struct span bytes;
+    return read_long(r, &scale) && read_bytes(r, &bytes) && add_decimal(r, bytes, scale);
+}
+
 static bool decode_record(struct reader *r, const struct avro_type *type, int depth)
 {
+    if (r->types->convert == CONNECT_ALL && is_variable_decimal(type))
+        return decode_variable_decimal(r);
     text_add_char(&r->out, '{');
     for (size_t i = 0; i < type->n_members; i++) {
         text_add_str(&r->out, i > 0 ? "," : "");
@@ -227,7 +252,7 @@ static bool decode_unchecked(struct reader *r, const struct avro_type *type, int
 {
     const struct avro_member *member = NULL;
     struct span byte;
-    switch ((int)type->kind) { /* the enum's members differ between libavro versions */
+    switch (type->kind) {
     case AVRO_NULL:
         text_add_str(&r->out, "null");
         return true;
@@ -262,8 +287,6 @@ static bool decode_unchecked(struct reader *r, const struct avro_type *type, int
             return fail(r, REJECT_TOO_DEEP, "it is nested more than 64 levels deep");
         return type->kind == AVRO_RECORD ? decode_record(r, type, depth + 1)
                                          : decode_blocks(r, type, depth + 1);
-    default:
-        break;
     }
     return fail(r, REJECT_NOT_AVRO, "the schema has an unresolved name");
 }
@@ -275,10 +298,11 @@ static bool decode(struct reader *r, const struct avro_type *type, int depth)
 }
 
 bool avro_decode(const struct avro_type *type, struct span bytes, size_t max_bytes,
-                 struct arena *arena, struct span *ret, struct json_error *ret_error)
+                 struct logical_types *types, struct arena *arena, struct span *ret,
+                 struct json_error *ret_error)
 {
     struct arena *scratch CLEANUP(arena_drop) = arena_new();
-    struct reader r = {.rest = bytes, .max_bytes = max_bytes, .scratch = scratch};
+    struct reader r = {.rest = bytes, .max_bytes = max_bytes, .scratch = scratch, .types = types};
     bool ok = decode(&r, type, 0) &&
               (r.rest.n == 0 || fail(&r, REJECT_NOT_AVRO, "more bytes follow after the value"));
     if (ok)
@@ -288,4 +312,12 @@ bool avro_decode(const struct avro_type *type, struct span bytes, size_t max_byt
         return true;
     const char *place = arena_printf(arena, "byte %zu", bytes.n - r.rest.n);
     return json_refuse(ret_error, arena, r.reason, span_of(place), "%s (%s)", r.problem, place);
+}
+
+struct span avro_type_name(const struct avro_type *type, struct span bytes)
+{
+    struct reader r = {.rest = bytes};
+    const struct avro_member *branch = NULL;
+    return type->kind == AVRO_UNION && read_member(&r, type, &branch) ? branch->type->name
+                                                                      : type->name;
 }

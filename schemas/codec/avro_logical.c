@@ -12,6 +12,8 @@ enum {
 
 bool avro_format_time(struct text *out, const struct avro_type *type, int64_t value)
 {
+    if (type->logical == LOGICAL_DURATION) /* Debezium's is only approximate */
+        return false;
     int64_t unit = 1;
     for (int i = 0; i < type->scale; i++)
         unit *= 10;

@@ -195,8 +195,19 @@ const struct json_value *envelope_object(struct span bytes, struct arena *arena)
     return ok && json_is(e.value, JSON_OBJECT) ? e.value : NULL;
 }
 
-bool envelope_open(const struct raw_record *record, size_t max_bytes, struct arena *arena,
-                   struct envelope *ret, struct reject *ret_reject)
+static bool open_connect(struct envelope *e, struct logical_types *types, struct arena *arena,
+                         struct reject *ret_reject)
+{
+    const struct json_value *schema = json_get(e->value, "schema");
+    struct json_error error;
+    e->value = json_get(e->value, "payload");
+    return types == NULL ||
+           connect_convert(schema, &e->value, MESSAGE_MAX_BYTES, types, arena, &error) ||
+           refuse_json(ret_reject, &error);
+}
+
+static bool open_all(const struct raw_record *record, size_t max_bytes, struct logical_types *types,
+                     struct arena *arena, struct envelope *ret, struct reject *ret_reject)
 {
     *ret = (struct envelope){NULL, NULL};
     if (record->undecodable != NULL) {
@@ -215,11 +226,23 @@ bool envelope_open(const struct raw_record *record, size_t max_bytes, struct are
         if (json_is(ret->value, JSON_STRING))
             ok = envelope_parse_string(&ret->value, arena, ret_reject);
         else if (is_connect_envelope(ret->value))
-            ret->value = json_get(ret->value, "payload");
+            ok = open_connect(ret, types, arena, ret_reject);
         else if (is_cloud_event(ret->value))
             ok = open_cloud_event(ret, arena, ret_reject);
         else
             break;
     }
     return ok;
+}
+
+bool envelope_open(const struct raw_record *record, size_t max_bytes, struct arena *arena,
+                   struct envelope *ret, struct reject *ret_reject)
+{
+    return open_all(record, max_bytes, NULL, arena, ret, ret_reject);
+}
+
+bool envelope_open_event(const struct raw_record *record, struct logical_types *types,
+                         struct arena *arena, struct envelope *ret, struct reject *ret_reject)
+{
+    return open_all(record, MESSAGE_MAX_BYTES, types, arena, ret, ret_reject);
 }

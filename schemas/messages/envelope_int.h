@@ -2,6 +2,7 @@
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_ENVELOPE_INT_H
 #define HOLDFAST_SCHEMAS_MESSAGES_ENVELOPE_INT_H
 
+#include "schemas/codec/connect.h"
 #include "schemas/messages/message.h"
 
 struct envelope {
@@ -12,6 +13,10 @@ struct envelope {
 /* Sets *ret as far as the record can be read, also on failure. Values live in the arena. */
 MUST_CHECK bool envelope_open(const struct raw_record *record, size_t max_bytes,
                               struct arena *arena, struct envelope *ret, struct reject *ret_reject);
+/* The same for a source's event, whose Kafka Connect types are converted. */
+MUST_CHECK bool envelope_open_event(const struct raw_record *record, struct logical_types *types,
+                                    struct arena *arena, struct envelope *ret,
+                                    struct reject *ret_reject);
 /* Replaces a string that holds a JSON object by that object. False: the JSON is invalid. */
 MUST_CHECK bool envelope_parse_string(const struct json_value **v, struct arena *arena,
                                       struct reject *ret_reject);

@@ -15,6 +15,9 @@ struct conversion {
     struct arena *arena;
     struct reject reject;
     bool pending;
+    int64_t timestamp_ms; /* for the lookup */
+    struct logical_types types;
+    struct span type_name;
 };
 
 /* ---- format = bytes ---- */
@@ -88,7 +91,8 @@ static bool decode(struct conversion *c, const char *part, const char *id, struc
         return message_refuse(&c->reject, c->arena, REJECT_TOO_LARGE, SPAN_LIT(""),
                               "the %s has %zu bytes; the limit is %d", part, data.n,
                               MESSAGE_MAX_BYTES);
-    struct schema schema = c->lookup->find(c->lookup->opaque, id, c->record->timestamp_ms);
+    const char *subject = arena_printf(c->arena, "%.*s-%s", SPAN_ARG(c->record->topic), part);
+    struct schema schema = c->lookup->find(c->lookup->opaque, id, subject, c->timestamp_ms);
     struct json_error error;
     switch (schema.state) {
     case SCHEMA_PENDING:
@@ -104,7 +108,8 @@ static bool decode(struct conversion *c, const char *part, const char *id, struc
     case SCHEMA_AVRO:
         break;
     }
-    if (avro_decode(schema.type, data, MESSAGE_MAX_BYTES, c->arena, ret, &error))
+    c->type_name = arena_dup(c->arena, avro_type_name(schema.type, data));
+    if (avro_decode(schema.type, data, MESSAGE_MAX_BYTES, &c->types, c->arena, ret, &error))
         return true;
     enum reject_reason reason = REJECT_NOT_AVRO;
     CHECK(reject_from_word(error.reason, &reason));
@@ -150,28 +155,54 @@ static bool decode_value(struct conversion *c, struct raw_record *ret)
                           "__value_schema_id; to pass it on undecoded, set format = bytes");
 }
 
-/* Keys are often not Avro, and a binary integer looks like a schema ID, so a key is decoded only
- * for a selector. */
+static bool is_tombstone(const struct raw_record *record)
+{
+    return (span_is_null(record->value) ||
+            (record->value.n == 0 && span_is_null(record_header(record, "__value_schema_id")))) &&
+           span_is_null(record_header(record, "ce_specversion"));
+}
+
+/* Keys are often not Avro, and a binary integer looks like a schema ID. A key that cannot be
+ * decoded is therefore an error only if a selector needs it. */
 static bool decode_key(struct conversion *c, const struct config *cfg, struct raw_record *ret)
 {
-    for (size_t i = 0; i < cfg->n_sources; i++)
-        if (span_eq_text(ret->topic, cfg->sources[i].topic) &&
-            config_source_selects_key(&cfg->sources[i])) {
-            bool ok = decode_part(c, "key", &ret->key);
-            if (!ok || (ret->key.p != c->record->key.p && span_eq_text(ret->key, "null")))
-                ret->key = SPAN_NULL;
-            return ok;
+    bool wanted = false, needed = false, tombstone = is_tombstone(ret);
+    for (const struct config_topic_source *s = cfg->sources; s < cfg->sources + cfg->n_sources; s++)
+        if (span_eq_text(ret->topic, s->topic) &&
+            !(tombstone && s->tombstones == TOMBSTONES_SKIP)) {
+            wanted = true;
+            needed = needed || config_source_selects_key(s);
         }
-    return true;
+    bool small_long = ret->key.n == 8 && span_starts_with(ret->key, SPAN_LIT("\0\0\0\0\0"));
+    if (!wanted || (small_long && !needed))
+        return true;
+    struct conversion of_key = *c;
+    if (!needed)
+        of_key.timestamp_ms = 0; /* an old record does not wait for its schema to appear */
+    struct span key = ret->key;
+    if (decode_part(&of_key, "key", &key)) {
+        ret->decoded_key = key.p != ret->key.p ? key : SPAN_NULL;
+        return true;
+    }
+    c->pending = of_key.pending;
+    c->reject = of_key.reject;
+    return !needed && !c->pending;
 }
 
 bool format_convert(const struct config *cfg, const struct schema_lookup *lookup,
                     const struct raw_record *record, struct arena *arena, struct raw_record *ret)
 {
-    struct conversion c = {.lookup = lookup, .record = record, .arena = arena};
-    bool ok = true;
+    const struct config_topic_source *first = config_first_source(cfg, record->topic);
     *ret = *record;
-    switch (config_topic_format(cfg, record->topic)) {
+    if (first == NULL)
+        return true;
+    struct conversion c = {.lookup = lookup,
+                           .record = record,
+                           .arena = arena,
+                           .timestamp_ms = record->timestamp_ms,
+                           .types = {.convert = first->connect_types}};
+    bool ok = true;
+    switch (first->format) {
     case SOURCE_FORMAT_JSON:
         break;
     case SOURCE_FORMAT_BYTES:
@@ -179,17 +210,17 @@ bool format_convert(const struct config *cfg, const struct schema_lookup *lookup
         ok = !ret->converted || wrap_bytes(&c, &ret->value);
         break;
     case SOURCE_FORMAT_AVRO:
-        /* A tombstone is skipped, so its key needs no schema. */
-        if (record->value.n > 0 || !span_is_null(record_header(record, "__value_schema_id")) ||
-            !span_is_null(record_header(record, "ce_specversion")))
-            ok = decode_key(&c, cfg, ret) && decode_value(&c, ret);
+        ok = decode_key(&c, cfg, ret) && decode_value(&c, ret);
+        ret->avro_type = c.type_name;
+        ret->numeric_times = c.types.numeric_times;
         break;
     }
     if (!ok && !c.pending) {
         struct reject *reject = arena_alloc(arena, sizeof(*reject));
         *reject = c.reject;
         ret->undecodable = reject;
-        if (ret->value.n == 0) /* so that it is not skipped as a tombstone */
+        if (ret->value.n == 0 &&
+            !is_tombstone(record)) /* so that it is not skipped as a tombstone */
             ret->value = SPAN_LIT("{}");
     }
     return !c.pending;

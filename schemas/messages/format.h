@@ -20,10 +20,10 @@ struct schema {
     const char *problem;
 };
 
-/* `id` is a decimal number or a GUID, and timestamp_ms is that of the record that names it. The
- * result need only be valid until the next call. */
+/* `id` is a decimal number or a GUID, `subject` is TOPIC-key or TOPIC-value, and timestamp_ms is
+ * that of the record that names it. The result need only be valid until the next call. */
 struct schema_lookup {
-    struct schema (*find)(void *opaque, const char *id, int64_t timestamp_ms);
+    struct schema (*find)(void *opaque, const char *id, const char *subject, int64_t timestamp_ms);
     void *opaque;
 };
 

@@ -6,6 +6,7 @@
 #include "schemas/codec/canon.h"
 #include "schemas/codec/rfc3339.h"
 #include "schemas/messages/envelope_int.h"
+#include "schemas/messages/kafka_record.h"
 #include "schemas/messages/message_int.h"
 
 static const char *const type_words[] = {[MESSAGE_SUBMIT] = "submit",
@@ -332,6 +333,7 @@ static bool decode(const struct raw_record *record, const struct message_limits 
         return false;
     message_complete(record, e->cloud_event, arena, m);
     digest_zero_times(e->value, arena, m);
+    kafka_record_restore(record, arena, m);
     return true;
 }
 

@@ -37,6 +37,9 @@ struct raw_record {
     /* Set by format_convert(): */
     bool converted; /* the value is now JSON, whatever the headers say */
     const struct reject *undecodable;
+    struct span decoded_key; /* JSON, if the key had a schema */
+    struct span avro_type;   /* the full name of the value's type */
+    bool numeric_times;      /* see struct logical_types */
 };
 
 struct message_limits {
@@ -124,6 +127,8 @@ struct message {
     struct span payload; /* canonical JSON; the null span: none */
 
     /* from a source only */
+    struct span kafka_record; /* see kafka_record.h; not part of the digest */
+    const struct json_value *kafka_record_value;
     int64_t keep_ms;     /* how long it waits for its receiver; 0: the installation's default */
     struct span verdict; /* of a completion; its name is TOOL/key or TOOL/remote_id */
 };

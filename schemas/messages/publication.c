@@ -128,7 +128,7 @@ bool publication_decode(struct span body, struct arena *arena, struct publicatio
         !read_base64(json_get(v, "value"), arena, &ret->value))
         return false;
     ret->n_headers = json_count(headers) / 2;
-    ret->headers = arena_array(arena, ret->n_headers + 1, sizeof *ret->headers);
+    ret->headers = arena_array(arena, ret->n_headers + 3, sizeof *ret->headers);
     for (struct json_iter it = json_iter(headers); json_next(&it);) {
         struct raw_header *h = &ret->headers[it.index / 2];
         if (!read_base64(it.value, arena, it.index % 2 == 0 ? &h->name : &h->value))

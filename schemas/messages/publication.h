@@ -20,7 +20,7 @@ enum {
 /* A null span is Kafka's null. */
 struct publication {
     struct span topic, key, value;
-    struct raw_header *headers; /* has room for one more */
+    struct raw_header *headers; /* publication_decode() leaves room for three more */
     size_t n_headers;
 };
 

@@ -1,67 +1,73 @@
 #include "schemas/messages/source.h"
 
+#include "schemas/codec/canon.h"
 #include "schemas/messages/envelope_int.h"
+#include "schemas/messages/kafka_record.h"
 #include "schemas/messages/message_int.h"
+#include "schemas/messages/selector.h"
 
 struct event {
     const struct raw_record *record;
     struct envelope envelope;
-    bool readable;
+    struct logical_types types;
+    const struct json_value *metadata; /* NULL if it exceeds its limits */
+    bool readable, tombstone;
     struct arena *arena;
     struct reject *reject;
 };
 
-/* Kafka Connect and Schema Registry serializers write keys as JSON too. */
-static struct span select_key(const struct event *e, const char *pointer)
-{
-    struct span key = e->record->key, text = SPAN_NULL;
-    struct raw_record record = {.value = key};
-    struct envelope parsed;
-    struct reject ignored;
-    bool framed = key.n > 5 && key.p[0] == '\0';
-    bool is_json = key.n > 0 && (key.p[framed ? 5 : 0] == '{' || key.p[framed ? 5 : 0] == '"');
-    if (is_json && envelope_open(&record, MESSAGE_MAX_BYTES, e->arena, &parsed, &ignored)) {
-        const struct json_value *v = json_pointer(parsed.value, span_of(pointer), NULL);
-        if (json_is(v, JSON_NULL))
-            return SPAN_NULL;
-        text = scalar_text(v, e->arena);
-    }
-    return span_is_null(text) && *pointer == '\0' ? key : text;
-}
-
-/* The null span: the event has no scalar there. config/topic_sources.c checks the syntax. */
 static struct span select_text(const struct event *e, const char *selector)
 {
-    if (selector[0] == '/')
-        return scalar_text(json_pointer(e->envelope.value, span_of(selector), NULL), e->arena);
-    if (strcmp(selector, "position") == 0)
-        return message_position_id(e->record, e->arena);
-    const char *colon = strchr(selector, ':'), *argument = colon != NULL ? colon + 1 : "";
-    if (strncmp(selector, "key", 3) == 0)
-        return select_key(e, argument);
-    if (e->envelope.cloud_event != NULL && strncmp(argument, "ce_", 3) == 0)
-        return scalar_text(json_get(e->envelope.cloud_event, argument + 3), e->arena);
-    return record_header(e->record, argument);
+    return selector_text(selector, e->envelope.value, e->metadata, e->arena);
+}
+
+/* A key that is no JSON scalar is taken as it was written, because stored task IDs contain it. */
+static struct span select_identity(const struct event *e, const char *selector)
+{
+    if (strcmp(selector, "key") != 0 || !json_is(json_get(e->metadata, "key"), JSON_OBJECT))
+        return select_text(e, selector);
+    return span_is_null(e->record->decoded_key) ? e->record->key : e->record->decoded_key;
+}
+
+bool source_considers(const struct config_topic_source *source, int64_t timestamp_ms,
+                      bool tombstone)
+{
+    return (timestamp_ms < 0 || timestamp_ms >= source->start_ms) &&
+           source->tombstones != (tombstone ? TOMBSTONES_SKIP : TOMBSTONES_ONLY);
 }
 
 static bool selects(const struct config_topic_source *source, const struct event *e)
 {
-    if (e->record->timestamp_ms >= 0 && e->record->timestamp_ms < source->start_ms)
+    if (!source_considers(source, e->record->timestamp_ms, e->tombstone))
         return false;
-    if (source->filter[0] == '\0')
+    if (source->filter[0] == '\0' || (e->tombstone && config_selector_needs_value(source->filter)))
         return true;
-    struct span found = select_text(e, source->filter);
+    struct span found = select_identity(e, source->filter);
     /* An unreadable event might have matched, so it must become a dead letter. */
-    return span_is_null(found) ? !e->readable : span_eq_text(found, source->filter_value);
+    bool unknown = span_is_null(found) ||
+                   (e->record->undecodable != NULL && strcmp(source->filter, "type") == 0 &&
+                    span_is_null(e->record->avro_type));
+    return unknown ? !e->readable : config_filter_matches(source->filter_value, found);
+}
+
+static const char *key_advice(const struct event *e, const char *selector)
+{
+    size_t size = strncmp(selector, "key", 3) == 0 && span_is_null(e->record->decoded_key)
+                      ? e->record->key.n
+                      : 0;
+    return size == 8   ? "; for a key from Java's LongSerializer, use key:long"
+           : size == 4 ? "; for a key from Java's IntegerSerializer, use key:int"
+                       : "";
 }
 
 static bool select_id(const struct event *e, const char *option, const char *selector,
                       const char *prefix, struct span *ret)
 {
-    struct span id = select_text(e, selector);
+    struct span id = select_identity(e, selector);
     if (id.n == 0)
         return message_refuse(e->reject, e->arena, REJECT_MISSING_FIELD, span_of(selector),
-                              "%s = %s finds no string or number in the event", option, selector);
+                              "%s = %s finds no string or number in the event%s", option, selector,
+                              key_advice(e, selector));
     const char *problem = identifier_problem(id, MESSAGE_MAX_TASK - strlen(prefix), true, e->arena);
     if (problem != NULL)
         return message_refuse(e->reject, e->arena, REJECT_BAD_IDENTIFIER, span_of(selector),
@@ -127,41 +133,120 @@ static bool make_message(const struct config_topic_source *source, const struct 
     if (source->dedup_key[0] == '\0' && m->type == MESSAGE_SUBMIT)
         m->dedup = SPAN_LIT("task_id");
     message_complete(e->record, e->envelope.cloud_event, e->arena, m);
+    m->kafka_record_value = e->metadata;
+    m->kafka_record = starts ? json_write(e->metadata, e->arena) : SPAN_NULL;
     return true;
 }
 
-/* A CloudEvent without data is still an event. */
-static bool open_event(struct event *e)
+/* A CloudEvent without data is still an event, not a tombstone. */
+static struct event open_event(const struct raw_record *record, enum config_connect_types convert,
+                               struct arena *arena, struct reject *reject)
 {
-    if (e->record->value.n == 0) {
-        e->readable = true;
-        return !span_is_null(record_header(e->record, "ce_specversion"));
-    }
-    e->readable = envelope_open(e->record, MESSAGE_MAX_BYTES, e->arena, &e->envelope, e->reject);
-    return e->envelope.cloud_event != NULL || !json_is(e->envelope.value, JSON_NULL);
+    struct event e = {.record = record,
+                      .types = {.convert = convert, .numeric_times = record->numeric_times},
+                      .arena = arena,
+                      .reject = reject};
+    bool empty = record->value.n == 0;
+    e.readable = (empty && record->undecodable == NULL) ||
+                 envelope_open_event(record, &e.types, arena, &e.envelope, reject);
+    e.tombstone = empty ? span_is_null(record_header(record, "ce_specversion"))
+                        : e.envelope.cloud_event == NULL && json_is(e.envelope.value, JSON_NULL);
+    if (kafka_record_fits(record))
+        e.metadata =
+            kafka_record_describe(record, e.envelope.cloud_event, e.tombstone, e.types, arena);
+    else
+        e.readable = message_refuse(reject, arena, REJECT_TOO_LARGE, SPAN_LIT(""),
+                                    "the key and headers exceed %d bytes or %d headers",
+                                    KAFKA_RECORD_MAX_BYTES, KAFKA_RECORD_MAX_HEADERS);
+    return e;
 }
 
-enum source_result source_decode(const struct config *cfg, const struct raw_record *record,
-                                 struct arena *arena, struct message *ret,
-                                 struct reject *ret_reject)
+/* A record that is delivered again must have its first digest, also on a pod that converts other
+ * Kafka Connect types. */
+static void digest_unconverted(const struct config_topic_source *source, const struct event *e,
+                               struct message *m)
 {
-    struct event e = {.record = record, .arena = arena, .reject = ret_reject};
-    enum source_result result = SOURCE_NONE;
-    *ret_reject = (struct reject){0};
-    for (size_t i = 0; i < cfg->n_sources; i++) {
-        const struct config_topic_source *source = &cfg->sources[i];
-        if (!span_eq_text(record->topic, source->topic))
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct reject ignored;
+    struct message plain;
+    const struct event unconverted = open_event(e->record, CONNECT_NONE, scratch, &ignored);
+    if (!unconverted.readable || !make_message(source, &unconverted, &plain))
+        return;
+    m->digest = arena_dup(e->arena, plain.digest);
+    m->legacy_digest = arena_dup(e->arena, plain.legacy_digest);
+}
+
+static struct source_request *make_request(const struct config_topic_source *source, struct event e)
+{
+    struct source_request *r = arena_alloc(e.arena, sizeof(*r));
+    r->source = arena_dup_text(e.arena, span_of(source->name));
+    r->fan_out = source->fan_out;
+    r->reject = *e.reject;
+    e.reject = &r->reject;
+    r->accepted = e.readable && make_message(source, &e, &r->message);
+    if (!r->accepted)
+        r->reject.detail =
+            span_of(arena_printf(e.arena, "source.%s: %s", source->name, r->reject.detail.p));
+    else if (e.types.changed)
+        digest_unconverted(source, &e, &r->message);
+    if (r->accepted && r->fan_out && !r->message.own_key)
+        r->message.request_key =
+            span_of(arena_printf(e.arena, "%s#%s", r->message.request_key.p, r->source));
+    return r;
+}
+
+/* A task receives each signal ID once, and a keyed event can reach any task. */
+static bool signals_collide(const struct message *a, const struct message *b)
+{
+    return a->signal_id.n > 0 && span_eq(a->signal_id, b->signal_id) &&
+           span_eq(a->tenant_id, b->tenant_id) &&
+           (a->type == MESSAGE_EVENT || b->type == MESSAGE_EVENT ||
+            span_eq(a->task_id, b->task_id));
+}
+
+/* Task and signal IDs change only where they must, so that they deduplicate a record that is
+ * delivered again after fan_out was switched or a source was renamed. */
+static void append(struct source_requests *requests, struct source_request *r, struct arena *arena)
+{
+    struct source_request **link = &requests->first;
+    for (; *link != NULL; link = &(*link)->next)
+        if (r->accepted && (*link)->accepted && span_eq(r->message.digest, (*link)->message.digest))
+            return;
+    for (struct source_request *other = requests->first; other != NULL; other = other->next)
+        if (r->accepted && other->accepted && signals_collide(&r->message, &other->message)) {
+            struct source_request *renamed = r->fan_out ? r : other;
+            const char *id = arena_printf(arena, "%s#%s", r->message.signal_id.p, renamed->source);
+            renamed->message.signal_id =
+                strlen(id) <= MESSAGE_MAX_REQUEST ? span_of(id) : digest_span(span_of(id), arena);
+        }
+    *link = r;
+    requests->n++;
+}
+
+const struct source_request *source_request_of(const struct source_requests *requests,
+                                               const char *name)
+{
+    const struct source_request *r = requests->first;
+    while (r != NULL && strcmp(r->source, name) != 0)
+        r = r->next;
+    return r;
+}
+
+void source_decode(const struct config *cfg, const struct raw_record *record, struct arena *arena,
+                   struct source_requests *requests)
+{
+    const struct config_topic_source *source = config_first_source(cfg, record->topic);
+    if (source == NULL)
+        return;
+    struct reject reject = {0};
+    const struct event e = open_event(record, source->connect_types, arena, &reject);
+    requests->tombstone = e.tombstone;
+    for (; source < cfg->sources + cfg->n_sources; source++) {
+        if (!span_eq_text(record->topic, source->topic) || (requests->taken && !source->fan_out) ||
+            !selects(source, &e))
             continue;
-        if (result == SOURCE_NONE && !open_event(&e))
-            return SOURCE_SKIPPED;
-        result = SOURCE_SKIPPED;
-        if (!selects(source, &e))
-            continue;
-        if (e.readable && make_message(source, &e, ret))
-            return SOURCE_ACCEPTED;
-        ret_reject->detail =
-            span_of(arena_printf(arena, "source.%s: %s", source->name, ret_reject->detail.p));
-        return SOURCE_REJECTED;
+        requests->taken = requests->taken || !source->fan_out;
+        if (source_request_of(requests, source->name) == NULL)
+            append(requests, make_request(source, e), arena);
     }
-    return result;
 }

@@ -7,10 +7,11 @@
 #include "schemas/messages/format.h"
 #include "schemas/messages/source.h"
 
-static inline struct schema fuzz_avro_find(void *opaque, const char *id, int64_t timestamp_ms)
+static inline struct schema fuzz_avro_find(void *opaque, const char *id, const char *subject,
+                                           int64_t timestamp_ms)
 {
     (void)timestamp_ms;
-    CHECK(strlen(id) <= 36);
+    CHECK(strlen(id) <= 36 && subject[0] == 't');
     return (struct schema){.state = SCHEMA_AVRO, .type = *(const struct avro_type **)opaque};
 }
 
@@ -46,8 +47,8 @@ static inline void fuzz_avro(struct span bytes, struct arena *arena)
         return;
     struct json_error error;
     const struct json_value *v;
-    if (!avro_decode(type, (struct span){value.p + PREFIX, value.n - PREFIX}, MAX_JSON, arena,
-                     &text, &error)) {
+    if (!avro_decode(type, (struct span){value.p + PREFIX, value.n - PREFIX}, MAX_JSON,
+                     &(struct logical_types){.convert = CONNECT_ALL}, arena, &text, &error)) {
         CHECK(error.detail.n > 0);
         if (strcmp(error.reason, "too_large") == 0)
             return; /* the full limit would only make fuzzing slow */

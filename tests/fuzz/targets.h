@@ -80,16 +80,17 @@ static inline void fuzz_source(struct span bytes, struct arena *arena)
     static const struct config_topic_source sources[] = {
         {.name = "a", .topic = "t", .handler = "h", .tenant = "x", .task_id = "key",
          .task_id_prefix = "", .dedup_key = "header:ce_id", .filter = "header:ce_type",
-         .filter_value = "t", .signal = "", .max_attempts = 3},
+         .filter_value = "t", .signal = "", .connect_types = CONNECT_ALL, .max_attempts = 3},
         {.name = "b", .topic = "t", .handler = "h", .tenant = "x", .task_id = "/task_id",
          .task_id_prefix = "b-", .dedup_key = "key:/handler", .filter = "", .filter_value = "",
          .signal = "", .max_attempts = 3}};
     const struct config cfg = {.sources = sources, .n_sources = COUNT_OF(sources)};
     struct raw_record record = {.topic = SPAN_LIT("t"), .key = bytes, .value = bytes};
-    struct message m;
-    struct reject reject;
-    if (source_decode(&cfg, &record, arena, &m, &reject) == SOURCE_ACCEPTED)
-        CHECK(external_id_valid(m.task_id, MESSAGE_MAX_TASK) && digest_is(m.digest));
+    struct source_requests requests = {0};
+    source_decode(&cfg, &record, arena, &requests);
+    for (const struct source_request *r = requests.first; r != NULL; r = r->next)
+        CHECK(!r->accepted || (external_id_valid(r->message.task_id, MESSAGE_MAX_TASK) &&
+                               digest_is(r->message.digest)));
 }
 
 /* The same bytes as a file for submit: a JSON object is exactly one record. */

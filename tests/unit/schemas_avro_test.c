@@ -31,10 +31,11 @@ static void expect(const char *schema, struct span bytes, const char *result)
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct span text = span_of(with_quotes(schema, arena));
     struct json_error error;
+    struct logical_types types = {.convert = CONNECT_ALL};
     const char *problem = NULL;
     const struct avro_type *type = avro_type_parse(&text, 1, arena, &problem);
     const char *found = type == NULL ? arena_printf(arena, "schema: %s", problem)
-                        : avro_decode(type, bytes, MESSAGE_MAX_BYTES, arena, &text, &error)
+                        : avro_decode(type, bytes, MESSAGE_MAX_BYTES, &types, arena, &text, &error)
                             ? text.p
                             : error.reason;
     assert_string_equal(found, with_quotes(result, arena));
@@ -94,6 +95,34 @@ static void structures(void **state)
            "\x01\x02\x02", "{'a':'0.1','b':'0.2'}");
 }
 
+static void schemas_that_java_accepts(void **state)
+{
+    (void)state;
+    EXPECT("{'type':'record','name':'n.R','fields':["
+           "{'name':'a','type':{'type':'enum','name':'E','namespace':'','symbols':['A']}},"
+           "{'name':'b','type':'E'},{'name':'c','type':'.E'},"
+           "{'name':'d','type':{'type':'enum','name':'E','symbols':['B']}},"
+           "{'name':'e','type':{'type':'E'}}]}",
+           "\0\0\0\0\0", "{'a':'A','b':'A','c':'A','d':'B','e':'B'}");
+    EXPECT("{'type':'error','name':'Größe','fields':[{'name':'é','type':'int'}]}", "\x02",
+           "{'é':1}");
+    EXPECT("['null',{'type':'enum','name':'E','namespace':null,'symbols':[]}]", "\0", "null");
+    EXPECT("{'type':'long','max':18446744073709551616}", "\x02", "1");
+    EXPECT("[" ARRAY("'Later'") ",{'type':'enum','name':'Later','symbols':['A']}]", "\0\2\0\0",
+           "['A']");
+}
+
+static void debezium_types(void **state)
+{
+    (void)state;
+    EXPECT("{'type':'int','connect.name':'io.debezium.time.Date'}", "\x02", "'1970-01-02'");
+    EXPECT("{'type':'long','connect.name':'io.debezium.time.Date'}", "\x02", "1");
+    EXPECT("{'type':'long','connect.name':'io.debezium.time.MicroDuration'}", "\x02", "1");
+    EXPECT("{'type':'record','name':'V','connect.name':'io.debezium.data.VariableScaleDecimal',"
+           "'fields':[{'name':'scale','type':'int'},{'name':'value','type':'bytes'}]}",
+           "\x04\x04\x04\xce", "'12.30'");
+}
+
 static void malformed_data(void **state)
 {
     (void)state;
@@ -133,7 +162,7 @@ static void expanding_schema(void **state)
 static void unusable_schemas(void **state)
 {
     (void)state;
-    EXPECT("'Absent'", "", "schema: Unknown Avro 'type': Absent");
+    EXPECT("'Absent'", "", "schema: the type Absent is not defined");
     EXPECT("[['int']]", "", "schema: a union directly contains a union");
     EXPECT("{'type':'fixed','name':'F','size':-1}", "", "schema: a fixed has a negative size");
     struct text schema CLEANUP(text_free) = TEXT_EMPTY;
@@ -158,7 +187,8 @@ int main(void)
         cmocka_unit_test(numbers),          cmocka_unit_test(times),
         cmocka_unit_test(structures),       cmocka_unit_test(malformed_data),
         cmocka_unit_test(expanding_schema), cmocka_unit_test(unusable_schemas),
-        cmocka_unit_test(corpus),
+        cmocka_unit_test(corpus),           cmocka_unit_test(schemas_that_java_accepts),
+        cmocka_unit_test(debezium_types),
     };
     return cmocka_run_group_tests_name("avro", tests, NULL, NULL);
 }

@@ -4,6 +4,7 @@
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
+#include "cli/commands/filter.h"
 #include "cli/session.h"
 #include "schemas/messages/message.h"
 
@@ -60,10 +61,58 @@ static void print_replay(const struct admin_reply *r)
     putchar('\n');
 }
 
+struct id_list {
+    struct json_builder *b;
+    struct json_node *ids;
+};
+
+static void add_id(void *opaque, const struct json_value *letter, struct span note)
+{
+    (void)note;
+    struct id_list *list = opaque;
+    json_push(list->b, list->ids, json_new_copy(list->b, json_get(letter, "id")));
+}
+
+// The arguments, or else the IDs that the filters select. NULL: an error was printed.
+static const struct json_value *ids_to_replay(struct invocation *inv, struct admin *a)
+{
+    enum { MAX_LETTERS = 1000000 };
+    struct id_list list = {.b = json_builder_new(a->arena)};
+    list.ids = json_new_array(list.b);
+    for (size_t i = 0; i < invocation_count(inv); i++)
+        json_push(list.b, list.ids, json_new_text(list.b, span_of(invocation_argument(inv, i))));
+    if (invocation_count(inv) > 0)
+        return json_seal(list.b, list.ids);
+    long limit = MAX_LETTERS;
+    const struct json_value *filter = filter_read(inv, a);
+    if (filter == NULL || !invocation_integer(inv, "limit", 1, MAX_LETTERS, &limit))
+        return NULL;
+    a->on_item = add_id;
+    a->opaque = &list;
+    struct admin_reply reply = admin_dlq_list(a, filter, (size_t)limit);
+    a->on_item = NULL;
+    a->opaque = NULL;
+    if (reply.error != NULL) {
+        (void)session_finish(inv, reply, NULL);
+        return NULL;
+    }
+    const struct json_value *ids = json_seal(list.b, list.ids);
+    (void)fprintf(stderr, "replaying %zu of %lld matching dead letters\n", json_count(ids),
+                  field_integer(reply.value, "total"));
+    return ids;
+}
+
 int command_dlq_replay(struct invocation *inv)
 {
     const char *path = invocation_value(inv, "record");
-    if (path != NULL && invocation_count(inv) > 1)
+    const char *search = invocation_value(inv, "search");
+    bool filtered = search != NULL || invocation_value(inv, "since") != NULL ||
+                    invocation_value(inv, "limit") != NULL;
+    if (filtered == (invocation_count(inv) > 0))
+        return say_usage(inv, "give either IDs, or the filters --search, --since and --limit");
+    if (search != NULL && *search == '\0')
+        return say_usage(inv, "--search is empty, which would select every dead letter");
+    if (path != NULL && invocation_count(inv) != 1)
         return say_usage(inv, "--record applies to one dead letter only");
     struct admin a CLEANUP(admin_close) = {0};
     const struct json_value *corrected = NULL;
@@ -71,9 +120,10 @@ int command_dlq_replay(struct invocation *inv)
         !session_begin(inv, CONFIG_NEEDS_POSTGRES | CONFIG_NEEDS_KAFKA, &a) ||
         (path != NULL && !read_record(path, a.arena, &corrected)))
         return EXIT_CANNOT_RUN;
-    int worst = EXIT_HOLDS;
-    for (size_t i = 0; i < invocation_count(inv); i++) {
-        struct span id = span_of(invocation_argument(inv, i));
+    const struct json_value *ids = ids_to_replay(inv, &a);
+    int worst = ids != NULL ? EXIT_HOLDS : EXIT_CANNOT_RUN;
+    for (struct json_iter it = json_iter(ids); json_next(&it);) {
+        struct span id = json_text(it.value);
         struct admin_reply reply = admin_replay(&a, id, corrected);
         if (reply.error != NULL)
             reply.error = arena_printf(a.arena, "%s: %s", id.p, reply.error);

@@ -7,7 +7,7 @@ CREATE OR REPLACE FUNCTION @schema@.other_sources(p_pod text) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN to_jsonb(ARRAY(
-        SELECT DISTINCT p.config - 'settings' - 'group'
+        SELECT DISTINCT p.config - 'settings' - 'group' - 'source_counts'
                || CASE WHEN p.expires_at > now() THEN '{}' ELSE jsonb_build_object('applies', ARRAY[me.config -> 'digest']) END
           FROM @schema@.pod_reports me
           JOIN @schema@.pod_reports p ON p.config -> 'group' = me.config -> 'group' AND p.config -> 'digest' <> me.config -> 'digest'
@@ -29,4 +29,18 @@ BEGIN
                   FROM @schema@.pod_reports p, jsonb_each(p.config -> 'settings') s
                  WHERE p.expires_at > now() GROUP BY s.key, s.value) g
          GROUP BY g.key HAVING count(*) > 1 ORDER BY g.key));
+END $$;
+
+-- source_counts() → [{name, read, selected, numeric_times, waits_for_schema}]
+--
+-- The events that each source has seen since the live pods started. Locks: none.
+CREATE OR REPLACE FUNCTION @schema@.source_counts() RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN to_jsonb(ARRAY(
+        SELECT jsonb_build_object('name', c.name, 'read', sum(c.read), 'selected', sum(c.selected),
+                                  'numeric_times', sum(c.numeric_times), 'waits_for_schema', bool_or(c.waits_for_schema))
+          FROM @schema@.pod_reports p, jsonb_to_recordset(p.config -> 'source_counts')
+               AS c(name text, read bigint, selected bigint, numeric_times bigint, waits_for_schema boolean)
+         WHERE p.expires_at > now() GROUP BY c.name ORDER BY c.name));
 END $$;

@@ -28,16 +28,18 @@ BEGIN
         RAISE EXCEPTION 'sealed_replace: a row is named twice, or not named' USING ERRCODE = '22023';
     END IF;
     CASE p_part
-    WHEN 'input', 'output', 'failure' THEN
+    WHEN 'input', 'output', 'failure', 'kafka_record' THEN
         PERFORM 1 FROM @schema@.run_data d WHERE d.run_id = ANY (p_ids::uuid[]) ORDER BY d.run_id FOR NO KEY UPDATE;
         WITH done AS (
             UPDATE @schema@.run_data d SET
                 input = CASE p_part WHEN 'input' THEN u.value ELSE d.input END,
+                kafka_record = CASE p_part WHEN 'kafka_record' THEN u.value ELSE d.kafka_record END,
                 output = CASE p_part WHEN 'output' THEN u.value ELSE d.output END,
                 failure = CASE p_part WHEN 'failure' THEN u.value ELSE d.failure END
             FROM unnest(p_ids::uuid[], p_marks, p_values) AS u(id, mark, value)
             WHERE d.run_id = u.id
-              AND @schema@.digest_of((CASE p_part WHEN 'input' THEN d.input WHEN 'output' THEN d.output ELSE d.failure END)::text) = u.mark
+              AND @schema@.digest_of((CASE p_part WHEN 'input' THEN d.input WHEN 'output' THEN d.output
+                                                  WHEN 'kafka_record' THEN d.kafka_record ELSE d.failure END)::text) = u.mark
             RETURNING d.run_id::text AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'checkpoint' THEN
@@ -66,18 +68,20 @@ BEGIN
             FROM unnest(p_ids::bigint[], p_marks, p_values) AS u(id, mark, value)
             WHERE e.evidence_id = u.id AND @schema@.digest_of(e.detail::text) = u.mark RETURNING e.evidence_id::text AS id)
         SELECT array_agg(done.id) INTO v_done FROM done;
-    WHEN 'signal', 'start_input' THEN
+    WHEN 'signal', 'start_input', 'start_record' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.signals s
              ON s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
             AND s.signal_id = @schema@.id_part(u.id, 3)
         ORDER BY s.tenant_id, s.task_id, s.signal_id FOR NO KEY UPDATE OF s;
         WITH done AS (
             UPDATE @schema@.signals s SET payload = CASE p_part WHEN 'signal' THEN u.value ELSE s.payload END,
-                                          start_input = CASE p_part WHEN 'signal' THEN s.start_input ELSE u.value END
+                                          start_input = CASE p_part WHEN 'start_input' THEN u.value ELSE s.start_input END,
+                                          start_record = CASE p_part WHEN 'start_record' THEN u.value ELSE s.start_record END
             FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE s.tenant_id = split_part(u.id, '/', 1) AND s.task_id = @schema@.id_part(u.id, 2)
               AND s.signal_id = @schema@.id_part(u.id, 3)
-              AND @schema@.digest_of((CASE p_part WHEN 'signal' THEN s.payload ELSE s.start_input END)::text) = u.mark RETURNING u.id)
+              AND @schema@.digest_of((CASE p_part WHEN 'signal' THEN s.payload WHEN 'start_record' THEN s.start_record
+                                                  ELSE s.start_input END)::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'waiting_payload', 'waiting_record' THEN
         PERFORM 1 FROM unnest(p_ids) AS u(id) JOIN @schema@.requests q

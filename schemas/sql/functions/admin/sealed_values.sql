@@ -18,7 +18,7 @@ SET plan_cache_mode = force_custom_plan
 AS $$
 #variable_conflict use_column
 DECLARE
-    v_run uuid := CASE WHEN p_part IN ('input', 'output', 'failure', 'checkpoint') THEN p_after::uuid END;
+    v_run uuid := CASE WHEN p_part IN ('input', 'output', 'failure', 'checkpoint', 'kafka_record') THEN p_after::uuid END;
 BEGIN
     PERFORM @schema@.read_committed('sealed_values');
     IF p_limit IS NULL OR p_limit NOT BETWEEN 1 AND 1000 THEN
@@ -75,6 +75,10 @@ BEGIN
                             CASE p_part WHEN 'input' THEN d.input WHEN 'output' THEN d.output ELSE d.failure END
             FROM @schema@.run_data d JOIN @schema@.agent_runs r ON r.run_id = d.run_id
             WHERE p_run IS NULL OR d.run_id > p_run ORDER BY d.run_id LIMIT p_limit;
+    WHEN 'kafka_record' THEN
+        RETURN QUERY SELECT d.run_id::text, concat_ws('/', 'task', r.tenant_id, r.task_id, 'record'), d.kafka_record
+            FROM @schema@.run_data d JOIN @schema@.agent_runs r ON r.run_id = d.run_id
+            WHERE d.kafka_record IS NOT NULL AND (p_run IS NULL OR d.run_id > p_run) ORDER BY d.run_id LIMIT p_limit;
     WHEN 'checkpoint' THEN
         RETURN QUERY SELECT r.run_id::text,
                             'run/' || @schema@.checkpoint_origin(r.run_id, r.first_run_id, r.checkpoint) || '/checkpoint',
@@ -91,11 +95,12 @@ BEGIN
         RETURN QUERY SELECT e.evidence_id::text, e.operation_id, e.detail
             FROM @schema@.operation_evidence e WHERE p_after IS NULL OR e.evidence_id > p_after::bigint
             ORDER BY e.evidence_id LIMIT p_limit;
-    WHEN 'signal', 'start_input' THEN
+    WHEN 'signal', 'start_input', 'start_record' THEN
         RETURN QUERY SELECT concat_ws('/', s.tenant_id, @schema@.escape_id(s.task_id), @schema@.escape_id(s.signal_id)),
                             CASE p_part WHEN 'signal' THEN 'signal/' || s.tenant_id || '/' || s.signal_id
+                                        WHEN 'start_record' THEN concat_ws('/', 'task', s.tenant_id, s.task_id, 'record')
                                         ELSE 'run/' || (s.start ->> 'run_id') || '/input' END,
-                            CASE p_part WHEN 'signal' THEN s.payload ELSE s.start_input END
+                            CASE p_part WHEN 'signal' THEN s.payload WHEN 'start_record' THEN s.start_record ELSE s.start_input END
             FROM @schema@.signals s
             WHERE (p_part = 'signal' OR s.start_input IS NOT NULL) AND (p_after IS NULL OR (s.tenant_id, s.task_id, s.signal_id)
                   > (split_part(p_after, '/', 1), @schema@.id_part(p_after, 2), @schema@.id_part(p_after, 3)))
@@ -150,6 +155,8 @@ BEGIN
           UNION ALL SELECT 'result', o.result FROM @schema@.tool_operations o WHERE o.result IS NOT NULL
           UNION ALL SELECT 'evidence', e.detail FROM @schema@.operation_evidence e
           UNION ALL SELECT 'signal', s.payload FROM @schema@.signals s WHERE s.payload IS NOT NULL
+          UNION ALL SELECT 'kafka_record', d.kafka_record FROM @schema@.run_data d WHERE d.kafka_record IS NOT NULL
+          UNION ALL SELECT 'start_record', s.start_record FROM @schema@.signals s WHERE s.start_record IS NOT NULL
           UNION ALL SELECT 'start_input', s.start_input FROM @schema@.signals s WHERE s.start_input IS NOT NULL
           UNION ALL SELECT 'waiting', q.payload FROM @schema@.requests q WHERE q.payload IS NOT NULL
           UNION ALL SELECT 'waiting', q.record FROM @schema@.requests q WHERE q.record IS NOT NULL

@@ -67,7 +67,7 @@ BEGIN
                'diverged_runs', (SELECT count(DISTINCT w.run_id) FROM @schema@.build_waits w),
                'pods', ARRAY(SELECT to_jsonb(x) FROM pods x ORDER BY x.name),
                'handlers', ARRAY(SELECT to_jsonb(x) FROM handlers x ORDER BY x.name),
-               'config_differences', @schema@.config_differences(),
+               'config_differences', @schema@.config_differences(), 'sources', @schema@.source_counts(),
                'tools', ARRAY(SELECT to_jsonb(x) FROM tools x ORDER BY x.name))
       FROM @schema@.gate_reason() g (reason);
 END $$;

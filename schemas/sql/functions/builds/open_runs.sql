@@ -66,13 +66,13 @@ BEGIN
              ORDER BY i.run_id LIMIT 20000) p;
 END $$;
 
--- admin_histories(p_query) → first_run_id, input, context               interface; worker, operator
+-- admin_histories(p_query) → first_run_id, input, kafka_record, context               interface; worker, operator
 --
 -- One row for each of the first IDs in the array p_query, until 8 MB are returned; each from one snapshot. context is a step
 -- context without its input, or NULL if the run has ended. With {failed: [IDs]} instead of the array, it is the context
 -- that a retry of each failed run would start with. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_histories(p_query jsonb)
-RETURNS TABLE (first_run_id uuid, input jsonb, context jsonb)
+RETURNS TABLE (first_run_id uuid, input jsonb, context jsonb, kafka_record jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
 SET lock_timeout = '2s'
@@ -86,7 +86,7 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('admin_histories');
     FOR v_run IN SELECT jsonb_array_elements_text(coalesce(p_query -> 'failed', p_query)) LOOP
-        SELECT r.first_run_id, d.input, CASE WHEN r.status = 'failed' THEN @schema@.retry_context(r) ELSE jsonb_build_object(
+        SELECT r.first_run_id, d.input, d.kafka_record, CASE WHEN r.status = 'failed' THEN @schema@.retry_context(r) ELSE jsonb_build_object(
                    'tenant_id', r.tenant_id, 'task_id', r.task_id, 'handler', r.handler, 'run_id', r.run_id,
                    'first_run_id', r.first_run_id, 'revision', r.revision, 'failures', r.failures, 'now', now(), 'signals', jsonb '[]',
                    'operations', (SELECT coalesce(jsonb_agg(@schema@.operation_context(o) ORDER BY o.created_at, o.step_id, o.effect_version), '[]')

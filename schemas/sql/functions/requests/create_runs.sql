@@ -18,7 +18,7 @@ CREATE OR REPLACE FUNCTION @schema@.create_runs(p_t timestamptz, p_run_ids uuid[
     p_not_before timestamptz[], p_first uuid[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[], p_labels jsonb[],
     p_traceparents text[], p_tracestates text[], p_details jsonb[], p_items integer[] DEFAULT NULL,
     p_new_tasks boolean DEFAULT false, p_attempts integer[] DEFAULT NULL, p_owner text DEFAULT NULL,
-    p_until timestamptz DEFAULT NULL) RETURNS void
+    p_until timestamptz DEFAULT NULL, p_kafka_records jsonb[] DEFAULT NULL) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_items  integer[] := coalesce(p_items, @schema@.ordinals(cardinality(p_run_ids)));
@@ -38,8 +38,9 @@ BEGIN
            p_details[n] IS NULL, CASE WHEN leased THEN 'running' ELSE 'pending' END, leased::integer, coalesce(p_attempts[n], 0),
            CASE WHEN leased THEN 1 END, CASE WHEN leased THEN p_t END, CASE WHEN leased THEN p_owner END
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
-    INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate)
-    SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n] FROM unnest(v_items) n;
+    INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record)
+    SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n]
+    FROM unnest(v_items) n;
     INSERT INTO @schema@.worker_leases (run_id, owner, epoch, expires_at, updated_at)
     SELECT p_run_ids[n], CASE WHEN leased THEN p_owner END, leased::integer, CASE WHEN leased THEN p_until ELSE 'epoch' END, p_t
     FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;

@@ -123,6 +123,7 @@ BEGIN
                array_agg(NULL::timestamptz) AS not_before, array_agg(r.first_run_id ORDER BY k.ord) AS firsts,
                array_agg(r.run_id ORDER BY k.ord) AS prevs, array_agg(coalesce(p_fresh[k.n], false) ORDER BY k.ord) AS fresh,
                array_agg(d.input ORDER BY k.ord) AS inputs, array_agg(d.labels ORDER BY k.ord) AS labels,
+               array_agg(d.kafka_record ORDER BY k.ord) AS kafka_records,
                array_agg(coalesce(p_traceparent[k.n], d.traceparent) ORDER BY k.ord) AS traceparents,
                array_agg(CASE WHEN p_traceparent[k.n] IS NULL THEN d.tracestate ELSE p_tracestate[k.n] END
                          ORDER BY k.ord) AS tracestates,
@@ -132,7 +133,8 @@ BEGIN
         JOIN @schema@.agent_runs r ON r.run_id = v_prev[k.n]
         JOIN @schema@.run_data d ON d.run_id = r.run_id;
         PERFORM @schema@.create_runs(t, h.run_ids, h.tenants, h.tasks, h.handlers, h.priorities, h.attempts, h.deadlines,
-            h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details);
+            h.not_before, h.firsts, h.prevs, h.fresh, h.inputs, h.labels, h.traceparents, h.tracestates, h.details,
+            p_kafka_records => h.kafka_records);
         PERFORM @schema@.queue_by_key(array_agg(u.run_id), array_agg(k.key), array_agg(k.max_running))
         FROM unnest(h.run_ids, h.prevs) AS u(run_id, prev) LEFT JOIN @schema@.keyed_runs k ON k.run_id = u.prev;
         PERFORM @schema@.resume_runs(t, array_agg(p_new_run_id[k.n]), array_agg((v_detail[k.n] ->> 'resumed_from')::uuid))

@@ -14,6 +14,7 @@
 --   p_owner, p_ttl_ms, p_attempt   workers only: lease a new task's run as it is created, in epoch 1 and revision 1. p_attempt is
 --                      1 for a free slot, 0 to prefetch, NULL for no lease. A run that has to wait, or would overtake a
 --                      ready run of its handler, is queued as usual. p_owner is new for each batch and the same for a repeat.
+--   p_kafka_record     the position, key and headers of a source's record, for the handler
 --   p_task_wait_ms     if 1 to 5000, replaces the 5 s wait for a task that another transaction holds, such as an open enqueue()
 --
 -- attempt, input: set if p_owner holds the run. A repeated call reports the leases that are still valid and extends none.
@@ -40,7 +41,7 @@ CREATE OR REPLACE FUNCTION @iface@.submit(
     p_allow_unsettled boolean[], p_labels jsonb[], p_traceparent text[], p_tracestate text[], p_reason text[] DEFAULT NULL,
     p_dedup boolean[] DEFAULT NULL, p_concurrency_key text[] DEFAULT NULL, p_concurrency_limit integer[] DEFAULT NULL,
     p_owner text DEFAULT NULL, p_ttl_ms bigint DEFAULT NULL, p_attempt integer[] DEFAULT NULL,
-    p_task_wait_ms bigint DEFAULT NULL)
+    p_task_wait_ms bigint DEFAULT NULL, p_kafka_record jsonb[] DEFAULT NULL)
 RETURNS TABLE (item integer, outcome text, first_outcome text, run_id uuid, due boolean, epoch bigint, detail jsonb,
     attempt integer, input jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -179,7 +180,7 @@ BEGIN
     IF v_plain THEN
         PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
             NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, NULL, NULL, true, v_attempt, p_owner,
-            t + p_ttl_ms * interval '1 millisecond');
+            t + p_ttl_ms * interval '1 millisecond', p_kafka_record);
         PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, p_run_id,
                                        array_fill('created'::text, ARRAY[v_n]), NULL, p_by);
         RETURN QUERY
@@ -264,7 +265,7 @@ BEGIN
                            FROM generate_series(1, v_n) AS g(n));
         PERFORM @schema@.create_runs(t, p_run_id, p_tenant, p_task, p_handler, p_priority, p_max_attempts, p_deadline, p_not_before,
             NULL, NULL, NULL, p_input, p_labels, p_traceparent, p_tracestate, v_detail, v_new, false, v_attempt, p_owner,
-            t + p_ttl_ms * interval '1 millisecond');
+            t + p_ttl_ms * interval '1 millisecond', p_kafka_record);
     END IF;
     PERFORM @schema@.keep_requests(t, 'submit',
         array_agg(p_tenant[g.n] ORDER BY g.n),

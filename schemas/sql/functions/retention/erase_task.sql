@@ -27,7 +27,7 @@ BEGIN
     UPDATE @schema@.run_data d
        SET input = v_mark, output = CASE WHEN d.output IS NOT NULL THEN v_mark END,
            failure = CASE WHEN d.failure IS NOT NULL THEN v_mark || '{"reason": "erased"}' END,
-           labels = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
+           labels = NULL, kafka_record = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
      WHERE d.run_id = ANY (p_runs);
     DELETE FROM @schema@.run_journal j WHERE j.run_id = ANY (p_runs);
     WITH erased AS (
@@ -105,7 +105,7 @@ BEGIN
     UPDATE @schema@.tool_operations o SET request_body = '{"$erased": true}' WHERE o.operation_id = ANY (v_spawns);
     -- A later submission must not receive a signal whose payload is gone.
     UPDATE @schema@.signals s
-       SET payload = NULL, start = NULL, start_input = NULL, consumed_at = coalesce(s.consumed_at, clock_timestamp()),
+       SET payload = NULL, start = NULL, start_input = NULL, start_record = NULL, consumed_at = coalesce(s.consumed_at, clock_timestamp()),
            set_aside = CASE WHEN s.consumed_by IS NULL OR s.set_aside IS NOT NULL THEN 'erased' END,
            consumed_by = coalesce(s.consumed_by, (SELECT k.active_run_id FROM @schema@.agent_tasks k
                                                    WHERE k.tenant_id = v_tenant AND k.task_id = s.task_id))

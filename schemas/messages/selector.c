@@ -1,0 +1,67 @@
+/* Finds the part of an event that a selector names. */
+#include "schemas/messages/selector.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#include "schemas/messages/message_int.h"
+#include "schemas/protect/seal.h"
+
+/* Big-endian, as Java's LongSerializer and IntegerSerializer write it. */
+static struct span binary_key(const struct json_value *record, size_t size, struct arena *arena)
+{
+    struct span bytes;
+    if (!from_base64(json_text(json_get(record, "key_base64")), arena, &bytes) || bytes.n != size)
+        return SPAN_NULL;
+    int64_t n = (unsigned char)bytes.p[0] >= 0x80 ? -1 : 0;
+    for (size_t i = 0; i < size; i++)
+        n = n * 256 + (unsigned char)bytes.p[i];
+    return span_of(arena_printf(arena, "%lld", (long long)n));
+}
+
+static struct span header(const struct json_value *record, const char *name)
+{
+    struct span found = SPAN_NULL;
+    if (strncmp(name, "ce_", 3) == 0)
+        found = json_text(json_get(json_get(record, "cloud_event"), name + 3));
+    if (!span_is_null(found))
+        return found;
+    for (struct json_iter it = json_iter(json_get(record, "headers")); json_next(&it);)
+        if (strcasecmp(json_text(json_get(it.value, "name")).p, name) == 0)
+            found = json_text(json_get(it.value, "value"));
+    return found;
+}
+
+static int64_t number(const struct json_value *record, const char *name, struct arena *arena)
+{
+    return strtoll(json_write(json_get(record, name), arena).p, NULL, 10);
+}
+
+struct span selector_text(const char *selector, const struct json_value *value,
+                          const struct json_value *kafka_record, struct arena *arena)
+{
+    if (selector[0] == '/')
+        return scalar_text(json_pointer(value, span_of(selector), NULL), arena);
+    if (!json_is(kafka_record, JSON_OBJECT))
+        return SPAN_NULL;
+    const struct json_value *key = json_get(kafka_record, "key");
+    if (strcmp(selector, "key") == 0 && (json_is(key, JSON_OBJECT) || json_is(key, JSON_ARRAY)))
+        return json_write(key, arena);
+    if (strncmp(selector, "key:/", 5) == 0)
+        return scalar_text(json_pointer(key, span_of(selector + 4), NULL), arena);
+    if (strncmp(selector, "key:", 4) == 0)
+        return binary_key(kafka_record, strcmp(selector, "key:long") == 0 ? 8 : 4, arena);
+    if (strncmp(selector, "header:", 7) == 0)
+        return header(kafka_record, selector + 7);
+    if (strcmp(selector, "position") == 0) {
+        const struct raw_record position = {
+            .topic = json_text(json_get(kafka_record, "topic")),
+            .partition = (int32_t)number(kafka_record, "partition", arena),
+            .offset = number(kafka_record, "offset", arena),
+            .timestamp_ms = number(kafka_record, "timestamp_ms", arena)};
+        return message_position_id(&position, arena);
+    }
+    return scalar_text(
+        json_get(kafka_record, strcmp(selector, "timestamp") == 0 ? "timestamp_ms" : selector),
+        arena);
+}

@@ -1,0 +1,13 @@
+/* Evaluates selectors (docs/reference/sources.md). Threads: any. */
+#ifndef HOLDFAST_SCHEMAS_MESSAGES_SELECTOR_H
+#define HOLDFAST_SCHEMAS_MESSAGES_SELECTOR_H
+
+#include "schemas/codec/json.h"
+
+/* The text that a selector finds in a value or in its record (kafka_record.h), either of which may
+ * be NULL. config_is_selector() must accept the selector. The result is borrowed from these or
+ * lives in the arena. The null span: there is no string, number or boolean. */
+struct span selector_text(const char *selector, const struct json_value *value,
+                          const struct json_value *kafka_record, struct arena *arena);
+
+#endif
