@@ -42,8 +42,9 @@ void admin_report_failed_start(struct admin *a, struct span worker_errors);
 // A short digest of what a dry run selected, to detect a change before the action. In the arena.
 struct span admin_preview_code(struct span selection, struct arena *arena);
 
-// Pauses or resumes a handler or a tool on all pods.
-struct admin_reply admin_pause(struct admin *a, struct admin_actor who, bool is_tool,
+enum pausable { PAUSE_HANDLER, PAUSE_TOOL, PAUSE_TENANT };
+// Pauses or resumes it on all pods.
+struct admin_reply admin_pause(struct admin *a, struct admin_actor who, enum pausable kind,
                                struct span name, bool paused);
 
 // Replays signals of a task, or sets waiting ones aside. `request` has task_id, and optionally

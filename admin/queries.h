@@ -14,6 +14,8 @@ struct admin_reply admin_signals(struct admin *a, const struct json_value *query
 struct admin_reply admin_events(struct admin *a, const struct json_value *query);
 struct admin_reply admin_dead_letters(struct admin *a, const struct json_value *query);
 
+// Waiting runs and calls by tenant and key, largest first: {"items"}.
+struct admin_reply admin_queues(struct admin *a, const struct json_value *query);
 // Groups the newest `limit` failed runs that match: {"items", "groups", "runs", "complete"}.
 struct admin_reply admin_failure_groups(struct admin *a, const struct json_value *query);
 // Replaces ages such as "15m" in a filter by times, so that all pages use the same bounds.

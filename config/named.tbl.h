@@ -108,6 +108,10 @@ NAMED(tool, max_in_flight, INT, "100", 1, 100000, "", 0, "Maximum number of conc
 NAMED(tool, max_in_flight_total, INT, "0", 0, 1000000, "", OVERALL, "Maximum number of concurrent calls across all pods. 0: no limit")
 NAMED(tool, rate_per_s, INT, "0", 0, 1000000, "/s", OVERALL, "Requests per second over all pods. 0: no limit")
 NAMED(tool, rate_burst, INT, "0", 0, 1000000, "", OVERALL, "Burst size of the rate limit. 0: equal to rate_per_s")
+NAMED(tool, key_by, TEXT, "", 0, 0, "", OVERALL, "JSON pointer to the [key of a request](tools.md#limits-by-key). A 429 then holds only the calls of its key")
+NAMED(tool, key_rate_limit, INT, "0", 0, 1000000, "", OVERALL, "Requests of one key per key_rate_period_ms over all pods; without key_by, of one tenant. 0: no limit")
+NAMED(tool, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", OVERALL, "Period of key_rate_limit")
+NAMED(tool, key_rate_burst, INT, "0", 0, 1000000, "", OVERALL, "Requests of one key at once after an idle time. 0: one second's worth, at least 1")
 NAMED(tool, approval, CHOICE, "none", 0, 0, "none|required", DECLARED,
       "required: each call waits until an operator approves its request. Removing the setting does not end this; holdfast approval lift does")
 NAMED(tool, approval_timeout_ms, INT, "0", 0, 31536000000, "ms", DECLARED, "A call that is not approved within this time fails. 0: no limit")

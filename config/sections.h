@@ -318,6 +318,8 @@ struct config_tool {
     struct config_statuses not_acted_exits;
     int64_t max_in_flight;
     int64_t max_in_flight_total;
+    const char *key_by;
+    int64_t key_rate_limit, key_rate_period_ms, key_rate_burst;
     int64_t rate_per_s;
     int64_t rate_burst;
     enum config_approval approval;

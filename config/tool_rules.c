@@ -322,6 +322,10 @@ static void check_times(const struct tool_check *c)
               t->retention_ms, claim_ttl_ms);
     if (t->rate_burst != 0 && t->rate_per_s == 0)
         wrong(c, "rate_burst", "rate_burst requires rate_per_s");
+    if (!is_pointer(t->key_by) || strlen(t->key_by) > 500)
+        wrong(c, "key_by", "key_by must be a JSON pointer of at most 500 bytes, like /account_id");
+    if (t->key_rate_limit == 0 && (t->key_rate_burst != 0 || t->key_rate_period_ms != 1000))
+        wrong(c, "key_rate_limit", "key_rate_burst and key_rate_period_ms require key_rate_limit");
     if (t->approval_timeout_ms != 0 && t->approval != APPROVAL_REQUIRED)
         wrong(c, "approval_timeout_ms", "approval_timeout_ms requires approval = required");
 }

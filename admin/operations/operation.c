@@ -8,6 +8,7 @@
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
 #include "schemas/protect/tool_key.h"
+#include "schemas/messages/rate_key.h"
 
 // to_show: what people may see of it.
 static const struct json_value *load_story(struct admin *a, struct span operation, bool to_show,
@@ -358,7 +359,7 @@ struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, str
                                    .tool = asked.tool,
                                    .digest = digest_canonical(body, a->arena),
                                    .capability = asked.capability,
-                                   .declaration = asked.declaration,
+                                   .declaration = {rate_key_declare(asked.declaration.text, body, a->arena)},
                                    .by = asked.who};
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     item.body.text =

@@ -261,13 +261,19 @@ static struct admin_reply replay(struct api_call *c)
 
 static struct admin_reply control_handler(struct api_call *c)
 {
-    return admin_pause(c->admin, c->who, false, value_text(c->params, "name"),
+    return admin_pause(c->admin, c->who, PAUSE_HANDLER, value_text(c->params, "name"),
                        operation_starts_with(c, "pause"));
 }
 
 static struct admin_reply control_tool(struct api_call *c)
 {
-    return admin_pause(c->admin, c->who, true, value_text(c->params, "name"),
+    return admin_pause(c->admin, c->who, PAUSE_TOOL, value_text(c->params, "name"),
+                       operation_starts_with(c, "pause"));
+}
+
+static struct admin_reply control_tenant(struct api_call *c)
+{
+    return admin_pause(c->admin, c->who, PAUSE_TENANT, value_text(c->params, "name"),
                        operation_starts_with(c, "pause"));
 }
 
@@ -377,6 +383,9 @@ static const struct route {
     {"resumeHandler", .run = control_handler},
     {"pauseTool", .run = control_tool},
     {"resumeTool", .run = control_tool},
+    {"pauseTenant", .run = control_tenant},
+    {"resumeTenant", .run = control_tenant},
+    {"listQueues", .query = admin_queues},
     {"pauseSchedule", .run = control_schedule},
     {"resumeSchedule", .run = control_schedule},
     {"deleteSchedule", .run = control_schedule},

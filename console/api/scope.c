@@ -28,6 +28,7 @@ static const struct {
     {"listSignals", SCOPE_LIST},
     {"listUnclaimedEvents", SCOPE_LIST},
     {"listApprovals", SCOPE_LIST},
+    {"listQueues", SCOPE_LIST},
     {"listSchedules", SCOPE_LIST},
     {"bulkCancel", SCOPE_FILTER},
     {"bulkRetry", SCOPE_FILTER},

@@ -113,6 +113,7 @@ export const action = (label, dialog, attributes) =>
 const PAUSE_EFFECTS = {
   handler: "While a handler is paused, its steps in progress finish and no pod starts new ones.",
   tool: "While a tool is paused, its calls in progress finish and new ones wait.",
+  tenant: "While a tenant is paused, its steps and calls in progress finish. All of its other work waits, in every queue.",
   schedule: "While a schedule is paused, it creates no tasks.",
 };
 

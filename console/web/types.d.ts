@@ -22,6 +22,12 @@ type TaskReference = { tenant_id: string; task_id: string; run_id?: string };
 type Result = { outcome: string; run_id?: string; task_id?: string; warning?: string };
 type BulkResult = Page<TaskReference> & { matched: number; applied: number; refused: number };
 
+interface Queue extends TaskReference, Record<"kind" | "name" | "waits_for" | "since", string> {
+  key: string | null;
+  waiting: number;
+  tenant_paused: boolean;
+}
+
 interface Status {
   config_differences?: { setting: string; groups: string[][] }[];
   now: string;
@@ -32,6 +38,7 @@ interface Status {
   unpublished_events: number;
   builds: { build: string; pods: string[]; needed_by: number | null; needed_by_at_most: number | null; last_ran: number | null }[];
   diverged_runs: number;
+  paused_tenants: Pausable[];
   lag: number | null;
   pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
   handlers: (Pausable & { ready: number; running: number; oldest_seconds: number; pods: number; down: boolean })[];

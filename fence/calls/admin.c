@@ -65,6 +65,8 @@ static const struct db_param handler_params[] = {PAUSE("handler")}, tool_params[
 static const struct db_column pause_columns[] = {DB_COLUMN(struct pause_row, outcome)};
 const struct db_call pause_handler = DB_CALL("handler_pause", handler_params, pause_columns, 0);
 const struct db_call pause_tool = DB_CALL("tool_pause", tool_params, pause_columns, 0);
+static const struct db_param tenant_params[] = {PAUSE("tenant")};
+const struct db_call pause_tenant = DB_CALL("tenant_pause", tenant_params, pause_columns, 0);
 
 static const struct db_column writers_columns[] = {
     DB_COLUMN(struct direct_writers_row, administrators),

@@ -69,7 +69,7 @@ struct pause_in {
 struct pause_row {
     enum outcome outcome;
 };
-extern const struct db_call pause_handler, pause_tool;
+extern const struct db_call pause_handler, pause_tool, pause_tenant;
 
 // Comma-separated names of the roles that can write to the tables; null if there are none.
 struct direct_writers_row {

@@ -345,6 +345,9 @@ struct ledger_hold {
 };
 MUST_CHECK enum outcome ledger_hold_tool(struct fence *lane, const struct ledger_hold *hold,
                                          struct arena *arena);
+// Holds only the calls with this call's key, for `ms` milliseconds (tool_keys.sql).
+MUST_CHECK enum outcome ledger_hold_key(struct fence *lane, struct span operation_id, int64_t ms,
+                                        struct arena *arena);
 // Whether the call has only been rate-limited for that many milliseconds. False on any error.
 bool ledger_rate_limited_since(struct fence *lane, struct span operation_id, int64_t ms,
                                struct arena *arena);

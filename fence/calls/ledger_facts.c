@@ -164,6 +164,19 @@ bool ledger_rate_limited_since(struct fence *lane, struct span operation_id, int
            n == 1 && rows->limited;
 }
 
+static const struct db_param key_hold_params[] = {DB_SCALAR(struct limited_in, operation_id),
+                                                  DB_SCALAR_AS("hold_ms", struct limited_in, ms)};
+static const struct db_call tool_key_hold = DB_CALL("tool_key_hold", key_hold_params, hold_columns, 0);
+
+enum outcome ledger_hold_key(struct fence *lane, struct span operation_id, int64_t ms,
+                             struct arena *arena)
+{
+    const struct limited_in in = {operation_id, ms};
+    struct held *rows = NULL;
+    size_t n = 0;
+    return fence_call(lane, &tool_key_hold, &in, NULL, arena, &rows, &n);
+}
+
 const struct db_call *const ledger_fact_calls[] = {&claim_queries, &record_query, &converge,
-                                                   &tool_hold, &rate_limited_since};
+                                                   &tool_hold, &rate_limited_since, &tool_key_hold};
 const size_t ledger_fact_call_n = COUNT_OF(ledger_fact_calls);

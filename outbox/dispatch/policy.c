@@ -1,4 +1,4 @@
-// Retry rules common to all adapters: attempt limits, oversized responses, and holding a whole tool
+// Retry rules common to all adapters: attempt limits, oversized responses, and holding a tool or key
 // after a 401 or 429. They read the attempt's evidence, so an adapter needs no code for them.
 #include "outbox/dispatch/dispatch_int.h"
 
@@ -89,6 +89,20 @@ static void hold_tool(struct dispatch *d, struct fence *lane, bool unauthorized)
               LOG_INT("hold_ms", hold.hold_ms), LOG_OUTCOME(outcome));
 }
 
+static bool has_keys(const struct dispatch *d)
+{
+    return d->tool->config->key_by[0] != '\0' || d->tool->config->key_rate_limit > 0;
+}
+
+static void hold_key(struct dispatch *d, struct fence *lane)
+{
+    int64_t ms = d->retry_after_ms > 0 ? d->retry_after_ms : d->retry_ms;
+    ms = ms < MAX_HOLD_MS ? ms : MAX_HOLD_MS;
+    enum outcome outcome = ledger_hold_key(lane, d->claim.operation_id, ms, d->arena);
+    log_event(LOG_INFO, "dispatch.key_held", LOG_SPAN("operation_id", d->claim.operation_id),
+              LOG_INT("hold_ms", ms), LOG_OUTCOME(outcome));
+}
+
 // Some services answer 429 to a request that they will never accept, such as an oversized one.
 // Such a call soon backs off alone; under a real limit, newer calls keep holding the tool.
 static void after_rate_limit(struct dispatch *d, const struct attempt *a, struct fence *lane)
@@ -96,7 +110,9 @@ static void after_rate_limit(struct dispatch *d, const struct attempt *a, struct
     int32_t rejected = d->claim.attempts_not_sent + 1;
     int64_t limit = d->declared->rate_limit_attempts;
     int64_t timeout_ms = d->declared->rate_limit_timeout_ms;
-    if (rejected <= HOLDS_PER_CALL)
+    if (rejected <= HOLDS_PER_CALL && has_keys(d))
+        hold_key(d, lane);
+    else if (rejected <= HOLDS_PER_CALL)
         hold_tool(d, lane, false);
     else
         explain(d, a,
@@ -121,6 +137,8 @@ static void after_not_sent(struct dispatch *d, const struct attempt *a, struct f
         hold_tool(d, lane, true);
     else if (a->status == 429 || (a->status == 403 && d->retry_after_ms > 0))
         after_rate_limit(d, a, lane);
+    else if (d->retry_after_ms > 0 && has_keys(d) && d->claim.attempts_not_sent < HOLDS_PER_CALL)
+        hold_key(d, lane); // a function reports a 429 in this way
 }
 
 static void after_oversized(struct dispatch *d, const struct attempt *a)

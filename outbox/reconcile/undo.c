@@ -13,6 +13,7 @@
 #include "schemas/codec/canon.h"
 #include "schemas/messages/undo.h"
 #include "schemas/protect/tool_key.h"
+#include "schemas/messages/rate_key.h"
 
 enum { UNDO_MAX = 200, LOOK_MS = 1000, EAGER_LOOK_MS = 100, EAGER_MS = 3000 };
 
@@ -103,7 +104,7 @@ static bool make(struct undoing *u, const struct ledger_undo *due, struct ledger
     ret->body.text = body;
     ret->digest = digest_canonical(body, arena);
     ret->capability = config_capability_word(by->config->capability);
-    ret->declaration.text = tool_declaration(by->config, arena);
+    ret->declaration.text = rate_key_declare(tool_declaration(by->config, arena), body, arena);
     return true;
 }
 

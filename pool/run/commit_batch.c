@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "pool/run/commit_int.h"
 #include "schemas/codec/canon.h"
+#include "schemas/messages/rate_key.h"
 
 /* ---- identity of a write ---- */
 
@@ -203,6 +204,8 @@ void commit_build(struct commit_request *const *requests, size_t n, struct arena
         for (size_t k = 0; k < d->intent_n; k++, intents++) {
             *intents = d->intents[k];
             intents->item = item;
+            intents->declaration.text =
+                rate_key_declare(intents->declaration.text, intents->body.text, arena);
         }
         for (size_t k = 0; k < d->event_n; k++, events++) {
             *events = d->events[k];

@@ -77,8 +77,7 @@ CLAIMS = (
            without("tool_allowance", "CASE WHEN m.rate_per_s IS NOT NULL THEN floor(@schema@.bucket(m, t))::integer END", "NULL::integer"),
            sql(LIMITS + "rate")),
     Mutant("choose_terminal", "run status at claim", "the operation of an ended run is chosen",
-           without("claim_choose", "         WHERE o.status = 'prepared' AND o.tool_name = p_tool\n           AND (r.status IN ('pending', 'running') OR o.detached)\n",
-                   "         WHERE o.status = 'prepared' AND o.tool_name = p_tool\n")
+           without("call_turns", "AND (r.status IN ('pending', 'running') OR o.detached)")
            + without("claim_dispatches", "                       WHEN r.status NOT IN ('pending', 'running') AND NOT o.detached\n"
                                          "                           THEN 'terminal'\n"), ledger("claim_operations")),
 )

@@ -123,6 +123,11 @@ static void print_status(const struct admin_reply *reply)
     if (field_integer(s, "pending_approvals") > 0)
         printf("Pending approvals   %lld; see holdfast approval list\n",
                field_integer(s, "pending_approvals"));
+    for (struct json_iter t = json_iter(json_get(s, "paused_tenants")); json_next(&t);) {
+        printf("Tenant              %s", field_text(t.value, "name"));
+        print_pause(t.value);
+        putchar('\n');
+    }
     print_workers_down(json_get(s, "workers_down"));
     print_pods(json_get(s, "pods"));
     print_builds(s);

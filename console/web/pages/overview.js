@@ -104,6 +104,12 @@ function handlersAndTools(status) {
 }
 
 /** @param {Status} status */
+function pausedTenants({ paused_tenants }) {
+  const rows = table(paused_tenants, { Tenant: ({ name }) => name, State: pausedState, Actions: ({ name }) => pauseAction("tenant", name, true) });
+  return rows && card("Paused tenants", rows);
+}
+
+/** @param {Status} status */
 function buildsCard({ builds, diverged_runs }) {
   const rows = table(builds, {
     Build: ({ build }) => code(build),
@@ -144,6 +150,7 @@ export async function overviewPage(route) {
       h("div.stats", {}, stats),
       h("div.columns", {}, charts({ ...activity, from, to })),
       card("Pods", pods, small("Busy slots by handler")),
+      pausedTenants(status),
       buildsCard(status),
       handlersAndTools(status),
     ],

@@ -27,6 +27,7 @@ var accepted = map[string][]string{
 	"tool": strings.Fields(`capability max_attempts replays_errors lookup query approval approval_timeout_ms on_cancel
 		compensate_tool compensate_request max_response_bytes
 		timeout_ms retention_ms escalate_after_ms max_in_flight max_in_flight_total rate_per_s rate_burst scope
+		key_by key_rate_limit key_rate_period_ms key_rate_burst
 		key_scope key_length key_secret_env key_secret_file remote_id result_schema mask
 		absent_is_final_after_ms remote_cancel_tool remote_cancel_request query_url query_found query_absent
 		allow_private state state_succeeded state_failed tag owner owner_is spec spec_is`),

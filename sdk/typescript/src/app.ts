@@ -86,6 +86,11 @@ export interface ToolOptions<In> {
   maxResponseBytes?: number;
   ratePerS?: number;
   rateBurst?: number;
+  /** A JSON pointer to the key of a request, for `keyRateLimit`. */
+  keyBy?: string;
+  keyRateLimit?: number;
+  keyRatePeriodMs?: number;
+  keyRateBurst?: number;
   escalateAfterMs?: number;
   /**
    * Lets the call be sent again if `lookup` still returns null this long after the last attempt could have arrived.

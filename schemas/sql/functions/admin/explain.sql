@@ -12,6 +12,14 @@ LANGUAGE sql VOLATILE AS $$
       FROM @schema@.gate_reason() g (reason) WHERE g.reason <> 'not_primary'
 $$;
 
+-- NULL unless the tenant is paused.
+CREATE OR REPLACE FUNCTION @schema@.explain_tenant(p_tenant text) RETURNS jsonb
+LANGUAGE sql STABLE AS $$
+    SELECT @schema@.wait_reason('paused', concat('Tenant ', p_tenant, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
+                                'Resume it with holdfast tenant resume ' || p_tenant)
+      FROM @schema@.tenant_pauses p WHERE p.tenant_id = p_tenant AND p.paused
+$$;
+
 CREATE OR REPLACE FUNCTION @schema@.explain_queue(p_handler text) RETURNS jsonb
 LANGUAGE sql VOLATILE AS $$
     SELECT CASE
@@ -41,6 +49,9 @@ BEGIN
               x.status = 'dispatching', x.operation_id LIMIT 1;
     IF NOT FOUND THEN
         RETURN NULL;
+    ELSIF o.attempts = o.attempts_not_sent AND @schema@.is_throttled(o) THEN
+        RETURN @schema@.wait_reason('rate', format('Step %s is waiting for the rate limit of its key at tool %s.', o.step_id, o.tool_name),
+            'holdfast queues lists the keys with the most waiting calls.');
     ELSIF o.priority IS NULL AND o.approval IS NULL AND o.status = 'prepared' THEN
         RETURN @schema@.wait_reason('paused', format('Step %s has not started, because the handler is paused.', o.step_id),
             'Resume it with holdfast handler resume ' || (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = o.run_id));
@@ -59,7 +70,7 @@ BEGIN
             || format('Read holdfast op show %s, check the remote system, then use holdfast op resolve.', o.operation_id));
     END IF;
     SELECT * INTO p FROM @iface@.tool_pauses() x WHERE x.tool_name = o.tool_name;
-    RETURN coalesce(@schema@.explain_gate(), @schema@.explain_approval(o), CASE
+    RETURN coalesce(@schema@.explain_gate(), @schema@.explain_approval(o), @schema@.explain_tenant(split_part(o.operation_id, '/', 1)), CASE
         WHEN p.paused THEN @schema@.wait_reason('tool_paused',
             concat('Tool ', o.tool_name, ' is paused', ' by ' || p.paused_by, ': ' || p.pause_reason, '.'),
             'Resume it with holdfast tool resume ' || o.tool_name)
@@ -97,7 +108,7 @@ BEGIN
                                      WHEN 'concurrency_key' THEN 'Wait for the earlier runs with this key, or cancel them.'
                                      ELSE 'Wait, or raise the limit in the handler''s configuration.' END);
     ELSIF r.condition = 'ready' THEN
-        RETURN coalesce(@schema@.explain_gate(), @schema@.explain_queue(r.handler));
+        RETURN coalesce(@schema@.explain_gate(), @schema@.explain_tenant(r.tenant_id), @schema@.explain_queue(r.handler));
     ELSIF r.condition = 'lease ran out' THEN
         RETURN coalesce(@schema@.explain_gate(), @schema@.wait_reason('lease_expired',
             format('The lease of pod %s has expired.', @schema@.pod_of(r.owner)),

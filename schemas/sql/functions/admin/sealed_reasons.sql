@@ -17,7 +17,8 @@ LANGUAGE sql IMMUTABLE AS $$
            (10, 'tool_pauses', '{tool_name}', 'pause_reason', NULL, 'true'),
            (11, 'gate_log', '{log_id}', 'reason', NULL, 'true'),
            (12, 'control', '{the_one}', 'gate_reason', NULL, 'true'),
-           (13, 'rollbacks', '{run_id}', 'reason', NULL, 'requested_by IS NOT NULL')
+           (13, 'rollbacks', '{run_id}', 'reason', NULL, 'requested_by IS NOT NULL'),
+           (14, 'tenant_pauses', '{tenant_id}', 'pause_reason', NULL, 'true')
 $$;
 
 -- reason_expression: SQL for a row's reason as jsonb, or NULL.

@@ -99,5 +99,6 @@ BEGIN
         ON CONFLICT (tool_name) DO UPDATE
        SET max_in_flight = excluded.max_in_flight, rate_per_s = excluded.rate_per_s, burst = excluded.burst,
            tokens = least(coalesce(@schema@.bucket(m, t), m.tokens), excluded.burst), tokens_at = t;
+    PERFORM @schema@.keep_key_limits(t, i.name, coalesce(i.declaration, '{}')) FROM unnest(p_names, p_declarations) AS i(name, declaration);
 END
 $$;

@@ -26,6 +26,7 @@ BEGIN
                                    ORDER BY o.priority DESC LIMIT 1) q);
         END IF;
         waiting := waiting IS TRUE
+                OR EXISTS (SELECT FROM @schema@.throttled_calls)
                 OR EXISTS (SELECT FROM @schema@.tool_operations o WHERE o.status = 'unknown' AND o.not_before <= t);
     ELSE
         RAISE EXCEPTION 'work_waiting: the kind must be runs or operations, not %', p_kind USING ERRCODE = '22023';

@@ -1,7 +1,7 @@
 -- claim_choose(p_kind, p_limit, p_tools[], p_allowed, p_until) → operation ids, locked              internal, @schema@
 --
 -- The choosing half of claim_operations ('new'), claim_unknown ('again') and claim_queries ('query'): locks (SKIP LOCKED) up
--- to p_limit operations that look claimable, what is due first, then prepared ones by priority and age. Each tool is first offered
+-- to p_limit operations that look claimable, what is due first, then prepared ones (choose_prepared). Each tool is first offered
 -- an equal share, so that the backlog of one, or its being slow, does not keep the others waiting; what is left over goes
 -- to those that have more, but for queries: there a share is all that a reconciler may have in flight with one remote. None
 -- is given more than p_allowed says (tool_allowance). What "looks claimable" is judged by this statement's snapshot only, to
@@ -23,6 +23,8 @@ DECLARE
     v_share integer;
     v_may   integer;
     v_round integer;
+    v_found text[];
+    v_read  integer;
 BEGIN
     FOR v_round IN 1 .. CASE p_kind WHEN 'query' THEN 1 ELSE 2 END LOOP
         FOREACH v_tool IN ARRAY v_tools LOOP
@@ -32,7 +34,16 @@ BEGIN
             v_may := (p_allowed ->> v_tool)::integer - coalesce((v_given ->> v_tool)::integer, 0);
             v_share := least(v_share, v_left, v_may);
             CONTINUE WHEN v_share <= 0;
-            v_got := @schema@.claim_choose_tool(p_kind, v_tool, v_share, v_ids, clock_timestamp(), p_until, p_owner);
+            v_got := '{}';
+            v_read := 0;
+            LOOP -- calls that are put off for their key leave room for others
+                v_found := @schema@.claim_choose_tool(p_kind, v_tool, v_share - cardinality(v_got), v_ids || v_got, clock_timestamp(),
+                                                      p_until, p_owner);
+                v_read := v_read + cardinality(v_found);
+                v_got := v_got || CASE WHEN v_may IS NULL OR p_kind = 'query' THEN v_found
+                                       ELSE @schema@.admit_keyed_calls(v_found, clock_timestamp()) END;
+                EXIT WHEN v_found <@ v_got OR v_read >= 1000;
+            END LOOP;
             v_ids := v_ids || v_got;
             v_left := v_left - cardinality(v_got);
             IF cardinality(v_got) = v_share THEN
@@ -55,7 +66,6 @@ SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
 DECLARE
     v_unsent   text[];
-    v_prepared text[];
 BEGIN
     IF p_kind = 'again' THEN
         RETURN ARRAY(
@@ -84,23 +94,13 @@ BEGIN
           JOIN @schema@.agent_runs r ON r.run_id = o.run_id
          WHERE o.status = 'unknown' AND o.tool_name = p_tool AND o.not_before <= t
            AND o.attempts = o.attempts_not_sent AND o.approval IS DISTINCT FROM 'pending'
+           AND r.tenant_id <> ALL ((SELECT @schema@.paused_tenants())::text[])
            AND (o.refused_by IS NULL OR NOT @schema@.is_for_another_build(o.refused_by, (SELECT @schema@.builds_seen_by(p_owner, 'tool') -> p_tool)))
            AND (r.status IN ('pending', 'running') OR o.detached)
            AND o.operation_id <> ALL (p_not)
          ORDER BY o.not_before FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit) l;
     p_limit := p_limit - coalesce(cardinality(v_unsent), 0);
-    SELECT array_agg(l.operation_id) INTO v_prepared FROM (
-        SELECT o.operation_id
-          FROM @schema@.tool_operations o
-          JOIN @schema@.agent_runs r ON r.run_id = o.run_id
-          LEFT JOIN @schema@.tool_operations p ON p.operation_id = o.after_operation
-         WHERE o.status = 'prepared' AND o.tool_name = p_tool
-           AND (r.status IN ('pending', 'running') OR o.detached)
-           AND o.priority IS NOT NULL -- NULL: it waits for approval
-           AND (o.after_operation IS NULL OR p.status IN ('succeeded', 'failed_final', 'cancelled'))
-           AND o.operation_id <> ALL (p_not)
-         ORDER BY o.priority DESC, o.created_at FOR NO KEY UPDATE OF o SKIP LOCKED LIMIT p_limit) l;
-    RETURN coalesce(v_unsent, '{}') || coalesce(v_prepared, '{}');
+    RETURN coalesce(v_unsent, '{}') || @schema@.choose_prepared(p_tool, p_limit, p_not);
 END
 $$;
 

@@ -38,6 +38,10 @@ BEGIN
 
     v_tools := @schema@.claim_tools(p_tools, p_operation_ids);
     v_allowed := @schema@.tool_allowance(v_tools);
+    IF v_allowed <> '{}' AND p_which = 'new' THEN
+        PERFORM @schema@.release_keyed_calls(m, clock_timestamp()) FROM @schema@.tool_limits m
+         WHERE m.tool_name = ANY (v_tools) AND m.key_interval IS NOT NULL AND (v_allowed ->> m.tool_name)::integer > 0;
+    END IF;
     IF p_operation_ids IS NULL THEN
         v_locked := @schema@.claim_choose(p_which, @schema@.spare(p_limit, p_careful), v_tools, v_allowed,
                                           clock_timestamp() + p_ttl_ms * interval '1 millisecond', p_owner);
@@ -62,7 +66,7 @@ BEGIN
                    WHEN o.status = 'dispatching' OR (p_which = 'again' AND o.query_until > t) THEN 'busy'
                    WHEN p_operation_ids IS NOT NULL AND NOT coalesce(i.id = ANY (v_locked), false) THEN 'busy'
                    WHEN o.approval <> 'approved' THEN 'not_ready'
-                   WHEN o.approval IS NULL AND o.priority IS NULL THEN 'not_ready' -- its handler is paused
+                   WHEN o.priority IS NULL THEN 'not_ready' -- its handler is paused, or it waits for its key
                    -- Queued before its tool required approval; the sweep will request it.
                    WHEN o.approval IS NULL AND o.attempts = o.attempts_not_sent
                         AND EXISTS (SELECT FROM @schema@.approval_rules a WHERE a.tool_name = o.tool_name OFFSET 0) THEN 'not_ready'
@@ -76,6 +80,10 @@ BEGIN
                        WHEN o.status = 'unknown' AND coalesce(o.not_before > t, true) THEN 'not_ready'
                        WHEN o.after_operation IS NOT NULL
                             AND coalesce(p.status, '') NOT IN ('succeeded', 'failed_final', 'cancelled') THEN 'not_ready'
+                       WHEN r.tenant_id = ANY ((SELECT @schema@.paused_tenants())::text[]) THEN 'not_ready'
+                       -- At a limited tool, a hint must not take another tenant's turn.
+                       WHEN p_operation_ids IS NOT NULL AND o.status = 'prepared' AND v_allowed ? o.tool_name
+                            AND cardinality(@schema@.calling_tenants(o.tool_name, o.priority, NULL, 2)) > 1 THEN 'not_ready'
                        -- A hint must not take the slot that a higher priority is waiting for.
                        WHEN p_operation_ids IS NOT NULL AND o.status = 'prepared' AND EXISTS (
                             SELECT FROM @schema@.tool_operations h
@@ -94,6 +102,9 @@ BEGIN
               LEFT JOIN @schema@.tool_operations p ON p.operation_id = o.after_operation) e) d
      WHERE p_operation_ids IS NOT NULL OR d.outcome = 'claimed';
 
+    IF v_allowed <> '{}' AND p_operation_ids IS NOT NULL THEN
+        v_free := @schema@.admit_keyed_calls(v_free, t);
+    END IF;
     IF p_careful THEN
         v_free := ARRAY(SELECT x.id -- there are more than may be taken: of each tool its share
                           FROM (SELECT i.id, i.ord, row_number() OVER (PARTITION BY o.tool_name ORDER BY i.ord) AS rank
@@ -102,6 +113,8 @@ BEGIN
                          ORDER BY x.rank, x.ord);
         v_free := @schema@.possible(format('SELECT @schema@.claim_take(%L, %L, $1, %L, %L)', p_owner, p_token, t, v_until), v_free,
                                      CASE WHEN p_operation_ids IS NULL THEN p_limit END);
+    END IF;
+    IF p_careful OR v_allowed <> '{}' THEN
         v_outcomes := ARRAY(SELECT CASE WHEN i.outcome = 'claimed' AND i.id <> ALL (v_free) THEN 'not_ready' ELSE i.outcome END
                               FROM unnest(v_ids, v_outcomes) WITH ORDINALITY i (id, outcome, ord) ORDER BY i.ord);
         v_free := nullif(v_free, '{}');

@@ -9,7 +9,7 @@
 --   p_limit, p_ttl_ms  how many at most (choosing only), and for how long (up to control.max_claim_ttl_ms)
 --   p_tools          the tools this pod can call now (NULL: any). Each gets its share of p_limit, then the rest is
 --                    given out in this order.
---   p_operation_ids  NULL: choose due ones by priority and age. Else exactly these (hints), each with an outcome of its own.
+--   p_operation_ids  NULL: choose due ones by priority, tenants in turn, and age. Else exactly these (hints), each with an outcome of its own.
 --   p_careful        a claim has failed: operations that cannot be claimed are passed over, and not_ready (possible())
 --
 -- What may be claimed: `prepared` operations, and `unsent` ones (unknown with attempts = attempts_not_sent) whose

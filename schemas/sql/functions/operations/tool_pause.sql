@@ -24,6 +24,8 @@ BEGIN
             ON CONFLICT (tool_name) DO UPDATE SET paused = true, paused_by = p_by, pause_reason = p_reason;
     ELSE
         DELETE FROM @schema@.tool_pauses p WHERE p.tool_name = p_tool;
+        UPDATE @schema@.tool_keys k SET held_until = NULL, due_at = now() WHERE k.key = ANY (ARRAY(
+            SELECT x.key FROM @schema@.tool_keys x WHERE x.tool_name = p_tool AND x.held_until > now() FOR UPDATE SKIP LOCKED));
     END IF;
     RETURN QUERY SELECT 'ok';
 END

@@ -169,7 +169,7 @@ BEGIN
     v_oldest := @schema@.oldest_record(t);
 
     IF v_may_lease AND NOT v_controls THEN
-        v_attempt := @schema@.leasable(t, p_attempt, p_handler, p_max_attempts, p_not_before, p_deadline, p_concurrency_key, p_reason);
+        v_attempt := @schema@.leasable(t, p_attempt, p_handler, p_max_attempts, p_not_before, p_deadline, p_concurrency_key, p_reason, p_tenant);
     END IF;
     v_plain := cardinality(v_made) = v_n AND NOT v_controls AND NOT EXISTS (
         SELECT FROM generate_series(1, v_n) AS g(n)

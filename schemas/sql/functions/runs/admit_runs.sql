@@ -42,7 +42,7 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     IF p_prefetch > 0 THEN
         PERFORM FROM @schema@.agent_runs r
-        WHERE r.run_id = (SELECT y.run_id FROM @schema@.ready y WHERE y.handler = p_handler AND y.run_id <> ALL (p_except)
+        WHERE r.run_id = (SELECT y.run_id FROM @schema@.ready y WHERE y.handler = p_handler AND y.priority IS NOT NULL AND y.run_id <> ALL (p_except)
                           ORDER BY y.priority DESC, y.tenant_id, y.since, y.run_id OFFSET p_slots LIMIT 1)
           AND r.max_attempts = 1;
         IF FOUND THEN

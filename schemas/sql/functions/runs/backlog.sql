@@ -16,7 +16,7 @@ BEGIN
     IF p_limit IS NULL OR p_limit < 0 THEN
         RAISE EXCEPTION 'backlog: invalid limit %', coalesce(p_limit::text, 'NULL') USING ERRCODE = '22023';
     END IF;
-    RETURN QUERY SELECT count(*) FROM (SELECT FROM @schema@.ready LIMIT p_limit) r;
+    RETURN QUERY SELECT count(*) FROM (SELECT FROM @schema@.ready y WHERE y.priority IS NOT NULL LIMIT p_limit) r;
 END $$;
 
 -- handler_backlog() → handler, ready, oldest_seconds                              interface; worker, operator, viewer

@@ -84,6 +84,7 @@ BEGIN
           CROSS JOIN LATERAL (SELECT y.run_id, y.tenant_id, y.priority, y.since
                               FROM @schema@.ready y JOIN @schema@.worker_leases l ON l.run_id = y.run_id
                               WHERE y.handler = h.handler AND y.run_id <> ALL (v_except)
+                                AND y.priority IS NOT NULL AND y.tenant_id <> ALL ((SELECT @schema@.paused_tenants())::text[])
                                 -- Rechecked under the lock: a run that another claim just took must not count towards the limit.
                                 AND (l.owner IS NULL OR l.expires_at <= clock_timestamp())
                                 AND (l.refused_by IS NULL OR NOT @schema@.is_for_another_build(l.refused_by,

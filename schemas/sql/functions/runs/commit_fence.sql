@@ -17,13 +17,15 @@ DECLARE
 BEGIN
     FOR b IN
         SELECT r.status, r.revision, r.priority, r.failures + 1 >= r.max_attempts AS last_attempt,
-               @schema@.may_stay_live(r.max_attempts, r.deadline, m.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay, m.paused,
+               @schema@.may_stay_live(r.max_attempts, r.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
+               m.paused OR z.paused AS paused,
                r.commit_id, r.commit_epoch, r.commit_revision, r.commit_digest,
                r.prev_commit_id, r.prev_commit_epoch, r.prev_commit_revision, r.prev_commit_digest, l.owner, l.epoch, l.expires_at
         FROM unnest(p_run_ids) AS u(run_id)
         LEFT JOIN @schema@.agent_runs r ON r.run_id = u.run_id
         LEFT JOIN @schema@.worker_leases l ON l.run_id = u.run_id
         LEFT JOIN @schema@.handler_limits m ON m.handler = r.handler
+        LEFT JOIN @schema@.tenant_pauses z ON z.tenant_id = r.tenant_id
     LOOP
         n := n + 1;
         o_holds[n] := coalesce(b.owner = p_owners[n] AND b.epoch = p_epochs[n] AND b.expires_at > t, false);

@@ -43,12 +43,13 @@ BEGIN
         SELECT a.run_id, a.revision, a.tenant_id, a.task_id, a.first_run_id, a.prev_run_id, a.woke_reason, a.wait_operations,
                coalesce(a.wait_signal, a.awaited_signal) AS awaited,
                @schema@.is_overdue(a.open_waits, a.wait_signal, a.wait_until, t) AS overdue,
-               @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
+               @schema@.may_stay_live(a.max_attempts, a.deadline, m.paused OR z.paused, m.max_concurrency, m.rate_per_s, t) AS may_stay,
                a.revision >= 16 OR a.prev_run_id IS NOT NULL
                    OR EXISTS (SELECT FROM @schema@.run_journal j WHERE j.run_id = a.run_id OFFSET 0) AS deferred,
                EXISTS (SELECT FROM @schema@.signals s
                        WHERE s.tenant_id = a.tenant_id AND s.task_id = a.task_id AND s.consumed_by IS NULL OFFSET 0) AS signalled
-        FROM @schema@.agent_runs a LEFT JOIN @schema@.handler_limits m ON m.handler = a.handler WHERE a.run_id = ANY (p_run_ids)
+        FROM @schema@.agent_runs a LEFT JOIN @schema@.handler_limits m ON m.handler = a.handler
+        LEFT JOIN @schema@.tenant_pauses z ON z.tenant_id = a.tenant_id WHERE a.run_id = ANY (p_run_ids)
     LOOP
         run_id := r.run_id;
         revision := r.revision;

@@ -10,7 +10,10 @@ BEGIN
         UPDATE @schema@.tool_operations o SET priority = NULL
         WHERE o.operation_id = ANY (ARRAY(
             SELECT x.operation_id FROM (SELECT * FROM @schema@.tool_operations y WHERE y.operation_id = ANY (p_operation_ids) OFFSET 0) x
-            WHERE x.status = 'prepared' AND x.approval IS NULL AND (x.tool_name = 'holdfast.task' OR x.tool_name NOT LIKE 'holdfast.%')))
+            WHERE x.status = 'prepared' AND x.approval IS NULL AND (x.tool_name = 'holdfast.task' OR x.tool_name NOT LIKE 'holdfast.%')
+              -- If only the tenant is paused, claims pass over the call.
+              AND (SELECT m.paused FROM @schema@.handler_limits m
+                   WHERE m.handler = (SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = x.run_id))))
         RETURNING o.operation_id, o.run_id, o.tool_name
     ), listed AS (
         INSERT INTO @schema@.paused_calls (handler, operation_id)

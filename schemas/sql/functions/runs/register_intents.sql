@@ -25,7 +25,7 @@ END $$;
 -- claim_intents: for each intent, the owner of its claim if it may be sent now, or NULL. The caller has seen the gate open.
 -- An intent is left to claim_operations() if it waits for another operation, shares its key with an earlier run, belongs to a run
 -- that ends, exceeds its tool's limits, or would overtake a higher priority. With a limit, it does not overtake its own priority
--- either.
+-- either. Limits by key are applied only by claim_operations().
 -- Locks: tool_limits (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.claim_intents(t timestamptz, p_dispatcher text, p_commit_ids uuid[], p_write boolean[],
     p_end text[], p_priorities integer[], p_item integer[], p_operation_id text[], p_tool text[], p_external_key text[],
@@ -49,6 +49,10 @@ BEGIN
             v_tools := v_tools || p_tool[n];
             k := cardinality(v_tools);
             v_left[k] := @schema@.tool_allowance(ARRAY[p_tool[n]]) ->> p_tool[n];
+            IF v_left[k] > 0 THEN
+                v_left[k] := (SELECT CASE WHEN m.key_interval IS NULL THEN v_left[k] ELSE 0 END
+                              FROM @schema@.tool_limits m WHERE m.tool_name = p_tool[n]);
+            END IF;
             v_spent[k] := 0;
             v_waiting[k] := (SELECT o.priority FROM @schema@.tool_operations o
                              WHERE o.status = 'prepared' AND o.tool_name = p_tool[n] AND o.after_operation IS NULL

@@ -42,6 +42,10 @@ class ToolOptions(TypedDict, total=False):
     max_response_bytes: int
     rate_per_s: int
     rate_burst: int
+    key_by: str
+    key_rate_limit: int
+    key_rate_period_ms: int
+    key_rate_burst: int
     timeout_ms: int
     retention_ms: int
     escalate_after_ms: int

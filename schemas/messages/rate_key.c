@@ -1,0 +1,34 @@
+// Selects a call's key and stores its digest with the call.
+#include "schemas/messages/rate_key.h"
+
+#include <string.h>
+
+#include "schemas/codec/canon.h"
+
+struct span rate_key_select(const struct json_value *request, struct span key_by,
+                            struct arena *arena)
+{
+    const struct json_value *key = key_by.n > 0 ? json_pointer(request, key_by, arena) : NULL;
+    if (key == NULL || json_is(key, JSON_NULL))
+        return SPAN_NULL;
+    return json_is(key, JSON_STRING) ? json_text(key) : canon_write(key, arena);
+}
+
+struct span rate_key_declare(struct span declaration, struct span request, struct arena *arena)
+{
+    static const char option[] = "\"key_by\"";
+    const struct json_value *declared, *body;
+    struct json_error error;
+    if (declaration.n == 0 ||
+        memmem(declaration.p, declaration.n, option, sizeof option - 1) == NULL ||
+        !json_parse(declaration, NULL, arena, &declared, &error) ||
+        !json_parse(request, NULL, arena, &body, &error))
+        return declaration;
+    struct span key = rate_key_select(body, json_text(json_get(declared, "key_by")), arena);
+    if (span_is_null(key))
+        return declaration;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *keyed = json_new_copy(b, declared);
+    json_set(b, keyed, SPAN_LIT("rate_key"), json_new_text(b, digest_span(key, arena)));
+    return json_build(b, keyed);
+}
