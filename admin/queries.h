@@ -23,6 +23,7 @@ MUST_CHECK bool admin_resolve_times(struct admin *a, const struct json_value **f
 
 // The lag is null if Kafka is not configured or does not answer, and is cached for five seconds.
 struct admin_reply admin_status(struct admin *a);
+struct admin_reply admin_outages(struct admin *a, const struct json_value *query);
 struct admin_reply admin_activity(struct admin *a, const struct json_value *query);
 
 // As admin_show(), and each run says why it is waiting. If there is no task because its submission

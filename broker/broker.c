@@ -65,6 +65,8 @@ static void on_error(rd_kafka_t *rk, int code, const char *reason, void *opaque)
     } else {
         (void)snprintf(text, sizeof text, "%s", reason);
     }
+    if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN)
+        atomic_store(&client->unreachable, true);
     /* That nobody can be reached says less than why. */
     if (client->trouble && code != RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN)
         (void)snprintf(client->trouble, TROUBLE_SIZE, "%s", text);

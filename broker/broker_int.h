@@ -49,6 +49,7 @@ struct broker_client {
     struct broker *broker;
     _Atomic bool failed;  /* a fatal error was reported */
     atomic_bool denied;   /* a consumer that may not join its group */
+    atomic_bool unreachable;   /* suspected, until the monitor gets a response */
     atomic_bool topic_refused; /* reported since the monitor last looked */
     char *trouble;        /* TROUBLE_SIZE bytes for what was reported last. NULL: nobody asks */
     atomic_bool released; /* logs nothing more: the log hook's owner may be gone */

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/outage.h"
 #include "broker/offsets_int.h"
 #include "broker/sampler_int.h"
 
@@ -213,13 +214,31 @@ rd_kafka_topic_partition_list_t *broker_monitor_verify(struct broker_monitor *m,
 
 /* ---- Lag ---- */
 
+/* A consumer without partitions has no other request that would show the end of an outage. */
+static rd_kafka_resp_err_t probe_brokers(struct broker_monitor *m)
+{
+    if (!atomic_load(&m->client->unreachable))
+        return RD_KAFKA_RESP_ERR_NO_ERROR;
+    const struct rd_kafka_metadata *metadata = NULL;
+    rd_kafka_resp_err_t err = rd_kafka_metadata(m->rk, 0, NULL, &metadata, broker_wait_ms(LAG_TIMEOUT_MS));
+    if (!err)
+        rd_kafka_metadata_destroy(metadata);
+    return err;
+}
+
 /* Queries the brokers: the client's cached watermarks stand still while a partition is paused. */
 static void measure_lag(struct broker_monitor *m)
 {
     rd_kafka_topic_partition_list_t *ends CLEANUP(list_drop) = assignment(m);
 
-    if (ends->cnt > 0 &&
-        broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END, broker_wait_ms(LAG_TIMEOUT_MS)))
+    rd_kafka_resp_err_t err =
+        ends->cnt > 0 ? broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END, broker_wait_ms(LAG_TIMEOUT_MS))
+                      : probe_brokers(m);
+    if (err)
+        outage_note(OUTAGE_KAFKA, rd_kafka_err2str(err));
+    if (atomic_exchange(&m->client->unreachable, err != RD_KAFKA_RESP_ERR_NO_ERROR) && !err)
+        outage_end(OUTAGE_KAFKA);
+    if (err)
         return;
     LOCK_SCOPE(&m->lock);
     for (size_t i = 0; i < m->topic_count && !atomic_load(&m->client->denied); i++) {

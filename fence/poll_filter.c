@@ -9,6 +9,7 @@
 #include "schemas/codec/canon.h"
 
 #define RECONNECT_US (250 * CLOCK_MS)
+#define PROBE_US (5 * CLOCK_SECOND)
 enum { GROUP_LENGTH = 16 };
 
 static struct {
@@ -50,11 +51,12 @@ static void *keep_connected(void *unused)
             bool connected = prefilter_connect(filter.redis);
             lock_take(&filter.lock);
             filter.connected = connected;
+        } else {
+            filter.connected = prefilter_probe(filter.redis);
         }
         if (!filter.stopping)
             (void)condition_wait_until(&filter.changed, &filter.lock,
-                                       filter.connected ? CLOCK_FOREVER
-                                                        : clock_deadline_us(RECONNECT_US));
+                                       clock_deadline_us(filter.connected ? PROBE_US : RECONNECT_US));
     }
     return NULL;
 }

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/outage.h"
 #include "base/text.h"
 #include "fence/redis_link_int.h"
 
@@ -215,6 +216,24 @@ bool prefilter_delete(struct prefilter *p, const char *name)
     bool answered;
     redis_append(&p->link, "DEL %s%s", p->prefix, name);
     return exchange(p, &answered);
+}
+
+bool prefilter_probe(struct prefilter *p)
+{
+    redis_append(&p->link, "SCRIPT LOAD %s", "return 1");
+    redisReply *reply = redis_reply(&p->link);
+    if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+        redis_append(&p->link, "EVALSHA %s 0", reply->str);
+        freeReplyObject(reply);
+        reply = redis_reply(&p->link);
+    }
+    if (reply == NULL) {
+        trip(p);
+        return false;
+    }
+    if (redis_reply_ok(&p->link, reply))
+        outage_end(OUTAGE_REDIS);
+    return true;
 }
 
 /* ---- compare and delete, compare and extend ---- */

@@ -54,6 +54,8 @@ MUST_CHECK bool prefilter_connect(struct prefilter *p);
 MUST_CHECK bool prefilter_set(struct prefilter *p, const char *name, int64_t ttl_ms, bool *ret_won);
 MUST_CHECK bool prefilter_replace(struct prefilter *p, const char *name, int64_t ttl_ms);
 MUST_CHECK bool prefilter_delete(struct prefilter *p, const char *name);
+/* Runs an empty script. A refusal counts towards an outage (base/outage.h) and keeps the connection. */
+MUST_CHECK bool prefilter_probe(struct prefilter *p);
 
 /* For the drill: sends one command (a NULL-terminated argv) on a new connection, with a 2 s
  * timeout. ret gets ":N" for an integer, "-TEXT" for an error, else the first line that is not a

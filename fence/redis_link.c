@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/outage.h"
 #include "config/secret.h"
 
 /* ---- where Redis is: redis://[user:password@]host[:port][/database], unix:///path ---- */
@@ -88,19 +89,22 @@ static bool parse_url(struct redis_link *p, const char *url, const char *ca_file
     return parse_authority(p, rest);
 }
 
+static const char no_response[] = "no valid response";
+
 /* At most once a minute, because a server may alternate between errors and successes. */
 static void log_failure(struct redis_link *p, const char *error)
 {
-    _Atomic int64_t *after_us = p->shared_log_us != NULL ? p->shared_log_us : &p->log_after_us;
-    if (clock_mono_us() < *after_us)
-        return;
-    *after_us = clock_deadline_us(60 * CLOCK_SECOND);
     if (strncmp(error, "MOVED ", 6) == 0 || strncmp(error, "CLUSTERDOWN ", 12) == 0)
         error = "Redis Cluster is not supported; use a single server or unset redis.url";
     else if (strncmp(error, "ERR unknown command", 19) == 0)
         error = "ERR unknown command"; /* the rest may quote the password */
     else if (strcmp(error, strerror(EAGAIN)) == 0)
         error = "Redis did not respond in time; see redis.timeout_ms";
+    outage_note(OUTAGE_REDIS, error == no_response ? NULL : error); /* it may follow an error reply */
+    _Atomic int64_t *after_us = p->shared_log_us != NULL ? p->shared_log_us : &p->log_after_us;
+    if (clock_mono_us() < *after_us)
+        return;
+    *after_us = clock_deadline_us(60 * CLOCK_SECOND);
     log_event(LOG_WARN, "redis.failed", LOG_TEXT("detail", error));
 }
 
@@ -213,7 +217,7 @@ void redis_link_free(struct redis_link *p)
 
 void redis_fail(struct redis_link *p)
 {
-    log_failure(p, p->redis != NULL && p->redis->err != 0 ? p->redis->errstr : "no valid response");
+    log_failure(p, p->redis != NULL && p->redis->err != 0 ? p->redis->errstr : no_response);
     disconnect(p);
 }
 

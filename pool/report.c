@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/metric.h"
+#include "base/outage.h"
 #include "fence/calls/documents.h"
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
@@ -11,6 +12,17 @@
 #include "worker/worker.h"
 
 enum { REPORT_MS = 4000, MISSED_REPORTS = 3 };
+
+static struct json_node *outages(struct json_builder *b, struct arena *arena)
+{
+    struct json_node *failing = json_new_object(b);
+    for (enum outage_kind kind = 0; kind < OUTAGE_KINDS; kind++) {
+        const char *detail = outage_detail(kind, arena);
+        if (detail != NULL)
+            json_put_text(b, failing, outage_name(kind), span_of(detail));
+    }
+    return failing;
+}
 
 void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
 {
@@ -38,6 +50,7 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     int64_t ttl_ms = stopping ? 0 : MISSED_REPORTS * (REPORT_MS + p->cfg->sweep.interval_ms);
     json_put_integer(b, report, "ttl_ms", ttl_ms);
     json_put_node(b, report, "config", peers_describe(p->peers, b, arena));
+    json_put_node(b, report, "outages", outages(b, arena));
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     if (p->sdk_workers != NULL && !stopping)
         workers_errors(p->sdk_workers, &errors);

@@ -26,13 +26,21 @@ static int64_t read_lag(struct admin *a)
     return total;
 }
 
+static bool kafka_is_failing(const struct json_value *status)
+{
+    for (struct json_iter it = json_iter(json_get(status, "outages")); json_next(&it);)
+        if (span_eq_text(value_text(it.value, "dependency"), "Kafka"))
+            return true;
+    return false;
+}
+
 struct admin_reply admin_status(struct admin *a)
 {
     struct admin_reply status = admin_query(a, &query_status, NULL);
     if (status.error != NULL)
         return status;
     if (clock_mono_us() >= a->lag_expires_us) {
-        a->lag = read_lag(a);
+        a->lag = kafka_is_failing(status.value) ? -1 : read_lag(a);
         a->lag_expires_us = clock_deadline_us(LAG_CACHE_MS * CLOCK_MS);
     }
     return admin_value_reply(a, OUTCOME_OK,
@@ -56,4 +64,9 @@ void admin_report_failed_start(struct admin *a, struct span worker_errors)
     struct document_row *row;
     bool stored = admin_call(a, &record_pod, &in, NULL, a->arena, (void *)&row, NULL);
     (void)stored; // the pod has printed the error, and exits in either case
+}
+
+struct admin_reply admin_outages(struct admin *a, const struct json_value *query)
+{
+    return admin_query(a, &query_outages, query);
 }

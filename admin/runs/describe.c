@@ -16,8 +16,12 @@ static struct admin_reply explain_missing(struct admin *a, struct span tenant, c
     struct span why = value_text(json_get(found.value, "request"), "detail");
     if (span_is_null(why) && json_bool(json_get(found.value, "purged")))
         return admin_fail(a, OUTCOME_MISSING, NULL, "%s has ended and was purged", task);
+    // The submission may not have been read yet.
+    const struct json_value *outages = json_get(admin_outages(a, NULL).value, "items");
+    for (struct json_iter it = json_iter(outages); json_next(&it);)
+        missing.error = arena_printf(a->arena, "%s. %s", missing.error, value_text(it.value, "message").p);
     if (span_is_null(why))
-        return uuid_parse(span_of(task), &(struct uuid){0})
+        return json_count(outages) > 0 || uuid_parse(span_of(task), &(struct uuid){0})
                    ? missing
                    : admin_fail(a, OUTCOME_MISSING, missing.fix, "%s",
                                 admin_missing_task(a, tenant, task));
@@ -95,5 +99,8 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
         json_push(b, runs, run);
     }
     json_set(b, result, SPAN_LIT("runs"), runs);
+    const struct json_value *outages = json_get(admin_outages(a, NULL).value, "items");
+    if (json_count(outages) > 0)
+        json_put_copy(b, result, "outages", outages);
     return admin_reply(OUTCOME_OK, b, result, SPAN_NULL);
 }

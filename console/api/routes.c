@@ -334,6 +334,7 @@ static const struct route {
 } routes[] = {
     {"getSession", .run = get_session},
     {"getStatus", .run = get_status},
+    {"listOutages", .query = admin_outages},
     {"getActivity", .query = admin_activity},
     {"listRuns", .query = admin_runs},
     {"listFailures", .query = admin_failure_groups},

@@ -7,7 +7,7 @@
 // Where a request names its tenant.
 enum scope {
     SCOPE_INSTALLATION,
-    SCOPE_CALLER,    // it shows only the caller's own access
+    SCOPE_CALLER,    // it shows no data of any tenant
     SCOPE_OBJECT,    // the run or operation in the path
     SCOPE_PARAMETER, // ?tenant=, by default "default"
     SCOPE_LIST,      // ?tenant=, by default all
@@ -20,6 +20,7 @@ static const struct {
     enum scope scope;
 } scopes[] = {
     {"getSession", SCOPE_CALLER},
+    {"listOutages", SCOPE_CALLER},
     {"listRuns", SCOPE_LIST},
     {"listFailures", SCOPE_LIST},
     {"listOperations", SCOPE_LIST},

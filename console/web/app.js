@@ -4,7 +4,7 @@ import { errorNotice, link, notice } from "./components.js";
 import { byId, h, patch } from "./dom.js";
 import { listQuery } from "./filters.js";
 import { clock } from "./format.js";
-import { outageBanners } from "./outage.js";
+import { dependencyBanners, outageBanners } from "./outage.js";
 import { signInPage } from "./pages/sign-in.js";
 import { currentLocation } from "./routes.js";
 import { currentTenant, drawSidebar, live } from "./sidebar.js";
@@ -88,10 +88,12 @@ async function refresh() {
   clearTimeout(timer);
   try {
     const [status, view] = await load();
+    const dependencies = await dependencyBanners(status);
     if (thisLoad !== latestLoad) return;
     const gateClosed = status && !status.gate.open && currentLocation().path !== "/gate";
     patch(byId("alerts"), [
       gateClosed && notice("bad", "The failover gate is closed, so no work starts.", link("#/gate", "Review the gate")),
+      dependencies,
       status && outageBanners(status, currentLocation().path === "/"),
     ]);
     drawSidebar(status);

@@ -1,4 +1,5 @@
-// Banners for applications and handlers that no pod can run.
+// Banners for failing dependencies, and for applications and handlers that no pod can run.
+import { get } from "./api.js";
 import { block, link, notice } from "./components.js";
 import { h } from "./dom.js";
 
@@ -25,4 +26,11 @@ export function outageBanners(status, detailed) {
         "Look for handler.cannot_start or worker.ended in the logs of the pods.",
       ),
   ];
+}
+
+/** @param {Status} [status] missing for a session that is limited to some tenants */
+export async function dependencyBanners(status) {
+  /** @type {Status["outages"]} */
+  const outages = status?.outages ?? (await get("/outages").catch(() => ({ items: [] }))).items;
+  return outages.map(({ message, detail, pods }) => notice("bad", message, pods && `Last error: ${detail}. Pods: ${pods.join(", ")}.`));
 }

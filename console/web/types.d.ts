@@ -42,6 +42,7 @@ interface Status {
   lag: number | null;
   pods: { name: string; version: string | null; running: number; handlers: { name: string; slots: number; busy: number }[] }[];
   handlers: (Pausable & { ready: number; running: number; oldest_seconds: number; pods: number; down: boolean })[];
+  outages: { dependency: string; pods?: string[]; detail?: string; message: string }[];
   workers_down: { name: string; handlers: string[]; tools: string[]; detail: string; output: string | null }[];
   tools: (Pausable & {
     prepared: number;
@@ -209,7 +210,7 @@ type Resolution = Record<"matched" | "ambiguous" | "absent" | "other_rows" | "de
   code: string;
   items: (TaskReference & { match: string; line: number | null; verdict: string | null; note: string | null; result?: unknown })[];
 };
-type OperationDetail = Operation & UnknownOperation & Approval & { remote_key: string | null };
+type OperationDetail = Operation & UnknownOperation & Approval & { remote_key: string | null; run_status: string; declaration: { compensate_tool?: string }; undo_state: string | null };
 
 interface DeadLetter extends Record<"detail" | "key" | "original_topic" | "replayed_at", string | null> {
   id: string;

@@ -13,6 +13,7 @@ const struct db_call query_find_operations =
     DB_CALL("admin_find_operations", params, columns, DB_READ);
 const struct db_call query_disk_use = DB_CALL("admin_disk_use", params, columns, DB_READ);
 const struct db_call query_queues = DB_CALL("admin_queues", params, columns, DB_READ);
+const struct db_call query_outages = DB_CALL("admin_outages", params, columns, DB_READ);
 const struct db_call query_live = DB_CALL("admin_live", params, columns, DB_READ);
 const struct db_call query_reply_rows = DB_CALL("admin_reply_rows", params, columns, DB_READ);
 const struct db_call query_actions = DB_CALL("admin_actions", params, columns, DB_READ);

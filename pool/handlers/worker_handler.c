@@ -307,6 +307,8 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
 static void on_tick(struct worker_call *call, int64_t now_us)
 {
     struct step *step = (struct step *)call;
+    if (call->isolation > 0 && call->id == 0)
+        isolation_note_waiting(step->pool->isolation, now_us);
     if (step->stopping) {
         await_stop(step, now_us);
         return;

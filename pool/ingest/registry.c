@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/outage.h"
 #include "pool/ingest/registry_fetch_int.h"
 
 enum {
@@ -143,6 +144,10 @@ static void on_fetched(void *opaque, enum fetch_result result, struct schema sch
         wait_ms = clock_backoff_ms(e->attempts++, RETRY_MS, RETRY_MAX_MS);
     }
     e->retry_us = clock_deadline_us(wait_ms * CLOCK_MS);
+    if (result == FETCH_FAILED)
+        outage_note(OUTAGE_REGISTRY, schema.problem);
+    else
+        outage_end(OUTAGE_REGISTRY);
     metric_add(METRIC_SCHEMA_FETCHES, LABELS(outcomes[result]), 1);
     if (result == FETCH_FAILED && !r->quiet)
         log_event(LOG_WARN, "schema_registry.failed", LOG_TEXT("schema", e->id),

@@ -6,9 +6,11 @@
 #include "base/clock.h"
 #include "base/lock.h"
 #include "base/memory.h"
+#include "base/outage.h"
 
 /* How long a run that is retried after a pod crash keeps suspects from starting beside it. */
 #define ISOLATION_US (500 * CLOCK_MS)
+#define STALL_US (15 * CLOCK_SECOND)
 enum { SUSPECTS_MAX = 4096, GROUP_SPLIT = 4 };
 
 struct suspect {
@@ -21,6 +23,7 @@ struct isolation {
     size_t retries;   /* sessions with a slot whose previous attempt was lost */
     int64_t until_us;
     size_t suspect_n;
+    int64_t progress_us; /* when a suspect last crashed or was cleared */
     struct suspect suspects[SUSPECTS_MAX];
 };
 
@@ -74,8 +77,21 @@ static struct suspect *find_suspect(struct isolation *i, struct uuid run_id)
     return NULL;
 }
 
+static void note_progress(struct isolation *i)
+{
+    i->progress_us = clock_mono_us();
+    outage_end(OUTAGE_ISOLATION);
+}
+
+void isolation_note_waiting(const struct isolation *i, int64_t now_us)
+{
+    if (now_us - i->progress_us > STALL_US)
+        outage_note(OUTAGE_ISOLATION, "the isolation process does not start, or another suspect keeps it busy; see worker.ended in the log");
+}
+
 bool isolation_note_crash(struct isolation *i, struct uuid run_id, size_t runs)
 {
+    note_progress(i);
     struct suspect *known = find_suspect(i, run_id);
     if (known != NULL) {
         known->group_size = (runs + GROUP_SPLIT - 1) / GROUP_SPLIT;
@@ -96,6 +112,8 @@ size_t isolation_group_size(struct isolation *i, struct uuid run_id)
 void isolation_clear(struct isolation *i, struct uuid run_id)
 {
     struct suspect *known = find_suspect(i, run_id);
-    if (known != NULL)
+    if (known != NULL) {
         *known = i->suspects[--i->suspect_n];
+        note_progress(i);
+    }
 }

@@ -123,6 +123,9 @@ static void print_status(const struct admin_reply *reply)
     if (field_integer(s, "pending_approvals") > 0)
         printf("Pending approvals   %lld; see holdfast approval list\n",
                field_integer(s, "pending_approvals"));
+    for (struct json_iter o = json_iter(json_get(s, "outages")); json_next(&o);)
+        printf("\nOUTAGE: %s\n  last error: %s\n", field_text(o.value, "message"),
+               field_text(o.value, "detail"));
     for (struct json_iter t = json_iter(json_get(s, "paused_tenants")); json_next(&t);) {
         printf("Tenant              %s", field_text(t.value, "name"));
         print_pause(t.value);

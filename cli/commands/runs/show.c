@@ -20,6 +20,8 @@ int command_show(struct invocation *inv)
     }
     struct text t CLEANUP(text_free) = TEXT_EMPTY;
     story_text(reply.value, a.arena, &t);
+    for (struct json_iter it = json_iter(json_get(reply.value, "outages")); json_next(&it);)
+        text_addf(&t, "\nOUTAGE: %s\n", field_text(it.value, "message"));
     print_safely(stdout, text_span(&t).p);
     return EXIT_HOLDS;
 }

@@ -70,7 +70,7 @@ def test_no_route_reaches_another_tenant(console, other):
         return runs, console.pages("listOperations", tenant="other"), console.call("listSchedules", tenant="other")
 
     before = state()
-    for name in OPERATIONS.keys() - {"getSession"}:
+    for name in OPERATIONS.keys() - {"getSession", "listOutages"}:
         key, body, query = request_for(name, other)
         by_id = any(part in OPERATIONS[name][1] for part in OBJECTS[:2])
         refused = console.call(name, key, body, expect=404 if by_id else 403, token=ACME, **query)

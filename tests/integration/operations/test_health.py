@@ -12,7 +12,7 @@ from confluent_kafka import admin
 
 from tests.lib.installation import FullPods
 from tests.lib.pooler import Pooler
-from tests.lib.stack import HOST, ROOT, Kafka, wait_until
+from tests.lib.stack import HOST, ROOT, Kafka, Redis, wait_until
 from tests.sdk.cluster import python_worker
 
 APP = """
@@ -336,3 +336,24 @@ def test_retrying_a_child_alone_warns(site):
         [*command, "--set", f"postgres.dsn={site.db.dsn}"], capture_output=True, text=True, timeout=60
     )
     assert done.returncode == 0 and "warning: the parent run" in done.stdout, done
+
+
+def test_status_names_a_failing_kafka_and_a_redis_that_refuses_scripts(site, kafka, build):
+    def outages():
+        command = [f"{build}/cli/holdfast", "status", "--json", "-c", site.config]
+        status = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
+        return {outage["dependency"]: outage["detail"] for outage in status["outages"]}
+
+    with Redis() as redis:
+        refuse = ["redis-cli", "-u", redis.url, "ACL", "SETUSER", "default", "-@scripting"]
+        subprocess.run(refuse, check=True, capture_output=True)
+        site.full_pod(site.configure(f"[redis]\nurl = {redis.url}\n"))
+        site.submit("t", "plan", steps=[])
+        site.await_run("t", "succeeded")
+        wait_until(lambda: "NOPERM" in outages().get("Redis", ""), 60, "Redis is named", every=2)
+        kafka.pause()
+        try:
+            wait_until(lambda: "Kafka" in outages(), 90, "Kafka is named", every=2)
+        finally:
+            kafka.resume()
+        wait_until(lambda: "Kafka" not in outages(), 90, "the outage ends", every=2)

@@ -37,7 +37,7 @@ END $$;
 -- pod_report(p_query) → document                                        interface; worker
 --
 -- Records {pod, version, slots, uptime_ms} for ttl_ms (0: the pod is stopping), and samples the activity.
--- Also records "config" and "worker_errors", and returns {others}: the sources of other pods (other_sources).
+-- Also records "config", "outages" and "worker_errors", and returns {others}: the sources of other pods (other_sources).
 -- Errors: 25001. Locks: the pod's row of pod_reports.
 CREATE OR REPLACE FUNCTION @iface@.pod_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
@@ -52,11 +52,11 @@ DECLARE
 BEGIN
     PERFORM @schema@.read_committed('pod_report');
     PERFORM set_config('synchronous_commit', 'off', true); -- the sweep shares this connection and must not wait for a standby
-    INSERT INTO @schema@.pod_reports (pod, version, slots, started_at, seen_at, expires_at)
+    INSERT INTO @schema@.pod_reports (pod, version, slots, started_at, seen_at, expires_at, outages)
     VALUES (p_query ->> 'pod', p_query ->> 'version', p_query -> 'slots', t - (p_query ->> 'uptime_ms')::bigint * interval '1 ms',
-            t, t + (p_query ->> 'ttl_ms')::bigint * interval '1 ms')
+            t, t + (p_query ->> 'ttl_ms')::bigint * interval '1 ms', p_query -> 'outages')
         ON CONFLICT (pod) DO UPDATE SET version = excluded.version, slots = excluded.slots, started_at = excluded.started_at,
-                                        seen_at = excluded.seen_at, expires_at = excluded.expires_at;
+                                        seen_at = excluded.seen_at, expires_at = excluded.expires_at, outages = excluded.outages;
     UPDATE @schema@.pod_reports p SET config = p_query -> 'config', worker_errors = p_query -> 'worker_errors'
      WHERE p.pod = p_query ->> 'pod' AND (p.config, p.worker_errors) IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors');
     PERFORM @schema@.sample_activity(t);

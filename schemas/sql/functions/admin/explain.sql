@@ -61,6 +61,10 @@ BEGIN
     ELSIF o.tool_name = 'holdfast.rollback' THEN
         RETURN coalesce(@schema@.rollback_obstacle(@schema@.rollback_chains(o.run_id)),
                         @schema@.wait_reason('compensation', 'The run is waiting for the rollback that it requested.'));
+    ELSIF o.capability = 'none' AND (o.status = 'dispatching' OR o.attempts = o.attempts_not_sent) AND EXISTS (
+              SELECT FROM @schema@.pod_reports x WHERE x.pod = @schema@.pod_of(o.dispatch_owner) AND x.expires_at > now() AND x.outages ? 'Kafka') THEN
+        RETURN @schema@.wait_reason('operation', format('Step %s calls tool %s, but Kafka is failing.', o.step_id, o.tool_name),
+            'In async failover mode, the call is sent only after Kafka has recorded it. See holdfast status.');
     ELSIF o.status = 'dispatching' THEN
         RETURN @schema@.wait_reason('operation', format('Step %s is waiting for the response of tool %s.', o.step_id, o.tool_name));
     ELSIF o.attempts > o.attempts_not_sent THEN
