@@ -45,6 +45,8 @@ int command_approval_list(struct invocation *inv);
 int command_approval_approve(struct invocation *inv);
 int command_approval_adopt(struct invocation *inv);
 int command_approval_deny(struct invocation *inv);
+int command_bulk_approve(struct invocation *inv);
+int command_bulk_deny(struct invocation *inv);
 int command_approval_lift(struct invocation *inv);
 int command_op_list(struct invocation *inv);
 int command_op_find(struct invocation *inv);

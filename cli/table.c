@@ -37,6 +37,10 @@
     {"task", 0, "TASK", "only this task"}, \
     {"since", 0, "TIME", "first sent at or after TIME: RFC 3339, or an age such as 2h"}, \
     {"until", 0, "TIME", "first sent before TIME"}
+#define OPTIONS_APPROVALS                                                                          \
+    {"tool", 0, "NAME", "only this tool"},                                                         \
+        {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},                        \
+        {"task", 0, "TASK", "only this task and its child tasks"}
 #define OPTION_DIGEST {"digest", 0, "DIGEST", "the digest of the request that you reviewed"}
 #define OPTION_LATEST {"latest", 0, NULL, "hide runs that a retry or resubmission has replaced"}
 #define OPTION_EXPECT {"expect", 0, "CODE", "act only if the selection is that of the dry run that printed CODE"}
@@ -342,10 +346,7 @@ const struct command command_table[] = {
 
     {"approval list", "", 0, 0, command_approval_list, "list tool calls that wait for approval",
      "Lists the oldest first. Operators see each request, with masks applied.",
-     OPTIONS({"tool", 0, "NAME", "only this tool"},
-             {"tenant", 't', "NAME", "only this tenant (default: all tenants)"},
-             {"task", 0, "TASK", "only this task and its child tasks"},
-             {"limit", 'n', "N", "at most N (default: 50)"}),
+     OPTIONS(OPTIONS_APPROVALS, {"limit", 'n', "N", "at most N (default: 50)"}),
      EXAMPLES_AND_JSON({"holdfast approval list --tool payments", "review the requests"}),
      .section = "Approvals"},
     {"approval approve", "OPERATION", 1, 1, command_approval_approve,
@@ -371,6 +372,18 @@ const struct command command_table[] = {
      OPTIONS(OPTION_DIGEST, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast approval deny $OP --digest $DIGEST --reason 'wrong account'",
                         "refuse this request"})},
+    {"bulk approve", "", 0, 0, command_bulk_approve, "approve the calls that a dry run listed (operator)",
+     "Needs --reason, and the --expect code of a dry run, which lists the oldest 10,000 requests.\n"
+     "Refused calls are listed, and the exit code is then 1.",
+     OPTIONS(OPTIONS_APPROVALS, {"dry-run", 0, NULL, "list the requests and change nothing"},
+             OPTION_EXPECT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast bulk approve --tool payments --dry-run", "review the requests"})},
+    {"bulk deny", "", 0, 0, command_bulk_deny, "deny the calls that a dry run listed (operator)",
+     "Needs --reason, and the --expect code of a dry run, which lists the oldest 10,000 requests.\n"
+     "Refused calls are listed, and the exit code is then 1.",
+     OPTIONS(OPTIONS_APPROVALS, {"dry-run", 0, NULL, "list the requests and change nothing"},
+             OPTION_EXPECT, OPTION_RECORD_REASON, OPTION_BY),
+     EXAMPLES_AND_JSON({"holdfast bulk deny --tool payments --dry-run", "review the requests"})},
     {"approval lift", "TOOL", 1, 1, command_approval_lift,
      "stop requiring approval for a tool (operator)",
      "Remove approval = required from all pods first. Calls that already wait still need a\n"

@@ -116,6 +116,18 @@ describe("repairs", () => {
     assert.deepEqual(effects(), ["undo right RIGHT", "undo fee FEE", "undo pay PAY"]);
   });
 
+  it("compensates one call", async () => {
+    await start("order-4", "address", "succeeded");
+    const { operations } = await stack.run("order-4", "succeeded");
+    effects();
+    const { operation_id } = operations.find(({ step_id }) => step_id.startsWith("pay"));
+    await page.goto(`${stack.url}/#/operations/${encodeURIComponent(operation_id)}`);
+    await press("Compensate");
+    await confirm();
+    await stack.run("order-4", (run) => run.operations.some((call) => call.compensates && call.status === "succeeded"));
+    assert.deepEqual(effects(), ["undo pay PAY"]);
+  });
+
   it("cancels a half-finished order and undoes it", async () => {
     await start("order-2", "order", (run) => run.waits_for?.signal);
     write("hold-pay", "");

@@ -1,9 +1,15 @@
-// holdfast approval list|approve|adopt|deny|lift
+// holdfast approval list|approve|adopt|deny|lift, and bulk approve|deny
 #include "admin/approval.h"
+
+#include <stdlib.h>
+
+#include "admin/actions.h"
 #include "admin/value.h"
 #include "cli/commands.h"
 #include "cli/commands/pager.h"
 #include "cli/terminal.h"
+
+enum { BULK_MAX = 10000 };
 
 static void print_approval(const struct invocation *inv, const struct json_value *item, long index)
 {
@@ -29,20 +35,28 @@ static void print_approval(const struct invocation *inv, const struct json_value
         puts("  It may have been approved and sent before a failover; see holdfast op show.");
 }
 
-int command_approval_list(struct invocation *inv)
+// NULL after a usage error.
+static const struct json_value *read_filter(struct invocation *inv, struct arena *arena)
 {
     static const char *const filters[] = {"tenant", "task", "tool"};
+    const struct json_value *filter = NULL;
+    for (size_t i = 0; i < COUNT_OF(filters); i++) {
+        if (!invocation_once(inv, filters[i]))
+            return NULL;
+        filter = value_with_text(arena, filter, filters[i], span_of(invocation_value(inv, filters[i])));
+    }
+    return filter;
+}
+
+int command_approval_list(struct invocation *inv)
+{
     struct admin a CLEANUP(admin_close) = {0};
     if (!session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
     terminal_show_invisible();
-    const struct json_value *filter = NULL;
-    for (size_t i = 0; i < COUNT_OF(filters); i++) {
-        if (!invocation_once(inv, filters[i]))
-            return EXIT_CANNOT_RUN;
-        filter = value_with_text(a.arena, filter, filters[i],
-                                 span_of(invocation_value(inv, filters[i])));
-    }
+    const struct json_value *filter = read_filter(inv, a.arena);
+    if (filter == NULL)
+        return EXIT_CANNOT_RUN;
     return pager_list_oldest(inv, &a, admin_approvals, filter, print_approval,
                              "no call is waiting for approval");
 }
@@ -105,4 +119,106 @@ int command_approval_lift(struct invocation *inv)
         return EXIT_CANNOT_RUN;
     return finish(inv, admin_lift_approval(&a, span_of(invocation_argument(inv, 0))),
                   "new calls need no approval; those that already wait still do");
+}
+
+struct selection {
+    struct {
+        struct span operation, digest;
+    } calls[BULK_MAX];
+    size_t n;
+    const char *code; // the number of calls, and a digest of their IDs and requests
+};
+
+// Selects the oldest `limit` calls, and prints them in a dry run.
+static struct admin_reply select_calls(const struct invocation *inv, struct admin *a,
+                                       const struct json_value *filter, size_t limit, struct selection *s)
+{
+    struct pager pager CLEANUP(pager_close) = pager_open(a);
+    struct text names CLEANUP(text_free) = TEXT_EMPTY;
+    for (bool more = true; more && s->n < limit;) {
+        struct admin_reply page = admin_approvals(&pager.admin, pager_query(&pager, filter, (long)(limit - s->n)));
+        if (page.error != NULL)
+            return (struct admin_reply){.outcome = page.outcome, .error = arena_dup_text(a->arena, span_of(page.error))};
+        for (struct json_iter it = json_iter(json_get(page.value, "items")); s->n < limit && json_next(&it); s->n++) {
+            s->calls[s->n].operation = arena_dup(a->arena, value_text(it.value, "operation_id"));
+            s->calls[s->n].digest = arena_dup(a->arena, value_text(it.value, "request_digest"));
+            text_addf(&names, "%.*s %.*s\n", SPAN_ARG(s->calls[s->n].operation), SPAN_ARG(s->calls[s->n].digest));
+            if (invocation_flag(inv, "dry-run") && invocation_flag(inv, "json"))
+                session_print_item(NULL, it.value, SPAN_NULL);
+            else if (invocation_flag(inv, "dry-run"))
+                print_approval(inv, it.value, (long)s->n);
+        }
+        more = pager_advance(&pager, page.value);
+    }
+    s->code = arena_printf(a->arena, "%zu-%s", s->n, admin_preview_code(text_span(&names), a->arena).p);
+    return (struct admin_reply){0};
+}
+
+// Each call is a transaction and an audit entry of its own.
+static int decide_calls(const struct invocation *inv, const struct admin *a, enum approval_decision decision, const struct selection *s)
+{
+    struct pager pager CLEANUP(pager_close) = pager_open(a);
+    struct arena *arena = pager.admin.arena;
+    size_t done = 0;
+    for (size_t i = 0; i < s->n; i++, arena_reset(arena)) {
+        struct admin_reply reply = admin_decide_approval(&pager.admin, decision, s->calls[i].operation,
+            value_with_text(arena, NULL, "request_digest", s->calls[i].digest));
+        if (reply.error != NULL && outcome_class(reply.outcome) != CLASS_REFUSED) {
+            say_error(NULL, "stopped after deciding %zu of %zu calls", done, s->n);
+            return session_finish(inv, reply, NULL);
+        }
+        if (reply.outcome == OUTCOME_OK) {
+            done++;
+            continue;
+        }
+        const struct json_value *item = value_with_text(arena, NULL, "operation_id", s->calls[i].operation);
+        item = value_with_text(arena, item, "refused", span_of(reply.error != NULL ? reply.error : field_text(reply.value, "detail")));
+        if (invocation_flag(inv, "json"))
+            session_print_item(NULL, item, SPAN_NULL);
+        else
+            printf("%s  refused: %s\n", field_line(item, "operation_id", arena), field_line(item, "refused", arena));
+    }
+    (void)fflush(stdout);
+    (void)fprintf(stderr, "%zu %s, %zu refused\n", done, decision == DECIDE_DENY ? "denied" : "approved", s->n - done);
+    return done == s->n ? EXIT_HOLDS : EXIT_HOLDS_NOT;
+}
+
+static int decide_in_bulk(struct invocation *inv, enum approval_decision decision)
+{
+    bool dry_run = invocation_flag(inv, "dry-run");
+    const char *expected = invocation_value(inv, "expect");
+    // The code starts with a count, so that calls which arrive after the dry run stay pending.
+    size_t limit = dry_run ? BULK_MAX : expected != NULL ? strtoul(expected, NULL, 10) : SIZE_MAX;
+    if (limit > BULK_MAX)
+        return say_usage(inv, "review the requests with --dry-run, then pass the --expect it prints");
+    struct admin a CLEANUP(admin_close) = {0};
+    if ((!dry_run && !session_has_reason(inv)) || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
+        return EXIT_CANNOT_RUN;
+    terminal_show_invisible();
+    const struct json_value *filter = read_filter(inv, a.arena);
+    if (filter == NULL)
+        return EXIT_CANNOT_RUN;
+    struct selection *s = arena_array(a.arena, 1, sizeof *s);
+    struct admin_reply reply = select_calls(inv, &a, filter, limit, s);
+    if (reply.error != NULL)
+        return session_finish(inv, reply, NULL);
+    if (dry_run) {
+        (void)fflush(stdout);
+        (void)fprintf(stderr, "dry run: to decide %s %zu calls, add --expect %s\n", s->n == BULK_MAX ? "the oldest" : "these", s->n, s->code);
+        return EXIT_HOLDS;
+    }
+    if (span_eq_text(span_of(s->code), expected))
+        return decide_calls(inv, &a, decision, s);
+    say_error("repeat the dry run", "other calls wait than in the dry run; nothing was done");
+    return EXIT_HOLDS_NOT;
+}
+
+int command_bulk_approve(struct invocation *inv)
+{
+    return decide_in_bulk(inv, DECIDE_APPROVE);
+}
+
+int command_bulk_deny(struct invocation *inv)
+{
+    return decide_in_bulk(inv, DECIDE_DENY);
 }

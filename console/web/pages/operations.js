@@ -144,6 +144,19 @@ function unknownNotice({ may_have_been_sent, capability, escalated_at, tool_name
   return notice("warn", "This call may have taken effect.", advice);
 }
 
+/** @param {OperationDetail} operation */
+function compensateAction({ operation_id, step_id, status, run_status, declaration, undo_state }) {
+  const tool = declaration?.compensate_tool;
+  if (!tool || status !== "succeeded" || undo_state || ["pending", "running"].includes(run_status)) return null;
+  return action("Compensate", () => ({
+    title: `Compensate ${step_id}`,
+    text: `This calls ${tool} to undo the effect of this one call.`,
+    confirm: "Compensate",
+    danger: true,
+    run: (values) => post(path`/operations/${operation_id}/compensate`, values).then(() => `Registered the call to ${tool}.`),
+  }));
+}
+
 /** @param {Route} route @returns {Promise<View>} */
 export async function operationPage(route) {
   /** @type {OperationDetail} */
@@ -154,10 +167,10 @@ export async function operationPage(route) {
     title: operation.step_id,
     badge: callBadge(operation),
     actions: decided
-      ? action("Correct", () => resolveDialog(operation, "Correct"))
+      ? [action("Correct", () => resolveDialog(operation, "Correct")), compensateAction(operation)]
       : status === "unknown" && operation.may_have_been_sent
         ? action("Resolve", () => resolveDialog(operation), { class: "primary" })
-        : operation.approval === "pending" && approvalActions(operation),
+        : [operation.approval === "pending" && approvalActions(operation), compensateAction(operation)],
     body: [
       facts({
         Tool: operation.tool_name,
