@@ -8,7 +8,7 @@
 struct span rate_key_select(const struct json_value *request, struct span key_by,
                             struct arena *arena)
 {
-    const struct json_value *key = key_by.n > 0 ? json_pointer(request, key_by, arena) : NULL;
+    const struct json_value *key = key_by.n > 0 ? json_pointer(request, key_by, NULL) : NULL;
     if (key == NULL || json_is(key, JSON_NULL))
         return SPAN_NULL;
     return json_is(key, JSON_STRING) ? json_text(key) : canon_write(key, arena);

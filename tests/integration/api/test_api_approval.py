@@ -147,3 +147,18 @@ def test_the_approver_sees_invisible_characters(console):
     assert r"a\u200bb\udb40\udc41\ufe0f\u3164\u00a0é" in console.cli("approval", "list", "--task", "invisible").stdout
     assert console.lines("approval", "list", "--task", "invisible")[0]["request"] == request
     console.cli("cancel", "invisible")
+
+
+@pytest.mark.parametrize(("verb", "status"), [("approve", "succeeded"), ("deny", "failed")])
+def test_a_bulk_decision_covers_exactly_the_calls_of_its_dry_run(console, verb, status):
+    bulk = ("bulk", verb, "--tenant", verb, "-r", "checked")
+    listed = [pending(console, task, tenant=verb) for task in "ab"]
+    console.cli(*bulk, code=2)
+    preview = console.cli(*bulk, "--dry-run")
+    assert all(one["operation_id"] in preview.stdout for one in listed)
+    later = [pending(console, task, tenant=verb) for task in "cd"]
+    for code in (0, 1):
+        console.cli(*bulk, "--expect", preview.stderr.split()[-1], code=code)
+    assert console.pages("listApprovals", tenant=verb) == later
+    for task in "ab":
+        console.await_run(task, status, verb)
