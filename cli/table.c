@@ -253,6 +253,7 @@ const struct command command_table[] = {
     {"mailbox set-aside", "TASK [SIGNAL_ID...]", 1, 1001, command_mailbox_set_aside,
      "take waiting signals out of a mailbox (operator)",
      "Sets aside the named signals, or else all that wait. They stay listed and can be replayed.\n"
+     "If the last run failed after receiving a named signal, its retry goes on without it.\n"
      "The task must have no active run. Needs --reason.",
      OPTIONS(OPTION_TENANT, OPTION_RECORD_REASON, OPTION_BY),
      EXAMPLES_AND_JSON({"holdfast mailbox set-aside order-42 --reason 'order closed'",

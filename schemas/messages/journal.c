@@ -79,6 +79,17 @@ static void rewind_to(struct walk *w, struct names steps)
         w->entries[i].kept &= has(before, w->entries[i].name);
 }
 
+/* Rewinds to the wait that received the nth signal of this name. */
+static void rewind_to_signal(struct walk *w, struct span signal, int64_t nth)
+{
+    struct span repeated = span_of(arena_printf(w->arena, "$signal:%.*s#", SPAN_ARG(signal)));
+    struct span first = {repeated.p, repeated.n - 1};
+    for (struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (e->kept && is_type(e->value, "done") && json_get(e->value, "error") == NULL &&
+            (span_eq(e->name, first) || span_starts_with(e->name, repeated)) && --nth == 0)
+            rewind_to(w, (struct names){&e->name, 1});
+}
+
 /* Adds the steps of the named undos. An undo that new code registered during a replay follows its
  * step in the journal. */
 static struct names with_undone_steps(const struct walk *w, struct names names)
@@ -198,6 +209,9 @@ static bool read_row(struct walk *w, const struct json_value *row)
         if (rewound) {
             apply_reset(w);
             rewind_to(w, with_undone_steps(w, names_of(json_get(it.value, "steps"), w->arena)));
+            int64_t nth = 0;
+            if (json_integer(json_get(it.value, "nth"), &nth))
+                rewind_to_signal(w, json_text(json_get(it.value, "signal")), nth);
             if (json_bool(json_get(it.value, "interrupted")))
                 forget_last_failures(w);
             if (json_is(json_get(it.value, "unguard"), JSON_STRING))

@@ -4,7 +4,8 @@
  * {"type": "rewind", "steps": [...]} to the journal of an ended run: its retry forgets the earliest
  * of these steps and every action that began later. With "interrupted": true, it also forgets the
  * failures after which the function began nothing. With "unguard": NAME, it forgets that action if
- * it follows a patch that was rolled back. Results live in the arena. Threads: any. */
+ * it follows a patch that was rolled back. With "signal": NAME and "nth": N, it rewinds to the wait
+ * that received that signal. Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 #define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 

@@ -111,3 +111,12 @@ def test_a_backlog_is_booked_in_order_across_runs_and_a_crash(bank):
     assert bank.booked("a", 250) == list(range(1, 251))
     assert bank.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id = 'a'") >= 3
     assert bank.db.one("SELECT count(*) FROM @schema@.signals s WHERE s::text LIKE '%%cents%%'") == 0
+
+
+def test_a_retry_goes_on_without_an_event_that_was_set_aside(bank):
+    bank.send("s", 1, 2, 0, 3)
+    bank.failed_run("s")
+    bank.cli("mailbox", "set-aside", "s", bank.listed("s")[2]["signal_id"], "--reason", "malformed")
+    bank.cli("retry", "s", "--reason", "go on")
+    bank.until("s", consumed=3, set_aside=1)
+    assert bank.booked("s", 3) == [1, 2, 3]

@@ -5,7 +5,7 @@ import random
 import uuid
 
 import pytest
-from database import arrays
+from database import arrays, intent, of_claim
 from mailbox_calls import START, end, listed, move, send, shown, stalled, start_record, states, step, take
 from retention_calls import call, dump, plan, publish, purge
 from stack import wait_until
@@ -126,6 +126,48 @@ def test_an_input_that_always_fails_does_not_block_later_signals(db):
     assert (run.input, shown(run)) == ({"id": "c"}, ["b", "c"])
     end(db, run)
     assert (db.claim("pod"), states(db)) == ([], {"a": "consumed", "b": "unconsumed", "c": "consumed"})
+
+
+@pytest.mark.parametrize("successor", ["retry", "replay"])
+def test_the_event_of_a_run_that_never_started_is_not_consumed(db, successor):
+    send(db, "a")
+    db.cancel(task="t")
+    assert [signal["reason"] for signal in listed(db)] == ["not_started"]
+    db.retry(task="t") if successor == "retry" else move(db, "waiting")
+    assert shown(take(db)) == ["a"]
+
+
+@pytest.mark.parametrize("successor", ["retry", "signal", "replay"])
+def test_a_step_that_fails_before_the_first_wait_uses_up_no_event(db, successor):
+    for id in "ab":
+        send(db, id)
+        end(db, take(db), status="failed", journal=[1])
+    assert (states(db), stalled(db)) == ({"a": "waiting", "b": "waiting"}, 1)
+    {"retry": lambda: db.retry(task="t"), "signal": lambda: send(db, "c"), "replay": lambda: move(db, "waiting")}[successor]()
+    assert shown(take(db))[:2] == ["a", "b"]
+
+
+def test_the_events_of_a_cancelled_run_are_listed_and_any_of_its_retries_names_them(db):
+    send(db, "a", "b")
+    step(db, take(db), signals=["a", "b"], journal=[1], release=True)
+    db.cancel(task="t")
+    assert len(listed(db)) == 2
+    db.retry(task="t")
+    end(db, retry := take(db), status="failed")
+    assert len(listed(db, run=str(retry.run_id))) == move(db, "waiting", run=str(retry.run_id))["moved"] == 2
+
+
+def test_a_replay_repeats_a_call_only_if_it_is_settled_and_the_signal_is_named(db):
+    send(db, "a")
+    run = take(db)
+    step(db, run, signals=["a"], intents=[intent(run, "write")], release=True)
+    [sent] = db.dispatch("pod")
+    db.cancel(task="t")
+    assert "outcome is not known" in move(db, "waiting", "a")["detail"]
+    db.answer(of_claim(sent, "pod"))
+    assert "would repeat" in move(db, "waiting", run=str(run.run_id))["detail"]
+    assert "roll the task back" in move(db, "set_aside", "a")["detail"]
+    assert move(db, "waiting", "a")["moved"] == 1
 
 
 def test_a_run_that_takes_an_older_signal_leaves_its_own(db):

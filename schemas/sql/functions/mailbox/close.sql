@@ -20,7 +20,8 @@ BEGIN
 END $$;
 
 -- close_bound_signals: deals with the waiting signals that belong to an ended run: those that name it, and the one that started it.
--- A run that reads signals of that name leaves the latter in the queue. Any other run uses it up, so that it starts no second run.
+-- A run that reads signals of that name leaves the latter in the queue. So does one that failed in a step, which may have
+-- preceded its first wait. Any other run uses it up, so that it starts no second run.
 CREATE OR REPLACE FUNCTION @schema@.close_bound_signals(t timestamptz, r @schema@.agent_runs) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -38,6 +39,10 @@ BEGIN
             PERFORM @schema@.set_aside_signals(t, r.run_id, ARRAY[s.ctid], 'unconsumed');
         ELSIF @schema@.reads_signal(r.first_run_id, s.name) THEN
             CONTINUE;
+        ELSIF r.status = 'failed' AND @schema@.has_journal(r.first_run_id) THEN
+            CONTINUE;
+        ELSIF s.is_input AND r.status <> 'succeeded' AND (SELECT l.epoch = 0 FROM @schema@.worker_leases l WHERE l.run_id = r.run_id) THEN
+            PERFORM @schema@.set_aside_signals(t, r.run_id, ARRAY[s.ctid], 'not_started');
         ELSIF s.is_input THEN
             UPDATE @schema@.signals x
             SET consumed_by = r.run_id, consumed_at = t, consumed_revision = r.revision, consumed_decision = 'input'
@@ -90,14 +95,14 @@ BEGIN
              WHERE x.run_id = ANY (p_run_ids) AND coalesce(array_position(p_run_ids, x.run_id) = ANY (p_items), true)
                AND (EXISTS (SELECT FROM @schema@.signals s
                             WHERE s.tenant_id = x.tenant_id AND s.task_id = x.task_id AND s.consumed_by IS NULL OFFSET 0)
-                    OR (x.status = 'failed' AND EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = x.run_id OFFSET 0)))
+                    OR (x.status <> 'succeeded' AND EXISTS (SELECT FROM @schema@.signals s WHERE s.consumed_by = x.run_id OFFSET 0)))
              ORDER BY x.run_id
     LOOP
         n := array_position(p_run_ids, r.run_id);
         PERFORM @schema@.close_bound_signals(t, r);
         CONTINUE WHEN r.continued_as IS NOT NULL;
         IF r.status <> 'succeeded' THEN
-            UPDATE @schema@.signals s SET failed_once = true WHERE r.status = 'failed' AND s.consumed_by = r.run_id AND s.start IS NOT NULL;
+            UPDATE @schema@.signals s SET failed_once = true WHERE s.consumed_by = r.run_id AND s.start IS NOT NULL;
             PERFORM @schema@.note_stalled(t, r);
             CONTINUE;
         END IF;

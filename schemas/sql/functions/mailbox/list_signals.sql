@@ -1,12 +1,19 @@
 -- What operators see of mailboxes.
 
--- chain_failed: whether the last retry of this run, or else the run itself, has failed. Internal.
+-- chain_failed: whether the last retry of this run, or else the run itself, has failed or was cancelled. Internal.
 CREATE OR REPLACE FUNCTION @schema@.chain_failed(p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_last uuid := @schema@.last_of_chain((SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id));
 BEGIN
-    RETURN (SELECT r.status = 'failed' FROM @schema@.agent_runs r WHERE r.run_id = v_last);
+    RETURN (SELECT r.status IN ('failed', 'cancelled') FROM @schema@.agent_runs r WHERE r.run_id = v_last);
+END $$;
+
+-- retries_of: all runs of this run's retry chain, which share the signals that they consume. Internal.
+CREATE OR REPLACE FUNCTION @schema@.retries_of(p_run_id uuid) RETURNS uuid[]
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN ARRAY(SELECT h.run_id FROM @schema@.agent_runs r, @schema@.chain_of(r.first_run_id) AS h(run_id) WHERE r.run_id = p_run_id);
 END $$;
 
 -- signal_item: a signal without its payload. It takes the row's address, because passing the row would read the payload. Internal.
@@ -48,7 +55,7 @@ END $$;
 -- admin_signals(p_query) → document                                     interface; worker, operator, viewer
 --
 -- One page of signals in order of arrival. With {tenant, task}, those of the task. Without a task, those that need an operator:
--- the ones that were set aside, the waiting ones of stalled tasks, and those of signal_or_start that a failed run consumed.
+-- the ones that were set aside, the waiting ones of stalled tasks, and those of signal_or_start that a failed or cancelled run consumed.
 -- Filters: tenant, name, run (that consumed them), and state: waiting, consumed or set_aside. Payloads are not returned.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.admin_signals(p_query jsonb)
@@ -67,6 +74,7 @@ DECLARE
     v_tenant text := coalesce(p_query ->> 'tenant', CASE WHEN v_task IS NOT NULL THEN 'default' END);
     v_state  text := p_query ->> 'state';
     v_run    uuid := @schema@.as_uuid(p_query ->> 'run');
+    v_runs   uuid[] := @schema@.retries_of(v_run);
 BEGIN
     PERFORM @schema@.read_committed('admin_signals');
     IF v_state NOT IN ('waiting', 'consumed', 'set_aside') THEN
@@ -83,7 +91,7 @@ BEGIN
       FROM (SELECT s.ctid AS row, s.tenant_id, s.task_id, s.seq, s.created_at, i.id
               FROM (SELECT a.ctid AS row FROM @schema@.signals a WHERE a.tenant_id = v_tenant AND a.task_id = v_task
                     UNION ALL
-                    SELECT a.ctid FROM @schema@.signals a WHERE v_task IS NULL AND a.consumed_by = v_run
+                    SELECT a.ctid FROM @schema@.signals a WHERE v_task IS NULL AND a.consumed_by = ANY (v_runs)
                     UNION ALL
                     SELECT a.ctid FROM @schema@.signals a
                      WHERE v_task IS NULL AND v_run IS NULL AND a.set_aside IS NOT NULL AND a.purged_at IS NULL
@@ -99,7 +107,7 @@ BEGIN
              CROSS JOIN LATERAL (SELECT CASE WHEN s.seq > 0 THEN '0'
                                              ELSE left(@schema@.digest_of(concat_ws('/', s.tenant_id, s.task_id, s.signal_id)), 32) END) AS i(id)
              WHERE s.purged_at IS NULL AND s.tenant_id = coalesce(v_tenant, s.tenant_id) AND s.name = coalesce(p_query ->> 'name', s.name)
-               AND (v_run IS NULL OR (s.consumed_by = v_run AND s.set_aside IS NULL))
+               AND (v_run IS NULL OR (s.consumed_by = ANY (v_runs) AND s.set_aside IS NULL))
                AND CASE v_state WHEN 'waiting' THEN s.consumed_by IS NULL WHEN 'set_aside' THEN s.set_aside IS NOT NULL
                                 WHEN 'consumed' THEN s.consumed_by IS NOT NULL AND s.set_aside IS NULL ELSE true END
                AND (v_after IS NULL OR (s.seq, s.created_at, i.id) > (v_after[1]::bigint, v_page.at, v_after[2]))

@@ -1,6 +1,47 @@
 -- An operator's changes to a mailbox.
 
--- replay_refusal: why a signal that is not waiting cannot wait again, or NULL. r is its task's last run.
+-- call_after_signal: a call that a run made after it had the signal, and whose effect remains or is unknown. Unsettled ones come
+-- first. No row if there is none. Internal.
+CREATE OR REPLACE FUNCTION @schema@.call_after_signal(s @schema@.signals) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_received boolean := (s.consumed_decision <> 'input') IS TRUE;
+BEGIN
+    RETURN QUERY
+    SELECT o.* FROM @schema@.agent_runs r, @schema@.operations_of_chain(r.first_run_id) o
+    WHERE r.run_id = CASE WHEN v_received THEN s.consumed_by WHEN s.start ? 'is_input' THEN s.started_run END
+      AND (NOT v_received OR o.created_at >= s.consumed_at) AND o.adopted_from IS NULL AND o.compensates IS NULL
+      AND o.capability <> 'safe_to_repeat' AND o.tool_name NOT IN ('holdfast.undo', 'holdfast.rollback')
+      AND CASE WHEN o.status IN ('dispatching', 'unknown') THEN o.attempts > o.attempts_not_sent ELSE @schema@.effect_remains(o) END
+    ORDER BY o.status = 'succeeded' LIMIT 1;
+END $$;
+
+-- repeat_refusal: why replaying these signals would repeat an effect, or NULL. An operator who names a signal asks for that, but
+-- an unknown outcome has to be settled first. Internal.
+CREATE OR REPLACE FUNCTION @schema@.repeat_refusal(p_rows tid[], p_named boolean) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT format('signal %s cannot be replayed: its run then made the call %s, %s', s.signal_id, o.operation_id,
+                          CASE o.status WHEN 'succeeded' THEN 'which a new run would repeat; retry the task, or name the signals to replay'
+                                        ELSE 'whose outcome is not known; settle it first' END)
+            FROM (SELECT DISTINCT ON (x.consumed_by, x.started_run) x.ctid AS row FROM @schema@.signals x WHERE x.ctid = ANY (p_rows)
+                  ORDER BY x.consumed_by, x.started_run, x.consumed_at) earliest
+            JOIN @schema@.signals s ON s.ctid = earliest.row, @schema@.call_after_signal(s) o
+            WHERE o.status <> 'succeeded' OR NOT p_named LIMIT 1);
+END $$;
+
+-- skip_refusal: why a consumed signal cannot be taken back from r, the task's last run, or NULL. Internal.
+CREATE OR REPLACE FUNCTION @schema@.skip_refusal(s @schema@.signals, r @schema@.agent_runs) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE WHEN r.status = 'succeeded' OR s.consumed_by <> ALL (@schema@.retries_of(r.run_id))
+                    THEN 'it was consumed, and not by a run that can be retried'
+                WHEN strpos(s.name, '@') > 0 OR s.consumed_decision = 'input' THEN 'it is a keyed event or the input of its run'
+                ELSE (SELECT format('its run then made the call %s; roll the task back first', o.operation_id)
+                      FROM @schema@.call_after_signal(s) o) END;
+END $$;
+
+-- replay_refusal: why a signal cannot be replayed, or NULL. r is its task's last run.
 -- p_first_start: the seq of the first replayed signal that can start a run. Internal.
 CREATE OR REPLACE FUNCTION @schema@.replay_refusal(s @schema@.signals, r @schema@.agent_runs, p_first_start bigint) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
@@ -11,7 +52,7 @@ BEGIN
         RETURN 'its payload was purged or erased';
     ELSIF r.status = 'succeeded' AND s.seq < p_first_start THEN
         RETURN 'no run would receive it; submit the task again first';
-    ELSIF s.set_aside IS NOT NULL THEN
+    ELSIF s.set_aside IS NOT NULL OR s.consumed_by IS NULL THEN
         RETURN NULL;
     END IF;
     SELECT * INTO v_last FROM @schema@.agent_runs x
@@ -30,6 +71,7 @@ END $$;
 --                    consumed. They join the end of the queue if a run is active, and otherwise return to their places.
 --                    Without an active run, the oldest waiting signal_or_start signal then starts one.
 --   to: "set_aside"  Takes waiting signals out of the queue; by default all. Refused while a run is active, which may have seen them.
+--                    A named signal may also be one that the last run consumed before it failed. Its retry then goes on without it.
 -- Returns {outcome, detail, task_id, moved, more, run_id}. more: repeat the call. run_id: the active run, if there is one.
 -- Outcomes: ok; missing; task_active; not_allowed (see detail; nothing is changed).
 -- Errors: 22023, 25001, 55P03. Locks: task, run, signals.
@@ -49,6 +91,7 @@ DECLARE
     v_replay boolean := p_query ->> 'to' = 'waiting';
     v_ids    text[] := nullif(ARRAY(SELECT DISTINCT jsonb_array_elements_text(nullif(p_query -> 'signal_ids', 'null'))), '{}');
     v_from   uuid := @schema@.as_uuid(p_query ->> 'run');
+    v_runs   uuid[];
     v_active boolean;
     v_answer text[]; -- outcome and detail
     v_rows   tid[];
@@ -67,10 +110,16 @@ BEGIN
     SELECT k.active_run_id INTO v_run FROM @schema@.agent_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = v_task FOR NO KEY UPDATE;
     SELECT * INTO r FROM @schema@.agent_runs x WHERE x.run_id = v_run FOR NO KEY UPDATE;
     v_active := r.status IN ('pending', 'running');
+    v_runs := @schema@.retries_of(coalesce(v_from, r.run_id));
     v_rows := ARRAY(SELECT s.ctid FROM @schema@.signals s
-                    WHERE s.tenant_id = v_tenant AND s.task_id = v_task AND (s.consumed_by IS NOT NULL) = v_replay
+                    WHERE s.tenant_id = v_tenant AND s.task_id = v_task
+                      -- A waiting signal that has started a run starts another only if it is replayed.
+                      AND CASE WHEN v_replay THEN s.consumed_by IS NOT NULL OR (s.started_run IS NOT NULL AND NOT v_active)
+                               ELSE s.consumed_by IS NULL OR (v_ids IS NOT NULL AND s.set_aside IS NULL) END
                       AND CASE WHEN v_ids IS NOT NULL THEN s.signal_id = ANY (v_ids)
-                               WHEN v_from IS NOT NULL THEN s.set_aside IS NULL AND s.consumed_by = v_from
+                               WHEN v_from IS NOT NULL THEN CASE WHEN s.consumed_decision IS NULL AND s.started_run IS NOT NULL THEN s.started_run
+                                                                 WHEN s.set_aside IS NULL THEN s.consumed_by END = ANY (v_runs)
+                               WHEN v_replay AND s.consumed_by IS NULL THEN (SELECT (@schema@.next_starter(r)).seq IS NULL)
                                WHEN v_replay THEN s.set_aside <> 'erased' AND s.purged_at IS NULL
                                ELSE true END
                     ORDER BY s.seq, s.created_at, s.signal_id LIMIT v_batch FOR NO KEY UPDATE);
@@ -93,6 +142,10 @@ BEGIN
         (SELECT ARRAY['not_allowed', format('signal %s cannot be replayed: %s', s.signal_id, w.why)]
          FROM @schema@.signals s, @schema@.replay_refusal(s, r, coalesce(v_start, 9223372036854775807)) AS w(why)
          WHERE v_replay AND s.ctid = ANY (v_rows) AND w.why IS NOT NULL LIMIT 1),
+        (SELECT ARRAY['not_allowed', w.why] FROM @schema@.repeat_refusal(v_rows, v_ids IS NOT NULL) AS w(why) WHERE v_replay AND w.why IS NOT NULL),
+        (SELECT ARRAY['not_allowed', format('signal %s cannot be set aside: %s', s.signal_id, w.why)]
+         FROM @schema@.signals s, @schema@.skip_refusal(s, r) AS w(why)
+         WHERE NOT v_replay AND s.ctid = ANY (v_rows) AND s.consumed_by IS NOT NULL AND w.why IS NOT NULL LIMIT 1),
         '{ok,NULL}');
 
     IF v_answer[1] = 'ok' AND v_replay THEN
@@ -107,6 +160,10 @@ BEGIN
             v_run := (@schema@.advance_mailbox(t, r)).o_run;
         END IF;
     ELSIF v_answer[1] = 'ok' THEN
+        PERFORM @schema@.append_rewind(r.run_id, jsonb_build_object('type', 'rewind', 'steps', '[]'::jsonb, 'signal', c.name, 'nth', min(c.nth)))
+        FROM (SELECT s.ctid AS row, s.name, row_number() OVER (PARTITION BY s.name ORDER BY s.consumed_at, s.seq, s.created_at, s.signal_id) AS nth
+              FROM @schema@.signals s WHERE s.consumed_by = ANY (v_runs) AND s.set_aside IS NULL) c
+        WHERE c.row = ANY (v_rows) GROUP BY c.name;
         PERFORM @schema@.set_aside_signals(t, r.run_id, v_rows, 'operator');
         v_run := NULL;
     END IF;

@@ -18,7 +18,9 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT s FROM @schema@.signals s
             WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL AND s.seq >= 0
-              AND s.start IS NOT NULL AND (s.started_run IS NULL OR @schema@.reads_signal(r.first_run_id, s.name))
+              AND s.start IS NOT NULL AND (s.started_run IS NULL OR s.name = ANY (ARRAY(
+                  SELECT DISTINCT x.name FROM @schema@.signals x
+                  WHERE x.consumed_by = ANY (@schema@.retries_of(r.run_id)) AND x.set_aside IS NULL AND x.consumed_decision <> 'input')))
             ORDER BY s.seq, s.created_at, s.signal_id LIMIT 1);
 END $$;
 

@@ -31,6 +31,9 @@ LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     DELETE FROM @schema@.stalled_tasks x USING @schema@.agent_runs r
     WHERE r.run_id = ANY (p_run_ids) AND x.tenant_id = r.tenant_id AND x.task_id = r.task_id;
+    UPDATE @schema@.signals s SET set_aside = NULL, consumed_by = NULL, consumed_at = NULL
+    WHERE s.consumed_by = ANY (ARRAY(SELECT r.prev_run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids)))
+      AND s.set_aside = 'not_started';
     PERFORM @schema@.rewind_signals(t, r, CASE WHEN @schema@.continued_runs(r.run_id) = '{}' THEN jsonb '{}' END,
                                     CASE WHEN @schema@.has_journal(r.first_run_id) THEN '{input}' ELSE '{input,fail}'::text[] END)
     FROM @schema@.agent_runs r WHERE r.run_id = ANY (p_run_ids) AND r.run_id <> r.first_run_id;
