@@ -43,12 +43,15 @@ const char *outage_detail(enum outage_kind kind, struct arena *arena)
 {
     LOCK_SCOPE(&lock);
     const struct outage *o = &outages[kind];
-    return o->confirmed && clock_mono_us() < o->until_us ? arena_dup_text(arena, span_of(o->detail)) : NULL;
+    return o->confirmed && clock_mono_us() < o->until_us ? arena_dup_text(arena, span_of(o->detail))
+                                                         : NULL;
 }
 
 const char *outage_name(enum outage_kind kind)
 {
-    static const char *const names[] = {[OUTAGE_KAFKA] = "Kafka", [OUTAGE_REDIS] = "Redis",
-        [OUTAGE_REGISTRY] = "Schema Registry", [OUTAGE_ISOLATION] = "Crash isolation"};
+    static const char *const names[] = {[OUTAGE_KAFKA] = "Kafka",
+                                        [OUTAGE_REDIS] = "Redis",
+                                        [OUTAGE_REGISTRY] = "Schema Registry",
+                                        [OUTAGE_ISOLATION] = "Crash isolation"};
     return names[kind];
 }

@@ -7,7 +7,8 @@
 enum outage_kind { OUTAGE_KAFKA, OUTAGE_REDIS, OUTAGE_REGISTRY, OUTAGE_ISOLATION, OUTAGE_KINDS };
 
 // Records a failure. Failures that span 4 s are an outage, which lasts until outage_end() or until
-// a minute has passed without one. `detail` is copied, and must have no secrets. NULL keeps the previous one.
+// a minute has passed without one. `detail` is copied, and must have no secrets. NULL keeps the
+// previous one.
 void outage_note(enum outage_kind kind, const char *detail);
 void outage_end(enum outage_kind kind);
 // The last error as printable ASCII in the arena, or NULL if there is no outage.

@@ -220,7 +220,8 @@ static rd_kafka_resp_err_t probe_brokers(struct broker_monitor *m)
     if (!atomic_load(&m->client->unreachable))
         return RD_KAFKA_RESP_ERR_NO_ERROR;
     const struct rd_kafka_metadata *metadata = NULL;
-    rd_kafka_resp_err_t err = rd_kafka_metadata(m->rk, 0, NULL, &metadata, broker_wait_ms(LAG_TIMEOUT_MS));
+    rd_kafka_resp_err_t err =
+        rd_kafka_metadata(m->rk, 0, NULL, &metadata, broker_wait_ms(LAG_TIMEOUT_MS));
     if (!err)
         rd_kafka_metadata_destroy(metadata);
     return err;
@@ -231,9 +232,9 @@ static void measure_lag(struct broker_monitor *m)
 {
     rd_kafka_topic_partition_list_t *ends CLEANUP(list_drop) = assignment(m);
 
-    rd_kafka_resp_err_t err =
-        ends->cnt > 0 ? broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END, broker_wait_ms(LAG_TIMEOUT_MS))
-                      : probe_brokers(m);
+    rd_kafka_resp_err_t err = ends->cnt > 0 ? broker_ask_places(m->rk, ends, RD_KAFKA_OFFSET_END,
+                                                                broker_wait_ms(LAG_TIMEOUT_MS))
+                                            : probe_brokers(m);
     if (err)
         outage_note(OUTAGE_KAFKA, rd_kafka_err2str(err));
     if (atomic_exchange(&m->client->unreachable, err != RD_KAFKA_RESP_ERR_NO_ERROR) && !err)

@@ -55,8 +55,9 @@ static void *keep_connected(void *unused)
             filter.connected = prefilter_probe(filter.redis);
         }
         if (!filter.stopping)
-            (void)condition_wait_until(&filter.changed, &filter.lock,
-                                       clock_deadline_us(filter.connected ? PROBE_US : RECONNECT_US));
+            (void)condition_wait_until(
+                &filter.changed, &filter.lock,
+                clock_deadline_us(filter.connected ? PROBE_US : RECONNECT_US));
     }
     return NULL;
 }

@@ -100,7 +100,8 @@ static void log_failure(struct redis_link *p, const char *error)
         error = "ERR unknown command"; /* the rest may quote the password */
     else if (strcmp(error, strerror(EAGAIN)) == 0)
         error = "Redis did not respond in time; see redis.timeout_ms";
-    outage_note(OUTAGE_REDIS, error == no_response ? NULL : error); /* it may follow an error reply */
+    outage_note(OUTAGE_REDIS,
+                error == no_response ? NULL : error); /* it may follow an error reply */
     _Atomic int64_t *after_us = p->shared_log_us != NULL ? p->shared_log_us : &p->log_after_us;
     if (clock_mono_us() < *after_us)
         return;

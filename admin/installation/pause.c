@@ -4,9 +4,12 @@ static const struct {
     const struct db_call *call;
     const char *title, *missing, *fix;
 } kinds[] = {
-    [PAUSE_HANDLER] = {&pause_handler, "Handler", "no pod has declared a handler", "use a name that holdfast status lists"},
-    [PAUSE_TOOL] = {&pause_tool, "Tool", "no pod has declared a tool", "use a name that holdfast status lists"},
-    [PAUSE_TENANT] = {&pause_tenant, "Tenant", "no task belongs to a tenant", "use a name that holdfast queues lists"},
+    [PAUSE_HANDLER] = {&pause_handler, "Handler", "no pod has declared a handler",
+                       "use a name that holdfast status lists"},
+    [PAUSE_TOOL] = {&pause_tool, "Tool", "no pod has declared a tool",
+                    "use a name that holdfast status lists"},
+    [PAUSE_TENANT] = {&pause_tenant, "Tenant", "no task belongs to a tenant",
+                      "use a name that holdfast queues lists"},
 };
 
 static struct admin_reply set_paused(struct admin *a, struct admin_actor who, enum pausable kind,
@@ -17,7 +20,8 @@ static struct admin_reply set_paused(struct admin *a, struct admin_actor who, en
     if (!admin_call(a, kinds[kind].call, &in, NULL, a->arena, &row, NULL))
         return a->failure;
     if (row->outcome == OUTCOME_MISSING)
-        return admin_fail(a, row->outcome, kinds[kind].fix, "%s \"%.*s\"", kinds[kind].missing, SPAN_ARG(name));
+        return admin_fail(a, row->outcome, kinds[kind].fix, "%s \"%.*s\"", kinds[kind].missing,
+                          SPAN_ARG(name));
     return admin_value_reply(
         a, row->outcome,
         value_with_text(a->arena, NULL, "outcome", span_of(outcome_word(row->outcome))));

@@ -32,5 +32,6 @@ struct admin_reply admin_queues(struct admin *a, const struct json_value *query)
     struct json_node *items = json_new_array(b);
     for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);)
         json_push(b, items, shown_queue(a, b, it.value));
-    return admin_value_reply(a, OUTCOME_OK, value_with(a->arena, NULL, "items", json_seal(b, items)));
+    return admin_value_reply(a, OUTCOME_OK,
+                             value_with(a->arena, NULL, "items", json_seal(b, items)));
 }

@@ -4,11 +4,11 @@
 #include "fence/calls/ledger.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/intent.h"
+#include "schemas/messages/rate_key.h"
 #include "schemas/messages/undo.h"
 #include "schemas/protect/mask.h"
 #include "schemas/protect/seal.h"
 #include "schemas/protect/tool_key.h"
-#include "schemas/messages/rate_key.h"
 
 // to_show: what people may see of it.
 static const struct json_value *load_story(struct admin *a, struct span operation, bool to_show,
@@ -354,13 +354,14 @@ struct admin_reply admin_op_compensate(struct admin *a, struct op_act asked, str
     if (!with_tool(a, asked.tool, &asked) ||
         (span_is_null(body) && !undo_body(story, cancel, a, &body)))
         return a->failure;
-    struct ledger_undo_act item = {.operation_id = asked.operation_id,
-                                   .kind = span_of(cancel ? "remote_cancel" : "compensate"),
-                                   .tool = asked.tool,
-                                   .digest = digest_canonical(body, a->arena),
-                                   .capability = asked.capability,
-                                   .declaration = {rate_key_declare(asked.declaration.text, body, a->arena)},
-                                   .by = asked.who};
+    struct ledger_undo_act item = {
+        .operation_id = asked.operation_id,
+        .kind = span_of(cancel ? "remote_cancel" : "compensate"),
+        .tool = asked.tool,
+        .digest = digest_canonical(body, a->arena),
+        .capability = asked.capability,
+        .declaration = {rate_key_declare(asked.declaration.text, body, a->arena)},
+        .by = asked.who};
     struct seal *seal CLEANUP(seal_drop) = seal_new(a->cfg);
     item.body.text =
         seal_value(seal, body, seal_undo_place(item.operation_id, item.kind, a->arena), a->arena);

@@ -19,7 +19,8 @@ static struct admin_reply explain_missing(struct admin *a, struct span tenant, c
     // The submission may not have been read yet.
     const struct json_value *outages = json_get(admin_outages(a, NULL).value, "items");
     for (struct json_iter it = json_iter(outages); json_next(&it);)
-        missing.error = arena_printf(a->arena, "%s. %s", missing.error, value_text(it.value, "message").p);
+        missing.error =
+            arena_printf(a->arena, "%s. %s", missing.error, value_text(it.value, "message").p);
     if (span_is_null(why))
         return json_count(outages) > 0 || uuid_parse(span_of(task), &(struct uuid){0})
                    ? missing

@@ -1,5 +1,5 @@
-// Retry rules common to all adapters: attempt limits, oversized responses, and holding a tool or key
-// after a 401 or 429. They read the attempt's evidence, so an adapter needs no code for them.
+// Retry rules common to all adapters: attempt limits, oversized responses, and holding a tool or
+// key after a 401 or 429. They read the attempt's evidence, so an adapter needs no code for them.
 #include "outbox/dispatch/dispatch_int.h"
 
 #include "base/clock.h"

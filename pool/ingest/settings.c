@@ -20,8 +20,9 @@ static void put_tool(const struct config_tool *t, struct json_builder *b,
                              (long long)t->rate_burst, (long long)t->max_in_flight_total)));
     if (t->key_by[0] != '\0' || t->key_rate_limit > 0)
         json_put_text(b, settings, arena_printf(arena, "tool.%s limits by key", t->name),
-            span_of(arena_printf(arena, "%s %lld %lld %lld", t->key_by, (long long)t->key_rate_limit,
-                                 (long long)t->key_rate_period_ms, (long long)t->key_rate_burst)));
+                      span_of(arena_printf(
+                          arena, "%s %lld %lld %lld", t->key_by, (long long)t->key_rate_limit,
+                          (long long)t->key_rate_period_ms, (long long)t->key_rate_burst)));
 }
 
 struct json_node *shared_settings(const struct config *cfg, struct json_builder *b,

@@ -86,7 +86,8 @@ static void note_progress(struct isolation *i)
 void isolation_note_waiting(const struct isolation *i, int64_t now_us)
 {
     if (now_us - i->progress_us > STALL_US)
-        outage_note(OUTAGE_ISOLATION, "the isolation process does not start, or another suspect keeps it busy; see worker.ended in the log");
+        outage_note(OUTAGE_ISOLATION, "the isolation process does not start, or another suspect "
+                                      "keeps it busy; see worker.ended in the log");
 }
 
 bool isolation_note_crash(struct isolation *i, struct uuid run_id, size_t runs)

@@ -39,7 +39,8 @@ size_t isolation_group_size(struct isolation *i, struct uuid run_id);
 
 /* The run reached a decision, so it is no longer a suspect. */
 void isolation_clear(struct isolation *i, struct uuid run_id);
-/* A suspect waits for its turn at this monotonic time. Without recent progress, that is an outage. */
+/* A suspect waits for its turn at this monotonic time. Without recent progress, that is an outage.
+ */
 void isolation_note_waiting(const struct isolation *i, int64_t now_us);
 
 #endif

@@ -64,10 +64,10 @@ type ToolOpts struct {
 	RateBurst     int `option:"rate_burst"`
 	// KeyBy is a JSON pointer to the key of a request, such as "/account". KeyRateLimit limits the calls of one key in
 	// each KeyRatePeriod (default: one second), across all pods.
-	KeyBy string `option:"key_by"`
-	KeyRateLimit int `option:"key_rate_limit"`
+	KeyBy         string        `option:"key_by"`
+	KeyRateLimit  int           `option:"key_rate_limit"`
 	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
-	KeyRateBurst int `option:"key_rate_burst"`
+	KeyRateBurst  int           `option:"key_rate_burst"`
 	// EscalateAfter is how long an outcome may be unknown before it raises an alert.
 	EscalateAfter time.Duration `option:"escalate_after_ms"`
 	// AbsentIsFinalAfter is the time from which [ErrAbsent] lets the call be sent again. Default: never.

@@ -15,7 +15,8 @@ static void print_signal(const struct json_value *signal, struct arena *arena)
     if (*field_text(signal, "reason") != '\0')
         printf("set aside (%s)\n", field_text(signal, "reason"));
     else if (*field_text(signal, "consumed_by") != '\0')
-        printf("consumed by %srun %s\n", json_bool(json_get(signal, "run_failed")) ? "failed or cancelled " : "",
+        printf("consumed by %srun %s\n",
+               json_bool(json_get(signal, "run_failed")) ? "failed or cancelled " : "",
                field_text(signal, "consumed_by"));
     else
         puts("waiting");

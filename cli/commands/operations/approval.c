@@ -43,7 +43,8 @@ static const struct json_value *read_filter(struct invocation *inv, struct arena
     for (size_t i = 0; i < COUNT_OF(filters); i++) {
         if (!invocation_once(inv, filters[i]))
             return NULL;
-        filter = value_with_text(arena, filter, filters[i], span_of(invocation_value(inv, filters[i])));
+        filter =
+            value_with_text(arena, filter, filters[i], span_of(invocation_value(inv, filters[i])));
     }
     return filter;
 }
@@ -131,18 +132,23 @@ struct selection {
 
 // Selects the oldest `limit` calls, and prints them in a dry run.
 static struct admin_reply select_calls(const struct invocation *inv, struct admin *a,
-                                       const struct json_value *filter, size_t limit, struct selection *s)
+                                       const struct json_value *filter, size_t limit,
+                                       struct selection *s)
 {
     struct pager pager CLEANUP(pager_close) = pager_open(a);
     struct text names CLEANUP(text_free) = TEXT_EMPTY;
     for (bool more = true; more && s->n < limit;) {
-        struct admin_reply page = admin_approvals(&pager.admin, pager_query(&pager, filter, (long)(limit - s->n)));
+        struct admin_reply page =
+            admin_approvals(&pager.admin, pager_query(&pager, filter, (long)(limit - s->n)));
         if (page.error != NULL)
-            return (struct admin_reply){.outcome = page.outcome, .error = arena_dup_text(a->arena, span_of(page.error))};
-        for (struct json_iter it = json_iter(json_get(page.value, "items")); s->n < limit && json_next(&it); s->n++) {
+            return (struct admin_reply){.outcome = page.outcome,
+                                        .error = arena_dup_text(a->arena, span_of(page.error))};
+        for (struct json_iter it = json_iter(json_get(page.value, "items"));
+             s->n < limit && json_next(&it); s->n++) {
             s->calls[s->n].operation = arena_dup(a->arena, value_text(it.value, "operation_id"));
             s->calls[s->n].digest = arena_dup(a->arena, value_text(it.value, "request_digest"));
-            text_addf(&names, "%.*s %.*s\n", SPAN_ARG(s->calls[s->n].operation), SPAN_ARG(s->calls[s->n].digest));
+            text_addf(&names, "%.*s %.*s\n", SPAN_ARG(s->calls[s->n].operation),
+                      SPAN_ARG(s->calls[s->n].digest));
             if (invocation_flag(inv, "dry-run") && invocation_flag(inv, "json"))
                 session_print_item(NULL, it.value, SPAN_NULL);
             else if (invocation_flag(inv, "dry-run"))
@@ -150,18 +156,21 @@ static struct admin_reply select_calls(const struct invocation *inv, struct admi
         }
         more = pager_advance(&pager, page.value);
     }
-    s->code = arena_printf(a->arena, "%zu-%s", s->n, admin_preview_code(text_span(&names), a->arena).p);
+    s->code =
+        arena_printf(a->arena, "%zu-%s", s->n, admin_preview_code(text_span(&names), a->arena).p);
     return (struct admin_reply){0};
 }
 
 // Each call is a transaction and an audit entry of its own.
-static int decide_calls(const struct invocation *inv, const struct admin *a, enum approval_decision decision, const struct selection *s)
+static int decide_calls(const struct invocation *inv, const struct admin *a,
+                        enum approval_decision decision, const struct selection *s)
 {
     struct pager pager CLEANUP(pager_close) = pager_open(a);
     struct arena *arena = pager.admin.arena;
     size_t done = 0;
     for (size_t i = 0; i < s->n; i++, arena_reset(arena)) {
-        struct admin_reply reply = admin_decide_approval(&pager.admin, decision, s->calls[i].operation,
+        struct admin_reply reply = admin_decide_approval(
+            &pager.admin, decision, s->calls[i].operation,
             value_with_text(arena, NULL, "request_digest", s->calls[i].digest));
         if (reply.error != NULL && outcome_class(reply.outcome) != CLASS_REFUSED) {
             say_error(NULL, "stopped after deciding %zu of %zu calls", done, s->n);
@@ -171,15 +180,20 @@ static int decide_calls(const struct invocation *inv, const struct admin *a, enu
             done++;
             continue;
         }
-        const struct json_value *item = value_with_text(arena, NULL, "operation_id", s->calls[i].operation);
-        item = value_with_text(arena, item, "refused", span_of(reply.error != NULL ? reply.error : field_text(reply.value, "detail")));
+        const struct json_value *item =
+            value_with_text(arena, NULL, "operation_id", s->calls[i].operation);
+        item = value_with_text(
+            arena, item, "refused",
+            span_of(reply.error != NULL ? reply.error : field_text(reply.value, "detail")));
         if (invocation_flag(inv, "json"))
             session_print_item(NULL, item, SPAN_NULL);
         else
-            printf("%s  refused: %s\n", field_line(item, "operation_id", arena), field_line(item, "refused", arena));
+            printf("%s  refused: %s\n", field_line(item, "operation_id", arena),
+                   field_line(item, "refused", arena));
     }
     (void)fflush(stdout);
-    (void)fprintf(stderr, "%zu %s, %zu refused\n", done, decision == DECIDE_DENY ? "denied" : "approved", s->n - done);
+    (void)fprintf(stderr, "%zu %s, %zu refused\n", done,
+                  decision == DECIDE_DENY ? "denied" : "approved", s->n - done);
     return done == s->n ? EXIT_HOLDS : EXIT_HOLDS_NOT;
 }
 
@@ -190,7 +204,8 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
     // The code starts with a count, so that calls which arrive after the dry run stay pending.
     size_t limit = dry_run ? BULK_MAX : expected != NULL ? strtoul(expected, NULL, 10) : SIZE_MAX;
     if (limit > BULK_MAX)
-        return say_usage(inv, "review the requests with --dry-run, then pass the --expect it prints");
+        return say_usage(inv,
+                         "review the requests with --dry-run, then pass the --expect it prints");
     struct admin a CLEANUP(admin_close) = {0};
     if ((!dry_run && !session_has_reason(inv)) || !session_begin(inv, CONFIG_NEEDS_POSTGRES, &a))
         return EXIT_CANNOT_RUN;
@@ -204,7 +219,8 @@ static int decide_in_bulk(struct invocation *inv, enum approval_decision decisio
         return session_finish(inv, reply, NULL);
     if (dry_run) {
         (void)fflush(stdout);
-        (void)fprintf(stderr, "dry run: to decide %s %zu calls, add --expect %s\n", s->n == BULK_MAX ? "the oldest" : "these", s->n, s->code);
+        (void)fprintf(stderr, "dry run: to decide %s %zu calls, add --expect %s\n",
+                      s->n == BULK_MAX ? "the oldest" : "these", s->n, s->code);
         return EXIT_HOLDS;
     }
     if (span_eq_text(span_of(s->code), expected))

@@ -143,7 +143,9 @@ def test_a_step_that_fails_before_the_first_wait_uses_up_no_event(db, successor)
         send(db, id)
         end(db, take(db), status="failed", journal=[1])
     assert (states(db), stalled(db)) == ({"a": "waiting", "b": "waiting"}, 1)
-    {"retry": lambda: db.retry(task="t"), "signal": lambda: send(db, "c"), "replay": lambda: move(db, "waiting")}[successor]()
+    {"retry": lambda: db.retry(task="t"), "signal": lambda: send(db, "c"), "replay": lambda: move(db, "waiting")}[
+        successor
+    ]()
     assert shown(take(db))[:2] == ["a", "b"]
 
 
