@@ -66,7 +66,7 @@ BEGIN
              ORDER BY i.run_id LIMIT 20000) p;
 END $$;
 
--- admin_histories(p_query) → first_run_id, input, kafka_record, context               interface; worker, operator
+-- admin_histories(p_query) → first_run_id, input, context, kafka_record               interface; worker, operator
 --
 -- One row for each of the first IDs in the array p_query, until 8 MB are returned; each from one snapshot. context is a step
 -- context without its input, or NULL if the run has ended. With {failed: [IDs]} instead of the array, it is the context
@@ -95,7 +95,7 @@ BEGIN
                                                          ORDER BY j.depth DESC, j.revision), '[]')
                                  FROM @schema@.journal_of(r.run_id, NULL, r.revision) j),
                    'earlier', CASE WHEN r.prev_run_id IS NULL THEN '[]' ELSE @schema@.earlier_runs(r.run_id, r.first_run_id) END) END
-          INTO first_run_id, input, context
+          INTO first_run_id, input, kafka_record, context
           FROM @schema@.agent_runs r LEFT JOIN @schema@.run_data d ON d.run_id = r.run_id
          WHERE r.run_id = v_run
            AND CASE WHEN p_query ? 'failed' THEN r.status = 'failed' AND @schema@.can_be_retried(v_run) ELSE r.status IN ('pending', 'running') END;
