@@ -16,7 +16,7 @@ def go_app(tmp_path_factory):
 
     @functools.cache
     def built(name):
-        source = ROOT / "examples/orders/go" if name == "orders" else MODULE / name
+        source = ROOT / f"examples/{name}/go" if name in ("orders", "guides") else MODULE / name
         run("go", "build", "-buildvcs=false", "-o", folder / name, cwd=source)
         return [folder / name]
 

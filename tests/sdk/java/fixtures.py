@@ -10,7 +10,7 @@ from tests.lib.stack import DEPS
 from tests.sdk.cluster import ROOT, run
 
 QUICK = ["-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:+UseSerialGC", "-XX:-UsePerfData"]
-MAIN_CLASSES = {"conformance": "conformance.Conformance", "orders": "orders.Orders"}
+MAIN_CLASSES = {"conformance": "conformance.Conformance", "orders": "orders.Orders", "guides": "guides.Main"}
 
 
 def jars(name, pattern="*.jar"):
@@ -45,7 +45,12 @@ def pack(jar, classes, package, main=None, libraries=()):
 class Java:
     def __init__(self, folder):
         self.classes, self.junit = folder / "classes", jars("java-tools", "junit-*.jar")
-        sources = ROOT / "sdk/java/src", ROOT / "examples/orders/java/src", Path(__file__).parent
+        sources = (
+            ROOT / "sdk/java/src",
+            ROOT / "examples/orders/java/src",
+            ROOT / "examples/guides/java/src",
+            Path(__file__).parent,
+        )
         javac(self.classes, [*jars("java"), *self.junit], *sources)
         self.libraries = [pack(folder / "holdfast-sdk.jar", self.classes, "holdfast"), *jars("java")]
 
@@ -54,8 +59,8 @@ class Java:
         main = MAIN_CLASSES.get(app, f"apps.{app.title()}")
         return [program, *QUICK, "-cp", class_path(*self.libraries, self.classes), main]
 
-    def test(self, *selection, program="java", environment=None):
-        """Runs JUnit tests of the package `unit`."""
+    def test(self, *selection, package="unit", program="java", environment=None):
+        """Runs JUnit tests of one package."""
         places = class_path(*self.libraries, self.classes, *self.junit)
         launcher = (
             "org.junit.platform.console.ConsoleLauncher",
@@ -63,7 +68,7 @@ class Java:
             "--fail-if-no-tests",
             "--disable-ansi-colors",
         )
-        run(program, *QUICK, "-cp", places, *launcher, "-p", "unit", *selection, env=os.environ | (environment or {}))
+        run(program, *QUICK, "-cp", places, *launcher, "-p", package, *selection, env=os.environ | (environment or {}))
 
 
 @pytest.fixture(scope="session")

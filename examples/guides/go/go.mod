@@ -1,0 +1,16 @@
+module guides
+
+go 1.26.0
+
+require holdfast.local/holdfast v0.4.0
+
+require (
+	github.com/klauspost/compress v1.20.3 // indirect
+	github.com/philhofer/fwd v1.2.0 // indirect
+	github.com/pierrec/lz4/v4 v4.1.33 // indirect
+	github.com/tinylib/msgp v1.6.5 // indirect
+	github.com/twmb/franz-go v1.22.3 // indirect
+	github.com/twmb/franz-go/pkg/kmsg v1.15.1 // indirect
+)
+
+replace holdfast.local/holdfast => ../../../sdk/go

@@ -1,0 +1,171 @@
+package guides;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import holdfast.App;
+import holdfast.CallFailedException;
+import holdfast.FailException;
+import holdfast.Handle;
+import holdfast.NotSentException;
+import holdfast.RejectedException;
+import holdfast.SignalTimeoutException;
+import holdfast.Task;
+import holdfast.Tool;
+import holdfast.client.Client;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+
+/** The tasks that the guides show. */
+final class Tasks {
+    private Tasks() {}
+
+    static App app() {
+        var app = new App();
+        registerCheckout(app);
+        registerOnboard(app);
+        registerVerify(app);
+        registerThumbnail(app);
+        registerAlbum(app);
+        registerAvatar(app);
+        registerAccount(app);
+        return app;
+    }
+
+    // docs/guides/payments.md
+    record Order(String card, int cents) {}
+
+    static final Tool<Order, String> CHARGE =
+            Tool.of("charge", Order.class, String.class).idempotencyKey(Duration.ofHours(23));
+    static final Task<Order, String> CHECKOUT = Task.of("checkout", Order.class, String.class);
+
+    static void registerCheckout(App app) {
+        app.tool(CHARGE, (op, order) -> {
+            try {
+                return Services.charge(order.card(), order.cents(), op.key());
+            } catch (Services.RefusedException e) {
+                throw new RejectedException(e.getMessage());
+            }
+        });
+        app.task(CHECKOUT, (ctx, order) -> {
+            try {
+                return ctx.call("pay", CHARGE, order);
+            } catch (CallFailedException e) {
+                return "declined";
+            }
+        });
+    }
+
+    // docs/guides/email.md
+    record Email(String to, String subject) {}
+
+    record User(String email) {}
+
+    static final Tool<Email, Void> SEND_EMAIL = Tool.of("send_email", Email.class, Void.class);
+    static final Task<User, Void> ONBOARD = Task.of("onboard", User.class, Void.class);
+
+    static void registerOnboard(App app) {
+        app.tool(SEND_EMAIL, (op, email) -> {
+            try {
+                Services.sendMail(email.to(), email.subject());
+                return null;
+            } catch (Services.UnavailableException e) {
+                throw new NotSentException("the mail server is unavailable");
+            } catch (Services.RefusedException e) {
+                throw new RejectedException(e.getMessage());
+            }
+        });
+        app.task(ONBOARD, (ctx, user) -> {
+            ctx.call("welcome", SEND_EMAIL, new Email(user.email(), "Welcome"));
+            ctx.sleep(Duration.ofDays(3));
+            return ctx.call("tips", SEND_EMAIL, new Email(user.email(), "Tips"));
+        });
+    }
+
+    // docs/guides/webhooks.md
+    record Check(String reference) {}
+
+    record Webhook(String id, String reference, String status) {}
+
+    static final Tool<Check, Void> START_CHECK = Tool.of("start_check", Check.class, Void.class);
+    static final Task<Void, String> VERIFY = Task.of("verify", Void.class, String.class);
+
+    static void registerVerify(App app) {
+        app.tool(START_CHECK, (op, check) -> {
+            Services.startCheck(check.reference());
+            return null;
+        });
+        app.task(VERIFY, (ctx, input) -> {
+            ctx.call("start", START_CHECK, new Check(ctx.taskId()));
+            try {
+                return ctx.signal("checked", String.class, Duration.ofDays(2));
+            } catch (SignalTimeoutException e) {
+                return "expired";
+            }
+        });
+    }
+
+    static void onWebhook(Client client, Webhook event) {
+        client.signal(event.reference(), "checked", event.status(), event.id(), null);
+    }
+
+    // docs/guides/migrating.md
+    record Photo(String name) {}
+
+    static final Task<Photo, String> THUMBNAIL =
+            Task.of("thumbnail", Photo.class, String.class).maxAttempts(5).maxConcurrency(10);
+
+    static void registerThumbnail(App app) {
+        app.task(THUMBNAIL, (ctx, photo) -> Services.resize(photo.name()));
+    }
+
+    // docs/guides/fan-out.md
+    record Upload(List<String> photos) {}
+
+    static final Task<Upload, List<String>> ALBUM = Task.of("album", Upload.class, new TypeReference<>() {});
+
+    static void registerAlbum(App app) {
+        app.task(ALBUM, (ctx, upload) -> {
+            List<Handle<String>> children = new ArrayList<>();
+            for (String name : upload.photos()) {
+                children.add(ctx.start().child("photo:" + children.size(), THUMBNAIL, new Photo(name)));
+            }
+            return ctx.all(children);
+        });
+    }
+
+    // docs/guides/deploying.md
+    static void registerAvatar(App app) {
+        app.task(Task.of("avatar", Photo.class, String.class), (ctx, photo) -> {
+            if (ctx.patched("scan-first")) {
+                ctx.step("scan", () -> Services.scan(photo.name()));
+            }
+            return ctx.step("resize", String.class, () -> Services.resize(photo.name()));
+        });
+    }
+
+    // docs/guides/entities.md
+    static void registerAccount(App app) {
+        app.task(Task.of("account", Entry.class, Void.class), (ctx, first) -> {
+            for (int i = 0; i < 100; i++) {
+                Entry entry;
+                try {
+                    entry = ctx.signal("entry", Entry.class, Duration.ofSeconds(5));
+                } catch (SignalTimeoutException e) {
+                    break;
+                }
+                ctx.step("validate", () -> validate(entry));
+                ctx.emit("entry.booked", Map.of("cents", entry.cents()));
+            }
+            return null;
+        });
+    }
+
+    record Entry(String account, int cents) {}
+
+    static void validate(Entry entry) {
+        if (entry.cents() == 0) {
+            throw new FailException("an entry needs an amount");
+        }
+    }
+}

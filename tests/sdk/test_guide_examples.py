@@ -1,0 +1,130 @@
+"""examples/guides: each language's program does what the guides say, and the guides show its code."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+import holdfast
+from tests.lib.stack import wait_until
+from tests.lib.topics import read_all
+from tests.sdk.cluster import NODE_MODULES, PATIENCE, ROOT, Cluster, run
+from tests.sdk.languages import LANGUAGES
+
+pytestmark = pytest.mark.timeout(900)
+EXAMPLES = ROOT / "examples/guides"
+GUIDES = ["payments", "email", "webhooks", "fan-out", "testing", "deploying", "migrating", "submitting", "entities"]
+
+
+def page(name):
+    return (ROOT / f"docs/guides/{name}.md").read_text()
+
+
+@pytest.mark.parametrize("guide", GUIDES)
+def test_the_guide_shows_tested_code_in_every_language(guide):
+    for fence, suffix in {"python": "py", "ts": "ts", "go": "go", "java": "java"}.items():
+        files = EXAMPLES.rglob(f"*.{suffix}")
+        shown = " ".join(re.search(rf"```{fence}\n(.*?)```", page(guide), re.S)[1].split())
+        sources = [re.sub(r"(#|//) docs/guides/.*", "", file.read_text()) for file in files]
+        assert any(shown in " ".join(source.split()) for source in sources), fence
+
+
+@pytest.fixture(scope="module", params=LANGUAGES)
+def program(request):
+    """The command of the worker, the command of the client, and a function that runs the program's own tests."""
+    folder = EXAMPLES / request.param
+    if request.param == "python":
+        python = ["env", "-C", folder, f"PYTHONPATH={request.getfixturevalue('python_site')}", sys.executable]
+        return [*python, "-m", "holdfast", "app.py"], [*python, "client.py"], lambda: run(*python, "-m", "pytest")
+    if request.param == "typescript":
+        built = request.getfixturevalue("node_project") / "guides"
+        run(NODE_MODULES / ".bin/esbuild", *folder.glob("*.ts"), f"--outdir={built}")
+        shutil.copy(folder / "package.json", built)
+        return ["node", built / "app.js"], ["node", built / "client.js"], lambda: run("node", built / "app.test.js")
+    app = request.getfixturevalue(f"{request.param}_app")
+    tests = {"go": lambda: run("go", "test", "-vet=off", cwd=folder), "java": lambda: app.test(package="guides")}
+    return app("guides"), [*app("guides"), "client"], tests[request.param]
+
+
+class Shop(Cluster):
+    def result(self, handler, value):
+        return self.client.submit(handler, value).result(timeout=PATIENCE)
+
+    def follow(self, guide):
+        """Executes the guide's first `holdfast submit`, and returns what it prints."""
+        line = re.search(r"^holdfast (submit .*)", page(guide), re.M)[1]
+        return run(*self.command(*shlex.split(line)))
+
+    def printed(self, text):
+        """Waits until a stand-in service has printed this, and returns how often it has."""
+        return wait_until(lambda: Path(self.pods[0].log).read_text().count(text), PATIENCE, text)
+
+
+@pytest.fixture(scope="module")
+def shop(program, build, postgres, kafka, tmp_path_factory):
+    made = Shop(build, postgres, kafka, tmp_path_factory.mktemp("guides"), "exec " + shlex.join(map(str, program[0])))
+    try:
+        made.start().await_events("worker.started", PATIENCE)
+        yield made
+    finally:
+        made.finish()
+
+
+def test_the_tests_of_the_testing_guide_pass(program):
+    program[2]()
+
+
+def test_a_payment_whose_response_is_lost_is_made_once(shop):
+    assert '"pay-1"' in shop.follow("payments")
+    assert shop.result("checkout", {"card": "expired", "cents": 5}) == "declined"
+    assert shop.result("checkout", {"card": "visa", "cents": 5}) == "pay-2"
+    assert shop.printed("charged flaky 1200") == 1
+
+
+def test_an_email_is_sent_retried_refused_or_left_to_an_operator(shop):
+    shop.follow("email")
+    shop.client.submit("onboard", {"email": "flaky@example.com"})
+    assert shop.printed("mailed flaky@example.com Welcome") == 1
+    unknown = "SELECT count(*) FROM @schema@.tool_operations WHERE tool_name = 'send_email' AND status = 'unknown'"
+    wait_until(lambda: shop.db.one(unknown), PATIENCE, "an unknown outcome")
+    shop.client.submit("onboard", {"email": "busy@example.com"})
+    assert shop.printed("mailed busy@example.com Welcome") == 1
+    with pytest.raises(holdfast.TaskFailed, match="invalid address"):
+        shop.result("onboard", {"email": "nobody"})
+    assert shop.printed("mailed ada@example.com Welcome") == shop.printed("mailed flaky@example.com Welcome") == 1
+
+
+def test_the_client_submits_a_job_and_delivers_a_webhook(shop, program):
+    shop.follow("webhooks")
+    assert shop.printed("checking check-7") == 1
+    address = {"HOLDFAST_KAFKA_BOOTSTRAP_SERVERS": shop.kafka.bootstrap, "HOLDFAST_TOPICS_PREFIX": shop.prefix}
+    assert "small-cat.jpg" in run(*program[1], env=os.environ | address)
+    assert shop.client.task("check-7").result(timeout=PATIENCE) == "passed"
+
+
+def test_a_fan_out_returns_its_results_in_order(shop):
+    assert re.findall(r"small-(\w)\.jpg", shop.follow("fan-out")) == ["a", "b", "c"]
+    assert shop.result("album", {"photos": []}) == []
+
+
+def test_a_new_run_takes_the_patched_branch(shop):
+    assert shop.result("avatar", {"name": "me.jpg"}) == "small-me.jpg"
+    assert shop.printed("scanned me.jpg") == 1
+
+
+def test_an_account_books_its_entries_in_order(shop):
+    def booked():
+        [records] = read_all(shop.kafka.bootstrap, [shop.topic("results")]).values()
+        events = [json.loads(value) for _, value, _ in records]
+        return [event["data"]["cents"] for event in events if event["type"] == "entry.booked"]
+
+    for cents in (3, 1, 2):
+        entry = {"account": "a", "cents": cents}
+        shop.client.signal_or_start("a", "entry", entry, task="account", input=entry)
+    wait_until(lambda: len(booked()) >= 3, PATIENCE, "three entries", every=0.5)
+    assert booked() == [3, 1, 2]
