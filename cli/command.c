@@ -314,7 +314,7 @@ static int without_command(int argc, char **argv)
 {
     const char *word = argc > 1 ? argv[1] : NULL;
     if (word == NULL) {
-        help_overview(stderr);
+        help_overview(stderr, false);
         return EXIT_CANNOT_RUN;
     }
     if (strcmp(word, "--version") == 0 || strcmp(word, "-V") == 0) {
@@ -329,10 +329,14 @@ static int without_command(int argc, char **argv)
             help_command(stdout, c);
         else if (argc > 2 && is_group(argv[2]))
             help_group(stdout, argv[2]);
+        else if (argc > 2 && strcmp(argv[2], "--all") == 0)
+            help_overview(stdout, true);
+        else if (argc > 2 && strcmp(argv[2], "options") == 0)
+            help_configuration(stdout);
         else if (argc > 2)
             return unknown_command(argv[2]);
         else
-            help_overview(stdout);
+            help_overview(stdout, false);
         return EXIT_HOLDS;
     }
     if (is_group(word)) {

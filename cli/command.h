@@ -76,7 +76,8 @@ bool invocation_integer(const struct invocation *inv, const char *option, long m
 bool invocation_timeout(const struct invocation *inv, int64_t *ret_us);
 
 // Help and its printed forms (help.c).
-void help_overview(FILE *out);
+void help_overview(FILE *out, bool all); // without `all`, advanced commands are only named
+void help_configuration(FILE *out);
 void help_group(FILE *out, const char *group);
 void help_command(FILE *out, const struct command *command);
 void help_markdown(FILE *out);

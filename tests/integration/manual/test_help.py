@@ -39,3 +39,24 @@ def test_the_manual_page_has_every_command_and_example(build):
     page = run("groff", "-man", "-Kutf8", "-Tutf8", "-ww", "-P-cbou", input=run(program, "man"))
     lines = re.findall(r"(?m)^(?:### )?(holdfast .*)$", re.sub(r"(?s)\n\n[A-Z].*?\n\n", "\n", run(program, "docs")))
     assert len(lines) > 80 and [line for line in lines if line not in page] == []
+
+
+def test_the_help_describes_common_commands_and_names_the_others(build):
+    program = Path(build, "cli/holdfast")
+    common, advanced = run(program, "--help").split("Advanced commands and groups:\n")
+    named, everything = advanced.split("\n\n")[0].split(), run(program, "help", "--all")
+    assert "  submit " in common and "rekey" in named and "rekey" not in common
+    assert len(named) == len(set(named))
+    commands = re.findall(r"(?m)^### holdfast (.*)", run(program, "docs"))
+    assert len(commands) > 70
+    for command in commands:
+        assert f"\n  {command} " in everything
+        assert f"\n  {command} " in common or command.split()[0] in named
+
+
+def test_the_help_and_the_reference_agree_on_the_common_options(build):
+    program = Path(build, "cli/holdfast")
+    tables = re.findall(r"(?s)Common options:\n\n(.*?)\n\n", run(program, "config", "docs"))
+    common = re.findall(r"(?m)^\| `(\w+)`", "\n".join(tables))
+    assert "capability" in common and "heartbeat_ms" not in common
+    assert re.findall(r"(?m)^;?(\w+) =", run(program, "help", "options")) == common
