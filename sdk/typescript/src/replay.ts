@@ -430,7 +430,7 @@ export class Run {
 
   private isAwaited(action: Action): boolean {
     const defeat = action.done ? undefined : action.defeat;
-    for (const { strand } of action.waiters) if (!isLost(strand, defeat)) return true;
+    for (const { strand } of action.waiters) if (!isLost(strand, defeat) && !(action.signal && strand.outrun)) return true;
     return false;
   }
 

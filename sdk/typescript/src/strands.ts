@@ -27,11 +27,19 @@ export class Strand {
   defeat?: Defeat;
   /** Its result, until that is settled. */
   promise?: Promise<unknown>;
+  /** The Promise.race() or Promise.any() that made this promise to wrap a handle. */
+  entryOf?: Strand;
 
   constructor(
     readonly run: Strands,
     readonly owner?: Strand,
   ) {}
+
+  /** True for the wait of a handle in a Promise.race() that is over. No code would receive its result. */
+  get outrun(): boolean {
+    const race = this.owner?.entryOf;
+    return race !== undefined && !race.promise;
+  }
 }
 
 /** What is known about a promise or another asynchronous resource. */
@@ -98,6 +106,7 @@ function stack(top: (...args: never[]) => unknown, limit = Infinity): NodeJS.Cal
 
 const isBuiltIn = (site?: NodeJS.CallSite) => site?.getLineNumber() == null;
 const nameOf = (site?: NodeJS.CallSite) => site?.getFunctionName() ?? "";
+const isRace = (site?: NodeJS.CallSite) => isBuiltIn(site) && ["race", "any"].includes(nameOf(site));
 const identify = (site?: NodeJS.CallSite) =>
   `${nameOf(site)}:${site?.getEnclosingLineNumber()}:${site?.getEnclosingColumnNumber()}`;
 
@@ -113,6 +122,9 @@ export class Strands {
   readonly external = new Set<Strand>();
   private readonly imported = new WeakMap<object, Strand>();
   private traced = 0;
+  /** The latest Promise.race(), and a promise that is either one of its entries or the next race. */
+  private race?: Strand;
+  private undecided?: Strand;
   /** The time of the latest defeat, or 0. */
   lostAt = 0;
 
@@ -196,6 +208,13 @@ export class Strands {
     return strand;
   }
 
+  /** A race creates its result, and then a wrapper for each handle. Only the wrappers get its then(). */
+  private noteRace(made?: Strand, subscribed?: Strand): void {
+    if (subscribed && subscribed === this.undecided) subscribed.entryOf = this.race;
+    else this.race = this.undecided ?? this.race;
+    this.undecided = made;
+  }
+
   /** @internal */
   created(promise: object, parent?: object): Tag {
     if (++this.traced > MAX_TRACED) return { strand: this.innermost(), borrowed: true, untraced: true, reacts: true };
@@ -206,6 +225,8 @@ export class Strands {
       return { strand: this.innermost(), borrowed: true, reacts: !source };
     const sites = stack(onInit, resumed ? 3 : Infinity);
     unwind(sites);
+    const inRace = isRace(sites[0]) || (isBuiltIn(sites[0]) && isRace(sites[1]));
+    if (inRace && parent) this.noteRace(undefined, source);
     if (source === this.innermost()) return { strand: source, borrowed: true };
     if (parent && (!isBuiltIn(sites[0]) || COMPILED_AWAIT.test(nameOf(sites[1])))) {
       const strand = this.innermost();
@@ -219,6 +240,7 @@ export class Strands {
     this.link(strand);
     source?.consumers.set(strand, 0);
     if (!parent) {
+      if (inRace) this.noteRace(strand);
       const combines = isBuiltIn(sites[0]) && !COMPILED_ENTRY.test(nameOf(sites[1]));
       open.push({ strand, depth: sites.length, site: identify(sites[0]), combines });
       if (combines && nameOf(sites[0]) === "Promise") this.external.add(strand);

@@ -59,6 +59,24 @@ test("a loser that is awaited again continues, and the earliest result wins", as
   assert.deepEqual(result, ["ok", "call"]);
 });
 
+test("a signal wait that lost Promise.race() takes no signal until it is awaited again", async () => {
+  for (const first of ["race", "any"]) {
+    const app = appOf(async (ctx) => {
+      const kept = ctx.signal("kept");
+      await Promise[first]([ctx.signal("item"), kept, ctx.sleep("1h")]);
+      await Promise[first]([ctx.sleep("1h").then(String), ctx.signal("item")]);
+      await ctx.signal("go");
+      return [await Promise[first]([ctx.signal("item"), ctx.sleep("1h")]), await kept];
+    });
+    for (const runner of eachCrash(app)) {
+      const task = await runner.start("task");
+      await runner.advance("3h");
+      for (const [n, name] of ["item", "kept", "go"].entries()) await task.signal(name, n + 1);
+      assert.deepEqual(await task.result(), [1, 2]);
+    }
+  }
+});
+
 test("foreign timers work", async () => {
   for (const ms of [10, 3_600_000]) {
     const result = await resultOf(async (ctx) => {
