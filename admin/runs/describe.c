@@ -80,7 +80,8 @@ struct admin_reply admin_describe(struct admin *a, struct span tenant, const cha
     if (details.error != NULL)
         return details;
     struct json_builder *b = json_builder_new(a->arena);
-    struct json_node *result = json_new_copy(b, task.value), *runs = json_new_array(b);
+    struct json_node *result = json_new_copy(b, admin_with_payloads(a, task.value, "signals"));
+    struct json_node *runs = json_new_array(b);
     int64_t step_bytes = STEP_BYTES;
     for (struct json_iter it = json_iter(stored); json_next(&it);) {
         const struct json_value *extra =

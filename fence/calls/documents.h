@@ -13,7 +13,7 @@ struct document_row {
 };
 extern const struct db_call query_runs, query_operations, query_status, query_activity,
     query_run_details, query_lookup, query_actions, query_replays, record_action, record_pod;
-extern const struct db_call query_live, query_reply_rows;
+extern const struct db_call query_live, query_reply_rows, query_signal_payloads;
 extern const struct db_call record_intake;
 extern const struct db_call query_find_operations, query_disk_use, query_queues, query_outages;
 extern const struct db_call query_schedule_inputs, run_schedule;

@@ -27,7 +27,7 @@ DECLARE
         "followups_due": "w",
 
         "signal_or_start": "wo", "store_events": "wo", "expire_events": "w", "admin_events": "wov",
-        "admin_signals": "wov", "admin_move_signals": "o", "mailbox_stats": "wov",
+        "admin_signals": "wov", "admin_signal_payloads": "wov", "admin_move_signals": "o", "mailbox_stats": "wov",
 
         "intake_report": "w",
 

@@ -325,6 +325,20 @@ describe("web console", () => {
     }
   });
 
+  it("shows the queue of a paused tenant, and resumes it", async () => {
+    const submit = (task) => stack.command(["submit", "--tenant", "noisy", "--task", task, "--handler", "orders"]);
+    submit("before");
+    await until(async () => (await stack.api("/runs?tenant=noisy")).items?.length === 1);
+    stack.command(["tenant", "pause", "noisy", "--reason", "flood"]);
+    submit("during");
+    await open("/queues?tenant=noisy&name=orders", "Queues");
+    await see("Paused", "tbody");
+    await inspect(page, "queues");
+    await press("Resume tenant noisy");
+    await confirm();
+    await see("Nothing is waiting");
+  });
+
   it("pages through runs", async () => {
     const records = Array.from({ length: 52 }, (_, n) => JSON.stringify({ task_id: `batch-${n}`, handler: "orders", input: {} }));
     stack.command(["submit", "-"], records.join("\n"));

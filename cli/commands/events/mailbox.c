@@ -20,6 +20,8 @@ static void print_signal(const struct json_value *signal, struct arena *arena)
                field_text(signal, "consumed_by"));
     else
         puts("waiting");
+    if (json_get(signal, "payload") != NULL)
+        printf("    payload %s\n", json_write(json_get(signal, "payload"), arena).p);
 }
 
 int command_mailbox_list(struct invocation *inv)

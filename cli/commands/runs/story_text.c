@@ -296,7 +296,7 @@ static void add_mailbox(struct text *t, const struct json_value *mailbox)
                         "  holdfast mailbox replay starts the next run for signal_or_start signals.\n");
 }
 
-static void add_signals(struct text *t, const struct json_value *story)
+static void add_signals(struct text *t, const struct json_value *story, struct arena *arena)
 {
     struct json_iter it = json_iter(json_get(story, "signals"));
     if (json_count(json_get(story, "signals")) > 0)
@@ -322,6 +322,7 @@ static void add_signals(struct text *t, const struct json_value *story)
             add_text(t, text_of(it.value, "consumed_decision"));
         }
         text_add_char(t, '\n');
+        add_json(t, "  payload", json_get(it.value, "payload"), arena);
     }
 }
 
@@ -359,6 +360,6 @@ void story_text(const struct json_value *story, struct arena *arena, struct text
     struct json_iter it = json_iter(json_get(story, "runs"));
     while (json_next(&it))
         add_run(t, it.value, arena);
-    add_signals(t, story);
+    add_signals(t, story, arena);
     add_requests(t, story);
 }

@@ -116,10 +116,11 @@ function lists(route, task, run) {
       Status: (child) => badge(child.status === "dispatching" ? "running" : child.status),
       Task: (child) => child.remote_id && taskLink({ tenant_id: task.tenant_id, task_id: child.remote_id }),
     }),
-    list("Signals not consumed", task.signals.filter(({ state }) => state !== "consumed"), {
+    list("Signals", task.signals.filter(({ consumed_by }) => !consumed_by || consumed_by === run.run_id), {
       Name: ({ name }) => name,
       ID: ({ signal_id }) => code(signal_id),
       State: signalState,
+      Payload: (signal) => "payload" in signal && json(signal.payload),
       Received: ({ at }) => time(at),
     }),
     list("Events", eventsOf(task, run), {

@@ -261,6 +261,18 @@ def test_a_child_links_to_its_parent(stack):
     stack.await_run("parent", "succeeded")
 
 
+def test_signal_payloads_are_masked_and_hidden_from_viewers(stack):
+    stack.submit("reviewed", WAIT)
+    stack.await_run("reviewed", "signal")
+    stack.call("signalTask", "reviewed", {"name": "approved", "payload": {"card": "4111", "why": "worn"}})
+    stack.await_run("reviewed", "succeeded")
+    for token, expected in ((OPERATOR, {"card": "[masked]", "why": "worn"}), (VIEWER, None)):
+        signals = stack.call("getTask", "reviewed", token=token)["signals"]
+        signals += stack.pages("listSignals", task="reviewed", token=token)
+        assert [signal.get("payload") for signal in signals] == [expected] * 2
+    assert "worn" in stack.cli("show", "reviewed").stdout and "worn" in stack.cli("mailbox", "list", "reviewed").stdout
+
+
 def test_a_signal_can_start_its_task(stack):
     body = {"name": "other", "handler": "job", "input": WAIT}
     assert [stack.call("signalTask", "started", body)["outcome"] for _ in range(2)] == ["created", "delivered"]

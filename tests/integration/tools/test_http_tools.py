@@ -32,6 +32,7 @@ TOOLS = {
     "slow": SAFE + "\ntimeout_ms = 5m",
     "keyed": "capability = idempotency_key\nretention_ms = 7d",
     "limited": "",
+    "accounts": "key_by = /account",
     "oversized": "",
     "daily": "",
     "bounded": "rate_limit_attempts = 2",
@@ -240,6 +241,16 @@ def test_a_rate_limit_holds_the_whole_tool(site, status):
     site.call("form")
     assert site.db.operation(waiting).status == "prepared"
     assert site.db.one("SELECT * FROM holdfast_v1.tool_pause('limited', false, 'ops', 'quota raised')") == "ok"
+    site.await_status(waiting, "succeeded")
+
+
+def test_a_rate_limit_holds_only_the_key_of_a_tool_with_keys(site):
+    site.api.scripts["accounts"] = [reply({}, 429, Retry_After="300"), reply({})]
+    site.call("accounts", "unknown", account="a")
+    waiting = site.begin("accounts", account="a")
+    site.call("accounts", account="b")
+    assert site.db.operation(waiting).status == "prepared"
+    site.db.sql("SELECT holdfast_v1.tool_pause('accounts', false, 'ops', 'quota raised')")
     site.await_status(waiting, "succeeded")
 
 

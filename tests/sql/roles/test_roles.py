@@ -64,9 +64,9 @@ VIEWER |= {"admin_approvals"}
 WORKER |= {"intake_report"}
 TABLES += ["intake_topics", "intake_partitions", "held_timeouts", "forced_timeouts"]
 TABLES += ["approval_rules", "pending_approvals"]
-WORKER |= {"admin_signals", "mailbox_stats"}
-OPERATOR |= {"admin_signals", "mailbox_stats", "admin_move_signals"}
-VIEWER |= {"admin_signals", "mailbox_stats"}
+WORKER |= {"admin_signals", "admin_signal_payloads", "mailbox_stats"}
+OPERATOR |= {"admin_signals", "admin_signal_payloads", "mailbox_stats", "admin_move_signals"}
+VIEWER |= {"admin_signals", "admin_signal_payloads", "mailbox_stats"}
 TABLES += ["stalled_tasks"]
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 

@@ -114,6 +114,39 @@ BEGIN
              ORDER BY s.seq, s.created_at, i.id LIMIT v_page.size + 1) x;
 END $$;
 
+-- admin_signal_payloads(p_query) → document                             interface; worker, operator, viewer
+--
+-- {items}: for each of "signals", which have a signal_id and the tenant_id and task_id of their own or of the query, its stored
+-- payload as JSON text, and the handler whose masks apply. The list ends after about 4 MB, and is empty for a viewer.
+-- Errors: 25001. Locks: none.
+CREATE OR REPLACE FUNCTION @iface@.admin_signal_payloads(p_query jsonb)
+RETURNS TABLE (document jsonb)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pg_catalog, @schema@, pg_temp
+SET lock_timeout = '2s'
+SET timezone = 'UTC'
+@plan_by_key@
+AS $$
+DECLARE
+    v_task  jsonb := p_query - 'signals';
+    v_items jsonb[] := '{}';
+    v_bytes bigint := 0;
+    v_name  jsonb;
+    x       record;
+BEGIN
+    PERFORM @schema@.read_committed('admin_signal_payloads');
+    FOR v_name IN SELECT v_task || e FROM jsonb_array_elements(p_query -> 'signals') e WHERE @schema@.sees_values() LOOP
+        EXIT WHEN v_bytes > 4000000;
+        SELECT s.tenant_id, s.payload::text AS payload,
+               coalesce((SELECT r.handler FROM @schema@.agent_runs r WHERE r.run_id = s.consumed_by), '') AS handler INTO x
+        FROM @schema@.signals s
+        WHERE s.tenant_id = v_name ->> 'tenant_id' AND s.task_id = v_name ->> 'task_id' AND s.signal_id = v_name ->> 'signal_id';
+        v_bytes := v_bytes + coalesce(octet_length(x.payload), 0);
+        v_items := v_items || to_jsonb(x);
+    END LOOP;
+    RETURN QUERY SELECT jsonb_build_object('items', v_items);
+END $$;
+
 -- mailbox_stats() → reason, count                                       interface; worker, operator, viewer
 --
 -- The signals that are set aside, by reason, up to 100,000 in all. The row without a reason counts stalled tasks.
