@@ -17,6 +17,8 @@ BOUNDED = {
     "fixed by the release": "schema_version run_transition operation_transition",
     "pending work": "ready timers deadlines followups outbox_events run_notices build_waits pending_approvals",
     "until the handler is resumed": "paused_calls",
+    "until the tenant is resumed": "tenant_pauses",
+    "until the key is idle": "tool_keys throttled_calls",
     "one row per shard or service": "relay_positions relay_routes service_leases",
     "one row per topic or partition": "intake_topics intake_partitions",
     "until the topic is read, or an hour": "held_timeouts forced_timeouts",
