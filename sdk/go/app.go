@@ -22,6 +22,7 @@ type App struct {
 	tools      map[string]*toolHandler
 	onStart    []func(context.Context) error
 	onStop     []func(context.Context) error
+	onError    []func(*Invocation, error, Failure)
 	middleware []Middleware
 	deferred   deferredCalls
 }

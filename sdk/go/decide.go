@@ -260,6 +260,10 @@ func (r *run) fail(v verdict) {
 		r.ending.Incompatible = v.incompatible
 		return
 	}
+	reported := v.cause != nil && v.cause.kind == "step"
+	if (v.final || r.attempt >= r.maxAttempts) && !reported && r.checking == nil {
+		r.app.report(r.invocation, v)
+	}
 	r.ending = &wire.Decision{
 		Decision: "fail", Failure: jsonvalue.Must(v.failure), Incompatible: v.incompatible,
 		Retry: !v.final && v.delayMS == nil, RetryAfterMS: v.delayMS,

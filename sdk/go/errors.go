@@ -45,6 +45,7 @@ type Failure struct {
 	Data      json.RawMessage `json:"data,omitempty"`
 	Cause     json.RawMessage `json:"cause,omitempty"`
 	Traceback string          `json:"traceback,omitempty"`
+	Wraps     []string        `json:"wraps,omitempty"` // the names from [RegisterError]
 	// Raw is the whole failure. An HTTP tool or an operator may store any JSON value.
 	Raw json.RawMessage `json:"-"`
 }
@@ -77,9 +78,9 @@ func (e *ActionError) Error() string { return fmt.Sprintf("%q: %s", e.Name, e.Fa
 // Unwrap returns the kind, such as [ErrCallFailed].
 func (e *ActionError) Unwrap() error { return e.kind }
 
-// Is matches [ErrStepTimeout].
+// Is matches [ErrStepTimeout], and the errors of [RegisterError] that the original error wrapped.
 func (e *ActionError) Is(target error) bool {
-	return target == ErrStepTimeout && e.kind == ErrStepFailed && e.Failure.Type == timeoutType
+	return target == ErrStepTimeout && e.kind == ErrStepFailed && e.Failure.Type == timeoutType || e.Failure.wraps(target)
 }
 
 // FailError ends a task or step without further attempts. Only Err is required.
@@ -166,6 +167,9 @@ type TaskError struct {
 func (e *TaskError) Error() string {
 	return fmt.Sprintf("task %q %s: %s", e.TaskID, e.Status, e.Failure)
 }
+
+// Is matches the errors of [RegisterError] that the task's error wrapped.
+func (e *TaskError) Is(target error) bool { return e.Failure.wraps(target) }
 
 func message(err error, otherwise string) string {
 	if err == nil {

@@ -74,6 +74,7 @@ func location(function any) string {
 
 // verdict is what an error of a task or step means.
 type verdict struct {
+	err          error // nil for a timeout
 	failure      Failure
 	final        bool
 	delayMS      *int64 // chosen by the error
@@ -99,6 +100,7 @@ func causes(err error) (all []error) {
 
 // classify calls the application's error methods, so the caller must not hold the run's lock. It never panics.
 func classify(err error, function any) (v verdict) {
+	v.err = err
 	v.failure = Failure{Reason: "exception", Detail: storable(fmt.Sprint(err), 1000), Traceback: location(function)}
 	if value := reflect.ValueOf(err); value.Kind() == reflect.Pointer && value.IsNil() {
 		v.failure.Detail = fmt.Sprintf("a nil %T was returned as a non-nil error", err)
@@ -140,6 +142,7 @@ func classify(err error, function any) (v verdict) {
 			}
 		}
 	}
+	v.failure.Wraps = registeredNames(causes(err))
 	return v
 }
 

@@ -55,6 +55,7 @@ func (a *App) answer(ctx context.Context, verb string, call *wire.Call, reply wi
 		RemoteID: call.RemoteID,
 	}
 	from := &origin{invocation: &Invocation{"tool", call.Tool, op.TenantID, op.TaskID, op.RunID, op.Traceparent, op}}
+	op.exchange = &exchange{call: call, invocation: from.invocation}
 	_, rest, _ := strings.Cut(op.ID, "/"+op.RunID+"/")
 	from.step, _, _ = strings.Cut(rest, "/")
 	if verb == "lookup" {
@@ -83,9 +84,15 @@ func (a *App) answer(ctx context.Context, verb string, call *wire.Call, reply wi
 		})
 	}, func(err error) {
 		over.Store(true)
-		switch {
+		switch proven := op.exchange.proven.Load(); {
+		case proven != nil:
+			reply(proven.verb, proven.body)
 		case err != nil:
-			reply(failureReply(ctx, verb == "lookup", entered.Load(), err))
+			outcome, body := failureReply(ctx, verb == "lookup", entered.Load(), err)
+			if outcome == "unknown" && verb == "invoke" {
+				a.report(*from.invocation, classify(err, nil))
+			}
+			reply(outcome, body)
 		case verb == "lookup":
 			reply("found", result)
 		default:
@@ -149,7 +156,7 @@ func failureReply(ctx context.Context, lookup, entered bool, err error) (string,
 	case *AcceptedError:
 		return "accepted", wire.Pending{RemoteID: e.RemoteID, RetryAfterMS: min(milliseconds(e.RetryAfter), maxWaitMS)}
 	case *RejectedError:
-		rejection := Failure{Reason: "rejected", Detail: failure.Detail, Code: failure.Code}
+		rejection := Failure{Reason: "rejected", Detail: failure.Detail, Code: failure.Code, Wraps: failure.Wraps}
 		if e.Err != nil {
 			rejection.Type = classify(e.Err, nil).failure.Type
 		}

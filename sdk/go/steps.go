@@ -234,6 +234,7 @@ func (r *run) attemptFailed(a *attempt, v verdict) {
 	failures := entry.Failures + 1
 	warn(a.ctx, v.failure.Traceback, "attempt %d of step %q failed: %s", failures, a.action.name, v.failure.Detail)
 	if v.final || failures >= cmp.Or(a.opts.Attempts, 3) {
+		r.app.report(*InvocationFrom(a.ctx), v)
 		entry.Error = string(jsonvalue.Must(v.failure))
 		r.arrived(a.action, r.nowMS()*1000, entry)
 		return

@@ -479,7 +479,7 @@ func TestToolResultsThatCannotBeStored(t *testing.T) {
 	hf.NewTool(app, "tool", func(_ context.Context, _ *hf.Operation, nan bool) (any, error) {
 		return map[bool]any{true: math.NaN(), false: "\xff"}[nan], nil
 	})
-	if run := holdfasttest.Start(newRunner(app), task, none{}); run.Call("nan").Status != "unknown" || run.Call("inexact").Status != "succeeded" {
+	if run := holdfasttest.Start(newRunner(app), task, none{}); string(run.Call("nan").Result) != `"NaN"` || run.Call("inexact").Status != "succeeded" {
 		t.Error(run.Call("nan").Status, run.Call("inexact").Status)
 	}
 	defer func() {

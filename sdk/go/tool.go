@@ -43,6 +43,8 @@ type Operation struct {
 	RequestDigest string
 	// RemoteID is, in a lookup, the ID that the tool reported with [Accepted].
 	RemoteID string
+
+	exchange *exchange
 }
 
 // ToolOpts are options of the section [tool.NAME]. A zero field has the pod's default.
@@ -54,7 +56,7 @@ type ToolOpts struct {
 	Timeout time.Duration `option:"timeout_ms"`
 	// ReplaysErrors says that the remote system answers a repeated key with its first response, even a refusal.
 	ReplaysErrors bool `option:"replays_errors"`
-	// MaxAttempts applies to [SafeToRepeat].
+	// MaxAttempts applies to [SafeToRepeat] and to [NewTransactionalTool].
 	MaxAttempts int `option:"max_attempts"`
 	// MaxInFlight limits the concurrent calls of one pod, and MaxInFlightTotal those of all pods.
 	MaxInFlight      int `option:"max_in_flight"`
@@ -115,7 +117,7 @@ func ToolNamed[Req, Res any](name string) *Tool[Req, Res] { return &Tool[Req, Re
 
 // NewTool registers fn as the tool name. It panics if the name is invalid or taken, or if JSON cannot hold a Res.
 //
-// The call succeeds if fn returns no error and a result that has a JSON form.
+// The call succeeds if fn returns no error. Parts of the result that JSON cannot hold are left out, with a warning.
 // [Reject], [NotSent] and [Accepted] state what happened to the request;
 // they may be wrapped, but not joined with other errors. After any other error or a panic, the outcome is unknown.
 func NewTool[Req, Res any](app *App, name string, fn ToolFunc[Req, Res], opts ...ToolOpts) *Tool[Req, Res] {
@@ -151,6 +153,9 @@ func (t *Tool[Req, Res]) WithLookup(fn ToolFunc[Req, Res]) *Tool[Req, Res] {
 	if t.handler == nil || t.handler.lookup != nil {
 		panic(fmt.Sprintf("holdfast: tool %s is not registered here, or already has a lookup", t.name))
 	}
+	if t.handler.transactional {
+		panic(fmt.Sprintf("holdfast: the transactional tool %s needs no lookup", t.name))
+	}
 	switch Capability(fmt.Sprint(t.handler.options["capability"])) {
 	case Query, DeterministicID:
 	case IdempotencyKey:
@@ -165,6 +170,7 @@ func (t *Tool[Req, Res]) WithLookup(fn ToolFunc[Req, Res]) *Tool[Req, Res] {
 type toolHandler struct {
 	options        wire.Options
 	invoke, lookup binder
+	transactional  bool
 	unknownField   func(request json.RawMessage) string
 }
 
@@ -180,6 +186,9 @@ func bind[Req, Res any](name string, fn ToolFunc[Req, Res]) binder {
 				return nil, err
 			}
 			text, err := jsonvalue.EncodeResult("the result of "+name, result)
+			if text == nil {
+				text = jsonvalue.Salvage(result)
+			}
 			if err != nil && text != nil { // the effect has happened, so an imperfect result is better than none
 				warn(ctx, "", "a result was stored although it is not exact: %v", err)
 				err = nil

@@ -108,7 +108,7 @@ func (c comparison) sameTarget(a, b reflect.Value, depth int) *problem {
 		return c.same(a.Elem(), b.Elem(), depth)
 	}
 	target, decoded := a.Elem(), reflect.Value{}
-	if target.Kind() == reflect.Struct && a.CanInterface() && depth < maxDepth { // only a copy shows hidden fields
+	if target.Kind() == reflect.Struct && a.CanInterface() && depth < maxDepth && !holds(target.Type()).message { // only a copy shows hidden fields
 		into := reflect.New(target.Type())
 		if text, err := Marshal(a.Interface()); err == nil && unmarshal(text, into.Interface()) == nil {
 			decoded = into.Elem()
@@ -142,6 +142,8 @@ func (c comparison) sameFields(a, b reflect.Value, exportedOnly bool, depth int)
 		case field.Tag.Get("json") == "-":
 		case field.IsExported() || field.Anonymous && indirect(field.Type).Kind() == reflect.Struct:
 			p = c.same(a.Field(i), decoded, depth)
+		case strings.HasPrefix(field.Name, "xxx_hidden_") && b.IsValid() && b.IsZero(): // an embedded opaque message
+			p = changedIf(!a.Field(i).IsZero())
 		case !exportedOnly && !a.Field(i).IsZero():
 			p = &problem{text: fmt.Sprintf(
 				"is an unexported field of %s; export it, tag it `json:\"-\"`, or store another type such as a string", a.Type())}

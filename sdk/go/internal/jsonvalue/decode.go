@@ -38,7 +38,7 @@ func Decode[T any](text json.RawMessage) (T, error) {
 		*raw = bytes.Clone(text)
 		return value, nil
 	}
-	if err := unmarshal(text, &value); err != nil {
+	if err := unmarshalValue(text, &value); err != nil {
 		return zero, err
 	}
 	found := scan(text)
@@ -82,14 +82,23 @@ func Accept[T any](text json.RawMessage) (T, error) {
 
 // UnknownField returns the quoted name of a field of text that T would ignore, or "".
 func UnknownField[T any](text json.RawMessage) string {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(new(T)); err != nil {
+	text, inMessage, _ := splitMessages[T](text)
+	if inMessage != "" {
+		return fmt.Sprintf("%q", inMessage)
+	}
+	if err := decodeStrictly(text, new(T)); err != nil {
 		if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 			return name
 		}
 	}
 	return ""
+}
+
+// decodeStrictly fails for an unknown field, but still decodes the others.
+func decodeStrictly(text []byte, into any) error {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	return decoder.Decode(into)
 }
 
 // Decodable returns an error if a part of t can hold values that cannot be decoded into it again.
@@ -101,7 +110,7 @@ func Decodable(t reflect.Type) error {
 }
 
 func undecodable(t reflect.Type, seen map[reflect.Type]bool) *problem {
-	if pointer := reflect.PointerTo(t); seen[t] || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
+	if pointer := reflect.PointerTo(t); seen[t] || isMessage(t) || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
 		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
 		return nil
 	}
@@ -155,7 +164,7 @@ func lost(sent, kept any) *problem {
 	case map[string]any:
 		if kept, ok := kept.(map[string]any); ok {
 			for _, key := range sortedKeys(kept) {
-				if p := lost(member(sent, key), kept[key]); p != nil {
+				if p := lost(sent[memberKey(sent, key)], kept[key]); p != nil {
 					return p.under(".%s", key)
 				}
 			}
@@ -164,17 +173,17 @@ func lost(sent, kept any) *problem {
 	return nil
 }
 
-// member matches keys as encoding/json does: exactly, or else without regard to case.
-func member(object map[string]any, key string) any {
-	if value, ok := object[key]; ok {
-		return value
+// memberKey matches keys as encoding/json does: exactly, or else without regard to case.
+func memberKey(object map[string]any, key string) string {
+	if _, ok := object[key]; ok {
+		return key
 	}
-	for other, value := range object {
+	for other := range object {
 		if strings.EqualFold(other, key) {
-			return value
+			return other
 		}
 	}
-	return nil
+	return key
 }
 
 var arrayTypes sync.Map

@@ -62,7 +62,7 @@ func EncodeResult[T any](what string, value T) (json.RawMessage, error) {
 func encode[T any](what string, value *T, anyText bool) (json.RawMessage, error) {
 	refuse := func(err error) error { return fmt.Errorf("%s cannot be stored as JSON: %w", what, err) }
 	check, original := comparison{anyText}, reflect.ValueOf(value).Elem()
-	text, err := Marshal(value)
+	text, err := marshalValue(value)
 	if err != nil {
 		if problem := check.same(original, reflect.Value{}, 0); problem != nil { // it names the field
 			err = problem
@@ -74,7 +74,7 @@ func encode[T any](what string, value *T, anyText bool) (json.RawMessage, error)
 	}
 	var decoded T
 	var changed error
-	if err := unmarshal(text, &decoded); err != nil {
+	if err := unmarshalValue(text, &decoded); err != nil {
 		changed = refuse(fmt.Errorf("it cannot be decoded again: %w", err))
 	} else if problem := check.same(original, reflect.ValueOf(&decoded).Elem(), 0); problem != nil {
 		changed = refuse(problem)

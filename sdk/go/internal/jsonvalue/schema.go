@@ -32,7 +32,7 @@ func schemaOf(t reflect.Type, outer []reflect.Type, budget *int) schema {
 		return schema{"type": "string"}
 	}
 	if *budget < 0 || len(outer) > 12 || slices.Contains(outer, t) || t == reflect.TypeFor[json.Number]() ||
-		marshals(pointer) || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
+		isMessage(t) || marshals(pointer) || pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
 		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
 		return schema{}
 	}

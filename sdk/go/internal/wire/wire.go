@@ -192,6 +192,9 @@ type Call struct {
 	RemoteID      string          `json:"remote_id"`
 	StartBeforeMS int64           `json:"start_before_ms"`
 	CanDefer      bool            `json:"can_defer"`
+
+	RetentionMS      int64 `json:"retention_ms"`
+	MaxResponseBytes int   `json:"max_response_bytes"`
 }
 
 // Pending is the body of the replies that leave a call open: not_sent, accepted and unknown.
