@@ -88,7 +88,9 @@ def java_commands(files):
     yield [*JAVA, "com.puppycrawl.tools.checkstyle.Main", "-c", "tests/lint/checkstyle.xml", *files]
     if sdk := [path for path in files if path.startswith("sdk/java/")]:
         checks = ["--release", "17", "-Werror", "-Xlint:all,-path,-classfile", "-Xdoclint:all,-missing", "-proc:none"]
-        places = ["-d", f"{BUILD}/java", "-cp", f"{DEPS}/java/libs/*", "-sourcepath", "sdk/java/src/main/java"]
+        libraries = f"{DEPS}/boot-3/libs/*:{DEPS}/boot-4/libs/*"  # the oldest versions, and the classes of Boot 4
+        roots = "sdk/java/src/main/java:sdk/java/spring-boot-starter/src/main/java"
+        places = ["-d", f"{BUILD}/java", "-cp", libraries, "-sourcepath", roots]
         yield ["javac", *(f"-J{flag}" for flag in QUICK_JVM), *checks, *places, *sdk]
 
 

@@ -25,7 +25,7 @@ def class_path(*places):
 
 def javac(output, libraries, *folders):
     sources = [source for folder in folders for source in Path(folder).rglob("*.java")]
-    options = ["-proc:none", "-encoding", "UTF-8", "-d", output, "-cp", class_path(*libraries)]
+    options = ["-proc:none", "-parameters", "-encoding", "UTF-8", "-d", output, "-cp", class_path(*libraries)]
     run("javac", *(f"-J{flag}" for flag in QUICK), *options, *sources)
 
 
@@ -51,8 +51,11 @@ class Java:
             ROOT / "examples/guides/java/src",
             Path(__file__).parent,
         )
-        javac(self.classes, [*jars("java"), *self.junit], *sources)
-        self.libraries = [pack(folder / "holdfast-sdk.jar", self.classes, "holdfast"), *jars("java")]
+        libraries = [*jars("java"), *jars("boot-4", "postgresql-*.jar")]
+        # Compiling against the oldest Jackson and kafka-clients keeps newer methods out of the SDK.
+        oldest = [*jars("boot-3", "jackson-*.jar"), *jars("boot-3", "kafka-*.jar")]
+        javac(self.classes, [*oldest, *libraries, *self.junit], *sources)
+        self.libraries = [pack(folder / "holdfast-sdk.jar", self.classes, "holdfast"), *libraries]
 
     def __call__(self, app, program="java"):
         """Returns the words that start an application."""

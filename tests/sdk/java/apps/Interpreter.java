@@ -24,6 +24,7 @@ import holdfast.StepOptions;
 import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.Tool;
+import holdfast.internal.Json;
 import holdfast.testing.Runner;
 import holdfast.testing.TestRun;
 import java.io.FileInputStream;
@@ -193,14 +194,13 @@ public final class Interpreter {
             }
             case "fail" -> throw new FailException("failed");
             case "seq" ->
-                node.get("items").valueStream().map(item -> run(item, path)).toList();
+                Json.items(node.get("items")).map(item -> run(item, path)).toList();
             case "loop" ->
                 IntStream.range(0, node.get("times").asInt())
                         .mapToObj(i -> run(node.get("body"), path + "." + i))
                         .toList();
             case "all" ->
-                ctx.all(node.get("items")
-                        .valueStream()
+                ctx.all(Json.items(node.get("items"))
                         .map(item -> branch(item, path))
                         .toList());
             case "race" -> race(node, path);

@@ -22,6 +22,7 @@ import holdfast.Task;
 import holdfast.TaskFailedException;
 import holdfast.Tool;
 import holdfast.Undo;
+import holdfast.internal.Json;
 import holdfast.testing.NotModelledException;
 import holdfast.testing.Runner;
 import holdfast.testing.TestRun;
@@ -103,8 +104,7 @@ public final class Recovery {
     }
 
     private List<Handle<Object>> branches(JsonNode node) {
-        return node.get("items")
-                .valueStream()
+        return Json.items(node.get("items"))
                 .map(item -> ctx.start().<Object>branch(() -> run(item)))
                 .toList();
     }
@@ -224,13 +224,13 @@ public final class Recovery {
             return ctx.step("log", String.class, () -> log(failed.input().id(), name, null, null));
         });
         JsonNode declarations = read("declarations");
-        declarations
-                .get("tasks")
-                .forEachEntry((name, options) -> APP.task(declared(task(name), options), (ctx, input) -> {
+        Json.forEachField(
+                declarations.get("tasks"),
+                (name, options) -> APP.task(declared(task(name), options), (ctx, input) -> {
                     JsonNode body = read(input.id()).get("bodies").get(input.body());
                     return new Recovery(ctx, input.id()).run(body).toArray(String[]::new);
                 }));
-        declarations.get("tools").forEachEntry((name, options) -> {
+        Json.forEachField(declarations.get("tools"), (name, options) -> {
             var registered = APP.tool(declared(tool(name), options), Recovery::effect);
             if (options.has("lookup")) {
                 registered.lookup((op, request) -> Optional.ofNullable(op.remoteId()));

@@ -2,12 +2,15 @@ package holdfast;
 
 import holdfast.internal.Logs;
 import holdfast.internal.Registry;
+import holdfast.internal.TransactionalCalls;
 import holdfast.internal.Transport;
 import holdfast.internal.Values;
+import java.sql.Connection;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.Callable;
+import javax.sql.DataSource;
 
 /**
  * The tasks and tools that one worker serves. Register everything on one thread, then call {@link #serve}. The
@@ -29,6 +32,12 @@ public final class App {
     @FunctionalInterface
     public interface ToolFunction<I, O> {
         O call(Operation op, I request) throws Exception;
+    }
+
+    /** The writes of a transactional tool. It must not commit, roll back or keep the connection. */
+    @FunctionalInterface
+    public interface TransactionalFunction<I, O> {
+        O call(Operation op, Connection connection, I request) throws Exception;
     }
 
     /** Code without a result. */
@@ -72,6 +81,11 @@ public final class App {
         public RegisteredTool<I, O> compensate(
                 Tool<Compensation<I, O>, Void> undo, ToolFunction<Compensation<I, O>, Void> function) {
             tool(undo, function);
+            return compensate(undo);
+        }
+
+        /** The same for a tool that is registered separately, such as a transactional one. */
+        public RegisteredTool<I, O> compensate(Tool<Compensation<I, O>, Void> undo) {
             entry.setCompensation(undo.name());
             return this;
         }
@@ -86,6 +100,30 @@ public final class App {
     /** Registers the function of a tool. */
     public <I, O> RegisteredTool<I, O> tool(Tool<I, O> tool, ToolFunction<I, O> function) {
         var entry = new Registry.ToolEntry<>(tool, Objects.requireNonNull(function, "function"));
+        registry.add(entry);
+        return new RegisteredTool<>(entry);
+    }
+
+    /**
+     * Registers a tool whose writes to a PostgreSQL database are applied exactly once. Its result commits with them, in
+     * the table holdfast_tool_results, and a call that is sent again returns it.
+     *
+     * <p>An exception rolls the writes back. {@link RejectedException} fails the call at once, and any other does after
+     * {@link Tool#maxAttempts} attempts, by default 5. {@link NotSentException}, deadlocks and serialization failures
+     * are always retried.
+     *
+     * @throws IllegalArgumentException if the tool declares a capability or the form of its key
+     */
+    public <I, O> RegisteredTool<I, O> transactionalTool(
+            Tool<I, O> tool, DataSource database, TransactionalFunction<I, O> function) {
+        return transactionalTool(tool, Transactions.of(database), function);
+    }
+
+    /** The same with transactions that a framework manages. */
+    public <I, O> RegisteredTool<I, O> transactionalTool(
+            Tool<I, O> tool, Transactions database, TransactionalFunction<I, O> function) {
+        var entry = TransactionalCalls.entry(
+                tool, Objects.requireNonNull(database, "database"), Objects.requireNonNull(function, "function"));
         registry.add(entry);
         return new RegisteredTool<>(entry);
     }
@@ -127,6 +165,14 @@ public final class App {
      */
     public static void registerModule(com.fasterxml.jackson.databind.Module module) {
         Values.register(module);
+    }
+
+    /**
+     * Applies the annotations of Jackson 3 for every app and client in this JVM, and refuses those that name the
+     * application's own Jackson 3 classes. Call it before any of them is used. It changes the JSON of annotated types.
+     */
+    public static void useJackson3Annotations() {
+        Values.useJackson3Annotations();
     }
 
     /**

@@ -47,6 +47,11 @@ public final class Tool<I, O> extends Definition<Tool<I, O>> {
         return with("capability", "idempotency_key").with("retention_ms", Names.millis(retention));
     }
 
+    /** Sets how long a {@link App#transactionalTool transactional tool} keeps its results. Default: 7 days. */
+    public Tool<I, O> retention(Duration retention) {
+        return with("retention_ms", Names.millis(retention));
+    }
+
     /** Declares that a repeated call does no harm. It is attempted up to {@link #maxAttempts} times. */
     public Tool<I, O> safeToRepeat() {
         return with("capability", "safe_to_repeat");

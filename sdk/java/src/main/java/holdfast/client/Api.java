@@ -164,9 +164,7 @@ final class Api {
     /** Returns the ended run as a result event, unless its payload is not certain to be the original. */
     Optional<Event> ending(String taskId, String runId, String status) {
         String field = status.equals("succeeded") ? "output" : "failure";
-        return get(Map.of(), "tasks", taskId)
-                .path("runs")
-                .valueStream()
+        return Json.items(get(Map.of(), "tasks", taskId).path("runs"))
                 .filter(run -> run.path("run_id").asText().equals(runId))
                 .filter(run -> WITHHELD.stream().noneMatch(run.path(field).toString()::contains))
                 .filter(run -> get(Map.of(), "session").path("role").asText().equals("operator"))

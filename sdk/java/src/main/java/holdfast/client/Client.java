@@ -438,7 +438,7 @@ public final class Client implements AutoCloseable {
 
     /** Returns the tenant's schedules, with the fields of {@code holdfast schedule list --json}. Needs the API. */
     public List<JsonNode> schedules() {
-        return api().get(Map.of(), "schedules").path("items").valueStream().toList();
+        return Json.items(api().get(Map.of(), "schedules").path("items")).toList();
     }
 
     private Api api() {

@@ -1,6 +1,7 @@
 package holdfast.client;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import holdfast.internal.Json;
 import java.time.Instant;
 import java.util.Collections;
 import java.util.Map;
@@ -37,7 +38,7 @@ public record RunInfo(
 
     static RunInfo of(JsonNode item) {
         Map<String, String> labels = new TreeMap<>();
-        item.path("labels").forEachEntry((key, value) -> labels.put(key, value.asText()));
+        Json.forEachField(item.path("labels"), (key, value) -> labels.put(key, value.asText()));
         return new RunInfo(
                 item.get("task_id").asText(),
                 item.get("run_id").asText(),

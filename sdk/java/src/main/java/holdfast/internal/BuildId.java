@@ -36,7 +36,9 @@ final class BuildId {
             // A manifest or another class loader may have added the code of the functions.
             Stream.concat(
                             registry.tasks.values().stream().map(Registry.TaskEntry::function),
-                            registry.tools.values().stream().map(entry -> entry.function))
+                            registry.tools.values().stream()
+                                    .map(entry ->
+                                            entry.function == null ? entry.transactional.function : entry.function))
                     .map(function -> function.getClass().getProtectionDomain().getCodeSource())
                     .filter(source -> source != null
                             && source.getLocation() != null

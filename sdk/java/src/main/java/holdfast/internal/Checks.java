@@ -16,8 +16,8 @@ public final class Checks {
         String handler = history.path("handler").asText();
         if (!registry.tasks.containsKey(handler)) {
             return failure("the application has no task \"" + handler + '"');
-        } else if (history.path("journal").valueStream().allMatch(row -> row.path("entries")
-                .isEmpty())) {
+        } else if (Json.items(history.path("journal"))
+                .allMatch(row -> row.path("entries").isEmpty())) {
             return null; // nothing can diverge, and a task that never uses the context must not execute
         }
         ObjectNode context = Json.object("epoch", 0, "revision", 0, "now", "1970-01-01T00:00:00Z");

@@ -26,6 +26,9 @@ import java.util.Comparator;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.function.BiConsumer;
+import java.util.stream.Stream;
+import java.util.stream.StreamSupport;
 
 /** JSON trees and text, and what the database does to them. Numbers are never rounded. */
 public final class Json {
@@ -86,6 +89,15 @@ public final class Json {
         return nodes.numberNode(((Number) value).longValue());
     }
 
+    /** Like {@link #forEachField}, this stands in for a method that Jackson 2.18 lacks. */
+    public static Stream<JsonNode> items(JsonNode container) {
+        return StreamSupport.stream(container.spliterator(), false);
+    }
+
+    public static void forEachField(JsonNode object, BiConsumer<String, JsonNode> action) {
+        object.properties().forEach(field -> action.accept(field.getKey(), field.getValue()));
+    }
+
     public static JsonNode parse(String text) {
         try {
             return TREES.readTree(text);
@@ -135,7 +147,7 @@ public final class Json {
             keys.forEach(key -> copy.set(key, sorted(value.get(key), order)));
             return copy;
         } else if (value.isArray()) {
-            return node(value.valueStream().map(item -> sorted(item, order)).toList());
+            return node(items(value).map(item -> sorted(item, order)).toList());
         }
         return value.isMissingNode() ? NullNode.instance : value;
     }
@@ -169,11 +181,11 @@ public final class Json {
     static JsonNode unescape(JsonNode value) {
         if (value.isObject()) {
             ObjectNode copy = object();
-            value.forEachEntry((key, item) -> copy.set(unescape(key), unescape(item)));
+            forEachField(value, (key, item) -> copy.set(unescape(key), unescape(item)));
             copy.remove("$holdfast_unset");
             return copy;
         } else if (value.isArray()) {
-            return node(value.valueStream().map(Json::unescape).toList());
+            return node(items(value).map(Json::unescape).toList());
         }
         return value.isTextual() ? node(unescape(value.textValue())) : value;
     }

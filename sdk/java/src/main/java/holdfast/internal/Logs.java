@@ -15,6 +15,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.function.BooleanSupplier;
+import java.util.function.Function;
+import java.util.function.Supplier;
 import java.util.logging.ConsoleHandler;
 import java.util.logging.Handler;
 import java.util.logging.Level;
@@ -28,12 +30,20 @@ public final class Logs {
     private static final ThreadLocal<Origin> ORIGIN = new ThreadLocal<>();
     private static volatile PrintStream pod; // null outside a worker process
 
+    private static volatile Function<Map<String, String>, Runnable> observer;
+
     private Logs() {}
+
+    /** Passes the IDs to {@code entered} on each thread of a task, step or tool, and runs its result afterwards. */
+    public static void observe(Function<Map<String, String>, Runnable> entered) {
+        observer = entered;
+    }
 
     /** Marks the current thread as executing a task, step or tool, until it is closed. */
     static final class Origin {
         private final ObjectNode fields;
         private final BooleanSupplier repeating;
+        private final Runnable left;
         private final ByteArrayOutputStream line = new ByteArrayOutputStream(0);
 
         /** {@code source} is a context or a call. */
@@ -47,6 +57,13 @@ public final class Logs {
             }
             this.repeating = repeating;
             ORIGIN.set(this);
+            left = observer == null ? () -> {} : observer.apply(ids());
+        }
+
+        private Map<String, String> ids() {
+            Map<String, String> ids = new TreeMap<>();
+            Json.forEachField(fields, (name, value) -> ids.put(name, value.asText()));
+            return ids;
         }
 
         private void write(byte[] bytes, int offset, int length) {
@@ -70,6 +87,7 @@ public final class Logs {
         void close() {
             flush();
             ORIGIN.remove();
+            left.run();
         }
     }
 
@@ -77,11 +95,31 @@ public final class Logs {
         return ORIGIN.get() != null;
     }
 
+    public static boolean inTaskFunction() {
+        Origin origin = ORIGIN.get();
+        return origin != null && !origin.fields.has("step") && !origin.fields.has("operation_id");
+    }
+
+    /** Returns whether the calling task has logged the same lines before. */
+    public static boolean isRepeating() {
+        Origin origin = ORIGIN.get();
+        return origin != null && origin.repeating.getAsBoolean();
+    }
+
+    /** Passes a line of a logging library to the pod. Returns false if no pod reads this process's output. */
+    public static boolean forward(Supplier<String> text, String level, String logger) {
+        if (pod == null) {
+            return false;
+        }
+        emit(ORIGIN.get(), text.get(), level, logger, null);
+        return true;
+    }
+
     public static Map<String, String> context() {
         Map<String, String> context = new TreeMap<>();
         Origin origin = ORIGIN.get();
         if (origin != null) {
-            origin.fields.forEachEntry((name, value) -> context.put(name, value.asText()));
+            context.putAll(origin.ids());
             context.put("replaying", Boolean.toString(origin.repeating.getAsBoolean()));
         }
         return context;

@@ -32,9 +32,10 @@ public final class Registry {
     /** A tool and its functions. */
     public static final class ToolEntry<I, O> {
         public final Tool<I, O> tool;
-        public final App.ToolFunction<I, O> function;
+        public final App.ToolFunction<I, O> function; // null if the tool is transactional
         public final Map<String, Object> options;
         App.ToolFunction<I, Optional<O>> lookup;
+        TransactionalCalls<I, O> transactional;
 
         public ToolEntry(Tool<I, O> tool, App.ToolFunction<I, O> function) {
             this.tool = tool;
@@ -48,7 +49,9 @@ public final class Registry {
 
         public void setLookup(App.ToolFunction<I, Optional<O>> function) {
             Object capability = options.get("capability");
-            if (!List.of("query", "deterministic_id", "idempotency_key").contains(capability)) {
+            if (this.function == null) {
+                throw new IllegalArgumentException("the transactional tool " + tool + " needs no lookup");
+            } else if (!List.of("query", "deterministic_id", "idempotency_key").contains(capability)) {
                 throw new IllegalArgumentException(
                         "tool " + tool + " would never be looked up; define it with query()");
             } else if (Values.isVoid(tool.outputType())) {

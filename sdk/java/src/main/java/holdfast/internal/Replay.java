@@ -65,16 +65,15 @@ final class Replay {
         this.run = run;
         journal = run.journal;
         undos = new Undos(run);
-        failedBefore = context.path("journal")
-                .valueStream()
-                .flatMap(row -> row.path("entries").valueStream())
+        failedBefore = Json.items(context.path("journal"))
+                .flatMap(row -> Json.items(row.path("entries")))
                 .anyMatch(entry -> entry.path("type").asText().equals("reset"));
         masked = context.path("masked").asBoolean();
         earlier = run.mode == Run.Mode.CHECK ? context.path("earlier") : null;
         // After its last recorded result, the function has already run until it was next idle, unless it failed there.
         caughtUp = context.path("failures").asInt() > 0
-                || context.path("journal").valueStream().noneMatch(row -> row.get("run_id")
-                        .equals(context.get("run_id")));
+                || Json.items(context.path("journal"))
+                        .noneMatch(row -> row.get("run_id").equals(context.get("run_id")));
         noteProgress();
     }
 
@@ -92,13 +91,11 @@ final class Replay {
     void receive(JsonNode news) {
         if (news.has("signals")) {
             signals.clear();
-            news.get("signals")
-                    .valueStream()
+            Json.items(news.get("signals"))
                     .filter(signal -> !consumed.contains(signal.get("signal_id").asText()))
                     .forEach(signals::add);
             more.clear();
-            news.get("signals")
-                    .valueStream()
+            Json.items(news.get("signals"))
                     .filter(signal -> signal.path("more").asBoolean())
                     .forEach(signal -> more.add(signal.get("name").asText()));
         }
@@ -524,6 +521,10 @@ final class Replay {
             decision.put("retry_after_ms", Names.millis(retry.delay()));
         } else if (!isFinal(error)) {
             decision.put("retry", true);
+        }
+        boolean last = isFinal(error) || run.attempt >= run.maxAttempts;
+        if (last && run.mode != Run.Mode.CHECK && !(main instanceof StepFailedException)) { // a step reports its own
+            SentryReports.report(main, run.identity, "handler", run.id("handler"));
         }
         if (journal.isReplaying()) {
             journal.unsaved.clear();

@@ -87,7 +87,9 @@ public final class Run {
     public Run(Registry registry, ObjectNode context, Mode mode) {
         this.registry = registry;
         this.mode = mode;
-        identity = Json.object().<ObjectNode>setAll(context).retain("tenant_id", "task_id", "run_id", "traceparent");
+        identity = Json.object()
+                .<ObjectNode>setAll(context)
+                .retain("handler", "tenant_id", "task_id", "run_id", "traceparent");
         journal = new Journal(context);
         replay = new Replay(this, context);
         events = new EventWaits(journal, replay.waits.values());

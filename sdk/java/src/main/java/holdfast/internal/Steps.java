@@ -16,6 +16,7 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Consumer;
 
 /** Executes the steps of one run, with their timeouts and retries. Its methods need the run's lock. */
@@ -210,6 +211,7 @@ final class Steps {
                 error);
         ObjectNode measured = measured(attempt);
         if (error instanceof FailException || failures >= step.options.attempts()) {
+            SentryReports.report(error == null ? new TimeoutException(detail) : error, run.identity, "step", name);
             run.replay.stepFinished(step.action, measured.put("error", Json.text(failure)));
             return;
         }

@@ -11,7 +11,9 @@ import holdfast.Tool;
 import java.util.LinkedHashSet;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Supplier;
 
 /** Executes tool and lookup functions on the calling thread. Thread-safe. */
 public final class ToolCalls {
@@ -66,6 +68,16 @@ public final class ToolCalls {
         } catch (RuntimeException | LinkageError e) {
             return new Message("incompatible", refusal("invalid request: " + e.getMessage()));
         }
+        if (entry.transactional == null) {
+            return execute(tool, op, call, () -> entry.function.call(op, request), () -> null);
+        }
+        var attempt = entry.transactional.new Attempt(op, call);
+        return execute(tool, op, call, () -> attempt.run(request), () -> attempt.reply);
+    }
+
+    /** {@code proven} returns the reply that a transactional tool's database proves, or null. */
+    private Message execute(
+            Tool<?, ?> tool, Operation op, JsonNode call, Callable<?> function, Supplier<Message> proven) {
         var entered = new AtomicBoolean();
         try {
             Object result = registry.around(invocation(Invocation.Kind.TOOL, tool, op), () -> {
@@ -76,12 +88,16 @@ public final class ToolCalls {
                 } else if (entered.getAndSet(true)) {
                     throw new IllegalStateException("a middleware proceeded twice; only the ledger may repeat a tool");
                 }
-                return entry.function.call(op, request);
+                return function.call();
             });
-            return new Message("succeeded", Values.reply("the result of " + tool, result, tool.outputType()));
+            return proven.get() != null
+                    ? proven.get()
+                    : new Message("succeeded", Values.reply("the result of " + tool, result, tool.outputType()));
         } catch (Throwable error) {
             // Not unwrapped: a refusal inside a joined future says nothing about the effects of the others.
-            if (error instanceof AcceptedException accepted) {
+            if (proven.get() != null) {
+                return proven.get();
+            } else if (error instanceof AcceptedException accepted) {
                 return accepted(accepted);
             } else if (error instanceof RejectedException rejected) {
                 return new Message(rejected.isReplayed() ? "rejected_again" : "rejected", Failures.describe(error));
@@ -91,6 +107,7 @@ public final class ToolCalls {
                 Logs.warn("tool " + tool + " was not entered, so " + op.id() + " will be sent again", error);
                 return new Message("not_sent", detail(error));
             }
+            SentryReports.report(error, call, "tool", tool.name());
             Logs.warn("tool " + tool + " threw an exception, so the outcome of " + op.id() + " is unknown", error);
             return new Message("unknown", detail(error));
         }
@@ -141,7 +158,7 @@ public final class ToolCalls {
         return Failures.describe(new RejectedException(detail));
     }
 
-    private static ObjectNode detail(Throwable error) {
+    static ObjectNode detail(Throwable error) {
         return Json.object("detail", Failures.describe(error).get("detail"));
     }
 }

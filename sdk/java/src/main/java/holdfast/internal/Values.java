@@ -20,6 +20,7 @@ import java.math.BigDecimal;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.stream.Collectors;
@@ -31,12 +32,17 @@ public final class Values {
     private static final int MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
     private static final int MAX_DIGITS = 400;
     private static final JavaType ANY = type(Object.class);
-    private static volatile ObjectMapper mapper = StrictJackson.mapper();
+    private static volatile ObjectMapper mapper = Jackson3.install(StrictJackson.mapper());
 
     private Values() {}
 
     public static synchronized void register(com.fasterxml.jackson.databind.Module module) {
         mapper = mapper.copy().registerModule(module);
+    }
+
+    public static synchronized void useJackson3Annotations() {
+        Jackson3.enabled = true;
+        mapper = mapper.copy(); // without the cached serializers
     }
 
     public static JavaType type(Type type) {
@@ -47,7 +53,7 @@ public final class Values {
         return type.hasRawClass(Void.class) || type.hasRawClass(void.class);
     }
 
-    static void checkReadable(String what, JavaType type) {
+    public static void checkReadable(String what, JavaType type) {
         String problem = isVoid(type) ? null : StrictJackson.unreadable(mapper, type);
         if (problem != null) {
             throw new IllegalArgumentException(what + " cannot be read from JSON: " + problem);
@@ -106,10 +112,21 @@ public final class Values {
         return tree;
     }
 
-    /** Encodes a tool's result. The effect has happened, so only a value without a JSON form is refused. */
+    /** Encodes a tool's result. The effect has happened, so only a value that is too large is refused. */
     static JsonNode reply(String what, Object value, JavaType type) {
-        String text = new String(write(what, value, type, false), UTF_8);
-        String problem = change(value, text, type);
+        String text;
+        String problem;
+        try {
+            text = new String(write(what, value, type, false), UTF_8);
+            problem = change(value, text, type);
+        } catch (IllegalArgumentException e) {
+            JsonNode rest = Salvage.of(mapper, value);
+            if (rest == null) {
+                throw e;
+            }
+            text = new String(write(what, rest, ANY, false), UTF_8);
+            problem = e.getMessage();
+        }
         if (problem != null) {
             Logs.warn(what + " will not arrive as it was returned: " + problem, null);
         }
@@ -161,7 +178,7 @@ public final class Values {
     /** Returns the fields of an object, or the items of an array by index. */
     static Map<String, JsonNode> parts(JsonNode value) {
         Map<String, JsonNode> parts = new LinkedHashMap<>();
-        value.forEachEntry(parts::put);
+        Json.forEachField(value, parts::put);
         for (int i = 0; value.isArray() && i < value.size(); i++) {
             parts.put(Integer.toString(i), value.get(i));
         }
@@ -217,6 +234,16 @@ public final class Values {
             return RoundTrip.difference(value, decode(text, type));
         } catch (IllegalArgumentException e) {
             return "it cannot be read back as " + type.toCanonical() + ": " + e.getMessage();
+        }
+    }
+
+    static void checkDepth(String what, JsonNode value) {
+        List<JsonNode> level = List.of(value);
+        for (int depth = 0; !level.isEmpty(); depth++) {
+            if (depth > MAX_DEPTH) {
+                throw refusal(what, "it is nested more than " + MAX_DEPTH + " deep");
+            }
+            level = level.stream().flatMap(Json::items).toList();
         }
     }
 

@@ -166,7 +166,7 @@ public final class TestRun<O> {
         runner.renewLookups();
         while (waiting.getAsBoolean()) {
             if (!runner.skip(Long.MAX_VALUE)) {
-                Stream<String> names = decision.path("signals").valueStream().map(name -> "signal " + name);
+                Stream<String> names = Json.items(decision.path("signals")).map(name -> "signal " + name);
                 throw new BlockedException(taskId + " waits for "
                         + Stream.concat(names, awaitedCalls().map(Call::toString))
                                 .collect(Collectors.joining(", ")));
@@ -193,7 +193,7 @@ public final class TestRun<O> {
         Stream<JsonNode> own =
                 journal.stream().filter(row -> row.get("run_id").asText().equals(runId));
         return (name.startsWith("$reply:") ? Stream.concat(earlierLinks.stream(), own) : own)
-                .flatMap(row -> row.get("entries").valueStream())
+                .flatMap(row -> Json.items(row.get("entries")))
                 .filter(entry -> entry.get("type").asText().equals(type)
                         && entry.path("name").asText().equals(name))
                 .findFirst();
@@ -411,11 +411,10 @@ public final class TestRun<O> {
 
     /** Returns the intents of a decision, after one for each undo of a step. */
     private static List<JsonNode> withUndos(JsonNode next) {
-        Stream<JsonNode> undos = next.path("undos")
-                .valueStream()
+        Stream<JsonNode> undos = Json.items(next.path("undos"))
                 .map(undo -> Json.object(
                         "id", undo.get("id"), "tool", Call.UNDO, "request", undo.get("request"), "undo", undo));
-        return Stream.concat(undos, next.path("intents").valueStream()).toList();
+        return Stream.concat(undos, Json.items(next.path("intents"))).toList();
     }
 
     void add(Call call) {
@@ -513,7 +512,7 @@ public final class TestRun<O> {
                 .forEach(event -> emitted.add(new Emitted(event.get("type").asText(), event.get("body"))));
         for (JsonNode message : next.path("publish")) {
             Map<String, byte[]> headers = new LinkedHashMap<>();
-            message.get("headers_base64").forEachEntry((name, value) -> headers.put(name, bytes(value)));
+            Json.forEachField(message.get("headers_base64"), (name, value) -> headers.put(name, bytes(value)));
             published.add(new Published(
                     message.get("topic").asText(),
                     bytes(message.get("key_base64")),
@@ -530,8 +529,7 @@ public final class TestRun<O> {
         signals.removeIf(signal -> consumed.contains(signal.get("signal_id")));
         matchEvents();
         withUndos(next).forEach(this::register);
-        next.path("withdraw")
-                .valueStream()
+        Json.items(next.path("withdraw"))
                 .map(name -> calls.get(name.asText()))
                 .filter(call -> call != null && (call.awaitsApproval() || runner.dispatcher.needsApproval(call)))
                 .forEach(Call::cancel);
@@ -583,7 +581,7 @@ public final class TestRun<O> {
     void matchEvents() {
         for (Runner.KeyedEvent event : runner.events) {
             JsonNode name = event.signal().get("name");
-            boolean wanted = decision.path("listen").valueStream().anyMatch(name::equals)
+            boolean wanted = Json.items(decision.path("listen")).anyMatch(name::equals)
                     && signals.stream().noneMatch(signal -> signal.get("name").equals(name));
             if (isRunning()
                     && wanted
@@ -596,10 +594,10 @@ public final class TestRun<O> {
 
     private Stream<Call> awaitedCalls() {
         return Stream.concat(
-                        decision.path("operations").valueStream().map(id -> id.asText()
-                                .split("/")[2]),
-                        decision.path("intents").valueStream().map(intent -> intent.get("id")
-                                .asText()))
+                        Json.items(decision.path("operations"))
+                                .map(id -> id.asText().split("/")[2]),
+                        Json.items(decision.path("intents"))
+                                .map(intent -> intent.get("id").asText()))
                 .map(calls::get);
     }
 
@@ -638,8 +636,7 @@ public final class TestRun<O> {
         boolean due = wakeMs <= runner.nowMs
                 || awaitedCalls().anyMatch(call -> !call.isOpen())
                 || signals.stream()
-                        .anyMatch(
-                                signal -> decision.path("signals").valueStream().anyMatch(signal.get("name")::equals));
+                        .anyMatch(signal -> Json.items(decision.path("signals")).anyMatch(signal.get("name")::equals));
         if (executing || !isRunning() || !due || runner.isQueued(this)) {
             return effects.rollingBack && effects.advanceRollback() || changed;
         }

@@ -1,0 +1,46 @@
+package holdfast;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.Objects;
+import javax.sql.DataSource;
+
+/** Opens the transactions of a transactional tool. Implement it to use a framework's transaction manager. Thread-safe. */
+public interface Transactions {
+    /** The contents of a transaction. */
+    @FunctionalInterface
+    interface Work<T> {
+        T run(Connection connection) throws Exception;
+    }
+
+    /** Runs {@code work} once, in a new transaction on this thread. Returns only after a commit; otherwise rolls back. */
+    <T> T execute(Work<T> work) throws Exception;
+
+    /** Takes a connection from {@code source} for each transaction. */
+    static Transactions of(DataSource source) {
+        Objects.requireNonNull(source, "source");
+        return new Transactions() {
+            @Override
+            public <T> T execute(Work<T> work) throws Exception {
+                try (Connection connection = source.getConnection()) {
+                    boolean autoCommit = connection.getAutoCommit();
+                    connection.setAutoCommit(false);
+                    try {
+                        T result = work.run(connection);
+                        connection.commit();
+                        connection.setAutoCommit(autoCommit); // not every pool restores it
+                        return result;
+                    } catch (Throwable error) {
+                        try {
+                            connection.rollback();
+                            connection.setAutoCommit(autoCommit);
+                        } catch (SQLException broken) {
+                            error.addSuppressed(broken);
+                        }
+                        throw error;
+                    }
+                }
+            }
+        };
+    }
+}

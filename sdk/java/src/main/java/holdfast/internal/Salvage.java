@@ -1,0 +1,88 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.fasterxml.jackson.databind.ser.BeanPropertyWriter;
+import com.fasterxml.jackson.databind.ser.impl.UnknownSerializer;
+import com.fasterxml.jackson.databind.ser.std.BeanSerializerBase;
+import java.io.IOException;
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * Keeps what JSON can hold of a tool's result that has no JSON form as a whole. It reads no private field, where a
+ * provider's object may keep its credentials.
+ */
+final class Salvage {
+    private static final int MAX_DEPTH = 50;
+
+    private final ObjectMapper mapper;
+    private final Set<Object> outer = Collections.newSetFromMap(new IdentityHashMap<>());
+    private int budget = 400_000; // of values to visit; negative after giving up
+
+    private Salvage(ObjectMapper mapper) {
+        this.mapper = mapper;
+    }
+
+    /** Leaves out back references and properties that cannot be written. Returns null if the value is too large or deep. */
+    static JsonNode of(ObjectMapper mapper, Object value) {
+        var salvage = new Salvage(mapper);
+        JsonNode tree = Json.node(salvage.part(value));
+        return salvage.budget < 0 ? null : tree;
+    }
+
+    private JsonNode part(Object value) {
+        budget = outer.size() > MAX_DEPTH ? -1 : budget - 1;
+        if (value == null || budget < 0 || !outer.add(value)) {
+            return null;
+        }
+        try {
+            return convert(value);
+        } catch (IOException | RuntimeException | StackOverflowError unwritable) {
+            return null;
+        } finally {
+            outer.remove(value);
+        }
+    }
+
+    private JsonNode convert(Object value) throws IOException {
+        ObjectNode object = Json.object();
+        if (value instanceof Map<?, ?> map) {
+            map.forEach((key, item) -> object.set(String.valueOf(key), part(item)));
+            return object;
+        } else if (value instanceof Collection<?> items) {
+            return Json.node(items.stream().map(this::part).toList());
+        } else if (value instanceof Object[] items) {
+            return convert(Arrays.asList(items));
+        } else if (value instanceof Optional<?> optional) {
+            return part(optional.orElse(null));
+        }
+        var serializer = mapper.getSerializerProviderInstance().findValueSerializer(value.getClass());
+        if (serializer instanceof UnknownSerializer) {
+            return outer.size() == 1 ? Json.node(value.toString()) : null;
+        } else if (!(serializer instanceof BeanSerializerBase)) {
+            return Json.parse(mapper.writeValueAsString(value));
+        }
+        serializer.properties().forEachRemaining(property -> {
+            JsonNode item = property instanceof BeanPropertyWriter writer ? part(read(writer, value)) : null;
+            if (item != null) {
+                object.set(property.getName(), item);
+            }
+        });
+        return object;
+    }
+
+    private static Object read(BeanPropertyWriter property, Object bean) {
+        try {
+            return property.get(bean);
+        } catch (Exception failingGetter) {
+            return null;
+        }
+    }
+}
