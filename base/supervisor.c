@@ -166,6 +166,25 @@ void supervised_pause(struct supervised *c, bool paused)
 
 /* ---- the life of a process ---- */
 
+static void enlist(struct supervised *c, struct child child, int error_fd, int exit_fd)
+{
+    *c = (struct supervised){
+        .supervisor = c->supervisor,
+        .ops = c->ops,
+        .max_line = c->max_line,
+        .deadline_us = CLOCK_FOREVER,
+        .state = SUPERVISED_RUNNING,
+        .pid = child.pid,
+        .child = child,
+        .error_fd = error_fd,
+        .exit_fd = exit_fd,
+    };
+    LIST_INSERT_HEAD(&c->supervisor->processes, c, link);
+    c->supervisor->process_n++;
+    for (enum supervised_fd which = SUPERVISED_OUT; which < SUPERVISED_FDS; which++)
+        watch(c, which, EPOLLIN);
+}
+
 bool supervised_start(struct supervised *c, const char *const argv[],
                       const char *const environment[], int error_fd)
 {
@@ -183,22 +202,21 @@ bool supervised_start(struct supervised *c, const char *const argv[],
     errno = error;
     if (!started)
         return false;
-    *c = (struct supervised){
-        .supervisor = c->supervisor,
-        .ops = c->ops,
-        .max_line = c->max_line,
-        .deadline_us = CLOCK_FOREVER,
-        .state = SUPERVISED_RUNNING,
-        .pid = child.pid,
-        .child = child,
-        .error_fd = errors[0],
-        .exit_fd = child_open_end(&child),
-    };
-    LIST_INSERT_HEAD(&c->supervisor->processes, c, link);
-    c->supervisor->process_n++;
-    for (enum supervised_fd which = SUPERVISED_OUT; which < SUPERVISED_FDS; which++)
-        watch(c, which, EPOLLIN);
+    enlist(c, child, errors[0], child_open_end(&child));
     return true;
+}
+
+bool supervised_attach(struct supervised *c, int fd)
+{
+    CHECK(c->state == SUPERVISED_IDLE);
+    struct child ends = CHILD_NONE;
+    ends.in = fd;
+    ends.out = fcntl(fd, F_DUPFD_CLOEXEC, 0); /* epoll takes each descriptor once */
+    if (ends.out < 0)
+        close(fd);
+    else
+        enlist(c, ends, -1, -1);
+    return ends.out >= 0;
 }
 
 void supervised_terminate(struct supervised *c, int64_t grace_us)
@@ -271,7 +289,7 @@ static siginfo_t peek_exit(const struct supervised *c)
 
 static bool has_exited(const struct supervised *c)
 {
-    return peek_exit(c).si_pid != 0;
+    return c->pid > 0 && peek_exit(c).si_pid != 0;
 }
 
 bool supervised_failed(const struct supervised *c)
@@ -282,6 +300,8 @@ bool supervised_failed(const struct supervised *c)
 static void await_exit(const struct supervised *c, int64_t until_us)
 {
     struct pollfd end = {.fd = c->exit_fd, .events = POLLIN};
+    if (c->pid == 0)
+        return;
     while (supervised_running(c) && !c->exited && !has_exited(c) && clock_mono_us() < until_us)
         if (poll(&end, 1, end.fd >= 0 ? clock_poll_ms(until_us) : 1) > 0)
             return;
@@ -290,7 +310,10 @@ static void await_exit(const struct supervised *c, int64_t until_us)
 size_t supervised_end(struct supervised *c, int64_t grace_us, int64_t kill_wait_us)
 {
     size_t unread = 0;
-    if (supervised_running(c)) {
+    if (supervised_running(c) && c->pid == 0) {
+        unread = c->input.n - c->written; /* a socket does not show what its peer has read */
+        supervised_kill(c);
+    } else if (supervised_running(c)) {
         await_exit(c, clock_deadline_us(grace_us));
         child_kill(&c->child, SIGKILL);
         /* Input left in the pipe is certain to stay unread only once the pipe has no reader. */
@@ -356,7 +379,7 @@ static int64_t due_us(const struct supervised *c, int64_t now_us)
     if (!supervised_running(c))
         return c->reap_us;
     int64_t due = c->changed ? now_us : c->paused ? CLOCK_FOREVER : c->deadline_us;
-    bool polls = c->exit_fd < 0 && !c->exited;
+    bool polls = c->pid > 0 && c->exit_fd < 0 && !c->exited;
     return polls && now_us + EXIT_POLL_US < due ? now_us + EXIT_POLL_US : due;
 }
 

@@ -127,6 +127,10 @@ void supervisor_run_posted(struct supervisor *s);
 MUST_CHECK bool supervised_start(struct supervised *c, const char *const argv[],
                                  const char *const environment[], int error_fd);
 
+/* Serves a connected, non-blocking socket as if it were the standard input and output of a process.
+ * `pid` is 0, and supervised_end() only closes it. Takes `fd`, also on failure. */
+MUST_CHECK bool supervised_attach(struct supervised *c, int fd);
+
 static inline bool supervised_running(const struct supervised *c)
 {
     return c->state == SUPERVISED_RUNNING;

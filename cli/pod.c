@@ -37,6 +37,7 @@
 enum {
     TRY_US = 500 * 1000,           // one look at a service that is not up yet
     PROGRESS_US = 5 * 1000 * 1000, // between two lines about the same wait
+    RELOAD_POLL_US = 100 * 1000,
     SERVICE_TIMEOUT_MS = 2000,
     STARTUP_HOLD_US = 2 * 1000 * 1000, // enough to start handler processes on a busy host
 };
@@ -366,17 +367,16 @@ static bool start_rooms(struct pod *pod)
 
 // The pool first: what its handlers decide in their last moments is then still carried out by the
 // outbox.
-static void stop_rooms(struct pod *pod)
+static void stop_rooms(struct pod *pod, const char *why)
 {
     lock_take(&pod->lock);
     struct pool *pool = pod->pool;
     struct outbox *outbox = pod->outbox;
     pod->pool = NULL;
     pod->outbox = NULL;
-    pod->waiting = "the pod is shutting down";
+    pod->waiting = why;
     lock_drop(&pod->lock);
     startup_release();
-    ending_begin(pod->cfg->pool.grace_ms * CLOCK_MS);
     int64_t deadline = clock_deadline_us(pod->cfg->pool.grace_ms * CLOCK_MS);
     if (outbox != NULL)
         outbox_on_run_due(outbox, NULL, NULL, NULL);
@@ -404,6 +404,61 @@ static bool start_console(struct pod *pod)
     return true;
 }
 
+static bool reload_due(const struct pod *pod)
+{
+    workers_declare(pod->workers, pool_declare);
+    return workers_reload_due(pod->workers);
+}
+
+// Declarations include limits and approvals, so outside development nothing starts without them.
+static bool wait_for_workers(struct pod *pod, const sigset_t *signals)
+{
+    int64_t told_us = 0;
+    const struct config_worker *worker;
+    while (pod->workers != NULL && !pod->cfg->pod.development && !pod->asked_to_end &&
+           (worker = workers_awaited(pod->workers)) != NULL) {
+        set_waiting(pod, "waiting for the application to connect");
+        tell_progress("the application to connect", worker->listen, &told_us);
+        pod->asked_to_end = asked_to_end(pod->cfg, signals, RELOAD_POLL_US);
+        if (reload_due(pod)) {
+            pod->cfg = workers_reload(pod->workers);
+            workers_resume(pod->workers);
+        }
+    }
+    return !pod->asked_to_end;
+}
+
+// The pool and the outbox are built for one set of declarations. No worker has a call meanwhile.
+static bool reload(struct pod *pod, const sigset_t *signals)
+{
+    int64_t started_us = clock_mono_us();
+    stop_rooms(pod, "loading the declarations of a new build");
+    poll_filter_stop();
+    pod->cfg = workers_reload(pod->workers);
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    struct server_row server = {0};
+    if (!wait_for_postgres(pod, signals, arena, &server)) // also registers the approvals
+        return false;
+    if (pod->cfg->pool.enabled)
+        startup_hold(STARTUP_HOLD_US);
+    poll_filter_start(pod->cfg);
+    if (!start_rooms(pod))
+        return false;
+    workers_resume(pod->workers);
+    log_event(LOG_INFO, "pod.reloaded",
+              LOG_INT("after_ms", (clock_mono_us() - started_us) / CLOCK_MS));
+    return true;
+}
+
+// Returns the exit code.
+static int serve(struct pod *pod, const sigset_t *signals)
+{
+    while (!asked_to_end(pod->cfg, signals, pod->workers != NULL ? RELOAD_POLL_US : CLOCK_FOREVER))
+        if (reload_due(pod) && !reload(pod, signals))
+            return pod->asked_to_end ? EXIT_HOLDS : EXIT_CANNOT_RUN;
+    return EXIT_HOLDS;
+}
+
 // Returns 0, also when it was asked to end before it ran, or 2 when it cannot run as configured.
 static int start(struct pod *pod, const sigset_t *signals)
 {
@@ -419,7 +474,8 @@ static int start(struct pod *pod, const sigset_t *signals)
         return EXIT_CANNOT_RUN;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct server_row server = {0};
-    if (!wait_for_postgres(pod, signals, arena, &server) || !wait_for_kafka(pod, signals))
+    if (!wait_for_workers(pod, signals) || !wait_for_postgres(pod, signals, arena, &server) ||
+        !wait_for_kafka(pod, signals))
         return pod->asked_to_end ? EXIT_HOLDS : EXIT_CANNOT_RUN;
     if (pod->cfg->pool.enabled)
         startup_hold(STARTUP_HOLD_US);
@@ -460,22 +516,25 @@ int pod_run(const struct config *cfg)
     lock_init(&pod.lock);
     trace_start(cfg->pod.name);
     int code = start(&pod, &signals);
+    int64_t grace_end_us = 0;
     if (pod.pool != NULL || pod.outbox != NULL) {
         struct auto_open *auto_open = auto_open_start(pod.cfg, pod.broker);
         log_event(LOG_INFO, "pod.running", LOG_BOOL("embedded_broker", pod.embedded_broker));
-        asked_to_end(pod.cfg, &signals, CLOCK_FOREVER);
+        code = serve(&pod, &signals);
+        grace_end_us = clock_deadline_us(cfg->pool.grace_ms * CLOCK_MS);
         // From here on a second signal has its default effect: the process ends, leases run out by
         // themselves.
         sigdelset(&signals, SIGHUP); // which is for the log file, and stays blocked
         pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
-        stop_rooms(&pod);
+        ending_begin(cfg->pool.grace_ms * CLOCK_MS);
+        stop_rooms(&pod, "the pod is shutting down");
         auto_open_stop(auto_open);
     }
     poll_filter_stop();
     console_stop(pod.console);
     trace_stop();
     broker_close(pod.broker);
-    workers_stop(pod.workers);
+    workers_stop(pod.workers, grace_end_us - clock_mono_us());
     stream_writer_stop();
     lock_destroy(&pod.lock);
     log_event(LOG_INFO, "pod.ended", LOG_INT("code", code));

@@ -67,24 +67,25 @@ struct config *session_config(const struct invocation *inv, unsigned needs)
     return session_config_with(inv, needs, NULL, 0);
 }
 
-static struct workers *start_workers(const struct config *cfg, struct text *ret_report)
+static struct workers *start_workers(const struct config *cfg, enum workers_purpose purpose,
+                                     struct text *ret_report)
 {
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
-    struct workers *workers = workers_start(cfg, &errors, ret_report);
+    struct workers *workers = workers_start(cfg, purpose, &errors, ret_report);
     if (workers == NULL)
-        print_lines(&errors, "correct the application; its output is logged as worker.output");
+        print_lines(&errors, "correct that option or the application; its output is logged as worker.output");
     return workers;
 }
 
 struct workers *session_workers(const struct config *cfg)
 {
-    return start_workers(cfg, NULL);
+    return start_workers(cfg, WORKERS_REPLAY, NULL);
 }
 
 struct workers *session_pod_workers(const struct config *cfg)
 {
     struct text report CLEANUP(text_free) = TEXT_EMPTY;
-    struct workers *workers = start_workers(cfg, &report);
+    struct workers *workers = start_workers(cfg, WORKERS_SERVE, &report);
     struct admin a CLEANUP(admin_close) = {.cfg = cfg, .arena = arena_new()};
     if (report.n > 0)
         admin_report_failed_start(&a, text_span(&report));
@@ -93,14 +94,14 @@ struct workers *session_pod_workers(const struct config *cfg)
 
 static void stop_workers(void *workers)
 {
-    workers_stop(workers);
+    workers_stop(workers, 0);
 }
 
 bool session_add_workers(struct admin *a)
 {
     if (a->cfg->n_workers == 0)
         return true;
-    struct workers *workers = session_workers(a->cfg);
+    struct workers *workers = start_workers(a->cfg, WORKERS_DECLARE, NULL);
     if (workers == NULL)
         return false;
     arena_defer(a->arena, stop_workers, workers);

@@ -66,6 +66,7 @@ const struct command command_table[] = {
          {"holdfast up --pods 3 --dir ./stack --set lease.ttl_ms=3000 --set lease.heartbeat_ms=500 "
           "--set lease.heartbeat_timeout_ms=500",
           "start three pods with three-second leases"},
+         {"holdfast up --dir .holdfast", "keep the data, for an application that you start yourself"},
          {"holdfast up app.py",
           "run an SDK application, reload it on edits, and keep data in .holdfast"},
          {"holdfast up ./cmd/worker", "the same for a Go package, which it builds"},

@@ -138,11 +138,11 @@ bool config_load(const struct config_source *source, struct config **ret, struct
 }
 
 struct config *config_extend(const struct config *cfg,
-                             const struct config_declaration *declarations, size_t n,
+                             const struct config_declaration *declarations, size_t n, bool complete,
                              const char *const *environment, struct text *ret_errors)
 {
     struct loading l = begin_loading(environment, ret_errors);
-    l.workers_known = true;
+    l.workers_known = complete;
     l.declarations = declarations;
     l.n_declarations = n;
     for (size_t i = 0; i < n; i++)
@@ -156,6 +156,11 @@ struct config *config_extend(const struct config *cfg,
             copy->settings[copy->n - 1].file = arena_dup_text(l.arena, span_of(s->file));
     }
     return finish_loading(&l, ret_errors->n) ? l.cfg : NULL;
+}
+
+bool config_is_set(const struct config *cfg, const char *section, const char *name)
+{
+    return config_setting(cfg, section, name) != NULL;
 }
 
 const char *config_warnings(const struct config *cfg)

@@ -79,15 +79,19 @@ MUST_CHECK bool config_load(const struct config_source *source, struct config **
                             struct text *ret_errors);
 /* Likely mistakes in the file, each on a line that ends in a newline; "" if none. Owned by cfg. */
 const char *config_warnings(const struct config *cfg);
+/* Whether a file, the environment or --set gives the option a value. */
+bool config_is_set(const struct config *cfg, const char *section, const char *name);
 /* An option that a worker's code sets for one of its handlers or tools. */
 struct config_declaration {
     const char *worker, *section, *name, *value;
 };
-/* A new configuration with the settings of `cfg` on top of the declarations of all its workers.
+/* A new configuration with the settings of `cfg` on top of the declarations of its workers, which
+ * are `complete` unless a worker has yet to connect.
  * Returns NULL on errors, which it reports as config_load() does. */
 MUST_CHECK struct config *config_extend(const struct config *cfg,
                                         const struct config_declaration *declarations, size_t n,
-                                        const char *const *environment, struct text *ret_errors);
+                                        bool complete, const char *const *environment,
+                                        struct text *ret_errors);
 void config_free(struct config *cfg);
 void config_drop(struct config **cfg); /* for CLEANUP */
 

@@ -203,8 +203,7 @@ static void apply_workers(struct loading *l, const char **names)
     for (size_t i = 0; i < n; i++) {
         workers[i].name = names[i];
         apply(l, "worker", names[i], &workers[i]);
-        if (workers[i].command[0] == '\0')
-            config_error(l, arena_printf(l->arena, "worker.%s", names[i]), "command is not set");
+        config_check_worker(l, &workers[i]);
     }
     l->cfg->workers = workers;
     l->cfg->n_workers = n;

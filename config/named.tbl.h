@@ -210,6 +210,8 @@ NAMED(source, format, CHOICE, "json", 0, 0, "json|avro|bytes", 0,
       "json: JSON or MessagePack. avro: decoded with schema_registry. bytes: passed on undecoded. See [Formats](sources.md#formats)")
 
 NAMED(worker, command, TEXT, "", 0, 0, "", 0, "Command line that starts an SDK application, for /bin/sh; see the [SDK guide](../guides/sdk.md)")
+NAMED(worker, listen, TEXT, "", 0, 0, "", 0, "Instead of command: the path of a Unix socket to which the application [connects](../guides/workers.md), up to 107 bytes")
+NAMED(worker, listen_access, CHOICE, "user", 0, 0, "user|group|all", 0, "Who may connect: the pod's user, also the socket's group, or everyone who can reach its directory")
 NAMED(worker, env, TEXT, "", 0, 0, "", 0,
       "Comma-separated environment variables that it inherits besides PATH, HOME, USER, TMPDIR, LANG, LC_* and TZ")
 NAMED(worker, build, TEXT, "", 0, 0, "", 0, "Build ID, up to 100 characters; it must change whenever the code does. Empty: derived from the code")
@@ -217,7 +219,7 @@ NAMED(worker, processes, INT, "1", 1, 256, "", 0, "Processes per pod; each execu
 NAMED(worker, start_timeout_ms, INT, "60000", 100, 3600000, "ms", 0, "How long a process may take to declare its tasks")
 NAMED(worker, stop_timeout_ms, INT, "5000", 100, 86400000, "ms", 0,
       "How long an attempt may go on after a timeout or cancellation before its process is [drained and replaced](tasks.md#timeouts)")
-NAMED(worker, heartbeat_timeout_ms, INT, "30000", 100, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced")
+NAMED(worker, heartbeat_timeout_ms, INT, "30000", 0, 86400000, "ms", 0, "A process that does not respond for this long is killed and replaced. 0: never, the default under `holdfast up APP`")
 
 NAMED(key, env, TEXT, "", 0, 0, "", 0, "Environment variable that holds the key: 32 bytes in base64 or hexadecimal")
 NAMED(key, file, TEXT, "", 0, 0, "", 0, "File that holds the key: 32 bytes in base64 or hexadecimal")

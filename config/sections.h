@@ -348,11 +348,15 @@ struct config_tool {
     struct config_masks masks;
 };
 
+enum config_listen_access { LISTEN_USER, LISTEN_GROUP, LISTEN_ALL };
+
 /* [worker.NAME] */
 struct config_worker {
     const char *name;
     const char *build;
     const char *command;
+    const char *listen; /* "" if the pod starts the processes */
+    enum config_listen_access listen_access;
     const char *env; /* names of variables */
     int64_t processes;
     int64_t start_timeout_ms;

@@ -3,7 +3,35 @@
 
 #include "config/config_int.h"
 
-enum { DEFAULT_MAX_IN_FLIGHT = 1000 };
+enum { DEFAULT_MAX_IN_FLIGHT = 1000, SOCKET_PATH_BYTES = 107 };
+
+void config_check_worker(struct loading *l, const struct config_worker *w)
+{
+    static const char *const need_command[] = {"env", "processes", "stop_timeout_ms",
+                                               "heartbeat_timeout_ms"};
+    const char *section = arena_printf(l->arena, "worker.%s", w->name);
+    bool listens = w->listen[0] != '\0';
+    if (listens == (w->command[0] != '\0'))
+        config_error(l, section, "set either command or listen");
+    if (strlen(w->listen) > SOCKET_PATH_BYTES)
+        config_error(l, section, "listen: the path of a socket has at most %d bytes",
+                     SOCKET_PATH_BYTES);
+    if (strchr(w->listen, ':') != NULL && w->listen[0] != '/')
+        config_error(l, section, "listen is the path of a Unix socket, not a network address");
+    for (size_t i = 0; listens && i < COUNT_OF(need_command); i++)
+        if (config_setting(l->cfg, section, need_command[i]) != NULL)
+            config_error(l, section,
+                         "%s needs command: the pod does not start or kill a worker that connects",
+                         need_command[i]);
+}
+
+static bool connects(const struct config *cfg, const char *worker)
+{
+    for (size_t i = 0; i < cfg->n_workers; i++)
+        if (strcmp(cfg->workers[i].name, worker) == 0)
+            return cfg->workers[i].listen[0] != '\0';
+    return false;
+}
 
 /* Returns the worker that declares the section, or "". */
 static const char *owner(struct loading *l, const char *section, bool is_worker_kind)
@@ -48,4 +76,9 @@ void config_apply_worker_tool(struct loading *l, struct config_tool *t)
 {
     const char *section = arena_printf(l->arena, "tool.%s", t->name);
     t->worker = owner(l, section, t->kind == TOOL_WORKER);
+    if (t->absent_is_final_after_ms > 0 && connects(l->cfg, t->worker))
+        config_error(l, section,
+                     "absent_is_final_after_ms needs a worker that the pod can kill; remove it, "
+                     "or set worker.%s.command instead of listen",
+                     t->worker);
 }

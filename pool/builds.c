@@ -9,7 +9,8 @@
 
 enum { LIVE_MS = 12000, MISSED_SWEEPS = 3 };
 
-static struct json_node *describe(struct pool *p, const char *worker, struct json_builder *b)
+static struct json_node *describe(struct pool *p, const char *worker, const char *build,
+                                  struct json_builder *b)
 {
     const struct config *cfg = p->cfg;
     struct json_node *handlers = json_new_array(b);
@@ -28,8 +29,6 @@ static struct json_node *describe(struct pool *p, const char *worker, struct jso
     for (size_t i = 0; cfg->dispatch.enabled && i < cfg->n_tools; i++)
         if (cfg->tools[i].kind == TOOL_WORKER && strcmp(cfg->tools[i].worker, worker) == 0)
             json_push(b, tools, json_new_text(b, span_of(cfg->tools[i].name)));
-    char build[WORKER_BUILD_SIZE];
-    workers_build(p->sdk_workers, worker, build);
     struct json_node *o = json_new_object(b);
     json_put_text(b, o, "worker", span_of(worker));
     json_put_text(b, o, "build", span_of(build));
@@ -49,8 +48,12 @@ void builds_announce(struct pool *p, struct fence *f)
     struct json_node *report = json_new_object(b);
     struct json_node *workers = json_new_array(b);
     char token[UUID_TEXT_SIZE];
-    for (size_t i = 0; i < p->cfg->n_workers; i++)
-        json_push(b, workers, describe(p, p->cfg->workers[i].name, b));
+    for (size_t i = 0; i < p->cfg->n_workers; i++) {
+        char build[WORKER_BUILD_SIZE];
+        workers_build(p->sdk_workers, p->cfg->workers[i].name, build);
+        if (build[0] != '\0')
+            json_push(b, workers, describe(p, p->cfg->workers[i].name, build, b));
+    }
     json_put_node(b, report, "workers", workers);
     poll_filter_set_builds(json_build(b, report));
     json_put_text(b, report, "pod", span_of(p->cfg->pod.name));

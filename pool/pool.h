@@ -74,4 +74,8 @@ struct pool_counts {
 };
 void pool_counts(struct pool *p, struct pool_counts *ret);
 
+/* Registers the handlers and tools of `cfg` before its pool starts, so that their tasks are
+ * accepted. Blocks for a few seconds at most; a failure is only logged. */
+void pool_declare(const struct config *cfg);
+
 #endif

@@ -25,12 +25,13 @@ static struct span declarations_of(struct span hello, struct arena *arena,
     struct json_builder *b = json_builder_new(arena);
     struct json_node *rest = json_new_object(b);
     for (struct json_iter it = json_iter(value); json_next(&it);)
-        if (it.value != *ret_build)
+        if (it.value != *ret_build && !span_eq_text(it.key, "started_ms"))
             json_put(b, rest, it.key, json_new_copy(b, it.value));
     return json_build(b, rest);
 }
 
-const char *worker_accept_hello(struct worker *worker, struct span hello)
+const char *worker_read_hello(const struct worker *worker, struct span hello,
+                              struct text *ret_declarations, char ret_build[WORKER_BUILD_SIZE])
 {
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     const struct json_value *reported;
@@ -41,12 +42,24 @@ const char *worker_accept_hello(struct worker *worker, struct span hello)
         build = SPAN_LIT("unknown"); /* like a pod of 0.2.0, it gives nothing back */
     if (!is_build_id(build))
         return "has an invalid build ID; use 1 to 100 printable ASCII characters without spaces";
+    text_add_span(ret_declarations, declarations);
+    (void)snprintf(ret_build, WORKER_BUILD_SIZE, "%.*s", SPAN_ARG(build));
+    return NULL;
+}
+
+const char *worker_accept_hello(struct worker *worker, struct span hello)
+{
+    struct text declarations CLEANUP(text_free) = TEXT_EMPTY;
+    char build[WORKER_BUILD_SIZE] = "";
+    const char *problem = worker_read_hello(worker, hello, &declarations, build);
+    if (problem != NULL)
+        return problem;
     if (worker->hello.n == 0) {
-        text_add_span(&worker->hello, declarations);
+        text_add_span(&worker->hello, text_span(&declarations));
         worker->protocol = worker_hello_protocol(hello);
     }
-    if (!span_eq(declarations, text_span(&worker->hello)))
+    if (!span_eq(text_span(&declarations), text_span(&worker->hello)))
         return "changed its task or tool declarations; restart the pod to apply them";
-    (void)snprintf(worker->build, sizeof(worker->build), "%.*s", SPAN_ARG(build));
+    memcpy(worker->build, build, sizeof(build));
     return NULL;
 }

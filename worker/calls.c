@@ -65,22 +65,35 @@ void calls_queue(struct worker_process *p, struct worker_call *call)
     append(&p->queued, call);
 }
 
-static bool has_room(const struct worker_process *p, const struct worker_call *call)
+static size_t count_isolated(const struct worker_process *p)
 {
-    if (!p->on_demand)
-        return true;
-    if (p->draining)
-        return false;
+    size_t n = 0;
+    for (const struct worker_call *call = p->active.first; call != NULL; call = call->next)
+        n += call->isolation > 0 ? 1 : 0;
+    return n;
+}
+
+static bool has_room(const struct worker_process *p, const struct worker_call *isolated)
+{
+    size_t n = count_isolated(p);
     for (const struct worker_call *other = p->active.first; other != NULL; other = other->next)
-        if (p->active.n >= other->isolation)
+        if (other->isolation > 0 && n >= other->isolation)
             return false;
-    return p->active.n < call->isolation;
+    return !p->draining && n < isolated->isolation;
 }
 
 void calls_begin(struct worker_process *p)
 {
-    while (atomic_load(&p->ready) && p->queued.first != NULL && has_room(p, p->queued.first)) {
-        struct worker_call *call = p->queued.first;
+    bool room = true; /* isolated calls keep their order, and others pass them */
+    for (struct worker_call *call = p->queued.first, *next; p->ready && call != NULL; call = next) {
+        next = call->next;
+        if (p->draining && !p->on_demand) {
+            call->ops->lost(call, &(struct worker_loss){.detail = "the worker is stopping"});
+            continue;
+        }
+        room = room && (call->isolation == 0 || has_room(p, call));
+        if (call->isolation > 0 && !room)
+            continue;
         detach(&p->queued, call);
         append(&p->active, call);
         call->id = ++p->last_id;
@@ -112,12 +125,14 @@ void calls_tick(struct worker_process *p, int64_t now_us)
 void calls_lose(struct worker_process *p, const struct worker_call_ops *ops, uint64_t bytes_read,
                 const char *detail)
 {
-    struct worker_loss loss = {.detail = detail, .calls = p->active.n};
+    struct worker_loss loss = {.detail = detail};
+    size_t active = p->active.n, isolated = count_isolated(p);
     struct worker_call *const heads[] = {p->active.first, p->queued.first};
     for (size_t i = 0; i < COUNT_OF(heads); i++)
         for (struct worker_call *call = heads[i], *next; call != NULL; call = next) {
             next = call->next;
             loss.delivered = call->id != 0 && call->offset < bytes_read;
+            loss.calls = p->peer.leave_us != 0 ? 0 : call->isolation > 0 ? isolated : active;
             if (ops == NULL || call->ops == ops)
                 call->ops->lost(call, &loss);
         }

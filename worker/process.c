@@ -1,15 +1,14 @@
-/* The life of one worker process: start, messages, heartbeat and restart. */
+/* The life of one worker process: start, messages and restart. */
 #include <errno.h>
 
 #include "base/clock.h"
-#include "base/environment.h"
 #include "base/log.h"
 #include "base/process.h"
 #include "base/shell.h"
 #include "worker/worker_int.h"
 
 #define RESTART_US CLOCK_SECOND
-#define PING_US CLOCK_SECOND
+#define TRIAL_US CLOCK_SECOND /* a program may open its port just after its hello */
 #define IDLE_US (60 * CLOCK_SECOND)
 #define KILL_WAIT_US (500 * CLOCK_MS)
 enum { MESSAGE_BYTES = 16 << 20, OUTPUT_BYTES = 1 << 20 };
@@ -22,22 +21,37 @@ static void on_error_line(struct supervised *os, struct span line)
     worker_log_output(p->worker->config->name, line);
 }
 
-static void release(struct worker_process *p)
+void worker_process_reset(struct worker_process *p)
 {
     text_free(&p->os.input); /* lost calls may have added to it */
     p->input_total = 0;
     p->kill_reason = NULL;
+    p->trial_us = 0;
+    p->heartbeat = (struct heartbeat){0};
+}
+
+static bool is_extra(const struct worker_process *p)
+{
+    return p->on_demand || p->replaces != NULL;
+}
+
+static void forgo_extras(struct worker *w)
+{
+    w->extra = EXTRA_FAILS;
+    log_event(LOG_WARN, "worker.no_extra_process", LOG_TEXT("worker", w->config->name),
+              LOG_TEXT("detail", "an extra process cannot start, perhaps because a port is in use; "
+                                 "crashes are isolated and processes replaced without one"));
 }
 
 void worker_process_close(struct worker_process *p)
 {
-    atomic_store(&p->ready, false);
+    p->ready = false;
     if (supervised_running(&p->os)) {
         supervised_close_input(&p->os);
         (void)supervised_end(&p->os, p->greeted ? KILL_WAIT_US : 0, KILL_WAIT_US);
     }
     calls_lose(p, NULL, UINT64_MAX, "the worker process was replaced");
-    release(p);
+    worker_process_reset(p);
     text_free(&p->start_output);
     p->greeted = false;
 }
@@ -45,7 +59,13 @@ void worker_process_close(struct worker_process *p)
 /* `why` NULL: the process exited or closed its pipe, and may still be printing a traceback. */
 static void fail(struct worker_process *p, const char *why)
 {
-    atomic_store(&p->ready, false);
+    if (worker_listens(p->worker)) {
+        connection_close(p, why);
+        return;
+    }
+    if (is_extra(p) && !p->ready)
+        forgo_extras(p->worker);
+    p->ready = false;
     size_t unread = supervised_end(&p->os, why == NULL ? KILL_WAIT_US : 0, KILL_WAIT_US);
     const struct process ended = {.status = p->os.status};
     char how[64];
@@ -60,7 +80,7 @@ static void fail(struct worker_process *p, const char *why)
             &detail,
             " before declaring its tasks; use python -m holdfast, or app.serve() in JavaScript");
     calls_lose(p, NULL, p->input_total - unread, detail.p);
-    release(p);
+    worker_process_reset(p);
     health_note_end(p, detail.p);
     log_event(LOG_ERROR, "worker.ended", LOG_TEXT("worker", p->worker->config->name),
               LOG_TEXT("detail", detail.p));
@@ -72,11 +92,7 @@ static void spawn(struct worker_process *p, int64_t now_us)
 {
     const struct config_worker *config = p->worker->config;
     struct arena *arena CLEANUP(arena_drop) = arena_new();
-    size_t n = 0;
-    const char **environment = environment_inherited(config->env, 2, arena, &n);
-    environment[n] = arena_printf(arena, "HOLDFAST_WORKER_PROTOCOL=%d", WORKER_PROTOCOL);
-    environment[n + 1] =
-        arena_printf(arena, "HOLDFAST_WORKER_PROTOCOL_MAX=%d", WORKER_PROTOCOL_MAX);
+    const char **environment = worker_environment(p, arena);
     /* The protocol moves to descriptors 3 and 4, which leaves standard output to the user. */
     const char *line = arena_printf(arena, "exec 3<&0 4>&1 </dev/null >&2\n%s",
                                     shell_command(config->command, arena));
@@ -96,7 +112,8 @@ static void greet(struct worker_process *p, struct span hello)
         fail(p, problem);
         return;
     }
-    atomic_store(&p->ready, true);
+    p->ready = !is_extra(p) || worker->extra == EXTRA_WORKS;
+    p->trial_us = p->ready ? 0 : clock_deadline_us(TRIAL_US);
     p->os.deadline_us = CLOCK_FOREVER;
     health_note_start(p);
     log_event(LOG_INFO, "worker.started", LOG_TEXT("worker", worker->config->name),
@@ -110,11 +127,13 @@ static void route(struct supervised *os, struct span line)
     if (!worker_parse_message(line, &m)) {
         fail(p, "sent a line that is not \"ID VERB JSON\"");
     } else if (m.id == 0 && span_eq_text(m.verb, "hello")) {
-        greet(p, m.body);
+        (worker_listens(p->worker) ? connection_greet : greet)(p, m.body);
+    } else if (m.id == 0 && span_eq_text(m.verb, "drain") && worker_listens(p->worker)) {
+        connection_drain(p, m.body);
     } else {
         struct worker_call *call = calls_find(p, m.id);
-        if (atomic_load(&p->ready)) /* any message answers a ping */
-            os->deadline_us = CLOCK_FOREVER;
+        if (p->ready)
+            heartbeat_note(p, &m);
         if (call != NULL)
             call->ops->message(call, m.verb, m.body);
     }
@@ -127,15 +146,18 @@ static void on_too_long(struct supervised *os)
 
 static void on_closed(struct supervised *os)
 {
-    fail((struct worker_process *)os, NULL);
+    struct worker_process *p = (struct worker_process *)os;
+    if (os->output_closed || !worker_listens(p->worker)) /* a socket may still hold replies */
+        fail(p, NULL);
 }
 
 static void on_expired(struct supervised *os)
 {
     struct worker_process *p = (struct worker_process *)os;
-    fail(p, atomic_load(&p->ready)
-                ? "did not respond within heartbeat_timeout_ms; is its event loop blocked?"
-                : "did not declare its tasks within start_timeout_ms");
+    if (p->ready && heartbeat_extend(p))
+        return;
+    fail(p, p->ready ? "did not respond within heartbeat_timeout_ms; is its event loop blocked?"
+                     : "did not declare its tasks within start_timeout_ms");
 }
 
 void worker_process_init(struct worker_process *p, struct supervisor *supervisor,
@@ -157,22 +179,30 @@ void worker_process_init(struct worker_process *p, struct supervisor *supervisor
 void worker_process_tick(struct worker_process *p, int64_t now_us)
 {
     calls_tick(p, now_us);
+    if (p->ready)
+        heartbeat_tick(p, now_us);
+    if (worker_listens(p->worker)) {
+        connection_tick(p);
+        return;
+    }
     replace_tick(p);
     if (p->spare)
         return;
     if (p->active.n + p->queued.n > 0)
         p->used_us = now_us;
-    bool ready = atomic_load(&p->ready);
+    bool ready = p->ready;
     if (p->kill_reason != NULL) {
         fail(p, p->kill_reason);
     } else if (!supervised_running(&p->os)) {
-        if (now_us >= p->restart_us && (!p->on_demand || p->queued.n > 0))
+        /* The isolation process starts last, so that it cannot take the others' port. */
+        bool wanted = !p->on_demand || (p->queued.n > 0 && atomic_load(&p->worker->running));
+        if (now_us >= p->restart_us && wanted)
             spawn(p, now_us);
     } else if (ready && p->on_demand && now_us - p->used_us > IDLE_US) {
         worker_process_close(p);
-    } else if (ready && p->os.deadline_us == CLOCK_FOREVER && now_us - p->ping_us >= PING_US) {
-        p->ping_us = now_us;
-        p->os.deadline_us = clock_deadline_us(p->worker->config->heartbeat_timeout_ms * CLOCK_MS);
-        calls_write(p, 0, "ping", SPAN_LIT("{}"));
+    } else if (p->trial_us != 0 && now_us >= p->trial_us) {
+        p->trial_us = 0;
+        p->ready = true;
+        p->worker->extra = EXTRA_WORKS;
     }
 }

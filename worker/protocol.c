@@ -38,6 +38,17 @@ int worker_hello_protocol(struct span hello)
     return known ? (int)protocol : WORKER_PROTOCOL;
 }
 
+int64_t worker_message_integer(struct span body, const char *field, int64_t max)
+{
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+    const struct json_value *value;
+    struct json_error error;
+    int64_t n = 0;
+    if (!json_parse(body, NULL, arena, &value, &error) || !json_integer(json_get(value, field), &n))
+        return 0;
+    return n < 0 ? 0 : n > max ? max : n;
+}
+
 struct declarations {
     struct arena *arena;
     const char *worker;
@@ -92,15 +103,19 @@ struct config *worker_apply_hellos(const struct config *cfg, const struct worker
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct declarations d = {.arena = arena};
     const char *problem = NULL;
+    bool complete = true;
     for (size_t i = 0; i < cfg->n_workers && problem == NULL; i++) {
         d.worker = cfg->workers[i].name;
-        problem = add_hello(&d, text_span(&workers[i].hello));
+        if (workers[i].hello.n == 0)
+            complete = false;
+        else
+            problem = add_hello(&d, text_span(&workers[i].hello));
     }
     struct config *extended = NULL;
     if (problem != NULL)
         text_addf(errors, "worker %s: invalid hello: %s\n", d.worker, problem);
     else
-        extended = config_extend(cfg, d.items, d.n, (const char *const *)environ, errors);
+        extended = config_extend(cfg, d.items, d.n, complete, (const char *const *)environ, errors);
     free(d.items);
     return extended;
 }

@@ -19,7 +19,8 @@ int64_t worker_stop_timeout_us(const struct worker_call *call)
 
 bool worker_draining(const struct worker_call *call)
 {
-    return call->process != NULL && call->process->draining;
+    return call->process != NULL &&
+           (call->process->draining || call->process->worker->all->holding);
 }
 
 static void start_successor(struct worker_process *p)
@@ -44,16 +45,24 @@ static void take_over(struct worker_process *successor)
 {
     struct worker *w = successor->worker;
     for (int64_t i = 0; i < w->config->processes; i++)
-        if (atomic_load(&w->serving[i]) == successor->replaces)
-            atomic_store(&w->serving[i], successor);
+        if (w->serving[i] == successor->replaces)
+            w->serving[i] = successor;
     successor->replaces->draining = true;
     successor->replaces = NULL;
+}
+
+static bool is_serving(const struct worker_process *p)
+{
+    for (int64_t i = 0; i < p->worker->config->processes; i++)
+        if (p->worker->serving[i] == p)
+            return true;
+    return false;
 }
 
 static void end(struct worker_process *p)
 {
     worker_process_close(p);
-    p->spare = !p->on_demand && (p->draining || p->replaces != NULL);
+    p->spare = !p->on_demand && !is_serving(p);
     p->draining = false;
     p->replaces = NULL;
 }
@@ -61,16 +70,16 @@ static void end(struct worker_process *p)
 void replace_tick(struct worker_process *p)
 {
     if (p->replaces != NULL) {
-        if (count_stuck(p->replaces, STUCK_REPLACE) == 0)
-            end(p); /* the code has stopped after all */
-        else if (atomic_load(&p->ready))
+        if (count_stuck(p->replaces, STUCK_REPLACE) == 0 || p->worker->extra == EXTRA_FAILS)
+            end(p); /* the code has stopped after all, or no successor can start */
+        else if (p->ready)
             take_over(p);
         return;
     }
     size_t stuck = count_stuck(p, STUCK_REPLACE);
     bool pod_ends = stuck > 0 && count_stuck(p, STUCK_END) > 0;
-    if (stuck > 0 && p->on_demand)
-        p->draining = true; /* its calls wait in the queue, so it needs no successor */
+    if (stuck > 0 && (p->on_demand || p->worker->extra == EXTRA_FAILS))
+        p->draining = true; /* new calls wait until it has restarted */
     if ((p->draining || pod_ends) && stuck == p->active.n) {
         log_event(LOG_INFO, "worker.retired", LOG_TEXT("worker", p->worker->config->name),
                   LOG_INT("pid", p->os.pid), LOG_INT("attempts_ended", stuck));

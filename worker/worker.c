@@ -1,5 +1,6 @@
 /* The thread that serves all worker processes. */
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/memory.h"
@@ -7,43 +8,51 @@
 
 #define TICK_US (100 * CLOCK_MS)
 #define EXIT_GRACE_US CLOCK_SECOND
-
-struct callback {
-    void (*fn)(void *);
-    void *argument;
-};
-
-struct workers {
-    struct config *extended;
-    struct worker *workers;
-    size_t n;
-    struct worker_process *processes;
-    size_t process_n;
-    struct supervisor supervisor;
-    int64_t tick_us;
-    struct callback on_available;
-};
+#define ABSENT_US (5 * CLOCK_SECOND) /* a restart of the application keeps its build live */
 
 void workers_post(struct workers *all, void (*fn)(void *), void *argument)
 {
     supervisor_post(&all->supervisor, fn, argument);
 }
 
+static const struct worker *find(const struct workers *all, const char *name)
+{
+    for (size_t i = 0; all != NULL && i < all->n; i++)
+        if (strcmp(all->workers[i].config->name, name) == 0)
+            return &all->workers[i];
+    return NULL;
+}
+
+static bool accepts_calls(const struct worker_process *p)
+{
+    return p->ready && !p->draining && !p->heartbeat.silent && !p->worker->all->holding;
+}
+
+static struct worker_process *choose_serving(const struct worker *w, unsigned affinity)
+{
+    if (worker_listens(w)) {
+        struct worker_process *accepting[MAX_CONNECTIONS];
+        size_t n = 0;
+        for (struct worker_process *p = w->processes; p < w->processes + w->process_n; p++)
+            if (accepts_calls(p))
+                accepting[n++] = p;
+        return n > 0 ? accepting[affinity % n] : NULL;
+    }
+    size_t n = (size_t)w->config->processes;
+    for (size_t i = 0; i < n; i++)
+        if (accepts_calls(w->serving[(affinity + i) % n]))
+            return w->serving[(affinity + i) % n];
+    return NULL;
+}
+
 static struct worker_process *choose(const struct workers *all, const struct worker_call *call)
 {
-    for (const struct worker *w = all->workers; w < all->workers + all->n; w++) {
-        if (strcmp(w->config->name, call->worker) != 0)
-            continue;
-        size_t n = (size_t)w->config->processes;
-        if (call->isolation > 0)
-            return &w->processes[n];
-        for (size_t i = 0; i < n; i++) {
-            struct worker_process *p = atomic_load(&w->serving[(call->affinity + i) % n]);
-            if (atomic_load(&p->ready))
-                return p;
-        }
-    }
-    return NULL;
+    const struct worker *w = find(all, call->worker);
+    if (w == NULL || all->holding)
+        return NULL;
+    if (call->isolation > 0 && !worker_listens(w) && w->extra != EXTRA_FAILS)
+        return &w->processes[w->config->processes];
+    return choose_serving(w, call->affinity);
 }
 
 void worker_submit(struct workers *all, struct worker_call *call)
@@ -57,32 +66,43 @@ void worker_submit(struct workers *all, struct worker_call *call)
 
 bool workers_available(const struct workers *all, const char *worker)
 {
-    return all != NULL && choose(all, &(struct worker_call){.worker = worker}) != NULL;
+    const struct worker *w = find(all, worker);
+    return w != NULL && atomic_load(&w->available);
 }
 
 bool workers_ready(const struct workers *all, struct text *why)
 {
     size_t before = why->n;
-    for (size_t i = 0; all != NULL && i < all->n; i++)
-        if (!workers_available(all, all->workers[i].config->name))
+    for (size_t i = 0; all != NULL && i < all->n; i++) {
+        const struct worker *w = &all->workers[i];
+        if (atomic_load(&w->running))
+            continue;
+        if (!worker_listens(w))
             text_addf(why, "worker %s is not running: see worker.ended in the log\n",
-                      all->workers[i].config->name);
+                      w->config->name);
+        else if (!all->base->pod.development)
+            text_addf(why, "worker %s is not connected to %s\n", w->config->name,
+                      w->config->listen);
+    }
     return why->n == before;
 }
 
 void workers_build(struct workers *all, const char *worker, char ret[WORKER_BUILD_SIZE])
 {
     LOCK_SCOPE(&all->supervisor.lock);
-    for (const struct worker *w = all->workers; w < all->workers + all->n; w++)
-        if (strcmp(w->config->name, worker) == 0)
-            memcpy(ret, w->build, WORKER_BUILD_SIZE);
+    const struct worker *w = find(all, worker);
+    CHECK(w != NULL);
+    memcpy(ret, w->build, WORKER_BUILD_SIZE);
+    if (worker_listens(w) && !atomic_load(&w->running) &&
+        clock_mono_us() - w->running_us > ABSENT_US)
+        ret[0] = '\0';
 }
 
 static void add_errors(const struct workers *all, struct text *ret)
 {
     const char *separator = "{";
     for (const struct worker *w = all->workers; w < all->workers + all->n; w++)
-        if (w->last_error.n > 0 && !workers_available(all, w->config->name)) {
+        if (w->last_error.n > 0 && !atomic_load(&w->running)) {
             text_addf(ret, "%s\"%s\":%s", separator, w->config->name, w->last_error.p);
             separator = ",";
         }
@@ -99,15 +119,30 @@ void workers_errors(struct workers *all, struct text *ret)
 void workers_watch(struct workers *all, void (*fn)(void *), void *argument)
 {
     LOCK_SCOPE(&all->supervisor.lock);
-    all->on_available = (struct callback){fn, argument};
+    all->on_available = fn;
+    all->on_available_argument = argument;
 }
 
 void workers_abort(struct workers *all, const struct worker_call_ops *ops)
 {
     LOCK_SCOPE(&all->supervisor.lock);
     supervisor_run_posted(&all->supervisor);
-    for (size_t i = 0; i < all->process_n; i++)
+    for (size_t i = 0; i < all->process_n; i++) {
+        all->abandoned |= all->processes[i].active.n > 0;
         calls_lose(&all->processes[i], ops, UINT64_MAX, "the pod shut down");
+    }
+}
+
+static void publish_state(struct worker *w, int64_t now_us)
+{
+    bool running = false, available = choose_serving(w, 0) != NULL;
+    for (const struct worker_process *p = w->processes; p < w->processes + w->process_n; p++)
+        running |= p->ready && !p->on_demand;
+    if (running)
+        w->running_us = now_us;
+    atomic_store(&w->running, running);
+    if (!atomic_exchange(&w->available, available) && available && w->all->on_available != NULL)
+        w->all->on_available(w->all->on_available_argument);
 }
 
 static int64_t turn(void *argument)
@@ -117,68 +152,138 @@ static int64_t turn(void *argument)
     bool tick = now_us >= all->tick_us;
     if (tick)
         all->tick_us = now_us + TICK_US;
+    for (size_t i = 0; tick && i < all->process_n; i++)
+        worker_process_tick(&all->processes[i], now_us);
+    takeover_turn(all, now_us);
     for (struct worker_process *p = all->processes; p < all->processes + all->process_n; p++) {
-        if (tick)
-            worker_process_tick(p, now_us);
         calls_begin(p);
         if (p->os.input.n > 0)
             supervised_flush(&p->os);
-        bool ready = atomic_load(&p->ready);
-        if (ready && !p->was_ready && all->on_available.fn != NULL)
-            all->on_available.fn(all->on_available.argument);
-        p->was_ready = ready;
+    }
+    for (struct worker *w = all->workers; w < all->workers + all->n; w++) {
+        if (tick)
+            listen_accept(w);
+        publish_state(w, now_us);
     }
     return all->tick_us;
 }
 
-static struct config *await_declarations(struct workers *all, const struct config *cfg,
-                                         struct text *errors)
+static void free_config(void *cfg)
+{
+    config_free(cfg);
+}
+
+void workers_keep_config(struct workers *all, struct config *cfg)
+{
+    arena_defer(all->configs, free_config, cfg);
+    all->latest = cfg;
+}
+
+static bool await_declarations(struct workers *all, struct text *errors)
 {
     LOCK_SCOPE(&all->supervisor.lock);
     for (const struct worker *w = all->workers; w < all->workers + all->n; w++) {
+        if (worker_listens(w))
+            continue;
         while (w->hello.n == 0 && w->failure.n == 0)
             (void)condition_wait_until(&all->supervisor.served, &all->supervisor.lock,
                                        CLOCK_FOREVER);
         if (w->hello.n == 0) {
             text_addf(errors, "%s (command: %s)\n", w->failure.p, w->config->command);
-            return NULL;
+            if (all->purpose != WORKERS_SERVE)
+                text_add_str(errors, "if its port is in use, open none when the environment "
+                                     "variable HOLDFAST_WORKER_ROLE is \"replay\"\n");
+            return false;
         }
     }
-    return worker_apply_hellos(cfg, all->workers, errors);
+    workers_keep_config(all, worker_apply_hellos(all->base, all->workers, errors));
+    all->extended = all->latest;
+    return all->extended != NULL;
 }
 
-struct workers *workers_start(const struct config *cfg, struct text *errors,
-                              struct text *ret_report)
+static bool open_sockets(struct workers *all, struct text *errors)
+{
+    LOCK_SCOPE(&all->supervisor.lock);
+    for (struct worker *w = all->workers; w < all->workers + all->n; w++) {
+        const char *problem = worker_listens(w) ? listen_open(w) : NULL;
+        if (problem != NULL) {
+            text_addf(errors, "worker.%s.listen = %s: %s\n", w->config->name, w->config->listen,
+                      problem);
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool await_connections(struct workers *all, struct text *errors)
+{
+    int64_t started_us = clock_mono_us();
+    for (const struct config_worker *w; (w = workers_awaited(all)) != NULL; usleep(TICK_US)) {
+        if (workers_reload_due(all)) {
+            (void)workers_reload(all);
+            workers_resume(all);
+        } else if (clock_mono_us() - started_us > w->start_timeout_ms * CLOCK_MS) {
+            text_addf(errors, "worker %s did not connect to %s within start_timeout_ms\n", w->name,
+                      w->listen);
+            return false;
+        }
+    }
+    return true;
+}
+
+static size_t count_processes(const struct config_worker *config)
+{
+    return config->listen[0] != '\0' ? MAX_CONNECTIONS
+                                     : (size_t)config->processes + 1 + SPARE_PROCESSES;
+}
+
+static void init_processes(struct worker *w)
+{
+    size_t n = (size_t)w->config->processes;
+    bool serves = w->all->purpose == WORKERS_SERVE;
+    w->serving = (struct worker_process **)memory_new(n, sizeof(struct worker_process *));
+    for (size_t k = 0; k < w->process_n; k++) {
+        struct worker_process *p = &w->processes[k];
+        worker_process_init(p, &w->all->supervisor, w, k == n && !worker_listens(w));
+        p->spare = k > (serves ? n : 0);
+        if (k < n)
+            w->serving[k] = p;
+    }
+    if (serves && !worker_listens(w))
+        worker_log_withheld(w);
+}
+
+struct workers *workers_start(const struct config *cfg, enum workers_purpose purpose,
+                              struct text *errors, struct text *ret_report)
 {
     struct workers *all = memory_new(1, sizeof(*all));
-    all->n = cfg->n_workers;
+    *all = (struct workers){
+        .purpose = purpose, .base = cfg, .configs = arena_new(), .n = cfg->n_workers};
     all->workers = memory_new(all->n + 1, sizeof(*all->workers));
     for (size_t i = 0; i < all->n; i++)
-        all->process_n += (size_t)cfg->workers[i].processes + 1 + SPARE_PROCESSES;
+        all->process_n += count_processes(&cfg->workers[i]);
     all->processes = memory_new(all->process_n + 1, sizeof(*all->processes));
     struct worker_process *next = all->processes;
     for (size_t i = 0; i < all->n; i++) {
         struct worker *w = &all->workers[i];
-        size_t n = (size_t)cfg->workers[i].processes;
-        *w = (struct worker){.config = &cfg->workers[i],
+        *w = (struct worker){.all = all,
+                             .config = &cfg->workers[i],
                              .processes = next,
-                             .process_n = n + 1 + SPARE_PROCESSES,
-                             .serving = memory_new(n, sizeof(*w->serving))};
-        for (size_t k = 0; k < w->process_n; k++, next++) {
-            worker_process_init(next, &all->supervisor, w, k == n);
-            next->spare = k > n;
-            if (k < n)
-                atomic_init(&w->serving[k], next);
-        }
+                             .process_n = count_processes(&cfg->workers[i]),
+                             .listen_fd = -1,
+                             .lock_fd = -1};
+        init_processes(w);
+        next += w->process_n;
     }
     supervisor_init(&all->supervisor);
     CHECK(supervisor_start(&all->supervisor, "sdk-workers", turn, all));
-    all->extended = await_declarations(all, cfg, errors);
-    if (all->extended != NULL)
+    if (await_declarations(all, errors) &&
+        (purpose == WORKERS_DECLARE || open_sockets(all, errors)) &&
+        (purpose != WORKERS_REPLAY || await_connections(all, errors)))
         return all;
     if (ret_report != NULL)
         workers_errors(all, ret_report);
-    workers_stop(all);
+    workers_stop(all, 0);
     return NULL;
 }
 
@@ -187,20 +292,42 @@ const struct config *workers_config(const struct workers *all)
     return all->extended;
 }
 
-void workers_stop(struct workers *all)
+/* Returns the time that the processes have to exit. */
+static int64_t announce_end(struct workers *all, int64_t grace_us)
+{
+    LOCK_SCOPE(&all->supervisor.lock);
+    /* The ledger relies on the prompt end of a tool function that the pod has given up. */
+    if (all->abandoned || grace_us < EXIT_GRACE_US)
+        grace_us = EXIT_GRACE_US;
+    struct text body CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&body, "{\"grace_ms\":%lld}", (long long)(grace_us / CLOCK_MS));
+    for (struct worker_process *p = all->processes; p < all->processes + all->process_n; p++)
+        if (p->ready && p->worker->protocol >= 3 && all->purpose == WORKERS_SERVE) {
+            calls_write(p, 0, "shutdown", text_span(&body));
+            supervised_flush(&p->os);
+        }
+    for (size_t i = 0; i < all->n; i++)
+        listen_close(&all->workers[i]);
+    return grace_us;
+}
+
+void workers_stop(struct workers *all, int64_t grace_us)
 {
     if (all == NULL)
         return;
-    supervisor_close(&all->supervisor, EXIT_GRACE_US, 0);
-    for (size_t i = 0; i < all->process_n; i++)
+    supervisor_close(&all->supervisor, announce_end(all, grace_us), 0);
+    for (size_t i = 0; i < all->process_n; i++) {
         text_free(&all->processes[i].start_output);
+        text_free(&all->processes[i].peer.declarations);
+    }
     for (size_t i = 0; i < all->n; i++) {
         free((void *)all->workers[i].serving);
         text_free(&all->workers[i].hello);
         text_free(&all->workers[i].failure);
         text_free(&all->workers[i].last_error);
     }
-    config_free(all->extended);
+    config_free(all->proposed);
+    arena_free(all->configs);
     free(all->processes);
     free(all->workers);
     free(all);

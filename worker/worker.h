@@ -1,4 +1,4 @@
-/* Worker processes: applications that execute many steps and tool calls over one pair of pipes
+/* Worker processes: applications that execute many steps and tool calls over pipes or a socket
  * (docs/internals/worker-protocol.md). This module supervises the processes and routes their
  * messages. The pool and the outbox interpret them.
  *
@@ -19,7 +19,7 @@ struct worker_call;
 struct worker_loss {
     const char *detail;
     bool delivered; /* the process may have read the call */
-    size_t calls;   /* calls that the process had, this one included */
+    size_t calls;   /* that may have ended the process, this one included; 0: it was stopping */
 };
 
 /* Any callback may call worker_finish() on its own call; lost() must. */
@@ -45,7 +45,8 @@ struct worker_call {
     const struct worker_call_ops *ops;
     const char *worker; /* NAME of [worker.NAME] */
     unsigned affinity;  /* equal values prefer the same process */
-    /* If not 0, the call runs in the worker's isolation process, among at most this many calls. */
+    /* If not 0, the call runs among at most this many such calls, in the worker's isolation process
+     * if it can have one. */
     size_t isolation;
     /* A callback may raise it. The call is lost when its process ends. */
     enum worker_stuck stuck;
@@ -57,15 +58,35 @@ struct worker_call {
     uint64_t offset; /* of its first message in the process's input */
 };
 
+enum workers_purpose {
+    WORKERS_SERVE,   /* a pod: applications may connect later */
+    WORKERS_REPLAY,  /* one process of each worker; also waits for those that connect */
+    WORKERS_DECLARE, /* the same, but leaves out those that connect */
+};
+
 /* Starts the configured workers and waits for their declarations. `cfg` must outlive the result.
  * Returns NULL and appends lines to `errors` if a worker fails. It then also appends the text of
  * workers_errors() to `ret_report`, if not NULL. */
-MUST_CHECK struct workers *workers_start(const struct config *cfg, struct text *errors,
-                                         struct text *ret_report);
+MUST_CHECK struct workers *workers_start(const struct config *cfg, enum workers_purpose purpose,
+                                         struct text *errors, struct text *ret_report);
 /* The configuration with the declared handlers and tools. Valid until workers_stop(). */
 const struct config *workers_config(const struct workers *all);
-/* Ends the processes. No call may be left. Accepts NULL. */
-void workers_stop(struct workers *all);
+/* Ends the processes, which get `grace_us` but at least a second to exit, and closes the
+ * connections. No call may be left. Accepts NULL. */
+void workers_stop(struct workers *all, int64_t grace_us);
+
+/* If a build with other declarations has connected, calls `declare` with them before that build is
+ * welcomed, so that its application can submit new tasks at once. Thread: that of workers_start().
+ */
+void workers_declare(struct workers *all, void (*declare)(const struct config *cfg));
+/* Whether a build with other declarations takes over. No call is accepted from then on: stop
+ * what uses the configuration, start it with that of workers_reload(), and call workers_resume().
+ * Every configuration is valid until workers_stop(). Thread: that of workers_start(). */
+bool workers_reload_due(struct workers *all);
+const struct config *workers_reload(struct workers *all);
+void workers_resume(struct workers *all);
+/* A worker whose declarations are not in the configuration yet, or NULL. */
+const struct config_worker *workers_awaited(struct workers *all);
 
 /* Whether a process of this worker accepts calls. Thread: any. */
 bool workers_available(const struct workers *all, const char *worker);
@@ -80,7 +101,7 @@ void workers_forward_logs(void (*fn)(struct uuid run_id, struct span event));
 
 /* These wait for running callbacks, so a callback must not use them. */
 
-/* Copies the build ID of a configured worker. */
+/* Copies the build ID of a configured worker; "" if its application is not connected. */
 void workers_build(struct workers *all, const char *worker, char ret[WORKER_BUILD_SIZE]);
 /* Appends {worker: {"detail", "output"}} for the workers that cannot start; nothing if none. */
 void workers_errors(struct workers *all, struct text *ret);
@@ -101,8 +122,16 @@ int worker_protocol(const struct worker_call *call);
 int64_t worker_stop_timeout_us(const struct worker_call *call);
 /* Whether the call's process is being replaced, and waits for its calls to finish. */
 bool worker_draining(const struct worker_call *call);
-/* Kills the process of a call that has begun. Its calls are lost after this round of ticks.
- * `why` is static and continues "worker NAME ". */
+/* Whether the call's process is paused or computing. Its messages are late, and not overdue. */
+bool worker_silent(const struct worker_call *call);
+/* Whether the call's process has connected by itself, so that the pod cannot kill it. */
+bool worker_is_connected(const struct worker_call *call);
+/* Whether such a process is stopping and has used its time for finishing calls. */
+bool worker_overdue(const struct worker_call *call, int64_t now_us);
+/* Has such a process log a warning. */
+void worker_warn(struct worker_call *call, const char *detail);
+/* Kills the process, which the pod has started, of a call that has begun. Its calls are lost after
+ * this round of ticks. `why` is static and continues "worker NAME ". */
 void worker_kill(struct worker_call *call, const char *why);
 /* Stops callbacks for this call. May be repeated. */
 void worker_finish(struct worker_call *call);

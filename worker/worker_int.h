@@ -10,22 +10,79 @@ enum { WORKER_PROTOCOL = 1, WORKER_PROTOCOL_MAX = 3, CALL_BUCKETS = 1024 };
 
 /* Limits the extra processes that replacements need, per worker. */
 enum { SPARE_PROCESSES = 4 };
+enum { MAX_CONNECTIONS = 128 };
+/* Limits the durations in messages from a worker. */
+#define MAX_DELAY_MS (INT64_C(366) * 86400000)
 
 struct call_list {
     struct worker_call *first, *last;
     size_t n;
 };
 
-struct worker {
-    const struct config_worker *config;
-    struct worker_process *processes; /* config->processes, the isolation process, spares */
+struct workers {
+    enum workers_purpose purpose;
+    const struct config *base;
+    const struct config *extended, *latest; /* they differ until workers_reload() */
+    struct arena *configs;
+    struct worker *workers;
+    size_t n;
+    struct worker_process *processes;
     size_t process_n;
-    _Atomic(struct worker_process *) *serving; /* config->processes that receive new calls */
-    struct text hello;                         /* the first one; later processes must repeat it */
-    int protocol;                              /* of `hello` */
-    char build[WORKER_BUILD_SIZE];             /* of the process that started last */
-    struct text failure;                       /* why a process ended before the first hello */
-    struct text last_error; /* JSON; empty unless the last process failed to start */
+    struct supervisor supervisor;
+    int64_t tick_us;
+    void (*on_available)(void *);
+    void *on_available_argument;
+    bool abandoned; /* the code of an aborted call may still be executing */
+
+    /* takeover.c */
+    bool peers_changed;
+    struct config *proposed;     /* with new declarations, for workers_declare() */
+    atomic_bool declaring;       /* no process is answered until they are registered */
+    bool holding;                /* no process receives new calls */
+    atomic_bool reloading;       /* until workers_resume() */
+    struct worker_process *next; /* its declarations wait to be adopted */
+    int64_t next_since_us;
+};
+
+struct worker {
+    struct workers *all;
+    const struct config_worker *config;
+    struct worker_process
+        *processes; /* config->processes, the isolation process, spares; or connections */
+    size_t process_n;
+    struct worker_process **serving; /* config->processes that receive new calls */
+    struct text hello;               /* the first one; later processes must repeat it */
+    int protocol;                    /* of `hello` */
+    char build[WORKER_BUILD_SIZE];   /* of the process that started last */
+    struct text failure;             /* why a process ended before the first hello */
+    struct text last_error;          /* JSON; empty unless the last process failed to start */
+    atomic_bool running, available;  /* a process is ready; one accepts calls */
+    int64_t running_us;              /* when it was last running */
+    /* Whether an extra process can run beside the others. It cannot if they hold a port. */
+    enum { EXTRA_UNTRIED, EXTRA_WORKS, EXTRA_FAILS } extra;
+    int listen_fd, lock_fd;             /* -1 without a socket */
+    char next_build[WORKER_BUILD_SIZE]; /* until workers_reload() */
+};
+
+static inline bool worker_listens(const struct worker *w)
+{
+    return w->config->listen[0] != '\0';
+}
+
+/* A connected process. Zero for one that the pod started. */
+struct worker_peer {
+    pid_t pid; /* 0 in another PID namespace */
+    uid_t uid;
+    struct text declarations;
+    char build[WORKER_BUILD_SIZE];
+    int64_t started_ms; /* Unix time */
+    int64_t leave_us;   /* after `drain`: when its invocations are stopped */
+    enum peer_role { PEER_NEW, PEER_SERVING, PEER_NEXT, PEER_STANDBY } role;
+};
+
+struct heartbeat {
+    int64_t ping_us, busy_us; /* the last ping; until when steps may block the process */
+    bool awaited, silent, reported;
 };
 
 struct worker_process {
@@ -35,20 +92,49 @@ struct worker_process {
     bool spare;                      /* not in use */
     bool draining;                   /* it receives no new calls */
     struct worker_process *replaces; /* while it starts as a successor */
-    atomic_bool ready;
-    bool was_ready;           /* in the previous turn */
+    struct worker_peer peer;
+    struct heartbeat heartbeat;
+    bool ready;
     bool greeted;             /* it has been ready */
     struct text start_output; /* the end of what it printed before that */
     uint64_t input_total;     /* bytes ever appended to os.input */
     uint64_t last_id;
     /* Monotonic times. */
-    int64_t restart_us, ping_us, used_us;
+    int64_t restart_us, used_us;
+    int64_t trial_us;        /* if not 0, an extra process becomes ready by surviving until then */
     const char *kill_reason; /* set by worker_kill() */
     struct call_list queued, active;
     struct worker_call *buckets[CALL_BUCKETS]; /* active calls by ID */
 };
 
+/* worker.c. Takes `cfg` and makes it the latest. */
+void workers_keep_config(struct workers *all, struct config *cfg);
+
+/* listen.c. listen_open() returns the problem, or NULL; call listen_close() in either case. */
+const char *listen_open(struct worker *w);
+void listen_accept(struct worker *w);
+void listen_close(struct worker *w);
+
+/* connection.c */
+void connection_greet(struct worker_process *p, struct span hello);
+void connection_drain(struct worker_process *p, struct span body);
+void connection_tick(struct worker_process *p);
+void connection_tell(struct worker_process *p, const char *verb, const char *detail);
+/* A new configuration with the declarations of `p`. NULL: the connection was refused. */
+MUST_CHECK struct config *connection_config(struct worker_process *p);
+/* `refusal` continues "worker NAME ", or is NULL if the process has left. */
+void connection_close(struct worker_process *p, const char *refusal);
+
+/* takeover.c */
+void takeover_turn(struct workers *all, int64_t now_us);
+
+/* inherit.c */
+const char **worker_environment(const struct worker_process *p, struct arena *arena);
+/* Logs the names of the pod's variables that the worker does not inherit. */
+void worker_log_withheld(const struct worker *w);
+
 /* process.c */
+void worker_process_reset(struct worker_process *p);
 void worker_process_init(struct worker_process *p, struct supervisor *supervisor,
                          struct worker *worker, bool on_demand);
 void worker_process_tick(struct worker_process *p, int64_t now_us);
@@ -60,6 +146,9 @@ void replace_tick(struct worker_process *p);
 
 /* build.c. Adopts the build of a hello. Returns why the process must end, or NULL. */
 const char *worker_accept_hello(struct worker *worker, struct span hello);
+/* The same without adopting it. Appends to `ret_declarations`. */
+const char *worker_read_hello(const struct worker *worker, struct span hello,
+                              struct text *ret_declarations, char ret_build[WORKER_BUILD_SIZE]);
 
 /* health.c */
 void health_note_output(struct worker_process *p, struct span line);
@@ -88,6 +177,15 @@ MUST_CHECK struct config *worker_apply_hellos(const struct config *cfg,
 
 /* The protocol that a hello asks for. worker_apply_hellos() refuses unsupported ones. */
 int worker_hello_protocol(struct span hello);
+
+/* An integer field, limited to between 0 and `max`; 0 if there is none. */
+int64_t worker_message_integer(struct span body, const char *field, int64_t max);
+
+/* heartbeat.c. All need a ready process. */
+void heartbeat_note(struct worker_process *p, const struct worker_message *m);
+/* After a missed heartbeat: waits longer if a step may be computing, or returns false. */
+bool heartbeat_extend(struct worker_process *p);
+void heartbeat_tick(struct worker_process *p, int64_t now_us);
 
 /* Logs one line of standard output or error, with the fields of an SDK's record if it is one. */
 void worker_log_output(const char *worker, struct span line);

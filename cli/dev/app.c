@@ -229,7 +229,8 @@ static void print_line(struct span line)
     struct span event = json_text(json_get(record, "event"));
     if (span_eq_text(event, "worker.output"))
         print_output(record);
-    else if (span_eq_text(event, "worker.ended"))
+    else if (event.n > 0 &&
+             matches("worker.@(ended|serving|standby|refused|disconnected|unresponsive)", event.p))
         printf("%.*s\n", SPAN_ARG(json_text(json_get(record, "detail"))));
     else if (span_eq_text(event, "step.failed"))
         printf("task %.*s: an attempt failed (%.*s)\n",

@@ -235,12 +235,15 @@ bool stack_make_logins(struct stack *stack, const char *role_prefix)
              "  create role holdfast_reader login in role %sviewer; end if;"
              " if not exists (select from pg_roles where rolname = 'holdfast_person') then"
              "  create role holdfast_person login in role %sworker, %soperator, %sviewer; end if; "
+             " if not exists (select from pg_roles where rolname = 'app') then"
+             "  create role app login createdb in role %ssubmitter; end if; "
              "end $do$;"
+             "grant create on database holdfast to app; grant all on schema public to app;"
              "alter role holdfast_pod set lock_timeout = '2s'; alter role holdfast_pod set "
              "statement_timeout = '15s';"
              "alter role holdfast_pod set idle_in_transaction_session_timeout = '5s';"
              "alter role holdfast_pod set client_connection_check_interval = '2s'",
-             role_prefix, role_prefix, role_prefix, role_prefix, role_prefix);
+             role_prefix, role_prefix, role_prefix, role_prefix, role_prefix, role_prefix);
     char log[PATH_MAX];
     stack_path(stack, "psql.log", log, sizeof log);
     if (psql(stack, "holdfast", sql))

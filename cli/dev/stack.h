@@ -20,7 +20,7 @@ struct stack {
 
 // dir NULL: a temporary one. Errors are printed.
 MUST_CHECK bool stack_start(struct stack *stack, const char *dir, const char *postgres_bin);
-// A login role for pods and one for the person, made after the migration made the groups.
+// Login roles for pods, the person and the application, made after the migration made the groups.
 MUST_CHECK bool stack_make_logins(struct stack *stack, const char *role_prefix);
 // "postgresql://USER@127.0.0.1:PORT/holdfast"
 void stack_dsn(const struct stack *stack, const char *user, char *buf, size_t size);

@@ -3,6 +3,7 @@
 // lives in this process.
 #include "cli/commands.h"
 #include "cli/dev/app.h"
+#include "cli/dev/discovery.h"
 #include "cli/dev/kafka_proxy.h"
 #include "cli/dev/ports.h"
 #include "cli/dev/stack.h"
@@ -53,7 +54,10 @@ struct up {
     struct kafka_proxy *proxy;
     const struct app *app; // NULL: none
     uint64_t app_fingerprint;
+    struct discovery discovery;
+    bool listens; // no worker is configured, so an application may connect
     const char *bootstrap;
+    char database_url[128]; // the application's
     struct pod_process pods[MAX_PODS];
     long pod_n;
     const char *sets[MAX_SETS]; // what the pods get by --set
@@ -243,11 +247,25 @@ static bool start_pod(struct up *up, struct pod_process *pod, int number)
     }
     argv[n++] = "--set";
     argv[n++] = arena_printf(up->arena, "admin.listen=127.0.0.1:%u", pod->admin_port);
+    if (up->listens) {
+        argv[n++] = "--set";
+        argv[n++] = arena_printf(up->arena, "worker.app.listen=%s",
+                                 discovery_socket(&up->discovery, pod->name, up->arena));
+    }
     argv[n] = NULL;
     if (process_start(&pod->process, argv, NULL, pod->log))
         return true;
     say_error("check the process limit (ulimit -u)", "%s: %s", pod->name, strerror(errno));
     return false;
+}
+
+// Where an application connects by default, or NULL.
+static const char *worker_socket(const struct up *up)
+{
+    for (size_t i = 0; !up->listens && i < up->cfg->n_workers; i++)
+        if (up->cfg->workers[i].listen[0] != '\0')
+            return up->cfg->workers[i].listen;
+    return up->listens ? discovery_socket(&up->discovery, up->pods[0].name, up->arena) : NULL;
 }
 
 // DIR/stack.json, for scripts: written whole, so that who waits for the file can read it.
@@ -261,6 +279,12 @@ static bool write_facts(const struct up *up, const char *conf)
     json_put_text(b, o, "config", span_of(conf));
     stack_dsn(&up->stack, "postgres", dsn, sizeof dsn);
     json_put_text(b, o, "admin_dsn", span_of(dsn));
+    json_put_text(b, o, "database_url", span_of(up->database_url));
+    json_put_text(b, o, "jdbc_url",
+                  span_of(arena_printf(up->arena, "jdbc:postgresql://127.0.0.1:%u/holdfast?user=app",
+                                       up->stack.postgres_port)));
+    if (worker_socket(up) != NULL)
+        json_put_text(b, o, "worker_socket", span_of(worker_socket(up)));
     json_put_text(b, o, "schema", span_of(up->cfg->postgres.schema));
     json_put_text(b, o, "bootstrap", span_of(up->bootstrap));
     json_put_text(b, o, "topic_prefix", span_of(up->cfg->topics.prefix));
@@ -300,7 +324,7 @@ static void tell_ends(struct up *up)
     for (long i = 0; i < up->pod_n; i++) {
         struct pod_process *pod = &up->pods[i];
         bool ended = process_ended(&pod->process);
-        if (up->app != NULL)
+        if (up->app != NULL || worker_socket(up) != NULL)
             app_print_log(pod->log, &pod->log_offset);
         if (pod->told_end || !ended)
             continue;
@@ -361,6 +385,9 @@ static void print_welcome(const struct up *up, const char *conf)
                ? ", embedded mock broker (development only: at least once, not persistent)"
                : "");
     printf("  console and API %s\n", api_url(up->api));
+    printf("  your database   %s\n", up->database_url);
+    if (worker_socket(up) != NULL)
+        printf("  worker socket   %s\n", worker_socket(up));
     printf("  logs and data   %s%s\n", up->stack.dir,
            up->stack.temporary ? " (removed at the end)" : "");
     for (long i = 0; i < up->pod_n; i++)
@@ -407,6 +434,7 @@ static void stop_all(struct up *up)
     api_stop(up->api);
     config_free(up->api_cfg);
     stop_pods(up);
+    discovery_close(&up->discovery);
     stack_stop(&up->stack);
     kafka_proxy_stop(up->proxy);
     broker_mock_close(up->mock);
@@ -447,6 +475,7 @@ static bool add_app(struct up *up)
     const char *path = invocation_argument(up->inv, 0);
     if (path == NULL)
         return true;
+    keep_set("worker.app.listen=", up);
     up->app = app_open(path, up->arena);
     if (up->app == NULL)
         return false;
@@ -462,6 +491,12 @@ static bool start_stack(struct up *up)
     if (!stack_start(&up->stack, in_project ? ".holdfast" : dir,
                      invocation_value(up->inv, "postgres-bin")))
         return false;
+    stack_dsn(&up->stack, "app", up->database_url, sizeof up->database_url);
+    (void)setenv("HOLDFAST_DATABASE_URL", up->database_url, 1);
+    up->listens = up->cfg->n_workers == 0;
+    if (!discovery_open(&up->discovery, &up->stack))
+        return false;
+    in_project |= dir != NULL && strcmp(dir, ".holdfast") == 0;
     FILE *ignore = in_project ? fopen(".holdfast/.gitignore", "we") : NULL;
     if (ignore != NULL) {
         fputs("*\n", ignore);
@@ -478,9 +513,13 @@ static bool start_all(struct up *up, char *conf, size_t size)
         return false;
     if (!open_broker(up) || !write_config(up, conf, size) || !migrate(up) || !make_topics(up))
         return false;
-    if (up->app != NULL)
-        keep_set(arena_printf(up->arena, "worker.app.env=%s", app_environment(up->cfg, up->arena)),
+    if (up->app != NULL) {
+        keep_set(arena_printf(up->arena, "worker.app.env=%sHOLDFAST_DATABASE_URL",
+                              app_environment(up->cfg, up->arena)),
                  up);
+        if (!config_is_set(up->cfg, "worker.app", "heartbeat_timeout_ms"))
+            keep_set("worker.app.heartbeat_timeout_ms=0", up); // it may be at a breakpoint
+    }
     invocation_each(up->inv, "set", keep_set, up);
     stack_sets(up, "holdfast_pod");
     printf("starting %ld pod%s\n", up->pod_n, up->pod_n == 1 ? "" : "s");

@@ -12,6 +12,7 @@
 #include "worker/worker.h"
 
 #define LATE_RESULT_US (600 * CLOCK_SECOND)
+#define CATCH_UP_US (3 * CLOCK_SECOND)
 enum { DRAIN_POLL_US = 10000 };
 
 struct invocation {
@@ -73,12 +74,24 @@ static bool lacks_capability(const struct dispatch *d)
            !span_eq(d->claim.capability, config_capability_word(own));
 }
 
-static void refuse_capability(struct invocation *in)
+/* Returns why another build must take the call, or NULL. */
+static const char *unfit(const struct invocation *in)
 {
     struct dispatch *d = in->d;
-    const char *detail = arena_printf(
-        d->arena, "the call was planned with capability %.*s, which this build does not declare",
-        SPAN_ARG(d->claim.capability));
+    if (lacks_capability(d))
+        return arena_printf(
+            d->arena,
+            "the call was planned with capability %.*s, which this build does not declare",
+            SPAN_ARG(d->claim.capability));
+    if (d->declared->absent_is_final_after_ms > 0 && worker_is_connected(&in->call))
+        return "the call was planned with absent_is_final_after_ms, which needs a worker that the "
+               "pod can kill";
+    return NULL;
+}
+
+static void refuse_capability(struct invocation *in, const char *detail)
+{
+    struct dispatch *d = in->d;
     struct json_builder *b = json_builder_new(d->arena);
     struct json_node *failure = json_new_object(b);
     json_put_text(b, failure, "reason", SPAN_LIT("rejected"));
@@ -101,8 +114,9 @@ static void on_begin(struct worker_call *call)
         finish(in);
         return;
     }
-    if (lacks_capability(d)) {
-        refuse_capability(in);
+    const char *problem = unfit(in);
+    if (problem != NULL) {
+        refuse_capability(in, problem);
         return;
     }
     char run_id[UUID_TEXT_SIZE];
@@ -181,10 +195,14 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
 static void on_tick(struct worker_call *call, int64_t now_us)
 {
     struct invocation *in = (struct invocation *)call;
-    if (now_us < in->deadline_us)
-        return;
     /* The ledger will trust "not found" and send the call again, so this attempt must be over. */
     bool must_end = in->begun && in->d->declared->absent_is_final_after_ms > 0;
+    /* A silent process may not have read the call. Its not_sent counts after the claim has expired,
+     * but not after a recorded timeout. */
+    if (!must_end && worker_silent(call) && in->deadline_us < now_us + CATCH_UP_US)
+        in->deadline_us = now_us + CATCH_UP_US;
+    if (now_us < in->deadline_us)
+        return;
     if (must_end && in->d->is_copy) {
         worker_kill(call, "was killed, because a tool function with absent_is_final_after_ms ran "
                           "far past its timeout");

@@ -75,6 +75,23 @@ static void finish(struct step *step, enum session_phase phase)
         hand_back(step);
 }
 
+static void report_stuck(struct step *step)
+{
+    const struct session *s = step->session;
+    bool connected = worker_is_connected(&step->call);
+    const char *detail = connected ? "its code cannot be interrupted, so the run waits until that "
+                                     "code returns or the application is restarted"
+                                   : "its code cannot be interrupted, so the worker process is "
+                                     "ended once its other work has finished";
+    log_event(LOG_WARN, "attempt.stuck", LOG_UUID("run_id", s->run_id),
+              LOG_SPAN("task_id", s->task), LOG_SPAN("handler", s->handler),
+              LOG_TEXT("detail", detail));
+    struct text warning CLEANUP(text_free) = TEXT_EMPTY;
+    text_addf(&warning, "an attempt of task %.*s was told to stop; %s", SPAN_ARG(s->task), detail);
+    if (connected)
+        worker_warn(&step->call, warning.p);
+}
+
 static void await_stop(struct step *step, int64_t now_us)
 {
     const struct session *s = step->session;
@@ -84,13 +101,12 @@ static void await_stop(struct step *step, int64_t now_us)
         hand_back(step);
         return;
     }
+    if (!pod_ends && worker_silent(&step->call))
+        return; /* it has not read the stop */
     if (waited_us < (pod_ends ? SHUTDOWN_STUCK_US : worker_stop_timeout_us(&step->call)))
         return;
     if (step->call.stuck == STUCK_NO)
-        log_event(LOG_WARN, "attempt.stuck", LOG_UUID("run_id", s->run_id),
-                  LOG_SPAN("task_id", s->task), LOG_SPAN("handler", s->handler),
-                  LOG_TEXT("detail", "its code cannot be interrupted, so the worker process is "
-                                     "ended once its other work has finished"));
+        report_stuck(step);
     step->call.stuck = pod_ends ? STUCK_END : STUCK_REPLACE;
 }
 
@@ -319,6 +335,10 @@ static void on_tick(struct worker_call *call, int64_t now_us)
         finish(step, SESSION_START);
     else if (step->save == SAVE_WAITING)
         try_save(step);
+    else if (worker_overdue(call, now_us))
+        finish(step, SESSION_REPEAT);
+    else if (worker_silent(call))
+        restart_timeout(step);
     else if (now_us >= step->deadline_us)
         fail(step, "timeout", SPAN_LIT("the task recorded nothing within its timeout"));
 }
@@ -329,7 +349,7 @@ static void on_lost(struct worker_call *call, const struct worker_loss *loss)
     step->started = false;
     if (step->stopping)
         hand_back(step);
-    else if (loss->delivered &&
+    else if (loss->delivered && loss->calls > 0 &&
              isolation_note_crash(step->pool->isolation, step->session->run_id, loss->calls))
         fail(step, "process_ended", span_of(loss->detail));
     else

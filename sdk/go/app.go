@@ -35,7 +35,7 @@ func NewApp() *App {
 // OnStart adds a hook that runs in each worker process before it accepts work. An error ends the process.
 func (a *App) OnStart(hook func(context.Context) error) { a.onStart = append(a.onStart, hook) }
 
-// OnStop adds a hook that runs when the pod stops the process. Hooks run in reverse order and share one second.
+// OnStop adds a hook that runs when the worker stops. Hooks run in reverse order, in the rest of the grace period.
 func (a *App) OnStop(hook func(context.Context) error) { a.onStop = append(a.onStop, hook) }
 
 // Use adds middleware. The first is the outermost.

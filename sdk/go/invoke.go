@@ -71,15 +71,18 @@ func (a *App) answer(ctx context.Context, verb string, call *wire.Call, reply wi
 		if err != nil {
 			return err
 		}
-		return a.around(ctx, from.invocation, func(ctx context.Context) (err error) {
+		return a.around(ctx, from.invocation, func(inner context.Context) (err error) {
 			if verb == "invoke" && time.Now().UnixMilli() >= call.StartBeforeMS {
 				return NotSent(errors.New("the call reached the function after its deadline"))
+			}
+			if lostPod(ctx) {
+				return NotSent(errors.New("the worker has lost its pod"))
 			}
 			entered.Store(true)
 			if over.Load() { // a middleware kept next, and the pod was told that nothing was sent
 				return errors.New("the call has been answered")
 			}
-			result, err = execute(ctx, op)
+			result, err = execute(inner, op)
 			return err
 		})
 	}, func(err error) {

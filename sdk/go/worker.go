@@ -5,18 +5,12 @@ import (
 	"bytes"
 	"container/list"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"maps"
-	"os"
-	"slices"
-	"strconv"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
@@ -24,87 +18,19 @@ import (
 )
 
 const (
-	protocol          = 3
-	inputFD, outputFD = 3, 4
-	signalWindow      = 100 // how many signals of one name the pod shows at a time
-	maxKeptRuns       = 1000
-	maxQueuedBytes    = 1 << 20
-	maxKeptTime       = 10 * time.Minute
-	stopTime          = time.Second
+	protocol       = 3
+	signalWindow   = 100 // how many signals of one name the pod shows at a time
+	maxKeptRuns    = 1000
+	maxQueuedBytes = 1 << 20
+	maxKeptTime    = 10 * time.Minute
 )
 
-// Serve executes the app's tasks and tools for the pod that started this process, and returns when the pod stops it.
-// Call it last in main. It ends the process with status 2 if no pod started it, or if a start hook fails.
-//
-// Unless the application has set a default logger, Serve installs one that passes the output of log/slog and log to
-// the pod, with the IDs of the task and step and without the lines that a replay repeats.
-func (a *App) Serve() {
-	if err := a.servePod(); err != nil {
-		fmt.Fprintln(os.Stderr, "holdfast:", err)
-		os.Exit(2)
-	}
-}
-
-func (a *App) servePod() error {
-	if os.Getenv("HOLDFAST_WORKER_PROTOCOL") == "" {
-		return errors.New(`a pod must start this program: run "holdfast up PACKAGE", or set it as the command of a [worker.NAME] section`)
-	}
-	if highest, _ := strconv.Atoi(os.Getenv("HOLDFAST_WORKER_PROTOCOL_MAX")); highest < protocol {
-		return errors.New("this SDK needs holdfast 0.4.0 or later; upgrade the pod")
-	}
-	// Programs that the application starts are not workers.
-	os.Unsetenv("HOLDFAST_WORKER_PROTOCOL")
-	syscall.CloseOnExec(inputFD)
-	syscall.CloseOnExec(outputFD)
-	if err := errors.Join(syscall.SetNonblock(inputFD, true), syscall.SetNonblock(outputFD, true)); err != nil {
-		return fmt.Errorf("the pod's descriptors are missing; start the built program directly: %w", err)
-	}
-	installLogger()
-	build, err := buildID()
-	if err != nil {
-		return fmt.Errorf("cannot derive the build ID: %w", err)
-	}
-	return a.serve(os.NewFile(inputFD, "pod input"), os.NewFile(outputFD, "pod output"), build)
-}
-
-// buildID returns a digest of the executable.
-func buildID() (string, error) {
-	file, err := os.Open("/proc/self/exe") // still the running program after a deploy has replaced the file
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	sum := sha256.New()
-	_, err = io.Copy(sum, file)
-	return fmt.Sprintf("%.6x", sum.Sum(nil)), err
-}
-
-func (a *App) serve(input io.Reader, output io.Writer, build string) error {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	for _, hook := range a.onStart {
-		if err := hook(ctx); err != nil {
-			return fmt.Errorf("a start hook failed: %w", err)
-		}
-	}
-	defer a.runStopHooks()
-	w := &worker{app: a, ctx: ctx, active: map[string]*run{}, kept: map[string]*list.Element{}, pending: make(chan struct{}, 1)}
+// serve returns at the end of the input, and stops the functions of the connection.
+func (w *worker) serve(input io.Reader, output io.Writer) error {
+	done := make(chan struct{})
+	defer close(done)
 	defer w.close()
-	go w.write(output)
-
-	tasks, tools := map[string]wire.Options{}, map[string]wire.Options{}
-	for name, task := range a.tasks {
-		tasks[name] = wire.Options{"signal_window": signalWindow}
-		maps.Copy(tasks[name], task.options)
-	}
-	for name, tool := range a.tools {
-		tools[name] = tool.options
-	}
-	hello, err := jsonvalue.Marshal(map[string]any{"protocol": protocol, "build": build, "tasks": tasks, "tools": tools})
-	if err != nil {
-		return fmt.Errorf("an option of a task or tool is invalid: %w", err)
-	}
-	w.send("0", "hello", hello)
+	go w.write(output, done)
 	for reader := bufio.NewReaderSize(input, 1<<16); ; {
 		line, err := reader.ReadBytes('\n')
 		if err == io.EOF {
@@ -117,27 +43,22 @@ func (a *App) serve(input io.Reader, output io.Writer, build string) error {
 			return fmt.Errorf("the pod sent an invalid frame of %d bytes", len(line))
 		}
 		id, verb := string(parts[0]), string(parts[1])
-		if err := w.receive(id, verb, parts[2]); err != nil {
+		if id == "0" && verb != "ping" {
+			w.onStatus(verb, parts[2])
+		} else if err := w.receive(id, verb, parts[2]); err != nil {
 			w.refuse(id, verb, err)
-		}
-	}
-}
-
-func (a *App) runStopHooks() {
-	ctx, cancel := context.WithTimeout(context.Background(), stopTime)
-	defer cancel()
-	for _, hook := range slices.Backward(a.onStop) {
-		if err := hook(ctx); err != nil {
-			slog.Error("a stop hook failed", "error", err)
 		}
 	}
 }
 
 // worker is the connection to the pod. A run may take its lock while holding its own, but not the reverse.
 type worker struct {
-	app     *App
-	ctx     context.Context
-	pending chan struct{} // output is waiting
+	app       *App
+	ctx       context.Context
+	pending   chan struct{} // output is waiting
+	onStatus  func(verb string, body []byte)
+	closed    atomic.Bool
+	executing sync.Map // the IDs of tools, and of invocations that have not stopped
 
 	mu     sync.Mutex
 	output []byte
@@ -176,10 +97,10 @@ func (w *worker) throttle(ctx context.Context) {
 }
 
 // write has its own goroutine, so that reading never waits for the pod to read.
-func (w *worker) write(output io.Writer) {
+func (w *worker) write(output io.Writer, done <-chan struct{}) {
 	for {
 		select {
-		case <-w.ctx.Done():
+		case <-done:
 			return
 		case <-w.pending:
 		}
@@ -211,7 +132,11 @@ func (w *worker) receive(id, verb string, body []byte) error {
 		if err := json.Unmarshal(body, call); err != nil {
 			return err
 		}
-		go w.app.answer(w.ctx, verb, call, func(reply string, body any) { w.send(id, reply, body) })
+		w.executing.Store(id, true)
+		go w.app.answer(context.WithValue(w.ctx, closedKey{}, &w.closed), verb, call, func(reply string, body any) {
+			w.executing.Delete(id)
+			w.send(id, reply, body)
+		})
 		return nil
 	case "start", "check", "saved", "deliver", "stop":
 		if err := json.Unmarshal(body, &message); err != nil {
@@ -243,14 +168,38 @@ func (w *worker) receive(id, verb string, body []byte) error {
 	case verb == "deliver":
 		r.Deliver(&message.News)
 	default:
-		r.update(func() {
-			if r.send != nil { // otherwise its decision has crossed the stop
-				r.close()
-				r.whenStopped(func() { w.send(id, "stopped", struct{}{}) })
-			}
-		})
+		w.stop(id, r)
 	}
 	return nil
+}
+
+func (w *worker) stop(id string, r *run) {
+	r.update(func() {
+		if r.send != nil { // otherwise its decision has crossed the stop
+			r.close()
+			r.whenStopped(func() { w.reportStop(id) })
+		}
+	})
+}
+
+func (w *worker) reportStop(id string) {
+	w.executing.Delete(id)
+	w.send(id, "stopped", struct{}{})
+}
+
+func (w *worker) isExecuting() bool {
+	for range w.executing.Range {
+		return true
+	}
+	return false
+}
+
+type closedKey struct{}
+
+// lostPod reports whether the connection that brought a tool call has ended.
+func lostPod(ctx context.Context) bool {
+	closed, ok := ctx.Value(closedKey{}).(*atomic.Bool)
+	return ok && closed.Load()
 }
 
 // refuse answers a message that cannot be served, so that only its own ID fails.
@@ -270,6 +219,7 @@ func (w *worker) refuse(id, verb string, err error) {
 	case verb == "start" || r != nil:
 		if r != nil {
 			r.Stop()
+			w.executing.Delete(id)
 		}
 		w.send(id, "decide", wire.Decision{Decision: "fail", Failure: jsonvalue.Must(failure), Retry: true})
 	}
@@ -297,12 +247,15 @@ func (w *worker) start(id string, start *wire.Context, timeout, age time.Duratio
 	w.mu.Lock()
 	w.active[id] = r
 	w.mu.Unlock()
+	w.executing.Store(id, true)
 	r.open(start, timeout, age, func(verb string, body any) {
 		if verb == "decide" {
 			w.release(id, r, body.(*wire.Decision).Keep)
 			if r.lingers() {
 				w.send(id, "lingering", struct{}{})
-				defer r.whenStopped(func() { w.send(id, "stopped", struct{}{}) })
+				defer r.whenStopped(func() { w.reportStop(id) })
+			} else {
+				w.executing.Delete(id)
 			}
 		}
 		w.send(id, verb, body)
@@ -347,11 +300,16 @@ func (w *worker) evict() {
 }
 
 func (w *worker) close() {
+	w.closed.Store(true)
+	w.mu.Lock()
+	active := w.active
+	w.active = map[string]*run{}
+	w.mu.Unlock()
+	for id, r := range active {
+		w.stop(id, r)
+	}
 	w.mu.Lock()
 	var runs []*run
-	for _, r := range w.active {
-		runs = append(runs, r)
-	}
 	for runID := range w.kept {
 		runs = append(runs, w.takeKept(runID))
 	}

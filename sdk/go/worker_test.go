@@ -35,7 +35,13 @@ func connect(t *testing.T, app *App) *pod {
 	workerInput, input := io.Pipe()
 	output, workerOutput := io.Pipe()
 	p := &pod{t, input, bufio.NewReader(output), make(chan error, 1)}
-	go func() { p.ended <- app.serve(workerInput, workerOutput, "test") }()
+	go func() {
+		w, err := app.startWorker("test")
+		if err == nil {
+			err = w.servePipes(workerInput, workerOutput)
+		}
+		p.ended <- err
+	}()
 	t.Cleanup(func() { input.Close(); output.Close() })
 	p.expect("0 hello")
 	return p
@@ -146,7 +152,7 @@ func TestHooksRunInOrder(t *testing.T) {
 		t.Error(err, seen)
 	}
 	app.OnStart(func(context.Context) error { return errors.New("no database") })
-	if err := app.serve(nil, nil, ""); err == nil || !strings.Contains(err.Error(), "no database") {
+	if _, err := app.startWorker(""); err == nil || !strings.Contains(err.Error(), "no database") {
 		t.Error(err)
 	}
 }

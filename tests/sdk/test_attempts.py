@@ -1,6 +1,5 @@
 """In every SDK: attempts do not overlap, a failure starts its hook, and a losing branch withdraws its approvals."""
 
-import itertools
 import json
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -10,6 +9,7 @@ import pytest
 import holdfast
 from tests.lib.stack import wait_until
 from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run, worker_pid
+from tests.sdk.connecting import begin, notes, unblock
 from tests.sdk.languages import LANGUAGES, worker
 
 pytestmark = pytest.mark.timeout(600)
@@ -26,22 +26,6 @@ def cluster(request, build, postgres, kafka, tmp_path_factory):
     made.start().await_events("pod.running", PATIENCE)
     yield made
     made.finish()
-
-
-def notes(cluster, task_id):
-    """Returns what the task's code has noted, without immediate repetitions."""
-    path = Path(cluster.folder, f"{task_id}.notes")
-    return [line for line, _ in itertools.groupby(path.read_text().splitlines())] if path.exists() else []
-
-
-def begin(cluster, task, task_id, input=None, **options):
-    submission = cluster.client.submit(task, input, task_id=task_id, **options)
-    wait_until(lambda: notes(cluster, task_id), PATIENCE, f"the start of {task_id}")
-    return submission
-
-
-def unblock(cluster, task_id):
-    Path(cluster.folder, f"{task_id}.go").touch()
 
 
 def reason(submission):

@@ -208,13 +208,14 @@ static struct config *load_config(const struct invocation *inv, struct arena *ar
     if (app == NULL || !app_build(app))
         return NULL;
     worker = worker != NULL ? worker : "app";
-    const char *sets[2] = {arena_printf(arena, "worker.%s.command=%s", worker, app->command)};
-    struct config *cfg = session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 1);
+    const char *sets[3] = {arena_printf(arena, "worker.%s.command=%s", worker, app->command),
+                           arena_printf(arena, "worker.%s.listen=", worker)};
+    struct config *cfg = session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 2);
     if (cfg == NULL)
         return NULL;
-    sets[1] = arena_printf(arena, "worker.%s.env=%s", worker, app_environment(cfg, arena));
+    sets[2] = arena_printf(arena, "worker.%s.env=%s", worker, app_environment(cfg, arena));
     config_free(cfg);
-    return session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 2);
+    return session_config_with(inv, CONFIG_NEEDS_POSTGRES, sets, 3);
 }
 
 static int check_runs(const struct invocation *inv, struct replay *r)
@@ -239,7 +240,7 @@ static void free_config(void *cfg)
 
 static void stop_workers(void *workers)
 {
-    workers_stop(workers);
+    workers_stop(workers, 0);
 }
 
 int command_replay(struct invocation *inv)

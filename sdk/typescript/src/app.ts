@@ -2,8 +2,8 @@
 import type { Context } from "./context.js";
 import type { Middleware } from "./hooks.js";
 import type { Known, Receiving } from "./json.js";
+import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
 import { type Duration, optionalMs, snakeCase } from "./values.js";
-import { serve } from "./worker.js";
 
 /** The first argument of a tool function. */
 export interface Operation {
@@ -144,7 +144,7 @@ export class App {
     this.startHooks.push(hook);
   }
 
-  /** Runs `hook` when the pod stops the worker process. Hooks run in reverse order and share one second. */
+  /** Runs `hook` when the worker stops. Hooks run in reverse order, in the rest of the grace period. */
   onStop(hook: () => unknown): void {
     this.stopHooks.push(hook);
   }
@@ -159,12 +159,7 @@ export class App {
 
   /** @internal */
   async start(): Promise<void> {
-    try {
-      for (const hook of this.startHooks) await hook();
-    } catch (error) {
-      console.error("a start hook failed:", error);
-      process.exit(1);
-    }
+    for (const hook of this.startHooks) await hook();
   }
 
   /** Registers a task. Its input arrives as JSON, unless the option `input` converts it. */
@@ -226,10 +221,21 @@ export class App {
     });
   }
 
-  /** Serves the pod that started this process. Does nothing otherwise, so tests and clients can import the file. */
-  serve(): void {
-    if (process.env.HOLDFAST_WORKER_PROTOCOL === undefined) return;
-    delete process.env.HOLDFAST_WORKER_PROTOCOL;
-    serve(this);
+  /**
+   * Serves the pod that started this process. Otherwise it does nothing, so tests and clients can import the file,
+   * unless `connect` is true: then it connects like `connect()`, and exits after SIGTERM or SIGINT, or with status 2 if
+   * the pod refuses the application.
+   */
+  serve(options: ConnectOptions & { connect?: boolean } = {}): void {
+    serve(this, options);
+  }
+
+  /**
+   * Serves in the background, for example of a web server, until `stop()`. Call it after registering everything. It runs
+   * the start hooks, and waits up to five seconds for a pod that is listening. An absent pod is no error: the worker
+   * waits for it, and reconnects.
+   */
+  connect(options: ConnectOptions = {}): Promise<Worker> {
+    return connect(this, options);
   }
 }

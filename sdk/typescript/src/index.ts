@@ -30,6 +30,7 @@ export { logContext } from "./logs.js";
 export type { LogContext } from "./logs.js";
 export { Accepted } from "./tools.js";
 export type { Handle } from "./action.js";
+export type { ConnectOptions, Worker } from "./serving.js";
 export type { Retry } from "./steps.js";
 export { NoReply } from "./streams.js";
 export type { StreamEvent, StreamOptions } from "./streams.js";

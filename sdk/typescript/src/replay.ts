@@ -115,7 +115,7 @@ export class Run {
   private caughtUp: boolean;
   private readonly outside = scope.run({}, () => new AsyncResource("holdfast.Run"));
   private readonly foreign = new Foreign(() => this.touch());
-  private readonly steps = new Steps(this);
+  readonly steps = new Steps(this);
   private readonly events: EventWaits;
   private readonly names = new Map<string, number>();
   private signals: Signal[] = [];

@@ -62,8 +62,18 @@ function stored(result: unknown): Result {
 export class Steps {
   readonly queued = new Map<string, Step>();
   readonly running = new Map<Step, { controller: AbortController; timer?: ReturnType<typeof setTimeout> }>();
+  /** Receives the time, by performance.now(), at which the attempt will time out. */
+  beforeAttempt?: (deadline: number) => void;
 
   constructor(private readonly run: Run) {}
+
+  /** When the last running attempt times out, or 0. */
+  lastDeadline(): number {
+    const { progressedAt, timeoutMs } = this.run;
+    const deadline = ({ startedAt = 0, timeoutMs: own }: Step) =>
+      own === undefined ? Math.max(startedAt, progressedAt) + timeoutMs : startedAt + own;
+    return [...this.running.keys()].reduce((last, step) => Math.max(last, deadline(step)), 0);
+  }
 
   dueMs(step: Step): number {
     return this.run.journal.attempts.get(step.action.name)?.until ?? 0;
@@ -89,6 +99,7 @@ export class Steps {
 
   private async attempt(step: Step): Promise<void> {
     step.startedAt = performance.now();
+    this.beforeAttempt?.(step.startedAt + (step.timeoutMs ?? this.run.timeoutMs));
     const controller = new AbortController();
     const { signal } = controller;
     const timer = this.expireAt(step, performance.now() + (step.timeoutMs ?? this.run.timeoutMs));

@@ -1,13 +1,12 @@
 // The worker's side of the protocol (docs/internals/worker-protocol.md).
-import { Socket } from "node:net";
 import type { App, Task, Tool } from "./app.js";
 import { buildId } from "./build.js";
 import { Context } from "./context.js";
 import { continuable } from "./continuation.js";
-import { ActionFailed, Fail, warn } from "./errors.js";
-import { around, runStopHooks, stepMiddleware } from "./hooks.js";
-import { parse, stringify } from "./json.js";
-import { captureOutput, originOf } from "./logs.js";
+import { Fail } from "./errors.js";
+import { around, stepMiddleware } from "./hooks.js";
+import { parse } from "./json.js";
+import { originOf } from "./logs.js";
 import type { StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
 import { check } from "./replay-check.js";
@@ -15,11 +14,11 @@ import { noteDefaults } from "./requests.js";
 import { scope } from "./scope.js";
 import { answer, TOOL_VERBS } from "./tools.js";
 
-const PROTOCOL = 3;
+export const PROTOCOL = 3;
 /** How many signals of one name the pod shows at a time. */
 const SIGNAL_WINDOW = 100;
-const INPUT_FD = 3;
-const OUTPUT_FD = 4;
+/** Announcing more than a step needs saves a message for each of the next steps. */
+const BUSY_MARGIN_MS = 2000;
 const KEPT_RUNS = 1000;
 const KEPT_MS = 600_000;
 
@@ -40,19 +39,57 @@ export function runTask(task: Task, run: Run): unknown {
   );
 }
 
-class Worker {
+export function hello(app: App): object {
+  const declare = (items: Map<string, Task | Tool>, common = {}) =>
+    Object.fromEntries([...items.keys()].sort().map((name) => [name, { ...common, ...items.get(name)?.options }]));
+  const tasks = declare(app.tasks, { signal_window: SIGNAL_WINDOW });
+  return { protocol: PROTOCOL, build: buildId(app), tasks, tools: declare(app.tools) };
+}
+
+/** The body of a message about the connection itself. */
+export interface Status {
+  detail: string;
+  grace_ms?: number;
+}
+
+/** Routes the messages of one connection to runs and tools. */
+export class Router {
+  private readonly calls = new Set<{ start_before_ms: number }>();
+  private readonly stopping = new Set<string>();
+  private busyUntil = 0;
   private readonly active = new Map<string, Run>();
   private readonly parked = new Map<string, { run: Run; since: number }>();
 
   constructor(
     private readonly app: App,
-    private readonly send: (id: string, verb: string, body: unknown) => void,
+    readonly send: (id: string, verb: string, body: unknown) => void,
+    private readonly onStatus: (verb: string, body: Status) => void,
   ) {}
 
-  hello(): void {
-    const declare = (items: Map<string, Task | Tool>, common = {}) =>
-      Object.fromEntries([...items.keys()].sort().map((name) => [name, { ...common, ...items.get(name)?.options }]));
-    this.send("0", "hello", { protocol: PROTOCOL, build: buildId(this.app), tasks: declare(this.app.tasks, { signal_window: SIGNAL_WINDOW }), tools: declare(this.app.tools) });
+  /** After close(): whether any function is still running. */
+  get executing(): boolean {
+    return this.calls.size + this.stopping.size > 0;
+  }
+
+  /** Stops every function, and enters no more tools. */
+  close(): void {
+    for (const call of this.calls) call.start_before_ms = 0;
+    for (const [id, run] of this.active) run.stop(this.stopReport(id));
+    for (const { run } of this.parked.values()) run.close();
+  }
+
+  private stopReport(id: string): () => void {
+    this.stopping.add(id);
+    return () => {
+      this.stopping.delete(id);
+      this.send(id, "stopped", {});
+    };
+  }
+
+  /** Tells the pod until when a step may block the event loop without exceeding its timeout. */
+  private pong(deadline: number): void {
+    this.busyUntil = deadline && deadline + BUSY_MARGIN_MS;
+    this.send("0", "pong", { busy_ms: Math.max(0, Math.ceil(this.busyUntil - performance.now())) });
   }
 
   receive(line: string): void {
@@ -66,17 +103,23 @@ class Worker {
     } else if (verb === "deliver") {
       this.active.get(id)?.deliver(body);
     } else if (verb === "stop") {
-      this.active.get(id)?.stop(() => this.send(id, "stopped", {}));
+      this.active.get(id)?.stop(this.stopReport(id));
       this.active.delete(id);
     } else if (TOOL_VERBS.includes(verb)) {
+      this.calls.add(body);
       const answered = scope.run({ origin: originOf(body) }, answer, this.app.tools.get(body.tool)!, verb, body);
-      void answered.then(([reply, report]) => this.send(id, reply, report));
+      void answered.then(([reply, report]) => {
+        this.calls.delete(body);
+        this.send(id, reply, report);
+      });
     } else if (verb === "check") {
       void check(this.app, body.context).then((failure) => this.send(id, "checked", { failure: failure ?? null }));
     } else if (verb === "ping") {
-      this.send("0", "pong", {});
+      this.pong([...this.active.values()].reduce((last, run) => Math.max(last, run.steps.lastDeadline()), 0));
       this.evict();
       this.evictLosers();
+    } else if (id === "0") {
+      this.onStatus(verb, body);
     }
   }
 
@@ -99,13 +142,16 @@ class Worker {
     if (!usable && context.since_epoch !== undefined) return this.send(id, "decide", { decision: "reload" });
     const run = usable ? kept : new Run(context, (started) => runTask(this.app.tasks.get(context.handler)!, started));
     run.timeoutMs = timeoutMs ?? run.timeoutMs;
+    run.steps.beforeAttempt = (deadline) => {
+      if (deadline > this.busyUntil) this.pong(deadline);
+    };
     this.active.set(id, run);
     const reply: Parameters<Run["resume"]>[1] = (verb, body) => {
       const incompatible = run.inputRejected && verb === "decide" && body.decision === "fail";
       const lingering = verb === "decide" && run.lingering.any;
       if (lingering) this.send(id, "lingering", {});
       this.send(id, verb, incompatible ? { ...body, incompatible } : body);
-      if (lingering) run.lingering.whenOver(() => this.send(id, "stopped", {}));
+      if (lingering) run.lingering.whenOver(this.stopReport(id));
       if (verb !== "decide") return;
       this.active.delete(id);
       if (!run.closed) this.parked.set(context.run_id, { run, since: performance.now() });
@@ -121,35 +167,4 @@ class Worker {
       run.close();
     }
   }
-}
-
-/** Serves the pod, and exits when it closes the input pipe. */
-export function serve(app: App): void {
-  if (Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX ?? 1) < PROTOCOL) {
-    console.error("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release");
-    process.exit(1);
-  }
-  captureOutput();
-  const input = new Socket({ fd: INPUT_FD, readable: true, writable: false }).setEncoding("utf8");
-  const output = new Socket({ fd: OUTPUT_FD, readable: false, writable: true });
-  const lines: string[] = [];
-  const worker = new Worker(app, (id, verb, body) => {
-    if (!lines.length) setImmediate(() => output.write(lines.splice(0).join("")));
-    lines.push(`${id} ${verb} ${stringify(body)}\n`);
-  });
-  // Not node:readline, which also ends a line at U+2028 inside a JSON string.
-  let partial = "";
-  input.on("data", (chunk: string) => {
-    const parts = chunk.split("\n");
-    parts[0] = partial + parts[0];
-    partial = parts.pop()!;
-    for (const line of parts) worker.receive(line);
-  });
-  input.on("end", () => void runStopHooks(app.stopHooks).then(() => process.exit()));
-  // Node's default would end every run in the process because one branch of one task failed before it was awaited.
-  process.on("unhandledRejection", (error) => {
-    if (error instanceof ActionFailed) warn(`a branch of a task failed before it was awaited: ${error.message}`);
-    else warn("unhandled rejection:", error);
-  });
-  setImmediate(() => void app.start().then(() => worker.hello()));
 }

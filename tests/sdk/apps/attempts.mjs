@@ -1,4 +1,5 @@
 // The tasks of attempts.py. block() ignores the step's AbortSignal.
+import { once } from "node:events";
 import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { App } from "holdfast-sdk";
@@ -32,4 +33,12 @@ app.task("offer", async (ctx) => {
   await direct;
   return key;
 });
-app.serve();
+if (process.argv[2] === "background") {
+  const worker = await app.connect();
+  await once(process.stdin, "data");
+  console.log("connected:", worker.connected);
+  await worker.stop("100ms");
+  console.log("worker stopped");
+} else {
+  app.serve({ connect: true });
+}

@@ -1,6 +1,7 @@
 """Code that cannot be interrupted, a failure hook and races over an approval. The other SDKs have the same tasks."""
 
 import os
+import sys
 import time
 from pathlib import Path
 
@@ -68,3 +69,12 @@ async def offer(ctx):
     winner, _ = await ctx.race(branch=buy(), direct=direct, signal=ctx.signal("enough"))
     await direct
     return winner
+
+
+if __name__ == "__main__":
+    worker = app.connect()
+    sys.stdin.readline()
+    print("connected:", worker.connected, flush=True)
+    worker.stop("100ms")
+    print("worker stopped", flush=True)
+    sys.stdin.readline()

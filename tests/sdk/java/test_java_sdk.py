@@ -31,13 +31,10 @@ def test_slow_unit_tests(java_app):
     java_app.test("--include-tag=slow")
 
 
-def test_a_worker_that_no_pod_started_says_so(java_app):
-    for environment, advice in ({}, "holdfast up"), ({"HOLDFAST_WORKER_PROTOCOL_MAX": "3"}, "start java directly"):
-        started = {"HOLDFAST_WORKER_PROTOCOL": "1"} if environment else {}
-        done = subprocess.run(
-            java_app("polyglot"), env=os.environ | environment | started, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 2 and advice in done.stderr
+def test_a_worker_without_the_pipes_of_its_pod_says_so(java_app):
+    started = {"HOLDFAST_WORKER_PROTOCOL": "1", "HOLDFAST_WORKER_PROTOCOL_MAX": "3"}
+    done = subprocess.run(java_app("polyglot"), env=os.environ | started, capture_output=True, text=True, check=False)
+    assert done.returncode == 2 and "start java directly" in done.stderr
 
 
 @pytest.fixture(scope="module")

@@ -78,6 +78,10 @@ BEGIN
                     w.tools, w.waits, t, v_until, w.signal_windows);
             DELETE FROM @schema@.pod_builds WHERE ctid = ANY (ARRAY(
                 SELECT b.ctid FROM @schema@.pod_builds b WHERE b.expires_at < t - interval '1 year' FOR UPDATE SKIP LOCKED));
+        ELSIF (v_last.handlers, v_last.tools, v_last.waits) IS DISTINCT FROM (w.handlers, w.tools, w.waits) THEN
+            -- An application has connected with other declarations under the same build ID.
+            UPDATE @schema@.pod_builds b SET handlers = w.handlers, tools = w.tools, waits = w.waits, signal_windows = w.signal_windows
+             WHERE b.process_id = v_process AND b.worker = w.worker AND b.since = v_last.since;
         END IF;
     END LOOP;
     IF EXISTS (SELECT FROM @schema@.build_waits) THEN

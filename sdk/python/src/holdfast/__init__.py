@@ -6,6 +6,7 @@ from ._forms import register_converter
 from ._live import Request, write_chunk
 from ._logs import log_context
 from ._replay import Handle
+from ._stack import database_url
 from ._tools import Accepted
 from ._undo import Undo
 from ._values import Duration
@@ -29,6 +30,7 @@ from .errors import (
 )
 from .hooks import Invocation, Middleware
 from .options import FailedRun, TaskOptions, ToolOptions
+from .serving import Worker
 from .streams import NoReply, StreamEvent
 
 __all__ = [
@@ -71,6 +73,8 @@ __all__ = [
     "Tool",
     "ToolOptions",
     "Undo",
+    "Worker",
+    "database_url",
     "events",
     "log_context",
     "register_converter",

@@ -1,14 +1,12 @@
-"""`python -m holdfast APP`: the command of a [worker.NAME] section."""
+"""`python -m holdfast APP`: serves an application in the foreground."""
 
 import argparse
-import asyncio
 import gc
 import importlib
-import os
 import sys
 from pathlib import Path
 
-from . import _logs, _loop, _worker
+from . import serving
 from .app import App
 
 
@@ -32,31 +30,19 @@ def load(target: str) -> App:
     return apps.pop()
 
 
-async def serve(app: App) -> None:
-    async with app.hooks.running():
-        _logs.keep_levels()
-        await _worker.serve(app)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(
-        prog="python -m holdfast", description="Serve an application to the pod that started this process."
+        prog="python -m holdfast",
+        description="Serve an application to the pod that started this process, or connect it to one.",
     )
     parser.add_argument("app", help="app.py, package.module or package.module:name")
     target = parser.parse_args().app
-    if os.environ.pop("HOLDFAST_WORKER_PROTOCOL", None) is None:
-        parser.error(
-            f'a pod must start this command: run "holdfast up {target}", or set it as the command of a [worker.NAME] section'
-        )
-    if int(os.environ.get("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) < _worker.PROTOCOL:
-        sys.exit("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release")
-    for fd in (_worker.INPUT_FD, _worker.OUTPUT_FD):
-        os.set_inheritable(fd, False)
-    _logs.capture()
+    piped = serving.claim_pipes()
+    serving.loading = True
     app = load(target)
+    serving.loading = False
     gc.freeze()  # imported modules need not be scanned again
-    with asyncio.Runner(loop_factory=_loop.Loop) as runner:
-        runner.run(serve(app))
+    serving.serve(app, None, piped)
 
 
 if __name__ == "__main__":

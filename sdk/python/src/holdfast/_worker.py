@@ -4,27 +4,24 @@ import asyncio
 import functools
 import inspect
 import math
-import os
 import time
 from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-from . import _continuation, _inputs, _json, _logs, _loop, _replay_check, _result_schema, _tools
+from . import _continuation, _inputs, _logs, _loop, _replay_check, _result_schema, _tools
 from ._build import build_id
 from ._replay import Run, current_run
-from ._values import Object, dumps, plain_output
+from ._values import Object, plain_output
 from .app import App, Task
 from .context import Context, SyncContext
 from .errors import Fail
 from .hooks import around_task
 
 PROTOCOL = 3
-INPUT_FD, OUTPUT_FD = 3, 4
 _SIGNAL_WINDOW = 100  # how many signals of one name the pod shows at a time
 _KEPT_RUNS = 1000
 _KEPT_SECONDS = 600
-_MAX_LINE_BYTES = 1 << 30
 
 
 async def run_task(task: Task[Any, Any], run: Run) -> Any:
@@ -42,21 +39,21 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
         raise Fail(str(error), reason="invalid_result") from None
 
 
+def hello(app: App) -> Object:
+    app.hooks.finish_registration()
+    tasks = {name: {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(app.tasks.items())}
+    tools = {name: _result_schema.option(t.function) | t.options for name, t in sorted(app.tools.items())}
+    return {"protocol": PROTOCOL, "build": build_id(app), "tasks": tasks, "tools": tools}
+
+
 class Worker:
     def __init__(self, app: App, send: Callable[[int, str, Any], None]) -> None:
         self._app = app
         self._send = send
         self._active: dict[int, Run] = {}
         self._parked: OrderedDict[str, tuple[Run, float]] = OrderedDict()
-        self._tools: set[asyncio.Task[None]] = set()
-
-    def hello(self) -> None:
-        self._app.hooks.finish_registration()
-        tasks = {
-            name: {"signal_window": _SIGNAL_WINDOW} | task.options for name, task in sorted(self._app.tasks.items())
-        }
-        tools = {name: _result_schema.option(t.function) | t.options for name, t in sorted(self._app.tools.items())}
-        self._send(0, "hello", {"protocol": PROTOCOL, "build": build_id(self._app), "tasks": tasks, "tools": tools})
+        self._tools: dict[asyncio.Task[None], Object] = {}
+        self._stopping: set[int] = set()
 
     def receive(self, call_id: int, verb: str, body: Object) -> None:
         if verb == "start":
@@ -71,15 +68,23 @@ class Worker:
             self._report_stop(call_id, run)
         elif verb in _tools.VERBS or verb == "check":
             task = asyncio.create_task(self._invoke(call_id, verb, body))
-            self._tools.add(task)
-            task.add_done_callback(self._tools.remove)
+            self._tools[task] = body
+            task.add_done_callback(self._tools.pop)
         elif verb == "ping":
             self._send(0, "pong", {})
             self._evict()
 
     def close(self) -> None:
-        for run in [*self._active.values(), *(run for run, _ in self._parked.values())]:
+        """Stop every function, and enter no more tools."""
+        for call in self._tools.values():
+            call["start_before_ms"] = 0
+        for call_id in list(self._active):
+            self.receive(call_id, "stop", {})
+        for run, _ in self._parked.values():
             run.close()
+
+    def is_executing(self) -> bool:
+        return bool(self._tools or self._stopping)
 
     async def _invoke(self, call_id: int, verb: str, call: Object) -> None:
         if verb == "check":
@@ -119,7 +124,12 @@ class Worker:
             self._evict()
 
     def _report_stop(self, call_id: int, run: Run) -> None:
-        run.lingering.when_over(functools.partial(self._send, call_id, "stopped", {}))
+        def report() -> None:
+            self._stopping.discard(call_id)
+            self._send(call_id, "stopped", {})
+
+        self._stopping.add(call_id)
+        run.lingering.when_over(report)
 
     def _evict(self) -> None:
         while self._parked:
@@ -128,30 +138,3 @@ class Worker:
                 return
             self._parked.popitem(last=False)
             run.close()
-
-
-async def serve(app: App) -> None:
-    """Serve the pod until it closes the input pipe."""
-    loop = asyncio.get_running_loop()
-    reader = asyncio.StreamReader(_MAX_LINE_BYTES)
-    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), os.fdopen(INPUT_FD, "rb", 0))
-    output, _ = await loop.connect_write_pipe(asyncio.Protocol, os.fdopen(OUTPUT_FD, "wb", 0))
-    lines: list[str] = []
-
-    def flush() -> None:
-        output.write("".join(lines).encode())
-        lines.clear()
-
-    def send(call_id: int, verb: str, body: Any) -> None:
-        if not lines:
-            loop.call_soon(flush)
-        lines.append(f"{call_id} {verb} {dumps(body)}\n")
-
-    worker = Worker(app, send)
-    worker.hello()
-    try:
-        while (line := await reader.readline()).endswith(b"\n"):
-            call_id, verb, body = line.split(b" ", 2)
-            worker.receive(int(call_id), verb.decode(), _json.parse(body.decode()))
-    finally:
-        worker.close()

@@ -1,15 +1,19 @@
 """Registration of tasks and tools."""
 
 import inspect
+import os
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
 from ._values import Duration, Object, dumps, milliseconds, without_none
 from .context import Context, SyncContext
 from .hooks import Hooks, Middleware
 from .options import TaskOptions, ToolOptions
+
+if TYPE_CHECKING:
+    from .serving import Worker
 
 In = TypeVar("In")
 Out = TypeVar("Out")
@@ -125,6 +129,26 @@ class App:
         item.hooks = self.hooks
         return item
 
+    def serve(self, socket: str | os.PathLike[str] | None = None) -> None:
+        """Execute tasks and tools until SIGTERM or SIGINT, or until the pod that started this process stops it.
+
+        Unless a pod started it, the process connects to `socket`, $HOLDFAST_WORKER_SOCKET or the `holdfast up` of the
+        working directory. It waits for the pod and reconnects. It exits with status 2 if the pod refuses it.
+        """
+        from . import serving
+
+        serving.serve(self, socket, serving.claim_pipes())
+
+    def connect(self, socket: str | os.PathLike[str] | None = None) -> "Worker":
+        """Like serve(), but on a background thread with its own event loop, and without handling signals.
+
+        Call it after registering everything, and after a web server has forked. It runs the start hooks and raises
+        their exception. It waits up to five seconds for a pod that is listening, and not for one that is absent.
+        """
+        from . import serving
+
+        return serving.connect(self, socket)
+
     def on_start(self, function: Hook) -> Hook:
         """Run `function()` in each worker process before it accepts work, for example to open a connection pool.
 
@@ -134,7 +158,7 @@ class App:
         return function
 
     def on_stop(self, function: Hook) -> Hook:
-        """Run `function()` when the pod stops the worker process. Hooks run in reverse order and share one second."""
+        """Run `function()` when the worker stops. Hooks run in reverse order, in the rest of the grace period."""
         self.hooks.stop.append(function)
         return function
 

@@ -64,5 +64,18 @@ func main() {
 		_, err = direct.Wait()
 		return []string{"branch", "direct", "signal"}[winner], err
 	})
-	app.Serve()
+	if len(os.Args) == 1 {
+		app.Serve()
+		return
+	}
+	worker, err := app.Connect("")
+	if err != nil {
+		panic(err)
+	}
+	fmt.Scanln()
+	fmt.Println("connected:", worker.Err() == nil)
+	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	fmt.Println("worker stopped:", worker.Stop(ctx))
+	fmt.Scanln()
 }

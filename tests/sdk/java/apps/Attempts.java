@@ -38,7 +38,7 @@ public final class Attempts {
         }
     }
 
-    public static void main(String[] args) {
+    public static void main(String[] args) throws IOException {
         var app = new App();
         var second = Duration.ofSeconds(1);
         var slow = Tool.of("slow", Void.class, Long.class);
@@ -79,6 +79,14 @@ public final class Attempts {
             direct.get();
             return winner == branch ? "branch" : winner == direct ? "direct" : "signal";
         });
-        app.serve();
+        if (args.length == 0) {
+            app.serve();
+        }
+        var worker = app.connect();
+        System.in.read();
+        System.out.println("connected: " + worker.isConnected());
+        worker.stop(Duration.ofMillis(100));
+        System.out.println("worker stopped");
+        System.in.read();
     }
 }

@@ -2,9 +2,10 @@ package holdfast;
 
 import holdfast.internal.Logs;
 import holdfast.internal.Registry;
+import holdfast.internal.Serving;
 import holdfast.internal.TransactionalCalls;
-import holdfast.internal.Transport;
 import holdfast.internal.Values;
+import java.nio.file.Path;
 import java.sql.Connection;
 import java.util.Map;
 import java.util.Objects;
@@ -134,7 +135,7 @@ public final class App {
         return this;
     }
 
-    /** Runs {@code hook} when the pod stops the process. Hooks run in reverse order and share one second. */
+    /** Runs {@code hook} when the worker stops. Hooks run in reverse order, in the rest of the grace period. */
     public App onStop(Work hook) {
         registry.stopHooks.add(0, hook);
         return this;
@@ -149,9 +150,28 @@ public final class App {
         return this;
     }
 
-    /** Serves the pod that started this process, and exits the JVM when the pod stops it. Never returns. */
+    /**
+     * Executes tasks and tools until the JVM shuts down, or until the pod that started this process stops it. Never
+     * returns. Unless a pod started it, the process connects to {@code $HOLDFAST_WORKER_SOCKET} or the {@code holdfast
+     * up} of the working directory. It waits for the pod and reconnects. It exits with status 2 if the pod refuses it.
+     */
     public void serve() {
-        System.exit(Transport.serve(registry));
+        System.exit(Serving.serve(registry));
+    }
+
+    /**
+     * Like {@link #serve}, but on a daemon thread. It runs the start hooks, and waits up to five seconds for a pod that
+     * is listening. Close the result when the application stops. Only a process that a pod started exits with it.
+     *
+     * @throws IllegalStateException if a start hook fails
+     */
+    public Worker connect() {
+        return connect(null);
+    }
+
+    /** Like {@link #connect()}, with the path of the pod's socket; null finds it as usual. */
+    public Worker connect(Path socket) {
+        return Serving.connect(registry, socket);
     }
 
     /** For {@code holdfast.testing}; not part of the API. */

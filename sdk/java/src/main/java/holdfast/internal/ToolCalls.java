@@ -21,6 +21,7 @@ public final class ToolCalls {
 
     private final Registry registry;
     private final Set<String> deferred = new LinkedHashSet<>(); // operation IDs, oldest first
+    volatile boolean disconnected;
 
     public ToolCalls(Registry registry) {
         this.registry = registry;
@@ -85,6 +86,8 @@ public final class ToolCalls {
                         && System.currentTimeMillis()
                                 >= call.get("start_before_ms").asLong()) {
                     throw new NotSentException("the call reached the function after its deadline");
+                } else if (!entered.get() && disconnected) {
+                    throw new NotSentException("the worker has lost its pod");
                 } else if (entered.getAndSet(true)) {
                     throw new IllegalStateException("a middleware proceeded twice; only the ledger may repeat a tool");
                 }

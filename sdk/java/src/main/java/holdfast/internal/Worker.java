@@ -6,6 +6,7 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Queue;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** Routes the pod's messages to runs and tools. One thread calls {@link #receive}; it never executes application code. */
@@ -27,6 +28,7 @@ final class Worker {
     private final Map<Long, Run> active = new ConcurrentHashMap<>();
     private final Map<String, Parked> parked = new LinkedHashMap<>(); // oldest first; guarded by itself
     private final Queue<Run> replaced = new java.util.concurrent.ConcurrentLinkedQueue<>();
+    private final Set<Long> executing = ConcurrentHashMap.newKeySet(); // tools, and invocations that have not stopped
     private int parkedThreads;
 
     Worker(Registry registry, Sender pod) {
@@ -39,12 +41,15 @@ final class Worker {
         Run run = active.get(id);
         switch (verb) {
             case "start" -> start(id, body);
-            case "invoke", "lookup" ->
+            case "invoke", "lookup" -> {
+                executing.add(id);
                 Threads.start(() -> {
                     Message reply =
                             tools.answer(registry.tools.get(body.get("tool").asText()), verb, body);
+                    executing.remove(id);
                     pod.send(id, reply.verb(), reply.body());
                 });
+            }
             case "check" ->
                 Threads.start(() -> pod.send(
                         id, "checked", Json.object("failure", Json.node(Checks.check(registry, body.get("context"))))));
@@ -66,14 +71,26 @@ final class Worker {
             case "deliver" -> run.deliver(body);
             case "stop" -> {
                 active.remove(id);
-                run.stop(() -> pod.send(id, "stopped", Json.object()));
+                run.stop(() -> reportStop(id));
             }
             default -> {} // a later version's
         }
     }
 
+    private void reportStop(long id) {
+        executing.remove(id);
+        pod.send(id, "stopped", Json.object());
+    }
+
+    /** Stops every function, and enters no more tools. */
     void close() {
-        active.values().forEach(Run::close);
+        tools.disconnected = true;
+        active.forEach((id, run) -> forward(id, run, "stop", null));
+        evict();
+    }
+
+    boolean isExecuting() {
+        return !executing.isEmpty();
     }
 
     private void start(long id, JsonNode start) {
@@ -90,6 +107,7 @@ final class Worker {
         }
         Run run = kept == null ? new Run(registry, context, Run.Mode.LIVE) : kept;
         active.put(id, run);
+        executing.add(id);
         long ageMs =
                 Math.max(0, System.currentTimeMillis() - start.get("sent_ms").asLong());
         run.resume(context, start.get("timeout_ms").asLong(), ageMs, message -> {
@@ -103,7 +121,9 @@ final class Worker {
             }
             pod.send(id, message.verb(), message.body());
             if (lingering) {
-                run.whenStopped(() -> pod.send(id, "stopped", Json.object()));
+                run.whenStopped(() -> reportStop(id));
+            } else if (message.verb().equals("decide")) {
+                executing.remove(id);
             }
         });
         evict();
@@ -132,7 +152,7 @@ final class Worker {
             while (!parked.isEmpty()) {
                 var oldest = parked.entrySet().iterator().next();
                 boolean fits = parked.size() <= KEPT_RUNS && parkedThreads <= KEPT_PLATFORM_THREADS;
-                if (fits && Threads.monotonicMs() - oldest.getValue().since < KEPT_MS) {
+                if (fits && !tools.disconnected && Threads.monotonicMs() - oldest.getValue().since < KEPT_MS) {
                     break;
                 }
                 replaced.add(unpark(oldest.getKey()));

@@ -1,0 +1,66 @@
+/* Lets an application in the working directory find `holdfast up`. */
+#include "cli/dev/discovery.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/command.h"
+
+static const char folder[] = ".holdfast", facts[] = ".holdfast/stack.json";
+
+/* A stack that keeps its data in the folder locks it, and has precedence. */
+static bool link_facts(const struct stack *stack)
+{
+    char target[PATH_MAX];
+    stack_path(stack, "stack.json", target, sizeof target);
+    (void)mkdir(folder, 0755);
+    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool linked = flock(fd, LOCK_EX | LOCK_NB) == 0 && (unlink(facts) == 0 || errno == ENOENT) &&
+                  symlink(target, facts) == 0;
+    close(fd);
+    return linked;
+}
+
+bool discovery_open(struct discovery *d, const struct stack *stack)
+{
+    d->linked = stack->temporary && link_facts(stack);
+    if (strlen(stack->dir) < sizeof d->sockets) {
+        memcpy(d->sockets, stack->dir, strlen(stack->dir) + 1);
+        return true;
+    }
+    (void)snprintf(d->sockets, sizeof d->sockets, "/tmp/holdfast-sockets-XXXXXX");
+    d->own_folder = mkdtemp(d->sockets) != NULL;
+    if (!d->own_folder)
+        say_error("choose a --dir with a shorter path", "%s: %s", d->sockets, strerror(errno));
+    return d->own_folder;
+}
+
+const char *discovery_socket(const struct discovery *d, const char *pod, struct arena *arena)
+{
+    return arena_printf(arena, "%s/%s.sock", d->sockets, pod);
+}
+
+void discovery_close(const struct discovery *d)
+{
+    char target[PATH_MAX] = "";
+    /* A later stack may have replaced the link. */
+    if (d->linked && readlink(facts, target, sizeof target - 1) > 0 &&
+        strncmp(target, d->sockets, strlen(d->sockets)) == 0) {
+        (void)unlink(facts);
+        (void)rmdir(folder);
+    }
+    DIR *sockets = d->own_folder ? opendir(d->sockets) : NULL;
+    if (sockets == NULL)
+        return;
+    for (const struct dirent *entry; (entry = readdir(sockets)) != NULL;)
+        (void)unlinkat(dirfd(sockets), entry->d_name, 0);
+    closedir(sockets);
+    (void)rmdir(d->sockets);
+}

@@ -1,0 +1,21 @@
+/* How an application finds `holdfast up`: .holdfast/stack.json and the pods' sockets.
+ * Threads: main. */
+#ifndef HOLDFAST_CLI_DEV_DISCOVERY_H
+#define HOLDFAST_CLI_DEV_DISCOVERY_H
+
+#include "base/arena.h"
+#include "cli/dev/stack.h"
+
+struct discovery {
+    char sockets[96]; /* a folder whose path leaves room for a socket's name */
+    bool own_folder;  /* it is not the stack's */
+    bool linked;      /* .holdfast/stack.json leads to a temporary stack */
+};
+
+/* Errors are printed. */
+MUST_CHECK bool discovery_open(struct discovery *d, const struct stack *stack);
+const char *discovery_socket(const struct discovery *d, const char *pod, struct arena *arena);
+/* Removes what discovery_open() made. Accepts a zeroed `d`. */
+void discovery_close(const struct discovery *d);
+
+#endif

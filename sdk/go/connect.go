@@ -1,0 +1,227 @@
+package holdfast
+
+// This file keeps an application connected to a pod's socket.
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	retryDelay   = 250 * time.Millisecond
+	refusedDelay = 10 * time.Second
+	welcomeTime  = 5 * time.Second
+	lingerTime   = time.Minute
+)
+
+// Worker is an app that is served in the background. It is safe for concurrent use.
+type Worker struct {
+	app      *App
+	hello    json.RawMessage
+	piped    bool
+	ctx      context.Context // of the start hooks and tools
+	cancel   context.CancelFunc
+	hooksRun sync.Once
+	grace    atomic.Int64  // nanoseconds
+	changed  chan struct{} // problem was set
+	ended    chan struct{}
+	fatal    error // belongs to the serving goroutine until ended is closed
+
+	mu       sync.Mutex
+	problem  string
+	stopping bool
+	router   *worker // nil between connections
+}
+
+// Connect runs the start hooks, and serves the app in the background until [Worker.Stop]. An empty socket means
+// $HOLDFAST_WORKER_SOCKET, or else that of "holdfast up" in this folder. Connect waits up to five seconds for a pod
+// that is listening. An absent pod is no error: the worker waits for it, and reconnects.
+//
+// A process that a pod started uses its pipes instead, and receives SIGTERM when the pod stops it.
+func (a *App) Connect(socket string) (*Worker, error) {
+	w, err := a.launch(socket, false)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-w.changed: // from now on, the pod knows the names of the tasks
+	case <-time.After(welcomeTime):
+	}
+	return w, nil
+}
+
+// Err returns why the pod is not giving this process work, or nil. It is meant for health checks.
+func (w *Worker) Err() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.problem == "" {
+		return nil
+	}
+	return errors.New(w.problem)
+}
+
+// Stop takes no more work, waits for running steps and tools, and runs the stop hooks. Steps are cancelled at the
+// deadline of ctx or, without one, after the pod's pool.grace_ms. Stop returns an error if code is still running; its
+// run stays with this process until that code or the process has ended.
+func (w *Worker) Stop(ctx context.Context) error {
+	defer w.runStopHooks()
+	timeout := time.Duration(w.grace.Load())
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = max(time.Until(deadline), 0)
+	}
+	w.mu.Lock()
+	w.stopping, w.problem = true, "stopped"
+	router := w.router
+	w.mu.Unlock()
+	if router == nil {
+		return nil
+	}
+	router.send("0", "drain", map[string]int64{"timeout_ms": timeout.Milliseconds()})
+	select {
+	case <-w.ended:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(timeout + time.Second):
+		return context.DeadlineExceeded
+	}
+}
+
+func newWorker(a *App) *Worker {
+	w := &Worker{app: a, problem: "not connected yet", changed: make(chan struct{}, 1), ended: make(chan struct{})}
+	w.ctx, w.cancel = context.WithCancel(context.Background())
+	return w
+}
+
+func (w *Worker) newRouter() *worker {
+	router := &worker{
+		app: w.app, ctx: w.ctx, onStatus: w.onStatus, active: map[string]*run{}, kept: map[string]*list.Element{},
+		pending: make(chan struct{}, 1),
+	}
+	router.send("0", "hello", w.hello)
+	return router
+}
+
+// setProblem reports whether the problem is a new one.
+func (w *Worker) setProblem(problem string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stopping || problem == w.problem {
+		return false
+	}
+	w.problem = problem
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+func (w *Worker) report(level slog.Level, problem string) {
+	if w.setProblem(problem) {
+		slog.Log(w.ctx, level, "holdfast: "+problem)
+	}
+}
+
+func (w *Worker) onStatus(verb string, body []byte) {
+	var status struct {
+		Detail  string `json:"detail"`
+		GraceMS int64  `json:"grace_ms"`
+	}
+	if json.Unmarshal(body, &status) != nil {
+		return
+	}
+	if status.GraceMS > 0 {
+		w.grace.Store(status.GraceMS * int64(time.Millisecond))
+	}
+	switch verb {
+	case "welcome":
+		w.report(slog.LevelDebug, status.Detail)
+	case "standby":
+		w.report(slog.LevelWarn, status.Detail)
+	case "refused":
+		w.fatal = errors.New("the pod has refused this application")
+		w.report(slog.LevelError, status.Detail)
+	case "warning":
+		slog.Warn("holdfast: " + status.Detail)
+	case "serving":
+		w.setProblem("")
+		slog.Info("holdfast: " + status.Detail)
+	}
+}
+
+// use sets the current connection, unless the worker is stopping.
+func (w *Worker) use(router *worker) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.stopping {
+		w.router = router
+	}
+	return !w.stopping
+}
+
+func (w *Worker) stayConnected(socket string, foreground bool) {
+	for {
+		w.fatal = nil
+		if err := w.connectOnce(cmp.Or(socket, os.Getenv("HOLDFAST_WORKER_SOCKET"), socketOfStack())); err != nil {
+			w.report(slog.LevelWarn, "waiting for a pod: "+err.Error())
+		}
+		if !w.use(nil) || w.fatal != nil && foreground {
+			return
+		}
+		delay := retryDelay
+		if w.fatal != nil {
+			delay = refusedDelay
+		}
+		select {
+		case <-w.ctx.Done():
+			return
+		case <-time.After(delay):
+		}
+	}
+}
+
+func (w *Worker) connectOnce(path string) error {
+	if path == "" {
+		folder, _ := os.Getwd()
+		return fmt.Errorf(`run "holdfast up" without an application in %s, or set HOLDFAST_WORKER_SOCKET`, folder)
+	}
+	connection, err := net.Dial("unix", path)
+	if err != nil {
+		return err
+	}
+	defer connection.Close()
+	router := w.newRouter()
+	if !w.use(router) {
+		return nil
+	}
+	err = router.serve(connection, connection)
+	if w.fatal != nil {
+		return nil
+	}
+	w.report(slog.LevelWarn, "lost the pod; reconnecting once the running functions have stopped")
+	for end := time.Now().Add(lingerTime); router.isExecuting() && time.Now().Before(end); {
+		time.Sleep(50 * time.Millisecond)
+	}
+	return err
+}
+
+func socketOfStack() string {
+	var stack struct {
+		Socket string `json:"worker_socket"`
+	}
+	if text, err := os.ReadFile(".holdfast/stack.json"); err != nil || json.Unmarshal(text, &stack) != nil {
+		return ""
+	}
+	return stack.Socket
+}

@@ -1,0 +1,165 @@
+package holdfast
+
+// This file starts and stops a worker process: its hooks, its signals and the pipes of a pod that started it.
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"os/signal"
+	"slices"
+	"strconv"
+	"syscall"
+	"time"
+
+	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/wire"
+)
+
+const inputFD, outputFD = 3, 4
+
+// Serve executes the app's tasks and tools until the pod that started this process stops it. If no pod started it, Serve
+// connects like [App.Connect] and returns after SIGTERM or SIGINT. Call it last in main. It ends the process with
+// status 2 if a start hook fails or the pod refuses the app.
+//
+// In a process that a pod started, and unless the application has set a default logger, Serve installs one that passes
+// the output of log/slog and log to the pod, with the IDs of the task and step and without the lines that a replay repeats.
+func (a *App) Serve() {
+	if err := a.serveForeground(); err != nil {
+		fmt.Fprintln(os.Stderr, "holdfast:", err)
+		os.Exit(2)
+	}
+}
+
+func (a *App) serveForeground() error {
+	w, err := a.launch("", true)
+	if err != nil {
+		return err
+	}
+	signals := make(chan os.Signal, 1)
+	if !w.piped {
+		signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	}
+	select {
+	case <-signals:
+	case <-w.ended:
+		err = w.fatal
+	}
+	signal.Stop(signals)             // a second one ends the process at once
+	_ = w.Stop(context.Background()) // what is still running ends with the process
+	return err
+}
+
+// claimPipes reports whether a pod started this process, at most once.
+func claimPipes() (bool, error) {
+	if os.Getenv("HOLDFAST_WORKER_PROTOCOL") == "" {
+		return false, nil
+	}
+	if highest, _ := strconv.Atoi(os.Getenv("HOLDFAST_WORKER_PROTOCOL_MAX")); highest < protocol {
+		return false, errors.New("this SDK needs holdfast 0.4.0 or later; upgrade the pod")
+	}
+	// Programs that the application starts are not workers.
+	os.Unsetenv("HOLDFAST_WORKER_PROTOCOL")
+	syscall.CloseOnExec(inputFD)
+	syscall.CloseOnExec(outputFD)
+	if err := errors.Join(syscall.SetNonblock(inputFD, true), syscall.SetNonblock(outputFD, true)); err != nil {
+		return false, fmt.Errorf("the pod's descriptors are missing; start the built program directly: %w", err)
+	}
+	installLogger()
+	return true, nil
+}
+
+// buildID returns a digest of the executable.
+func buildID() (string, error) {
+	file, err := os.Open("/proc/self/exe") // still the running program after a deploy has replaced the file
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	sum := sha256.New()
+	_, err = io.Copy(sum, file)
+	return fmt.Sprintf("%.6x", sum.Sum(nil)), err
+}
+
+// launch runs the start hooks, and serves on a new goroutine.
+func (a *App) launch(socket string, foreground bool) (*Worker, error) {
+	piped, err := claimPipes()
+	if err != nil {
+		return nil, err
+	}
+	build, err := buildID()
+	if err != nil {
+		return nil, fmt.Errorf("cannot derive the build ID: %w", err)
+	}
+	w, err := a.startWorker(build)
+	if err != nil {
+		return nil, err
+	}
+	w.piped = piped
+	go func() {
+		defer close(w.ended)
+		if !piped {
+			w.stayConnected(socket, foreground)
+			return
+		}
+		w.fatal = w.servePipes(os.NewFile(inputFD, "pod input"), os.NewFile(outputFD, "pod output"))
+		if !foreground {
+			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM) // the pod has stopped this process
+		}
+	}()
+	return w, nil
+}
+
+func (a *App) startWorker(build string) (w *Worker, err error) {
+	w = newWorker(a)
+	for _, hook := range a.onStart {
+		if err := hook(w.ctx); err != nil {
+			w.cancel()
+			return nil, fmt.Errorf("a start hook failed: %w", err)
+		}
+	}
+	if w.hello, err = a.hello(build); err != nil {
+		w.runStopHooks()
+		return nil, fmt.Errorf("an option of a task or tool is invalid: %w", err)
+	}
+	return w, nil
+}
+
+func (a *App) hello(build string) (json.RawMessage, error) {
+	tasks, tools := map[string]wire.Options{}, map[string]wire.Options{}
+	for name, task := range a.tasks {
+		tasks[name] = wire.Options{"signal_window": signalWindow}
+		maps.Copy(tasks[name], task.options)
+	}
+	for name, tool := range a.tools {
+		tools[name] = tool.options
+	}
+	return jsonvalue.Marshal(map[string]any{
+		"protocol": protocol, "build": build, "started_ms": time.Now().UnixMilli(), "tasks": tasks, "tools": tools,
+	})
+}
+
+func (w *Worker) servePipes(input io.Reader, output io.Writer) error {
+	defer w.runStopHooks()
+	w.setProblem("")
+	return w.newRouter().serve(input, output)
+}
+
+func (w *Worker) runStopHooks() {
+	w.hooksRun.Do(func() {
+		defer w.cancel()
+		ctx, cancel := context.WithTimeout(context.Background(), max(time.Duration(w.grace.Load()), time.Second))
+		defer cancel()
+		for _, hook := range slices.Backward(w.app.onStop) {
+			if err := hook(ctx); err != nil {
+				slog.Error("a stop hook failed", "error", err)
+			}
+		}
+	})
+}

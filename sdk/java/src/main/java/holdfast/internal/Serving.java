@@ -1,0 +1,219 @@
+package holdfast.internal;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import holdfast.App;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** Serves an application in the foreground or background, with its hooks, and reconnects it to its pod. */
+public final class Serving implements holdfast.Worker {
+    private static final long RETRY_MS = 250;
+    private static final long REFUSED_MS = 10_000;
+    private static final long WELCOME_MS = 5000;
+    private static final long LINGER_MS = 60_000;
+
+    private final Registry registry;
+    private final Path socket;
+    private final CountDownLatch answered = new CountDownLatch(1);
+    private final CountDownLatch stopping = new CountDownLatch(1);
+    private final CountDownLatch ended = new CountDownLatch(1);
+    private final AtomicBoolean hooksRan = new AtomicBoolean();
+    private volatile String problem = "not connected yet";
+    private volatile long graceMs = 10_000;
+    private volatile Transport transport;
+    private JsonNode hello;
+    private boolean refused;
+
+    private Serving(Registry registry, Path socket) {
+        this.registry = registry;
+        this.socket = socket;
+    }
+
+    /** Serves on this thread, and returns the exit status. */
+    public static int serve(Registry registry) {
+        if (PodPipes.offered() && PodPipes.problem() != null) {
+            System.err.println("holdfast: " + PodPipes.problem());
+            return 2;
+        }
+        var serving = new Serving(registry, null);
+        try {
+            serving.start();
+        } catch (Throwable e) {
+            Logs.warn("a start hook failed", e);
+            return 1;
+        }
+        if (PodPipes.offered()) {
+            return serving.servePipes();
+        }
+        Runtime.getRuntime().addShutdownHook(new Thread(serving::close, "holdfast-stop"));
+        serving.stayConnected(true);
+        return serving.refused ? 2 : 0;
+    }
+
+    /** Serves on a daemon thread. {@code socket} may be null. */
+    public static Serving connect(Registry registry, Path socket) {
+        if (PodPipes.offered() && PodPipes.problem() != null) {
+            throw new IllegalStateException(PodPipes.problem());
+        }
+        var serving = new Serving(registry, socket);
+        try {
+            serving.start();
+        } catch (Exception e) {
+            throw new IllegalStateException("a start hook failed", e);
+        }
+        Runnable job =
+                PodPipes.offered() ? () -> System.exit(serving.servePipes()) : () -> serving.stayConnected(false);
+        var thread = new Thread(job, "holdfast-worker");
+        thread.setDaemon(true);
+        thread.start();
+        await(serving.answered, WELCOME_MS); // from then on, the pod knows the names of the tasks
+        return serving;
+    }
+
+    @Override
+    public Optional<String> problem() {
+        return Optional.ofNullable(isStopping() ? "stopped" : problem);
+    }
+
+    @Override
+    public void close() {
+        stop(Duration.ofMillis(graceMs));
+    }
+
+    @Override
+    public void stop(Duration timeout) {
+        stopping.countDown();
+        Transport current = transport;
+        if (current != null && !hooksRan.get()) {
+            current.send(0, "drain", Json.object("timeout_ms", timeout.toMillis()));
+            await(ended, timeout.toMillis() + 1000);
+        }
+        runStopHooks();
+    }
+
+    private boolean isStopping() {
+        return stopping.getCount() == 0;
+    }
+
+    private void start() throws Exception {
+        if (PodPipes.offered()) {
+            Logs.capture();
+        }
+        for (App.Work hook : registry.startHooks) {
+            hook.run();
+        }
+        hello = registry.hello().put("started_ms", System.currentTimeMillis());
+    }
+
+    private void runStopHooks() {
+        if (hooksRan.getAndSet(true)) {
+            return;
+        }
+        for (App.Work hook : registry.stopHooks) {
+            try {
+                hook.run();
+            } catch (Throwable e) {
+                Logs.warn("a stop hook failed", e);
+            }
+        }
+    }
+
+    private int servePipes() {
+        problem = null;
+        answered.countDown();
+        try {
+            new Transport(registry, new PodPipes(), hello).run(this::onStatus);
+            return 0;
+        } catch (Throwable e) {
+            Logs.warn("the worker cannot continue", e);
+            return 1;
+        } finally {
+            runStopHooks();
+        }
+    }
+
+    private void stayConnected(boolean foreground) {
+        do {
+            refused = false;
+            Path path = socket != null ? socket : PodSocket.find();
+            if (path == null) {
+                report(
+                        Level.WARNING,
+                        "waiting for a pod: run \"holdfast up\" without an application in "
+                                + Path.of("").toAbsolutePath() + ", or set HOLDFAST_WORKER_SOCKET");
+                continue;
+            }
+            try (var channel = new PodSocket(path)) {
+                serveSocket(channel);
+            } catch (IOException e) {
+                report(Level.WARNING, "waiting for a pod at " + path + ": " + e.getMessage());
+            }
+        } while (!(refused && foreground) && !await(stopping, refused ? REFUSED_MS : RETRY_MS));
+        ended.countDown();
+    }
+
+    private void serveSocket(PodSocket channel) {
+        transport = new Transport(registry, channel, hello);
+        if (isStopping()) {
+            transport.send(0, "drain", Json.object("timeout_ms", 0));
+        }
+        try {
+            transport.run(this::onStatus);
+        } catch (IOException podHasGone) {
+            // Reported below, like the end of its input.
+        } catch (RuntimeException | Error e) {
+            Logs.warn("cannot serve the pod", e);
+        }
+        if (!refused) {
+            report(Level.WARNING, "lost the pod; reconnecting once the running functions have stopped");
+        }
+        long deadline = Threads.monotonicMs() + LINGER_MS;
+        while (transport.worker.isExecuting() && Threads.monotonicMs() < deadline) {
+            await(ended, 50);
+        }
+        transport = null;
+    }
+
+    private void onStatus(String verb, JsonNode body) {
+        String detail = body.path("detail").asText();
+        graceMs = body.path("grace_ms").asLong(graceMs);
+        refused = verb.equals("refused");
+        switch (verb) {
+            case "welcome" -> report(Level.DEBUG, detail);
+            case "standby" -> report(Level.WARNING, detail);
+            case "refused" -> report(Level.ERROR, detail);
+            case "warning" -> Logs.warn(detail, null);
+            case "serving" -> {
+                problem = null;
+                answered.countDown();
+                System.getLogger("holdfast").log(Level.INFO, detail);
+            }
+            default -> {} // a later version's
+        }
+    }
+
+    private void report(Level level, String text) {
+        if (!text.equals(problem) && !isStopping()) {
+            problem = text;
+            System.getLogger("holdfast").log(level, text);
+        }
+        answered.countDown();
+    }
+
+    /** Returns false if the time has passed. */
+    private static boolean await(CountDownLatch latch, long ms) {
+        try {
+            return latch.await(ms, MILLISECONDS);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            return true;
+        }
+    }
+}

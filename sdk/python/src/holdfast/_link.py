@@ -1,0 +1,90 @@
+"""One connection to a pod, over its pipes or its socket (docs/internals/worker-protocol.md, "Transport")."""
+
+import asyncio
+import contextlib
+import os
+import socket
+from collections.abc import AsyncIterator, Callable
+from typing import Any
+
+from . import _json, _worker
+from ._values import Object, dumps
+from .app import App
+
+INPUT_FD, OUTPUT_FD = 3, 4
+_MAX_LINE_BYTES = 1 << 30
+_sockets: set[int] = set()
+
+
+def _close_inherited() -> None:
+    """A copy in a forked child would hide the end of this process from the pod."""
+    while _sockets:
+        with open(os.devnull) as null:
+            os.dup2(null.fileno(), _sockets.pop(), inheritable=False)
+
+
+os.register_at_fork(after_in_child=_close_inherited)
+
+
+class Link:
+    """Use it on the event loop."""
+
+    def __init__(self, app: App, reader: asyncio.StreamReader, output: asyncio.WriteTransport) -> None:
+        self._reader, self._output = reader, output
+        self._loop = asyncio.get_running_loop()
+        self._lines: list[str] = []
+        self.worker = _worker.Worker(app, self.send)
+
+    def send(self, call_id: int, verb: str, body: Any) -> None:
+        if not self._lines:
+            self._loop.call_soon(self._flush)
+        self._lines.append(f"{call_id} {verb} {dumps(body)}\n")
+
+    def _flush(self) -> None:
+        if not self._output.is_closing():
+            self._output.write("".join(self._lines).encode())
+        self._lines.clear()
+
+    async def serve(self, hello: Object, on_status: Callable[[str, Object], None]) -> None:
+        """Serve until the connection ends, and then stop its functions."""
+        self.send(0, "hello", hello)
+        try:
+            while (line := await self._reader.readline()).endswith(b"\n"):
+                call_id, verb, body = line.split(b" ", 2)
+                if call_id == b"0" and verb != b"ping":
+                    on_status(verb.decode(), _json.parse(body.decode()))
+                else:
+                    self.worker.receive(int(call_id), verb.decode(), _json.parse(body.decode()))
+        except ConnectionError:
+            pass
+        finally:
+            self.worker.close()
+
+
+async def over_pipes(app: App) -> Link:
+    loop, reader = asyncio.get_running_loop(), asyncio.StreamReader(_MAX_LINE_BYTES)
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), os.fdopen(INPUT_FD, "rb", 0))
+    output, _ = await loop.connect_write_pipe(asyncio.Protocol, os.fdopen(OUTPUT_FD, "wb", 0))
+    return Link(app, reader, output)
+
+
+@contextlib.asynccontextmanager
+async def over_socket(app: App, path: str) -> AsyncIterator[Link]:
+    with socket.socket(socket.AF_UNIX) as sock:
+        sock.setblocking(False)
+        sock.connect(path)
+        # The pod takes the end of the connection for the end of our code, so an exiting process leaves a copy open.
+        copy, exiting = os.dup(sock.fileno()), False
+        fds = {sock.fileno(), copy}
+        _sockets.update(fds)
+        reader, writer = await asyncio.open_unix_connection(sock=sock, limit=_MAX_LINE_BYTES)
+        try:
+            yield Link(app, reader, writer.transport)
+        except asyncio.CancelledError:
+            exiting = True
+            raise
+        finally:
+            _sockets.difference_update(fds)
+            writer.transport.abort()
+            if not exiting:
+                os.close(copy)

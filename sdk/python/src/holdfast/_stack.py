@@ -1,0 +1,26 @@
+"""Finds the `holdfast up` of the working directory."""
+
+import json
+import os
+from pathlib import Path
+
+FILE = Path(".holdfast/stack.json")
+
+
+def fact(name: str) -> str | None:
+    try:
+        value = json.loads(FILE.read_text()).get(name)
+    except (OSError, ValueError, AttributeError):
+        return None
+    return value if isinstance(value, str) else None
+
+
+def database_url() -> str:
+    """Return $DATABASE_URL or, without it, the URL of the database that `holdfast up` offers the application.
+
+    Raises LookupError if there is neither.
+    """
+    url = os.environ.get("DATABASE_URL") or os.environ.get("HOLDFAST_DATABASE_URL") or fact("database_url")
+    if not url:
+        raise LookupError(f'set DATABASE_URL, or run "holdfast up --dir .holdfast" in {Path.cwd()}')
+    return url

@@ -1,0 +1,205 @@
+"""Serves an application in the foreground or background, and reconnects it to its pod."""
+
+import asyncio
+import atexit
+import logging
+import os
+import signal
+import sys
+import threading
+import time
+from pathlib import Path
+from typing import Self
+
+from . import _link, _logs, _loop, _stack, _worker
+from ._values import Duration, Object, milliseconds
+from .app import App
+
+log = logging.getLogger("holdfast")
+_RETRY_SECONDS, _REFUSED_SECONDS, _WELCOME_SECONDS, _LINGER_SECONDS = 0.25, 10, 5, 60
+_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+loading = False
+"""`python -m holdfast` is importing the application, and will serve it."""
+
+
+def claim_pipes() -> bool:
+    """Return whether a pod started this process, and if so pass the output to it. True at most once."""
+    if os.environ.pop("HOLDFAST_WORKER_PROTOCOL", None) is None:
+        return False
+    if int(os.environ.get("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) < _worker.PROTOCOL:
+        sys.exit("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release")
+    for fd in (_link.INPUT_FD, _link.OUTPUT_FD):
+        os.set_inheritable(fd, False)
+    _logs.capture()
+    return True
+
+
+class Worker:
+    """An application that is served in the background; see App.connect(). Thread-safe, and a context manager."""
+
+    problem: str | None
+    """Why the pod is not giving this process work, or None. For health checks."""
+
+    def __init__(self, app: App, socket: str | os.PathLike[str] | None, piped: bool) -> None:
+        self.problem = "not connected yet"
+        self._app, self._socket, self._piped = app, socket, piped
+        self._pid = os.getpid()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._link: _link.Link | None = None
+        self._grace_ms = 10_000
+        self._foreground = self._refused = self._stopping = False
+        self._error: BaseException | None = None
+        self._over = asyncio.Event()
+        self._started, self._answered, self._ended = threading.Event(), threading.Event(), threading.Event()
+
+    @property
+    def connected(self) -> bool:
+        """Whether the pod is giving this process work."""
+        return self.problem is None
+
+    def stop(self, timeout: Duration | None = None) -> None:
+        """Take no more work, wait for running steps and tools, and run the stop hooks. Also called when Python exits.
+
+        Steps are cancelled after `timeout`, by default the pod's `pool.grace_ms`. A run whose code goes on stays with
+        this process until that code or the process has ended.
+        """
+        if self._loop is None or self._ended.is_set() or self._pid != os.getpid():
+            return
+        timeout_ms = self._grace_ms if timeout is None else milliseconds(timeout)
+        try:
+            self._loop.call_soon_threadsafe(self._drain, timeout_ms)
+        except RuntimeError:  # it has just ended
+            return
+        self._ended.wait((timeout_ms + self._grace_ms) / 1000 + 2)  # a step may be blocking the loop
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def _drain(self, timeout_ms: int) -> None:
+        self._stopping, self.problem = True, "stopped"
+        if self._link:
+            self._link.send(0, "drain", {"timeout_ms": timeout_ms})
+        asyncio.get_running_loop().call_later(timeout_ms / 1000 + 1 if self._link else 0, self._over.set)
+
+    def _on_signal(self) -> None:
+        for number in _SIGNALS:  # a second one ends the process at once
+            asyncio.get_running_loop().remove_signal_handler(number)
+            signal.signal(number, signal.SIG_DFL)
+        self._drain(self._grace_ms)
+
+    def _report(self, problem: str, level: int = logging.WARNING) -> None:
+        if problem != self.problem and not self._stopping:
+            self.problem = problem
+            log.log(level, "holdfast: %s", problem)
+        self._answered.set()
+
+    def _on_status(self, verb: str, body: Object) -> None:
+        self._grace_ms = body.get("grace_ms", self._grace_ms)
+        self._refused = verb == "refused"
+        levels = {"welcome": logging.DEBUG, "standby": logging.WARNING, "refused": logging.ERROR}
+        if verb in levels:
+            self._report(body["detail"], levels[verb])
+        elif verb == "warning":
+            log.warning("holdfast: %s", body["detail"])
+        elif verb == "serving" and not self._stopping:
+            self.problem = None
+            self._answered.set()
+            if self._foreground and not log.isEnabledFor(logging.INFO):
+                print(f"holdfast: {body['detail']}", file=sys.stderr)
+            log.info("holdfast: %s", body["detail"])
+
+    async def _connect_once(self, path: str, hello: Object) -> None:
+        async with _link.over_socket(self._app, path) as link:
+            if self._stopping:
+                return
+            self._link = link
+            try:
+                await link.serve(hello, self._on_status)
+            except Exception:
+                log.exception("holdfast: cannot serve the pod at %s", path)
+            if not self._refused:
+                self._report("lost the pod; reconnecting once the running functions have stopped")
+            deadline = time.monotonic() + _LINGER_SECONDS
+            while link.worker.is_executing() and time.monotonic() < deadline:  # noqa: ASYNC110
+                await asyncio.sleep(0.05)
+            self._link = None
+
+    async def _stay_connected(self, hello: Object) -> None:
+        while not self._stopping:
+            self._refused = False
+            path = self._socket or os.environ.get("HOLDFAST_WORKER_SOCKET") or _stack.fact("worker_socket")
+            try:
+                if path:
+                    await self._connect_once(os.fspath(path), hello)
+                else:
+                    fix = f'run "holdfast up" without an application in {Path.cwd()}, or set HOLDFAST_WORKER_SOCKET'
+                    self._report(f"waiting for a pod: {fix}")
+            except OSError as error:
+                self._report(f"waiting for a pod at {path}: {error.strerror or error}")
+            if self._stopping or (self._refused and self._foreground):
+                return
+            await asyncio.sleep(_REFUSED_SECONDS if self._refused else _RETRY_SECONDS)
+
+    async def _serve_pipes(self, hello: Object) -> None:
+        _logs.keep_levels()
+        self.problem = None
+        self._answered.set()
+        await (await _link.over_pipes(self._app)).serve(hello, self._on_status)
+
+    async def _run(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        async with self._app.hooks.running():
+            hello = _worker.hello(self._app) | {"started_ms": int(time.time() * 1000)}
+            self._started.set()
+            if not self._piped and threading.current_thread() is threading.main_thread():
+                for number in _SIGNALS:
+                    self._loop.add_signal_handler(number, self._on_signal)
+            serving = asyncio.create_task((self._serve_pipes if self._piped else self._stay_connected)(hello))
+            serving.add_done_callback(lambda _: self._over.set())
+            await self._over.wait()
+        self._ended.set()
+        if serving.done() or not self._foreground:
+            await serving
+
+    def _run_loop(self) -> None:
+        with asyncio.Runner(loop_factory=_loop.Loop) as runner:
+            runner.run(self._run())
+
+    def _run_in_background(self) -> None:
+        try:
+            self._run_loop()
+        except BaseException as error:
+            self._error = error
+            if self._started.is_set():
+                log.exception("holdfast: the worker cannot continue")
+        if self._piped and self._started.is_set() and not self._stopping:
+            os.kill(self._pid, signal.SIGTERM)  # the pod has stopped this process
+        self.problem = "stopped"
+        for event in (self._ended, self._started, self._answered):
+            event.set()
+
+
+def serve(app: App, socket: str | os.PathLike[str] | None, piped: bool) -> None:
+    if loading:
+        return
+    worker = Worker(app, socket, piped)
+    worker._foreground = True
+    worker._run_loop()
+    if worker._refused:
+        sys.exit(2)
+
+
+def connect(app: App, socket: str | os.PathLike[str] | None) -> Worker:
+    worker = Worker(app, socket, claim_pipes())
+    if loading:
+        return worker
+    threading.Thread(target=worker._run_in_background, name="holdfast-worker", daemon=True).start()
+    worker._started.wait()
+    if worker._error:
+        raise worker._error
+    atexit.register(worker.stop)
+    worker._answered.wait(_WELCOME_SECONDS)  # from then on, the pod knows the names of the tasks
+    return worker

@@ -1,0 +1,217 @@
+// Serves an application over a pod's pipes or its socket, and reconnects it.
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createConnection, Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { App } from "./app.js";
+import { ActionFailed, warn } from "./errors.js";
+import { runStopHooks } from "./hooks.js";
+import { stringify } from "./json.js";
+import { captureOutput } from "./logs.js";
+import { scope } from "./scope.js";
+import { type Duration, MAX_TIMER_MS, milliseconds } from "./values.js";
+import { hello, PROTOCOL, Router, type Status } from "./worker.js";
+
+const [INPUT_FD, OUTPUT_FD] = [3, 4];
+const [RETRY_MS, REFUSED_MS, WELCOME_MS, LINGER_MS] = [250, 10_000, 5000, 60_000];
+
+export interface ConnectOptions {
+  /** The pod's socket. Default: HOLDFAST_WORKER_SOCKET, then that of `holdfast up` in this directory. */
+  socket?: string;
+}
+
+/** An application that is served in the background; see `App.connect()`. */
+export interface Worker {
+  /** Whether the pod is giving this process work. */
+  readonly connected: boolean;
+  /** Why it is not. For health checks. */
+  readonly problem: string | undefined;
+  /**
+   * Takes no more work, waits for running steps and tools, and runs the stop hooks. Steps are aborted after `timeout`,
+   * by default the pod's `pool.grace_ms`. A run whose code goes on stays with this process until that code or the
+   * process has ended.
+   */
+  stop(timeout?: Duration): Promise<void>;
+}
+
+function route(app: App, input: Socket, output: Socket, onStatus: (verb: string, body: Status) => void): Router {
+  const lines: string[] = [];
+  const flush = () => {
+    const text = lines.splice(0).join("");
+    if (text && output.writable) output.write(text);
+  };
+  const send = (id: string, verb: string, body: unknown) => {
+    if (!lines.length) setImmediate(flush);
+    lines.push(`${id} ${verb} ${stringify(body)}\n`);
+    if (id === "0") flush(); // a step may be about to block the event loop
+  };
+  const router = new Router(app, send, onStatus);
+  // Not node:readline, which also ends a line at U+2028 inside a JSON string.
+  let partial = "";
+  input.setEncoding("utf8").on("data", (chunk: string) => {
+    const parts = chunk.split("\n");
+    parts[0] = partial + parts[0];
+    partial = parts.pop()!;
+    for (const line of parts) router.receive(line);
+  });
+  return router;
+}
+
+let tolerating = false;
+
+/** Node's default would end every run in the process because one branch of one task failed before it was awaited. */
+function tolerateRejections(all: boolean): void {
+  if (tolerating) return;
+  tolerating = true;
+  process.on("unhandledRejection", (error) => {
+    if (error instanceof ActionFailed) warn(`a branch of a task failed before it was awaited: ${error.message}`);
+    else if (all || scope.getStore()) warn("unhandled rejection:", error);
+    else if (process.listenerCount("unhandledRejection") === 1) throw error;
+  });
+}
+
+function findSocket(): string | undefined {
+  if (process.env.HOLDFAST_WORKER_SOCKET) return process.env.HOLDFAST_WORKER_SOCKET;
+  try {
+    return (JSON.parse(readFileSync(".holdfast/stack.json", "utf8")) as { worker_socket?: string }).worker_socket;
+  } catch {
+    return undefined;
+  }
+}
+
+async function within(ms: number, promise: Promise<unknown>): Promise<void> {
+  let timer;
+  await Promise.race([promise, new Promise((resolve) => (timer = setTimeout(resolve, Math.min(ms, MAX_TIMER_MS))))]);
+  clearTimeout(timer);
+}
+
+class Connection implements Worker {
+  problem: string | undefined = "not connected yet";
+  refused = false;
+  readonly answered: Promise<void>;
+  readonly ended: Promise<void>;
+  private answer!: () => void;
+  private graceMs = 10_000;
+  private current?: { socket: Socket; router: Router };
+  private stopped?: Promise<void>;
+  private readonly stopping = new AbortController();
+
+  constructor(
+    private readonly app: App,
+    options: ConnectOptions,
+    foreground: boolean,
+  ) {
+    tolerateRejections(foreground);
+    this.answered = new Promise((resolve) => (this.answer = resolve));
+    this.ended = this.stayConnected({ ...hello(app), started_ms: Date.now() }, options, foreground);
+  }
+
+  get connected(): boolean {
+    return this.problem === undefined;
+  }
+
+  stop(timeout?: Duration): Promise<void> {
+    return (this.stopped ??= this.drain(timeout === undefined ? this.graceMs : milliseconds(timeout)));
+  }
+
+  private async drain(timeoutMs: number): Promise<void> {
+    this.problem = "stopped";
+    this.stopping.abort();
+    this.current?.router.send("0", "drain", { timeout_ms: timeoutMs });
+    await within(timeoutMs + 1000, this.ended);
+    this.current?.socket.unref(); // closing it would tell the pod that our code has stopped
+    await runStopHooks(this.app.stopHooks);
+  }
+
+  private report(problem: string | undefined, line = problem): void {
+    this.answer();
+    if (problem === this.problem || this.stopped) return;
+    this.problem = problem;
+    if (line) warn(`holdfast: ${line}`);
+  }
+
+  private onStatus(verb: string, { detail, grace_ms }: Status): void {
+    this.graceMs = grace_ms ?? this.graceMs;
+    this.refused = verb === "refused";
+    if (verb === "serving") this.report(undefined, detail);
+    else if (verb === "welcome") this.report(detail, "");
+    else if (verb === "standby" || verb === "refused") this.report(detail);
+    else if (verb === "warning") warn(`holdfast: ${detail}`);
+  }
+
+  private async stayConnected(greeting: object, options: ConnectOptions, foreground: boolean): Promise<void> {
+    while (!this.stopped) {
+      this.refused = false;
+      const path = options.socket || findSocket();
+      const fix = `run "holdfast up" without an application in ${process.cwd()}, or set HOLDFAST_WORKER_SOCKET`;
+      try {
+        if (path) await this.connectOnce(path, greeting);
+        else this.report(`waiting for a pod: ${fix}`);
+      } catch (error) {
+        this.report(`waiting for a pod at ${path}: ${(error as Error).message}`);
+      }
+      if (this.refused && foreground) return;
+      await sleep(this.refused ? REFUSED_MS : RETRY_MS, null, { signal: this.stopping.signal }).catch(() => {});
+    }
+  }
+
+  private async connectOnce(path: string, greeting: object): Promise<void> {
+    const socket = createConnection({ path });
+    const closed = new Promise((resolve) => socket.on("error", () => {}).on("close", resolve));
+    await once(socket, "connect");
+    if (this.stopped) return void socket.destroy();
+    const router = route(this.app, socket, socket, (verb, body) => this.onStatus(verb, body));
+    this.current = { socket, router };
+    router.send("0", "hello", greeting);
+    await closed;
+    router.close();
+    if (!this.refused) this.report("lost the pod; reconnecting once the running functions have stopped");
+    for (const end = performance.now() + LINGER_MS; router.executing && performance.now() < end; )
+      await sleep(50, null, { ref: !this.stopped });
+    this.current = undefined;
+  }
+}
+
+/** If a pod started this process, serves it and exits when it closes the input pipe. The caller sends `hello`. */
+function claimPipes(app: App): Router | undefined {
+  if (process.env.HOLDFAST_WORKER_PROTOCOL === undefined) return undefined;
+  delete process.env.HOLDFAST_WORKER_PROTOCOL;
+  if (Number(process.env.HOLDFAST_WORKER_PROTOCOL_MAX ?? 1) < PROTOCOL) {
+    console.error("holdfast: this SDK needs holdfast 0.4.0 or later; upgrade the pod or install the SDK of its release");
+    process.exit(1);
+  }
+  captureOutput();
+  tolerateRejections(true);
+  const input = new Socket({ fd: INPUT_FD, readable: true, writable: false });
+  input.on("end", () => void runStopHooks(app.stopHooks).then(() => process.exit()));
+  return route(app, input, new Socket({ fd: OUTPUT_FD, readable: false, writable: true }), () => {});
+}
+
+async function serveInForeground(app: App, options: ConnectOptions, piped?: Router): Promise<void> {
+  await app.start().catch((error: unknown) => {
+    console.error("a start hook failed:", error);
+    process.exit(1);
+  });
+  if (piped) return piped.send("0", "hello", hello(app));
+  const connection = new Connection(app, options, true);
+  await Promise.race([connection.ended, once(process, "SIGTERM"), once(process, "SIGINT")]);
+  await connection.stop();
+  process.exit(connection.refused ? 2 : 0);
+}
+
+export function serve(app: App, options: ConnectOptions & { connect?: boolean }): void {
+  const piped = claimPipes(app);
+  if (piped || options.connect || options.socket) setImmediate(() => void serveInForeground(app, options, piped));
+}
+
+export async function connect(app: App, options: ConnectOptions): Promise<Worker> {
+  const piped = claimPipes(app);
+  await app.start();
+  if (piped) {
+    piped.send("0", "hello", hello(app));
+    return { connected: true, problem: undefined, stop: () => runStopHooks(app.stopHooks.splice(0)) };
+  }
+  const connection = new Connection(app, options, false);
+  await within(WELCOME_MS, connection.answered); // from then on, the pod knows the names of the tasks
+  return connection;
+}

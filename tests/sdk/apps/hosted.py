@@ -1,0 +1,54 @@
+"""An application with a port, a crash and slow hooks. Environment variables select its variants."""
+
+import asyncio
+import os
+import socket
+import time
+from pathlib import Path
+
+from attempts import app, note
+
+if "LISTEN" in os.environ:
+    server = socket.create_server(("127.0.0.1", int(os.environ["LISTEN"])))
+
+if "EXTRA" in os.environ:
+    app.task(os.environ["EXTRA"])(lambda ctx: os.getpid())
+
+if "NEEDS_KILL" in os.environ:
+    app.tool("send", capability="query", absent_is_final_after_ms=600_000)(lambda op: 1).lookup(lambda op: None)
+
+
+@app.task
+def pid(ctx):
+    return os.getpid()
+
+
+@app.task(max_attempts=1)
+def crash(ctx):
+    os._exit(1)
+
+
+@app.tool(timeout="3s")
+def mail(op):
+    note(op.task_id, f"sent by attempt {op.attempt}")
+
+
+@app.task
+async def welcome(ctx):
+    await ctx.call("mail", mail)
+
+
+@app.middleware
+async def delay_tools(invocation, proceed):
+    gate = Path(os.environ["D"], f"{invocation.task_id}.go")
+    if invocation.name == "mail" and not gate.exists():
+        note(invocation.task_id, "waiting")
+        while not gate.exists():
+            await asyncio.sleep(0.02)
+    return await proceed()
+
+
+@app.on_stop
+def flush():
+    time.sleep(2)
+    note("hook", "flushed")
