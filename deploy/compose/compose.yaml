@@ -26,6 +26,35 @@ services:
     stop_grace_period: 35s
     deploy: {replicas: 2}
 
+  # Instead of `pod`: an application in its own image, and a pod beside it. docker compose up app console
+  app:
+    profiles: [sidecar]
+    build: {context: ../python, dockerfile: Containerfile}
+    entrypoint: [python, -m, holdfast, app]
+    environment:
+      HOLDFAST_WORKER_SOCKET: /run/holdfast/worker.sock
+      HOLDFAST_KAFKA_BOOTSTRAP_SERVERS: kafka:9094
+    volumes: ["socket:/run/holdfast"]
+    restart: on-failure
+    stop_grace_period: 25s
+    depends_on: [sidecar]
+
+  sidecar:
+    profiles: [sidecar]
+    image: holdfast:0.4.0
+    command: [run, --set, worker.app.listen=/run/holdfast/worker.sock, --set, worker.app.listen_access=all]
+    environment:
+      <<: *environment
+      HOLDFAST_POSTGRES_DSN: postgresql://holdfast_pod:local-pod@postgres:5432/holdfast
+    volumes: ["socket:/run/holdfast"]
+    read_only: true
+    tmpfs: [/tmp]
+    cap_drop: [ALL]
+    restart: on-failure
+    stop_grace_period: 35s
+    depends_on:
+      setup: {condition: service_completed_successfully}
+
   console:
     <<: *holdfast
     command: [serve]
@@ -92,3 +121,5 @@ services:
 volumes:
   postgres:
   kafka:
+  socket:
+    driver_opts: {type: tmpfs, device: tmpfs, o: "uid=10001,mode=0755,size=1m"}

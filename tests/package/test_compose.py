@@ -20,13 +20,19 @@ def test_compose_accepts_the_file():
 
 
 @pytest.mark.full
-def test_services_run_the_example_application(package, site):
+@pytest.mark.parametrize("pod", ["pod", "sidecar"])
+def test_services_run_the_example_application(package, site, pod):
+    def localize(text):
+        return re.sub("|".join(local), lambda match: local[match[0]], text)
+
     def environment(service):
         env = SERVICES[service]["environment"] | {"HOLDFAST_CONFIG": str(config)}
-        return {name: re.sub("|".join(local), lambda match: local[match[0]], value) for name, value in env.items()}
+        return {name: localize(value) for name, value in env.items()}
 
     config = site.folder / "holdfast.conf"
     config.write_text((DEPLOY / "python/holdfast.conf").read_text() + "env = PYTHONPATH, PYTHONDONTWRITEBYTECODE\n")
+    if pod == "sidecar":
+        config.write_text((DEPLOY / "debian/holdfast.conf").read_text())
     python = {
         "PATH": f"{Path(sys.executable).parent}:{site.base['PATH']}",
         "PYTHONPATH": f"{package}/usr/share/holdfast/sdk/python/src:{DEPLOY}/python",
@@ -38,12 +44,17 @@ def test_services_run_the_example_application(package, site):
             "kafka:9094": site.bootstrap,
             "redis:6379": f"127.0.0.1:{redis.port}",
             "postgres:5432/holdfast": f"127.0.0.1:{site.postgres.port}/{site.name}",
+            "/run/holdfast": str(site.folder),
             "0.0.0.0:7420": console,
         }
         site.run(SERVICES["setup"]["entrypoint"], environment("setup"))
         # As this user, because the interpreter may be in a private folder.
-        for name in ("console", "pod"):
-            process = site.start(["holdfast", *SERVICES[name]["command"]], environment(name) | python, user={})
+        if pod == "sidecar":
+            site.start(SERVICES["app"]["entrypoint"], environment("app") | python, user={})
+        for name in ("console", pod):
+            process = site.start(
+                ["holdfast", *map(localize, SERVICES[name]["command"])], environment(name) | python, user={}
+            )
         await_ready(process)
         assert json.loads(site.execute("greet", '{"name": "Ada"}')) == "Hello Ada"
         token = environment("console")["HOLDFAST_API_OPERATOR_TOKENS"].split(":")[1]

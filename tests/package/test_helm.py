@@ -184,3 +184,28 @@ def test_rendered_release_migrates_runs_a_task_and_drains(site):
     assert pod.wait(PATIENCE) == 0
     runs = json.loads(get(console, "/api/v1/runs", TOKEN, Host="shop-holdfast-console.prod.svc:7420"))
     assert [item["status"] for item in runs["items"]] == ["succeeded"]
+
+
+def test_the_pod_can_be_a_sidecar_of_the_application(site):
+    own = {
+        "image": "shop:2",
+        "env": [{"name": "SENTRY_DSN", "value": "x"}],
+        "securityContext": {"readOnlyRootFilesystem": False},
+    }
+    config = "[worker.app]\nbuild = v2\n[tool.refund]\nkind = worker"
+    objects = render(EVERYTHING | {"application": own, "config": config, "replay": {"enabled": True}})
+    spec = objects["Deployment", "shop-holdfast"]["spec"]["template"]["spec"]
+    [app], [sidecar] = spec["containers"], spec["initContainers"]
+    assert (app["image"], sidecar["restartPolicy"], sidecar.get("readinessProbe")) == ("shop:2", "Always", None)
+    assert [each["securityContext"]["readOnlyRootFilesystem"] for each in (app, sidecar)] == [False, True]
+    assert {mount["name"] for mount in app["volumeMounts"]} == {"socket", "tmp"}
+    variables = {item["name"]: item["value"] for item in app["env"]}
+    socket = Path(variables["HOLDFAST_WORKER_SOCKET"])
+    assert variables["SENTRY_DSN"] == "x"
+    assert all({"name": "socket", "mountPath": str(socket.parent)} in each["volumeMounts"] for each in (app, sidecar))
+
+    data = {name: item["data"] for (kind, name), item in objects.items() if kind == "ConfigMap"}
+    data["holdfast"] = {"postgres.dsn": site.dsn("holdfast_pod"), "admin.token": TOKEN}
+    assert f"listen = {socket}" in site.run(["holdfast", "config", "print"], localize(site, spec, sidecar, data)[1])
+    replay = objects["Job", "shop-holdfast-replay"]["spec"]["template"]["spec"]
+    assert replay["initContainers"] == [app | {"restartPolicy": "Always"}]

@@ -6,6 +6,10 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# Your application's container, if holdfast is to run as its sidecar. `image` above is then the plain holdfast image.
+# It takes any field of a container, such as image, command, env, ports and readinessProbe. Needs Kubernetes 1.29.
+application: {}
+
 # Required. Kafka brokers, as host:port separated by commas.
 bootstrapServers: ""
 

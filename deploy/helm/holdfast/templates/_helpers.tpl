@@ -25,12 +25,35 @@ namespace="{{ .Release.Namespace }}",service="{{ include "holdfast.name" . }}"
 {{- end }}
 {{- end }}
 
+{{/* The text of holdfast.conf, or nothing. The socket's volume is private to the Kubernetes pod. */}}
+{{- define "holdfast.config" -}}
+{{ .Values.config }}
+{{- if .Values.application }}
+[worker.app]
+listen = /run/holdfast/worker.sock
+listen_access = all
+{{ end }}
+{{- end }}
+
+{{/* The application's container, as JSON. It gets the socket and none of the secrets. Takes root and, for a job, further fields. */}}
+{{- define "holdfast.application" -}}
+{{- $values := .root.Values -}}
+{{- $app := mergeOverwrite (dict "name" "app" "securityContext" (deepCopy $values.securityContext)) (deepCopy $values.application) .fields -}}
+{{- $_ := required "application.image is required" $app.image -}}
+{{- $env := list (dict "name" "HOLDFAST_WORKER_SOCKET" "value" "/run/holdfast/worker.sock") (dict "name" "HOLDFAST_KAFKA_BOOTSTRAP_SERVERS" "value" $values.bootstrapServers) -}}
+{{- $mounts := list (dict "name" "socket" "mountPath" "/run/holdfast") (dict "name" "tmp" "mountPath" "/tmp" "subPath" "app") -}}
+{{- $_ = set $app "env" (concat $env ($app.env | default list)) -}}
+{{- $_ = set $app "volumeMounts" (concat $mounts ($app.volumeMounts | default list)) -}}
+{{- if .fields }}{{ $app = omit $app "startupProbe" "livenessProbe" "readinessProbe" }}{{ end -}}
+{{ toJson $app }}
+{{- end }}
+
 {{/* A pod template up to its containers. Takes root, component, configMap and, optionally, the component's own secret. */}}
 {{- define "holdfast.pod" -}}
 {{- $values := .root.Values -}}
 metadata:
   labels: {{- merge (include "holdfast.selector" . | fromYaml) $values.podLabels | include "holdfast.texts" | trim | nindent 4 }}
-  annotations: {{- merge (dict "checksum/config" (sha256sum $values.config)) $values.podAnnotations | include "holdfast.texts" | trim | nindent 4 }}
+  annotations: {{- merge (dict "checksum/config" (sha256sum (include "holdfast.config" .root))) $values.podAnnotations | include "holdfast.texts" | trim | nindent 4 }}
 spec:
   automountServiceAccountToken: false
   enableServiceLinks: false
@@ -42,12 +65,15 @@ spec:
   {{- end }}
   volumes:
     - {name: tmp, emptyDir: {}}
+    {{- if $values.application }}
+    - {name: socket, emptyDir: {}}
+    {{- end }}
     # Mode 0440, because libpq refuses a client key that everyone can read.
     - {name: secret, secret: {defaultMode: 288, secretName: {{ quote $values.secret.name }}}}
     {{- with .secret }}
     - {name: login, secret: {defaultMode: 288, secretName: {{ quote . }}}}
     {{- end }}
-    {{- if $values.config }}
+    {{- if (include "holdfast.config" .root) }}
     - {name: config, configMap: {name: {{ .configMap }}}}
     {{- end }}
     {{- range $values.extraVolumes }}
@@ -67,11 +93,14 @@ securityContext: {{- toYaml $values.securityContext | nindent 2 }}
 terminationMessagePolicy: FallbackToLogsOnError
 volumeMounts:
   - {name: tmp, mountPath: /tmp}
+  {{- if $values.application }}
+  - {name: socket, mountPath: /run/holdfast}
+  {{- end }}
   - {name: secret, mountPath: /run/secrets/holdfast, readOnly: true}
   {{- if .secret }}
   - {name: login, mountPath: /run/secrets/login, readOnly: true}
   {{- end }}
-  {{- if $values.config }}
+  {{- if (include "holdfast.config" .root) }}
   - {name: config, mountPath: /etc/holdfast, readOnly: true}
   {{- end }}
   {{- range $values.extraVolumeMounts }}

@@ -1,12 +1,12 @@
-{{- if regexMatch `(?m)^grace_ms\s*=` .Values.config }}
+{{- if regexMatch `(?m)^grace_ms\s*=` (include "holdfast.config" .) }}
 {{- fail "remove pool.grace_ms from config and set drainSeconds, so that Kubernetes waits long enough" }}
 {{- end }}
-{{- if .Values.config }}
+{{- if (include "holdfast.config" .) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ include "holdfast.name" . }}
   labels: {{- include "holdfast.selector" (dict "root" . "component" "pod") | nindent 4 }}
 data:
-  holdfast.conf: {{ toJson .Values.config }}
+  holdfast.conf: {{ toJson (include "holdfast.config" .) }}
 {{- end }}

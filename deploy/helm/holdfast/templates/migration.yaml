@@ -1,7 +1,7 @@
 {{- if .Values.migration.enabled }}
 {{- $name := printf "%s-migration" (include "holdfast.name" .) }}
 {{- $pod := dict "root" . "component" "migration" "configMap" $name "secret" .Values.migration.secretName "options" (list "postgres.dsn") }}
-{{- if .Values.config }}
+{{- if (include "holdfast.config" .) }}
 # Hooks run before the release's own ConfigMap is created or updated.
 apiVersion: v1
 kind: ConfigMap
@@ -13,7 +13,7 @@ metadata:
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data:
-  holdfast.conf: {{ toJson .Values.config }}
+  holdfast.conf: {{ toJson (include "holdfast.config" .) }}
 ---
 {{- end }}
 apiVersion: batch/v1

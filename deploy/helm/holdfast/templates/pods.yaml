@@ -1,6 +1,6 @@
 {{- $name := include "holdfast.name" . }}
 {{- $pod := dict "root" . "component" "pod" "configMap" $name }}
-{{- $grace := add .Values.drainSeconds 25 }}
+{{- $grace := add .Values.drainSeconds 25 (empty .Values.application | ternary 0 .Values.drainSeconds) }}
 {{- $labels := include "holdfast.selector" $pod -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -35,6 +35,11 @@ spec:
           labelSelector:
             matchLabels: {{- nindent 14 $labels }}
       containers:
+      {{- if .Values.application }}
+        - {{ include "holdfast.application" (dict "root" . "fields" dict) }}
+      # Kubernetes starts a sidecar before the application, and stops it afterwards.
+      initContainers:
+      {{- end }}
         - name: holdfast
           args: [run]
           {{- include "holdfast.container" $pod | nindent 10 }}
@@ -50,10 +55,15 @@ spec:
             httpGet: {path: /livez, port: admin}
             timeoutSeconds: 5
             failureThreshold: 6
+          {{- if .Values.application }}
+          # No readiness probe, which would take the application's web traffic away during an outage of Kafka.
+          restartPolicy: Always
+          {{- else }}
           readinessProbe:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- end }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
 ---
 apiVersion: v1

@@ -1,7 +1,7 @@
 {{- if .Values.replay.enabled }}
 {{- $name := printf "%s-replay" (include "holdfast.name" .) }}
 {{- $pod := dict "root" . "component" "replay" "configMap" $name }}
-{{- if .Values.config }}
+{{- if (include "holdfast.config" .) }}
 # The release's own ConfigMap still has the old configuration.
 apiVersion: v1
 kind: ConfigMap
@@ -13,7 +13,7 @@ metadata:
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data:
-  holdfast.conf: {{ toJson .Values.config }}
+  holdfast.conf: {{ toJson (include "holdfast.config" .) }}
 ---
 {{- end }}
 apiVersion: batch/v1
@@ -30,6 +30,10 @@ spec:
   template:
     {{- include "holdfast.pod" $pod | nindent 4 }}
       restartPolicy: Never
+      {{- if .Values.application }}
+      initContainers:
+        - {{ include "holdfast.application" (dict "root" . "fields" (dict "restartPolicy" "Always")) }}
+      {{- end }}
       containers:
         - name: replay
           args: [replay]
