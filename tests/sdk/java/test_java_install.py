@@ -84,3 +84,11 @@ def test_the_client_works_on_the_embedded_broker(build, project, java_app):
     pack(project / "target/app.jar", java_app.classes, "apps", "apps.Shop", java_app.libraries)
     with up(build, *JAR, JDK_JAVA_OPTIONS=" ".join(QUICK)):
         java_app.test("--include-methodname=.*(valuesArriveExactly|aSecondSubmission.*)")
+
+
+@pytest.mark.full
+def test_maven_builds_and_tests_the_program_of_the_guides(maven, project):
+    shutil.copytree(ROOT / "examples/guides/java", project, ignore=IGNORED, dirs_exist_ok=True)
+    maven(project, "package")
+    assert "Tests run: 2, Failures: 0" in (project / "target/surefire-reports/guides.TasksTest.txt").read_text()
+    assert (project / "target/app.jar").exists()
