@@ -133,6 +133,8 @@ static void on_begin(struct worker_call *call)
     json_put_integer(b, o, "epoch", c->epoch);
     json_put_integer(b, o, "attempt", c->attempt);
     json_put_text(b, o, "traceparent", c->traceparent);
+    json_put_integer(b, o, "retention_ms", d->declared->retention_ms);
+    json_put_integer(b, o, "max_response_bytes", d->declared->max_response_bytes);
     json_put_bool(b, o, "can_defer", true);
     json_put_integer(b, o, "start_before_ms", (wall_us + left_us) / CLOCK_MS);
     in->begun = true;

@@ -3,6 +3,7 @@
 
 #include "base/log.h"
 #include "base/metric.h"
+#include "schemas/messages/selector.h"
 #include "schemas/protect/mask.h"
 
 enum { REMOTE_ID_MAX = 1000 };
@@ -85,7 +86,7 @@ struct span judge_remote_id(const struct json_value *body, struct span declarati
         pointer = json_text(json_get(root, "remote_id"));
     }
     const struct json_value *id =
-        json_pointer(body, span_is_null(pointer) ? SPAN_LIT("/id") : pointer, NULL);
+        selector_pointer(body, span_is_null(pointer) ? SPAN_LIT("/id") : pointer);
     struct span text = json_is(id, JSON_NUMBER) ? json_write(id, arena) : json_text(id);
     return judge_bounded_id(text, evidence, arena);
 }

@@ -37,11 +37,17 @@ static int64_t number(const struct json_value *record, const char *name, struct 
     return strtoll(json_write(json_get(record, name), arena).p, NULL, 10);
 }
 
+const struct json_value *selector_pointer(const struct json_value *value, struct span pointer)
+{
+    const struct json_value *found = json_pointer(value, pointer, NULL);
+    return json_get(found, "$holdfast") != NULL ? json_get(found, "value") : found;
+}
+
 struct span selector_text(const char *selector, const struct json_value *value,
                           const struct json_value *kafka_record, struct arena *arena)
 {
     if (selector[0] == '/')
-        return scalar_text(json_pointer(value, span_of(selector), NULL), arena);
+        return scalar_text(selector_pointer(value, span_of(selector)), arena);
     if (!json_is(kafka_record, JSON_OBJECT))
         return SPAN_NULL;
     const struct json_value *key = json_get(kafka_record, "key");

@@ -10,4 +10,8 @@
 struct span selector_text(const char *selector, const struct json_value *value,
                           const struct json_value *kafka_record, struct arena *arena);
 
+/* Follows a JSON pointer, and looks inside the tag that an SDK puts around a UUID, decimal or time
+ * (docs/reference/values.md). Borrowed from `value`; NULL if nothing is there. */
+const struct json_value *selector_pointer(const struct json_value *value, struct span pointer);
+
 #endif
