@@ -48,5 +48,7 @@ def node_project(tmp_path_factory):
     run("npm", "install", "--offline", "--no-audit", "--ignore-scripts", node_package(folder), cwd=root)
     for name in ("tsx", "typescript", "@types"):
         (root / "node_modules" / name).symlink_to(NODE_MODULES / name)
-    (root / "node_modules/fast-check").symlink_to(TEST_MODULES / "fast-check")
+    for name in ("fast-check", "pg", "@sentry"):
+        (root / "node_modules" / name).symlink_to(TEST_MODULES / name)
+    (root / "node_modules/pg-declarations").symlink_to(TEST_MODULES / "@types/pg")
     return root

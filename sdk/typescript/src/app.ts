@@ -1,5 +1,7 @@
 // Registration of tasks and tools.
 import type { Context } from "./context.js";
+import type { ClientOf, Pool } from "./database/connection.js";
+import { declare, type TransactionalToolOptions } from "./database/tool.js";
 import type { Middleware } from "./hooks.js";
 import type { Known, Receiving } from "./json.js";
 import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
@@ -104,8 +106,9 @@ export interface ToolOptions<In> {
 }
 
 /** Pass it to client.submit(), ctx.child() or runner.start(). */
-export interface Task<In = never, Out = unknown> {
+export interface Task<In = never, Out = unknown, Preserve extends boolean = boolean> {
   readonly name: string;
+  readonly preserveTypes?: Preserve;
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
@@ -113,14 +116,18 @@ export interface Task<In = never, Out = unknown> {
 }
 
 /** Pass it to ctx.call(). */
-export interface Tool<In = never, Out = unknown> {
+export interface Tool<In = never, Out = unknown, Preserve extends boolean = boolean> {
   readonly name: string;
+  readonly preserveTypes?: Preserve;
   readonly options: Record<string, unknown>;
   readonly input?: Schema<unknown>;
   readonly middleware?: readonly Middleware[];
   readonly lookup?: (op: Operation, request: never) => unknown;
   readonly run: (op: Operation, request: In) => Out | PromiseLike<Out>;
 }
+
+type TaskFunction<In, Out, Preserve extends boolean> = (ctx: Context<Preserve>, input: In) => Out | PromiseLike<Out>;
+type TransactionalFunction<P, In, Out> = (op: Operation, transaction: ClientOf<P>, request: In) => Out | PromiseLike<Out>;
 
 function add<T extends { name: string }>(registry: Map<string, T>, item: T): T {
   if (!/^[\w-]{1,40}$/.test(item.name))
@@ -131,13 +138,19 @@ function add<T extends { name: string }>(registry: Map<string, T>, item: T): T {
 }
 
 /** The tasks and tools that one worker serves. */
-export class App {
+export class App<Preserve extends boolean = boolean> {
   readonly tasks = new Map<string, Task>();
   readonly tools = new Map<string, Tool>();
   /** @internal */
   readonly stopHooks: (() => unknown)[] = [];
   private readonly startHooks: (() => unknown)[] = [];
   private readonly wrappers: Middleware[] = [];
+  private readonly preserveTypes?: boolean;
+
+  /** With `preserveTypes`, a Date, Buffer, Uint8Array or bigint in an input, request or result keeps its type. */
+  constructor(options: { preserveTypes?: Preserve } = {}) {
+    this.preserveTypes = options.preserveTypes;
+  }
 
   /** Runs `hook` in each worker process before it accepts work. Hooks run in order, and an error ends the process. */
   onStart(hook: () => unknown): void {
@@ -163,30 +176,52 @@ export class App {
   }
 
   /** Registers a task. Its input arrives as JSON, unless the option `input` converts it. */
-  task<In, Out>(name: string & Known<In>, run: Task<In, Out>["run"]): Receiving<In, Task<In, Out>>;
+  task<In, Out>(name: string & Known<In>, run: TaskFunction<In, Out, Preserve>): Receiving<In, Task<In, Out, Preserve>, Preserve>;
   task<In, Out>(
     name: string & Known<In>,
     options: TaskOptions<In> & { input?: undefined },
-    run: Task<In, Out>["run"],
-  ): Receiving<In, Task<In, Out>>;
-  task<In, Out>(name: string, run: Task<In, Out>["run"]): Task<In, Out>;
-  task<In, Out>(name: string, options: TaskOptions<In>, run: Task<In, Out>["run"]): Task<In, Out>;
+    run: TaskFunction<In, Out, Preserve>,
+  ): Receiving<In, Task<In, Out, Preserve>, Preserve>;
+  task<In, Out>(name: string, run: TaskFunction<In, Out, Preserve>): Task<In, Out, Preserve>;
+  task<In, Out>(name: string, options: TaskOptions<In>, run: TaskFunction<In, Out, Preserve>): Task<In, Out, Preserve>;
   task(name: string, ...args: [Task["run"]] | [TaskOptions<unknown>, Task["run"]]): Task {
     const [{ input, timeout, ...options }, run] = args.length === 2 ? args : [{}, args[0]];
     if (typeof options.onFailure === "object") options.onFailure = options.onFailure.name;
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
-    return add(this.tasks, { name, run, input, middleware: this.wrappers, options: declared });
+    const { preserveTypes } = this;
+    return add(this.tasks, { name, run, input, preserveTypes, middleware: this.wrappers, options: declared });
+  }
+
+  /**
+   * Registers a tool whose writes are applied exactly once. `run` gets a client of the node-postgres pool inside a
+   * transaction, in which its result is stored too. Any error rolls back. Rejected then fails the call, and so do
+   * other errors from attempt `maxAttempts` on.
+   */
+  transactionalTool<In, Out, P extends Pool = Pool>(
+    name: string,
+    pool: P,
+    run: TransactionalFunction<P, In, Out>,
+  ): Receiving<In, Tool<In, Out, Preserve>, Preserve>;
+  transactionalTool<In, Out, P extends Pool = Pool>(
+    name: string,
+    pool: P,
+    options: TransactionalToolOptions<NoInfer<In>>,
+    run: TransactionalFunction<P, In, Out>,
+  ): Tool<In, Out, Preserve>;
+  transactionalTool(name: string, pool: Pool, ...args: unknown[]): unknown {
+    const run = args.pop() as TransactionalFunction<Pool, never, unknown>;
+    return this.tool(name, ...declare(name, pool, args[0] ?? {}, run));
   }
 
   /** Registers a side effect. Its request arrives as JSON, unless the option `input` converts it. */
-  tool<In, Out>(name: string & Known<In>, run: Tool<In, Out>["run"]): Receiving<In, Tool<In, Out>>;
+  tool<In, Out>(name: string & Known<In>, run: Tool<In, Out>["run"]): Receiving<In, Tool<In, Out, Preserve>, Preserve>;
   tool<In, Out>(
     name: string & Known<In>,
     options: ToolOptions<NoInfer<In>> & { input?: undefined },
     run: Tool<In, Out>["run"],
-  ): Receiving<In, Tool<In, Out>>;
-  tool<In, Out>(name: string, run: Tool<In, Out>["run"]): Tool<In, Out>;
-  tool<In, Out>(name: string, options: ToolOptions<NoInfer<In>>, run: Tool<In, Out>["run"]): Tool<In, Out>;
+  ): Receiving<In, Tool<In, Out, Preserve>, Preserve>;
+  tool<In, Out>(name: string, run: Tool<In, Out>["run"]): Tool<In, Out, Preserve>;
+  tool<In, Out>(name: string, options: ToolOptions<NoInfer<In>>, run: Tool<In, Out>["run"]): Tool<In, Out, Preserve>;
   tool(name: string, ...args: [Tool["run"]] | [ToolOptions<never>, Tool["run"]]): Tool {
     const [{ retention, timeout, approvalTimeout, compensate, input, lookup, ...options }, run] =
       args.length === 2 ? args : [{} as ToolOptions<never>, args[0]];
@@ -210,6 +245,7 @@ export class App {
       run,
       input,
       lookup,
+      preserveTypes: this.preserveTypes,
       middleware: this.wrappers,
       options: snakeCase({
         retentionMs: optionalMs(retention),

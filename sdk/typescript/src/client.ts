@@ -25,7 +25,8 @@ import { type Message, type Offsets, POLL_MS, TopicReader } from "./kafka/reader
 import { Poller } from "./poller.js";
 import { Results } from "./results.js";
 import { follow, request as sendRequest, type StreamEvent, type StreamOptions } from "./streams.js";
-import { type Duration, encode, identifier, optionalMs, plainObject, snakeCase } from "./values.js";
+import { revive } from "./type-changes.js";
+import { type Duration, encode, identifier, optionalMs, plainInput, snakeCase } from "./values.js";
 import { type SentRequest, Wait } from "./wait.js";
 
 const STATUS_GRACE_MS = 2000;
@@ -143,17 +144,17 @@ export class Client {
   }
 
   /** Submits a task. A second submission with the same `taskId` joins the first, unless it has `onActive`. */
-  submit<In, Out>(
-    task: Task<In, Out> & Known<Out>,
+  submit<In, Out, Preserve extends boolean = boolean>(
+    task: Task<In, Out, Preserve> & Known<Out>,
     input?: NoInfer<In>,
     options?: SubmitOptions,
-  ): Promise<Submission<Json<Out>>>;
+  ): Promise<Submission<Json<Out, Preserve>>>;
   submit<In, Out>(task: Task<In, Out> | string, input?: NoInfer<In>, options?: SubmitOptions): Promise<Submission<Out>>;
   async submit(task: Task | string, input?: unknown, options: SubmitOptions = {}): Promise<Submission<unknown>> {
     const { taskId = randomUUID(), ...fields } = options;
     return this.send(taskId, {
       handler: nameOf(task),
-      input: plainObject("the input", input),
+      input: plainInput(task, input),
       dedup: options.onActive ? "none" : "task_id",
       ...snakeCase(fields),
     });
@@ -190,7 +191,7 @@ export class Client {
     input?: NoInfer<In>,
     options: ScheduleOptions = {},
   ): Promise<void> {
-    const schedule = { cron, handler: nameOf(task), input: plainObject("the input", input), ...snakeCase(options) };
+    const schedule = { cron, handler: nameOf(task), input: plainInput(task, input), ...snakeCase(options) };
     await this.needApi().request(["schedules", name], { body: { reason: REASON, schedule } });
   }
 
@@ -267,7 +268,7 @@ export class Client {
       payload: payload ?? null,
       signal_id: signalId,
       handler: nameOf(task),
-      input: plainObject("the input", input),
+      input: plainInput(task, input),
       ...snakeCase(fields),
     });
     await this.track(() => this.connection.send(record));
@@ -393,7 +394,7 @@ export class Client {
       event = (await this.api?.ending({ taskId, runId: event.run_id, status }).catch(() => undefined)) ?? event;
     if (status !== "succeeded")
       throw new TaskFailed(taskId, status, "failure" in event ? event.failure : event.omitted);
-    if (!event.omitted) return (event as { output: unknown }).output as Out;
+    if (!event.omitted) return revive((event as { output: unknown }).output) as Out;
     throw new ResultGone(`the output was too large for Kafka; read it with: ${event.omitted.fetch}`);
   }
 }

@@ -13,6 +13,7 @@ import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
 import { insideStep } from "./scope.js";
 import type { Retry } from "./steps.js";
+import { receiverOf } from "./type-changes.js";
 import { checkUndo, rollBack, type Undo } from "./undo.js";
 import { type Duration, identifier, milliseconds, optionalMs, plain, plainObject, snakeCase } from "./values.js";
 
@@ -51,7 +52,7 @@ function intentOptions(options: CallOptions): Record<string, unknown> {
 }
 
 /** The first argument of a task function. Each operation starts when it is called, not when it is awaited. */
-export class Context {
+export class Context<Preserve extends boolean = boolean> {
   readonly tenantId: string;
   readonly taskId: string;
   /** Changes when the task is retried, so keep it out of tool requests. */
@@ -88,7 +89,7 @@ export class Context {
     name: string & Known<Awaited<T>>,
     execute: (signal: AbortSignal) => T,
     options?: StepOptions,
-  ): Handle<Json<Awaited<T>>>;
+  ): Handle<Json<Awaited<T>, Preserve>>;
   step<T>(name: string, execute: (signal: AbortSignal) => T, options?: StepOptions): Handle<Awaited<T>>;
   step(name: string, execute: (signal: AbortSignal) => unknown, options: StepOptions = {}): Handle<unknown> {
     if (typeof name !== "string" || typeof execute !== "function")
@@ -108,14 +109,14 @@ export class Context {
    * Causes a side effect through the ledger. Waits while the outcome is unknown. Throws CallFailed.
    * `tool` comes from app.tool() or names a configured tool. `name` must be unique within the run.
    */
-  call<In, Out>(
+  call<In, Out, P extends boolean = Preserve>(
     name: string & Known<Out>,
-    tool: Tool<In, Out>,
+    tool: Tool<In, Out, P>,
     request: NoInfer<In>,
     options?: CallOptions,
-  ): Handle<Json<Out>>;
+  ): Handle<Json<Out, P>>;
   call<In, Out>(name: string, tool: Tool<In, Out>, request: NoInfer<In>, options?: CallOptions): Handle<Out>;
-  call<Out>(name: string & Known<Out>, tool: Tool<void, Out>): Handle<Json<Out>>;
+  call<Out, P extends boolean = Preserve>(name: string & Known<Out>, tool: Tool<void, Out, P>): Handle<Json<Out, P>>;
   call<Out = unknown>(
     name: string,
     tool: Tool<void, Out> | string,
@@ -126,24 +127,24 @@ export class Context {
     if (typeof tool === "function")
       throw new TypeError(`call "${name}" needs the result of app.tool(), or the name of a configured tool`);
     const id = operationName("a call name", name);
-    const copy = plain(`the request of "${name}"`, request);
+    const copy = plain(`the request of "${name}"`, request, false, receiverOf("request", tool));
     const value = typeof tool === "string" ? { tool, request: withIntegers(copy) } : { tool: tool.name, request: copy };
     const checked = intentOptions(options);
     return this.run.begin(() => this.run.addCall("call", id, new Request(value, { request }), checked));
   }
 
   /** Runs another task exactly once. It is cancelled if this run fails or is cancelled. Throws ChildFailed. */
-  child<In, Out>(
+  child<In, Out, P extends boolean = Preserve>(
     name: string & Known<Out>,
-    task: Task<In, Out> | string,
+    task: Task<In, Out, P> | string,
     input?: NoInfer<In>,
     options?: ChildOptions,
-  ): Handle<Json<Out>>;
+  ): Handle<Json<Out, P>>;
   child<In, Out>(name: string, task: Task<In, Out> | string, input?: NoInfer<In>, options?: ChildOptions): Handle<Out>;
   child(name: string, task: Task | string, input?: unknown, options: ChildOptions = {}): Handle<unknown> {
     const request = {
       handler: typeof task === "string" ? task : task.name,
-      input: plainObject(`the input of "${name}"`, input),
+      input: plainObject(`the input of "${name}"`, input, receiverOf("input", task)),
     };
     const id = operationName("a child name", name);
     const checked = intentOptions(options);

@@ -1,7 +1,7 @@
 // ctx.continueAsNew(): unwinds the task function, and ends the run like a return.
 import { Fail } from "./errors.js";
 import type { Run } from "./replay.js";
-import { plainObject } from "./values.js";
+import { plainInput } from "./values.js";
 
 /** Thrown by ctx.continueAsNew(). A `catch` block around that call must throw it again. */
 export class ContinueAsNew extends Error {
@@ -16,7 +16,7 @@ export class ContinueAsNew extends Error {
 function note(run: Run, thrown: unknown): undefined {
   if (!(thrown instanceof ContinueAsNew)) throw thrown;
   try {
-    run.nextInput = plainObject("the input", thrown.input);
+    run.nextInput = plainInput(run.task ?? run.context.handler, thrown.input);
   } catch (error) {
     // Another attempt would not change it.
     throw new Fail(`cannot continue as new: ${(error as Error).message}`, { reason: "invalid_result" });

@@ -2,6 +2,7 @@
 // A run must not park or report a divergence while one of them may still let the function continue.
 import { createHook } from "node:async_hooks";
 import { scope } from "./scope.js";
+import { performance, setTimeout } from "./timers.js";
 
 /** Node.js has no public way to inspect a timer. */
 interface Timeout extends NodeJS.Timeout {

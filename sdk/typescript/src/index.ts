@@ -5,6 +5,10 @@ export type { FailedRun, Operation, Schema, Task, TaskOptions, Tool, ToolOptions
 export { Client } from "./client.js";
 export type { ClientOptions, Submission, SubmitOptions } from "./client.js";
 export type { CallOptions, ChildOptions, Context, StepOptions } from "./context.js";
+export type { Queryable } from "./database/connection.js";
+export { enqueue } from "./database/enqueue.js";
+export type { Enqueued, EnqueueOptions } from "./database/enqueue.js";
+export type { TransactionalToolOptions } from "./database/tool.js";
 export {
   ActionFailed,
   CallFailed,

@@ -1,13 +1,14 @@
 // JSON that keeps large integers, and the values that JSON or PostgreSQL would change.
 import { randomUUID } from "node:crypto";
+import type { TypeChanges } from "./type-changes.js";
 
 type Data = string | number | boolean | null | readonly Data[] | { readonly [key: string]: Data };
 type Method = (...args: never[]) => unknown;
 
-/** What a value of type T is after it has been stored: a Date is a string, and methods are gone. */
-export type Json<T> = unknown extends T
+/** What a value of type T is after it has been stored: methods are gone, and without `Preserve` a Date is a string. */
+export type Json<T, Preserve = false> = unknown extends T
   ? T
-  : T extends Data
+  : T extends Data | ([Preserve] extends [true] ? Date | Uint8Array | bigint : never)
     ? T
     : T extends undefined
       ? null
@@ -16,19 +17,19 @@ export type Json<T> = unknown extends T
         : T extends bigint
           ? bigint | number
           : T extends { toJSON(): infer Form }
-            ? Json<Form>
+            ? Json<Form, Preserve>
             : T extends Method | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | ArrayBufferView
               ? never
               : T extends readonly unknown[]
-                ? { [K in keyof T]: Json<T[K]> }
-                : { [K in keyof T as 0 extends 1 & T[K] ? K : T[K] extends Method ? never : K]: Field<T[K]> };
-type Field<T> = T extends undefined ? T : Json<T>;
+                ? { [K in keyof T]: Json<T[K], Preserve> }
+                : { [K in keyof T as 0 extends 1 & T[K] ? K : T[K] extends Method ? never : K]: Field<T[K], Preserve> };
+type Field<T, Preserve> = T extends undefined ? T : Json<T, Preserve>;
 
 /** Keeps an overload from matching in generic code, where Json<T> cannot be evaluated and the next overload uses T. */
 export type Known<T> = [Json<T>] extends [{ unmatched: symbol }] ? never : unknown;
 
 /** Registered, unless a parameter of type In would receive something else, such as a string for a Date. */
-export type Receiving<In, Registered> = [Json<In & {}>] extends [In]
+export type Receiving<In, Registered, Preserve = false> = [Json<In & {}, Preserve>] extends [In]
   ? Registered
   : { error: "the parameter's type is not what JSON delivers; use Json<T>, or convert it with the option input" };
 
@@ -98,12 +99,18 @@ function loss(value: unknown, anyText: boolean): string | undefined {
   return undefined;
 }
 
+/** All items of an array have the same name. */
+function fieldName([, ...keys]: string[]): string {
+  return keys.map((key, i) => (/^\d+$/.test(key) ? "[]" : (i ? "." : "") + key.slice(0, 40))).join("") || "the value";
+}
+
 /** Returns JSON text, or throws a TypeError that names the field. Text with a bigint or large number starts with a space. */
-export function checked(root: unknown, anyText: boolean): string {
+export function checked(root: unknown, anyText: boolean, changes?: TypeChanges): string {
   const open: { value: unknown; key: string }[] = [];
   let exact = false;
   const text = JSON.stringify(root, function (this: Record<string, unknown>, key, value: unknown) {
     while (open.length && open.at(-1)!.value !== this) open.pop();
+    if (changes) value = changes.visit(this[key], value, () => fieldName([...open.map((outer) => outer.key), key]));
     const problem =
       loss(value, anyText) ??
       loss(key, anyText) ??

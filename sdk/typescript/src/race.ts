@@ -5,6 +5,7 @@ import { Fail } from "./errors.js";
 import type { Run } from "./replay.js";
 import { insideStep } from "./scope.js";
 import { type Defeat, MAX_TRACED, Strand, Strands, tick } from "./strands.js";
+import { queueMicrotask } from "./timers.js";
 
 type Entries = [key: string, branch: unknown][];
 

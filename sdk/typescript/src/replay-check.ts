@@ -3,6 +3,7 @@ import type { Action } from "./action.js";
 import type { App } from "./app.js";
 import type { Divergence, StepContext } from "./protocol.js";
 import { Run } from "./replay.js";
+import { clearTimeout, setTimeout } from "./timers.js";
 import { runTask } from "./worker.js";
 
 const TIMEOUT_MS = 30_000;

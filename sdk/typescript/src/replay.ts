@@ -2,6 +2,7 @@
 // Results reach the function one per turn of the event loop, in recorded order, so promise chains replay identically.
 import { AsyncResource } from "node:async_hooks";
 import { Action, compare, type Handle, type Order, type Waiter } from "./action.js";
+import type { Task } from "./app.js";
 import { isLost, silence } from "./branches.js";
 import {
   ActionFailed,
@@ -39,8 +40,11 @@ import type {
 import type { Request } from "./requests.js";
 import { originOf } from "./logs.js";
 import { insideStep, scope } from "./scope.js";
+import { report } from "./sentry.js";
 import { isTaskTimeout, type Retry, type Step, Steps } from "./steps.js";
 import { type Defeat, Strands, tick } from "./strands.js";
+import { clearTimeout, performance, queueMicrotask, setImmediate, setTimeout } from "./timers.js";
+import { revive } from "./type-changes.js";
 import { registerUndo, type Undo } from "./undo.js";
 
 type Send = (...message: Message) => void;
@@ -90,6 +94,7 @@ export class Run {
   readonly rollbacks: Action[] = [];
   /** The task's timeout, which also applies to steps that have none. */
   timeoutMs = 300_000;
+  task?: Task;
   /** When the journal last grew, on the clock of performance.now(). */
   progressedAt = 0;
   closed = false;
@@ -450,7 +455,7 @@ export class Run {
     try {
       const origin = originOf(this.context, undefined, () => !this.closed && (this.journal.replaying || !this.caughtUp));
       const inside = { run: this, foreign: this.foreign, strands: this.strands, origin };
-      const output = plainOutput(await scope.run(inside, body, this));
+      const output = plainOutput(await scope.run(inside, body, this), this.task);
       const skipped = this.skipped();
       if (skipped) this.diverge(skipped);
       this.ending ??= this.nextInput
@@ -496,6 +501,8 @@ export class Run {
     const skipped = this.skipped();
     if (skipped) return this.diverge(skipped, `was not reached, because the task threw ${failure.detail}`, failure);
     if (error instanceof StepFailed && isTaskTimeout(error.failure)) failure.reason = "timeout";
+    const last = (this.context.failures ?? 0) + 1 >= (this.context.max_attempts ?? 3);
+    if ((final || last) && !(error instanceof StepFailed)) report(thrown, this.context); // a step reports its own error
     this.ending = { decision: "fail", failure };
     if (error instanceof RetryAfter) this.ending.retry_after_ms = error.delayMs;
     else if (!final) this.ending.retry = true;
@@ -581,9 +588,11 @@ export class Run {
     if (result.error)
       action.error = new ERRORS[action.kind as keyof typeof ERRORS](action.name, parse(result.error));
     else
-      action.value = action.intent
-        ? unescape(this.journal.ordered(this.operations.get(action.name)?.result))
-        : result.value && parseChecked(result.value);
+      action.value = revive(
+        action.intent
+          ? unescape(this.journal.ordered(this.operations.get(action.name)?.result))
+          : result.value && parseChecked(result.value),
+      );
     if (action.asRequest && !action.error) action.value = action.asRequest(action.value, result.signal_id ?? "");
     this.wake(action);
   }

@@ -1,7 +1,7 @@
 // Decides whether a replayed call or child still has the request that was recorded.
 import { createHash } from "node:crypto";
 import type { StartEntry } from "./protocol.js";
-import { isObject, sortedJson } from "./values.js";
+import { isObject, plainObject, sortedJson } from "./values.js";
 
 type Json = Record<string, unknown>;
 type Path = (string | number)[];
@@ -113,6 +113,21 @@ export class Request {
 
   /** Returns the recorded request, unless this one differs from it in more than defaults. */
   asRecorded(entry: StartEntry): Json | undefined {
+    return this.match(entry) ?? this.withTags(false)?.match(entry) ?? this.withTags(true)?.match(entry);
+  }
+
+  /** The setting preserveTypes may have changed since the request was recorded. */
+  private withTags(preserve: boolean): Request | undefined {
+    try {
+      const payload = plainObject("the request", this.source, { what: "", preserve, converts: true });
+      const value = { ...this.value, ...payload };
+      return digestOf(value) === digestOf(this.value) ? undefined : new Request(value, this.source);
+    } catch {
+      return undefined;
+    }
+  }
+
+  private match(entry: StartEntry): Json | undefined {
     let guesses = 0;
     for (const candidate of this.candidates(entry)) {
       if (digestOf(candidate) === entry.digest) return candidate;

@@ -8,6 +8,9 @@ import { originOf } from "./logs.js";
 import type { AttemptEntry, Result } from "./protocol.js";
 import type { Run } from "./replay.js";
 import { scope } from "./scope.js";
+import { report } from "./sentry.js";
+import { clearTimeout, performance, setTimeout } from "./timers.js";
+import type { Receiver } from "./type-changes.js";
 import { type Duration, encode, isObject, MAX_RETRY_MS, MAX_TIMER_MS, milliseconds } from "./values.js";
 
 /** How often a step is attempted. The delay doubles after each failure, with jitter. */
@@ -49,9 +52,9 @@ export function isTaskTimeout(failure: unknown): boolean {
   return isObject(failure) && failure.reason === "timeout" && failure.type === "TimeoutError";
 }
 
-function stored(result: unknown): Result {
+function stored(result: unknown, receiver: Receiver): Result {
   try {
-    const value = encode("the result", result, true);
+    const value = encode("the result", result, true, undefined, receiver);
     encode("the result", value); // the journal holds it as a string, which is longer
     return result === undefined ? {} : { value };
   } catch (error) {
@@ -112,7 +115,8 @@ export class Steps {
         const text = encodeLive("the chunk", value, true);
         if (this.running.get(step)?.controller === controller) this.run.sendChunk(step.action.name, text);
       };
-      const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write)));
+      const receiver = { what: `the result of step "${step.action.name}"`, preserve: this.run.task?.preserveTypes };
+      const result = stored(await step.caller.runInAsyncScope(() => this.inside(step, execute, write)), receiver);
       if (signal.aborted) return;
       this.stop(step);
       this.run.stepFinished(step.action, { ...result, ...this.measured(step) });
@@ -164,8 +168,10 @@ export class Steps {
     const failure: Record<string, unknown> = { ...describe(error), ...more };
     const measured = this.measured(step);
     this.inside(step, () => warn(`task ${run.context.task_id}: attempt ${failures} of step "${name}" failed:`, thrown));
-    if (error instanceof Fail || failures >= (step.retry.attempts ?? DEFAULT_ATTEMPTS))
+    if (error instanceof Fail || failures >= (step.retry.attempts ?? DEFAULT_ATTEMPTS)) {
+      report(error, { ...run.context, step: name });
       return run.stepFinished(step.action, { error: stringify(failure), ...measured });
+    }
     const until = run.nowMs() + backoffMs(step.retry, failures - 1, error);
     const summary = { reason: failure.reason, detail: [...String(failure.detail)].slice(0, 1000).join("") }; // the log has the stack
     const entry: AttemptEntry = { type: "attempt", name, failures, until, ms: measured.ms, error: stringify(summary) };

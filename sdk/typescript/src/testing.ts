@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { App, Task, Tool } from "./app.js";
+import { transactional } from "./database/tool.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { type EventKey, signalName } from "./event-waits.js";
 import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
@@ -16,8 +17,10 @@ import { operationName } from "./requests.js";
 import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
 import { recordedNames, rewind } from "./testing-rewind.js";
+import { clearTimeout, setTimeout } from "./timers.js";
 import { runLookup, runTool } from "./tools.js";
-import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainObject } from "./values.js";
+import { revive } from "./type-changes.js";
+import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainInput } from "./values.js";
 import { runTask } from "./worker.js";
 
 /** Built-in tools. */
@@ -197,7 +200,7 @@ export class TestRun<Out = unknown> {
       throw new Blocked(`${this.taskId} waits for ${waits.join(", ")}`);
     }
     if (this.status !== "succeeded") throw new TaskFailed(this.taskId, this.status, this.outcome);
-    return this.outcome as Out;
+    return revive(this.outcome) as Out;
   }
 
   async signal(name: string, payload?: unknown): Promise<void> {
@@ -713,11 +716,11 @@ export class Runner {
     return new Date(this.nowMs);
   }
 
-  start<In, Out>(
-    task: Task<In, Out> & Known<Out>,
+  start<In, Out, Preserve extends boolean = boolean>(
+    task: Task<In, Out, Preserve> & Known<Out>,
     input?: NoInfer<In>,
     options?: { taskId?: string; maxAttempts?: number },
-  ): Promise<TestRun<Json<Out>>>;
+  ): Promise<TestRun<Json<Out, Preserve>>>;
   start<In, Out>(
     task: Task<In, Out> | string,
     input?: NoInfer<In>,
@@ -766,7 +769,7 @@ export class Runner {
     if (!task) throw new RangeError(`the app has no task "${name}"`);
     for (const option of unaccepted("task", task.options)) this.refuse("task", name, option);
     maxAttempts ??= Number(task.options.max_attempts ?? 3);
-    const run = new TestRun<Out>(this, task, plainObject("the input", input), taskId, maxAttempts);
+    const run = new TestRun<Out>(this, task, plainInput(task, input), taskId, maxAttempts);
     this.runs.push(run);
     return run;
   }
@@ -884,7 +887,7 @@ export class Runner {
     const repeatable = options.capability === "idempotency_key" || options.capability === "safe_to_repeat";
     let inDoubt = false;
     call.status = "unknown";
-    for (let attempt = 1; attempt <= MAX_SENDS; attempt++) {
+    for (let attempt = 1; attempt < MAX_SENDS + (transactional.get(run)?.maxAttempts ?? 1); attempt++) {
       const executed = this.unknown.get(call.name);
       this.unknown.delete(call.name);
       if (executed !== false) call.executions++;

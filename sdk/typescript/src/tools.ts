@@ -1,5 +1,6 @@
 // Execution of tool functions (docs/internals/worker-protocol.md, "Tool calls").
 import type { Operation, Tool } from "./app.js";
+import { Attempt, transactional } from "./database/tool.js";
 import { deferOnce, droppedField } from "./dropped.js";
 import { describe, HoldfastError, NotSent, Rejected } from "./errors.js";
 import { around } from "./hooks.js";
@@ -7,6 +8,9 @@ import { unescape } from "./json.js";
 import { unmarked } from "./key-order.js";
 import { inTool } from "./live.js";
 import type { Invocation } from "./protocol.js";
+import { salvage } from "./salvage.js";
+import { report } from "./sentry.js";
+import { revive } from "./type-changes.js";
 import { type Duration, isObject, plain, toolDelayMs } from "./values.js";
 
 export const TOOL_VERBS = ["invoke", "lookup"];
@@ -52,7 +56,7 @@ function requestOf(tool: Tool, call: Call): never {
   try {
     const request = unescape(call.request, false);
     if (isObject(request) && "result" in request) request.result = unmarked(request.result); // of a call to compensate
-    return (tool.input ? tool.input.parse(request) : request) as never;
+    return (tool.input ? tool.input.parse(revive(request)) : revive(request)) as never;
   } catch (error) {
     throw new InvalidArguments(`invalid request: ${error}`);
   }
@@ -76,7 +80,20 @@ function operation(call: Call): Operation {
 async function execute(tool: Tool, kind: "tool" | "lookup", op: Operation, enter: () => unknown): Promise<unknown> {
   const result = await inTool(tool.name, () => around(tool.middleware, { kind, name: tool.name, operation: op }, op, enter));
   if (result instanceof Accepted) throw result;
-  return plain(`the result of ${tool.name}`, result, true);
+  return result;
+}
+
+/** The effect has happened, so only a result that is too large is refused. */
+export function plainResult(result: unknown, tool?: Tool): unknown {
+  const what = tool ? `the result of ${tool.name}` : "a tool's result";
+  const receiver = tool && { what, preserve: tool.preserveTypes };
+  try {
+    return plain(what, result, true, receiver);
+  } catch (error) {
+    if (error instanceof RangeError) throw error;
+    console.warn("%s; only its plain fields are kept", (error as Error).message);
+    return plain(what, salvage(result), true, receiver);
+  }
 }
 
 function accepted(error: Accepted): Reply {
@@ -87,23 +104,29 @@ function accepted(error: Accepted): Reply {
 export async function runTool(tool: Tool, call: Call): Promise<Reply> {
   const op = operation(call);
   let entered = false;
+  let attempt: Attempt | undefined;
   const enter = () => {
     if (entered) throw new Error("a middleware called proceed() twice; only the ledger may repeat a tool");
     const request = requestOf(tool, call);
     checkDropped(tool, call, request);
     if (Date.now() >= call.start_before_ms) throw new NotSent("the call reached the function after its deadline");
     entered = true;
-    return tool.run(op, request);
+    const shared = transactional.get(tool.run);
+    attempt = shared && new Attempt(tool, shared, call);
+    return attempt ? attempt.run(op, request) : tool.run(op, request);
   };
   try {
-    return ["succeeded", await execute(tool, "tool", op, enter)];
+    const result = await execute(tool, "tool", op, enter);
+    return attempt?.reply ?? ["succeeded", plainResult(result, tool)];
   } catch (error) {
+    if (attempt) return attempt.reply;
     if (error instanceof InvalidArguments) return refuse(error);
     if (error instanceof Accepted) return accepted(error);
     const failure = describe(error);
     if (error instanceof Rejected) return [error.replayed ? "rejected_again" : "rejected", failure];
     if (error instanceof NotSent) return ["not_sent", { detail: failure.detail, retry_after_ms: error.retryAfterMs }];
     console.warn("tool %s threw an error, so %s is %s:", tool.name, op.id, entered ? "unknown" : "sent again", error);
+    if (entered) report(error, call);
     return [entered ? "unknown" : "not_sent", { detail: failure.detail }];
   }
 }
@@ -113,7 +136,7 @@ export async function runLookup(tool: Tool, call: Call): Promise<Reply> {
   const op = operation(call);
   try {
     const result = await execute(tool, "lookup", op, () => tool.lookup?.(op, requestOf(tool, call)));
-    return result === null ? ["absent", {}] : ["found", result];
+    return result == null ? ["absent", {}] : ["found", plainResult(result, tool)];
   } catch (error) {
     if (error instanceof Accepted) return accepted(error);
     if (error instanceof Rejected) return ["rejected", describe(error)];

@@ -5,6 +5,7 @@ import { StepFailed } from "./errors.js";
 import { withIntegers } from "./json.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
+import { receiverOf } from "./type-changes.js";
 import { plain } from "./values.js";
 
 const ROLLBACK_TOOL = "holdfast.rollback";
@@ -24,7 +25,7 @@ export function undo(tool: Tool<void, unknown> | string, request?: unknown): Und
 export function undo(tool: { name: string } | string, request: unknown = {}): Undo {
   if (typeof tool === "function")
     throw new TypeError("an undo needs the result of app.tool(), or the name of a configured tool");
-  const copy = plain("the request of an undo", request);
+  const copy = plain("the request of an undo", request, false, receiverOf("request", tool));
   return typeof tool === "string" ? { tool, request: withIntegers(copy) } : { tool: tool.name, request: copy };
 }
 

@@ -1,5 +1,6 @@
 // Conversion and validation of names, durations and payloads.
 import { checked, parseChecked } from "./json.js";
+import { type Receiver, receiverOf, TypeChanges } from "./type-changes.js";
 
 /** Milliseconds, or text such as "250ms", "1h30m" or "14d". */
 export type Duration = string | number;
@@ -58,25 +59,37 @@ export function isObject(value: unknown): value is Record<string, unknown> {
 }
 
 /** Returns JSON text, or throws an error that names `what`. `anyText` admits text that PostgreSQL cannot store. */
-export function encode(what: string, value: unknown, anyText = false, limit = MAX_PAYLOAD_BYTES): string {
+export function encode(
+  what: string,
+  value: unknown,
+  anyText = false,
+  limit = MAX_PAYLOAD_BYTES,
+  receiver?: Receiver,
+): string {
+  const changes = receiver && new TypeChanges(receiver);
   let text: string;
   try {
-    text = checked(value, anyText);
+    text = checked(value, anyText, changes);
   } catch (cause) {
     throw new TypeError(`${what} cannot be stored as JSON: ${(cause as Error).message}`, { cause });
   }
+  changes?.warn();
   if (Buffer.byteLength(text) <= limit) return text;
   throw new RangeError(`${what} exceeds ${limit} bytes; store it elsewhere and pass a reference`);
 }
 
-export function plain(what: string, value: unknown, anyText = false): unknown {
-  return parseChecked(encode(what, value, anyText));
+export function plain(what: string, value: unknown, anyText = false, receiver?: Receiver): unknown {
+  return parseChecked(encode(what, value, anyText, MAX_PAYLOAD_BYTES, receiver));
 }
 
-export function plainObject(what: string, value: unknown): Record<string, unknown> {
-  const copy = plain(what, value ?? {});
+export function plainObject(what: string, value: unknown, receiver?: Receiver): Record<string, unknown> {
+  const copy = plain(what, value ?? {}, false, receiver);
   if (isObject(copy)) return copy;
   throw new TypeError(`${what} must be an object`);
+}
+
+export function plainInput(task: { name: string } | string, input: unknown): Record<string, unknown> {
+  return plainObject("the input", input, receiverOf("input", task));
 }
 
 /** The text of a digest. It rounds a bigint, because the journals of 0.2.0 have digests of rounded numbers. */

@@ -13,6 +13,7 @@ import { check } from "./replay-check.js";
 import { noteDefaults } from "./requests.js";
 import { scope } from "./scope.js";
 import { answer, TOOL_VERBS } from "./tools.js";
+import { revive } from "./type-changes.js";
 
 export const PROTOCOL = 3;
 /** How many signals of one name the pod shows at a time. */
@@ -23,7 +24,8 @@ const KEPT_RUNS = 1000;
 const KEPT_MS = 600_000;
 
 export function runTask(task: Task, run: Run): unknown {
-  const given = run.journal.ordered(run.context.input);
+  run.task = task;
+  const given = revive(run.journal.ordered(run.context.input));
   let input = given;
   try {
     if (task.input) input = task.input.parse(input);

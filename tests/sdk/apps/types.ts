@@ -1,6 +1,7 @@
 // Compiled, never run: the types say what arrives, and generic helpers still compile.
-import { App, type Client, type Context, type Json, type Task, type Tool } from "holdfast-sdk";
-import type { Runner } from "holdfast-sdk/testing";
+import { App, type Client, type Context, enqueue, type Json, type Task, type Tool } from "holdfast-sdk";
+import { Runner } from "holdfast-sdk/testing";
+import type { Pool, PoolClient } from "pg-declarations";
 
 interface Order {
   at: Date;
@@ -55,4 +56,24 @@ export async function generic<In, Out>(ctx: Context, client: Client, run: (input
     await (await client.submit(task, input)).result(),
   ];
   return outputs;
+}
+
+export async function preserved(pool: Pool, connection: PoolClient, client: Client) {
+  const typed = new App({ preserveTypes: true });
+  const save = typed.transactionalTool("save", pool, (_op, db, request: Order) => {
+    is<PoolClient>()(db);
+    return request;
+  });
+  const helper = (ctx: Context) => ctx.sleep(1);
+  const task = typed.task("task", async (ctx, input: Order) => {
+    await helper(ctx);
+    is<{ at: Date; url: string }>()(await ctx.step("step", () => ({ at: input.at, url: new URL("a:b") })));
+    is<Order>()(await ctx.call("save", save, input));
+    return input;
+  });
+  is<Order>()(await (await client.submit(task, order)).result());
+  is<Order>()(await (await new Runner(typed).start(task, order)).result());
+  await enqueue(connection, task, order);
+  // @ts-expect-error the input has another type
+  await enqueue(connection, task, { at: "today" });
 }

@@ -10,6 +10,7 @@ import { CallFailed, Fail, Rejected, StepFailed } from "../errors.js";
 import { stringify } from "../json.js";
 import { inOrder, marked, orderOf, unmarked } from "../key-order.js";
 import { operationName } from "../requests.js";
+import { plainResult } from "../tools.js";
 import { isObject, MAX_PAYLOAD_BYTES, plain } from "../values.js";
 import { difference, type Difference, parsed, patched, restoredInput, storable, storedInput, validated } from "./arguments.js";
 import { type CallRecord, findRecord, MAX_CALL_ID, type ModelCall, record, takeCall, UNNAMED } from "./records.js";
@@ -211,12 +212,12 @@ async function restored(tool: AgentTool, request: FullRequest) {
 
 /** The effect has happened, so the order of keys must not make the result too large or break its schema. */
 function withKeyOrder(settings: ToolSettings, result: unknown): unknown {
-  const json = settings.resultSchema ? undefined : plain("the result", result, true);
-  const copy = marked(json);
-  if (copy === json) return result;
+  const json = plainResult(result); // a model reads it, so it has no tags
+  const copy = settings.resultSchema ? json : marked(json);
+  if (copy === json) return json;
   if (Buffer.byteLength(stringify(copy)) <= MAX_PAYLOAD_BYTES) return copy;
   console.warn("a tool's result is too large to keep the order of its keys");
-  return result;
+  return json;
 }
 
 function declare({ app, agent, name, tool, settings, converter }: Declaration, execute: Execute): string {

@@ -1,0 +1,65 @@
+// Submits a task in the application's own transaction.
+import { randomUUID } from "node:crypto";
+import type { Task } from "../app.js";
+import type { SubmitOptions } from "../client.js";
+import { Fail, HoldfastError } from "../errors.js";
+import { stringify } from "../json.js";
+import { scope } from "../scope.js";
+import { plainInput, snakeCase } from "../values.js";
+import type { Queryable } from "./connection.js";
+
+export interface EnqueueOptions extends Omit<SubmitOptions, "onActive"> {
+  tenantId?: string;
+  /** The schema of holdfast's functions. Default "holdfast_v1". */
+  schema?: string;
+}
+
+/** A task that exists once the transaction commits. client.task(taskId) then gives its result. */
+export interface Enqueued {
+  taskId: string;
+  runId: string;
+}
+
+const OPTION = /^(tenantId|priority|maxAttempts|notBefore|deadline|concurrencyKey|concurrencyLimit|labels|traceparent)$/;
+const ELSEWHERE =
+  "holdfast is not installed in this database; enqueue() needs your tables and holdfast's schema in one PostgreSQL " +
+  "database. Otherwise use client.submit()";
+const PROBLEMS: Record<string, string> = {
+  "3F000": ELSEWHERE,
+  "42883": ELSEWHERE,
+  "42501": "this database role may not enqueue tasks; run GRANT holdfast_submitter TO the role",
+};
+
+/**
+ * Submits a task in the transaction of a node-postgres client, so that it exists only if that commits. Never commits.
+ * Throws TypeError for an input that cannot be stored, HoldfastError if holdfast or the privilege is missing in the
+ * client's database, and the driver's error if the database refuses an option or does not know the handler.
+ */
+export async function enqueue<In>(
+  client: Queryable,
+  task: Task<In, unknown> | string,
+  input?: NoInfer<In>,
+  options: EnqueueOptions = {},
+): Promise<Enqueued> {
+  const { schema = "holdfast_v1", taskId = randomUUID(), ...others } = options;
+  if (typeof client?.query !== "function" || "totalCount" in client)
+    throw new TypeError("enqueue() takes the client of a transaction, from pool.connect(), and not the pool");
+  if (scope.getStore()?.run && !options.taskId) {
+    const detail = "enqueue() in a task function would repeat on replay; use ctx.spawn(), or give it a fixed taskId";
+    throw new Fail(detail, { reason: "invalid_use" });
+  }
+  if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) throw new RangeError(`schema "${schema}" must be a lower-case SQL identifier`);
+  const unknown = Object.keys(others).find((name) => !OPTION.test(name));
+  if (unknown) throw new TypeError(`enqueue() has no option ${unknown}`);
+  const handler = typeof task === "string" ? task : task.name;
+  const all = snakeCase({ ...others, taskId, handler, input: stringify(plainInput(task, input)) });
+  const given = Object.entries(all).filter(([, value]) => value !== undefined);
+  const sql = `SELECT "${schema}".enqueue(${given.map(([name], i) => `${name} => $${i + 1}`).join(", ")})::text AS id`;
+  try {
+    const { rows } = await client.query(sql, given.map(([, value]) => value));
+    return { taskId, runId: rows[0].id };
+  } catch (cause) {
+    const problem = PROBLEMS[(cause as { code?: string }).code ?? ""];
+    throw problem ? new HoldfastError(problem, { cause }) : cause;
+  }
+}

@@ -1,0 +1,26 @@
+// Reports failures to Sentry, if the application has initialized it.
+import { scope } from "./scope.js";
+
+interface SentryScope {
+  captureException(error: unknown, hint: object): unknown;
+}
+
+/** All copies of Sentry's SDK share it. An import would need a dependency, and would miss a bundled copy. */
+type Carrier = { version?: string } & Record<string, { acs?: { getCurrentScope(): SentryScope } } | undefined>;
+
+const TAGS = ["handler", "tool", "step", "tenant_id", "task_id", "run_id", "operation_id"];
+
+/** `message` is the run's context or a tool's invocation. Never throws. */
+export function report(error: unknown, message: object): void {
+  const carrier = (globalThis as { __SENTRY__?: Carrier }).__SENTRY__;
+  const strategy = carrier?.version ? carrier[carrier.version]?.acs : undefined;
+  if (!strategy) return;
+  const fields = Object.entries(message).filter(([name]) => TAGS.includes(name));
+  const tags = Object.fromEntries(fields.map(([name, value]) => [`holdfast.${name}`, value]));
+  try {
+    // Sentry's timers and sockets must not count as the task's.
+    scope.run({}, () => strategy.getCurrentScope().captureException(error, { captureContext: { tags } }));
+  } catch (failure) {
+    console.error("cannot report a failure to Sentry:", failure);
+  }
+}

@@ -1,0 +1,99 @@
+// Values that JSON would turn into another type: their tagged forms under preserveTypes, and otherwise a warning.
+import { types } from "node:util";
+
+const TAG = "$holdfast";
+// Names and keys may come from data.
+const MAX_SUBJECTS = 1000;
+const MAX_FIELDS = 20;
+const warned = new Map<string, Set<string>>();
+
+/** Code of an App that will get a value. */
+export interface Receiver {
+  /** Names the step, tool or task. Names that differ only in a key, such as "load:42", count as one. */
+  what: string;
+  preserve?: boolean;
+  /** A schema restores the types. */
+  converts?: boolean;
+}
+
+/** A task or tool that is given by name may be in any language, so it gets plain JSON. */
+export function receiverOf(
+  part: "input" | "request",
+  target: { name: string; preserveTypes?: boolean; input?: unknown } | string,
+): Receiver | undefined {
+  if (typeof target === "string") return undefined;
+  return { what: `the ${part} of ${target.name}`, preserve: target.preserveTypes, converts: Boolean(target.input) };
+}
+
+function tagged(value: unknown): object | undefined {
+  if (typeof value === "bigint") return { [TAG]: "$bigint", value: String(value) };
+  if (types.isDate(value)) return { [TAG]: "$datetime", value: value.toISOString() };
+  if (!types.isUint8Array(value)) return undefined;
+  return { [TAG]: Buffer.isBuffer(value) ? "$bytes" : "$bytearray", value: Buffer.from(value).toString("base64") };
+}
+
+function changes(value: unknown): boolean {
+  if (typeof value === "bigint") return Number.isSafeInteger(Number(value));
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
+  if (types.isDate(value)) return !Number.isNaN(value.getTime()); // an invalid one is refused
+  const prototype = Object.getPrototypeOf(value);
+  return prototype !== null && Object.getPrototypeOf(prototype) !== null;
+}
+
+/** Watches the encoding of one value. */
+export class TypeChanges {
+  private found?: Map<string, string>;
+  private avoidable = false;
+
+  constructor(private readonly receiver: Receiver) {}
+
+  /** Returns what to store for `original`, whose JSON form is `form`. */
+  visit(original: unknown, form: unknown, field: () => string): unknown {
+    if (!changes(original)) return form;
+    const tag = tagged(original);
+    if (tag && this.receiver.preserve) return tag;
+    if (this.receiver.converts || (this.found?.size ?? 0) >= MAX_FIELDS) return form;
+    const arrives = typeof form === "object" ? "plain object" : typeof form === "bigint" ? "number" : typeof form;
+    (this.found ??= new Map()).set(field(), `is a ${Object(original).constructor?.name} and arrives as a ${arrives}`);
+    this.avoidable ||= tag !== undefined;
+    return form;
+  }
+
+  warn(): void {
+    if (!this.found) return;
+    const subject = this.receiver.what.replace(/[:#][^"]*|[0-9a-f-]{32,}|(?<=[-_ ./])\d+/g, "");
+    if (!warned.has(subject) && warned.size < MAX_SUBJECTS) warned.set(subject, new Set());
+    const known = warned.get(subject);
+    const fresh = [...this.found].filter(([field]) => known && known.size < MAX_FIELDS && !known.has(field) && known.add(field));
+    if (!fresh.length) return;
+    const fix = this.avoidable ? "Use new App({ preserveTypes: true })" : "Convert it to plain data yourself";
+    console.warn("TypeChangeWarning: %s changes type: %s. %s", this.receiver.what, fresh.map((change) => change.join(" ")).join("; "), fix);
+  }
+}
+
+function untagged(tag: unknown, value: unknown): unknown {
+  if (typeof value === "string") {
+    if (tag === "$datetime") return /(Z|[-+]\d\d:\d\d)(\[.*])?$/.test(value) ? new Date(value.replace(/\[.*/, "")) : value;
+    if (tag === "$bytes") return Buffer.from(value, "base64");
+    if (tag === "$bytearray") return new Uint8Array(Buffer.from(value, "base64"));
+    if (tag === "$bigint" && /^-?\d{1,400}$/.test(value)) return BigInt(value);
+  }
+  // The other tags are Python's, for types that JavaScript lacks.
+  if (tag === "$dict" && Array.isArray(value) && value.every(Array.isArray)) return Object.fromEntries(value as [string, unknown][]);
+  return /^\$(decimal|uuid|date|time|timedelta|tuple|set|frozenset)$/.test(String(tag)) ? value : undefined;
+}
+
+/** Replaces tagged objects with their values. Parts without a tag are shared with the argument. */
+export function revive(value: unknown): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  const fields = value as Record<string, unknown>;
+  const keys = Object.keys(fields);
+  let copy = fields;
+  for (const key of keys) {
+    const item = revive(fields[key]);
+    if (item === fields[key]) continue;
+    if (copy === fields) copy = (Array.isArray(value) ? [...value] : { ...fields }) as Record<string, unknown>;
+    copy[key] = item;
+  }
+  return (keys.length === 2 && typeof copy[TAG] === "string" ? untagged(copy[TAG], copy.value) : undefined) ?? copy;
+}

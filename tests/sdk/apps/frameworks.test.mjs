@@ -1,0 +1,83 @@
+// Preserved types, providers' objects, fake timers and Sentry, in the test runner.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { format } from "node:util";
+import fc from "fast-check";
+import { App } from "holdfast-sdk";
+import { replay, Runner } from "holdfast-sdk/testing";
+
+const result = async (app, task, input) => (await new Runner(app).start(task, input)).result();
+
+test("values keep their types on every path", async () => {
+  const app = new App({ preserveTypes: true });
+  const tool = app.tool("echo", (op, request) => request);
+  const child = app.task("child", (ctx, input) => (input.again ? ctx.continueAsNew({ value: input.value }) : input.value));
+  const task = app.task("task", async (ctx, input) => {
+    const value = await ctx.call("call", tool, await ctx.step("step", () => input.value));
+    return ctx.child("child", child, { value, again: true });
+  });
+  const leaf = fc.oneof(fc.date({ noInvalidDate: true }), fc.bigInt(), fc.uint8Array(), fc.uint8Array().map(Buffer.from), fc.string());
+  const arrives = async (value) => assert.deepEqual(await result(app, task, { value }), value);
+  await fc.assert(fc.asyncProperty(fc.oneof(leaf, fc.array(leaf)), arrives), { seed: 1, numRuns: 40 });
+});
+
+test("without the setting, each change is reported once", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const app = new App();
+  const task = app.task("task", (ctx, { n }) => ctx.step(`load:${n}`, () => [{ at: new Date(0), pdf: Buffer.of(1) }]));
+  for (const n of [1, 2]) assert.equal((await result(app, task, { n }))[0].at, "1970-01-01T00:00:00.000Z");
+  assert.equal(mock.callCount(), 1);
+  assert.match(format(...mock.calls[0].arguments), /"load:1".*\[].at is a Date and arrives as a string; \[].pdf is a Buffer/);
+});
+
+test("an open run survives a change of the setting", async () => {
+  const apps = [false, true].map((preserveTypes) => {
+    const app = new App({ preserveTypes });
+    const tool = app.tool("tool", () => 1);
+    app.task("task", (ctx) => ctx.call("call", tool, { at: new Date(0) }).then(() => ctx.signal("go")));
+    return app;
+  });
+  for (const [before, after] of [apps, apps.toReversed()])
+    await assert.doesNotReject(replay(after, (await new Runner(before).start("task")).history()));
+});
+
+test("a provider's object does not make a call unknown", async () => {
+  const app = new App();
+  const charge = { id: "ch_1", config: { apiKey: "k" }, fees: new Map([[1, NaN]]), raw: new Response("") };
+  const tool = app.tool("charge", () => Object.assign(charge, { self: charge }));
+  const task = app.task("task", (ctx) => ctx.call("charge", tool));
+  const raw = { status: 200, statusText: "", ok: true };
+  assert.deepEqual(await result(app, task), { id: "ch_1", fees: { 1: null }, raw, self: null });
+});
+
+test("the runner works under fake timers", async (t) => {
+  t.mock.timers.enable({ now: 5000 });
+  const app = new App();
+  const task = app.task("task", async (ctx) => {
+    await ctx.step("slow", (signal) => new Promise((end) => (signal.onabort = end)), { timeout: 5, retry: { attempts: 1 } }).catch(() => {});
+    await ctx.sleep("1h");
+    return ctx.now().getTime();
+  });
+  assert.equal(await result(app, task), 3_605_000);
+});
+
+test("failures reach Sentry once each", async (t) => {
+  t.mock.method(console, "warn", () => {});
+  const Sentry = await import("@sentry/node");
+  const found = [];
+  Sentry.init({
+    dsn: "http://key@127.0.0.1/1",
+    transport: () => ({ send: async () => ({}), flush: async () => true }),
+    defaultIntegrations: false,
+    beforeSend: (event) => (found.push(`${event.tags["holdfast.task_id"]} ${event.exception.values[0].type}`), null),
+  });
+  const app = new App();
+  const tool = app.tool("tool", () => Promise.reject(new URIError()));
+  app.task("body", () => Promise.reject(new TypeError()));
+  app.task("step", (ctx) => ctx.step("step", () => Promise.reject(new RangeError())));
+  app.task("call", (ctx) => ctx.call("call", tool));
+  app.task("recovers", (ctx) => assert(ctx.attempt > 1));
+  for (const taskId of app.tasks.keys()) await (await new Runner(app).start(taskId, {}, { taskId })).result().catch(() => {});
+  await Sentry.close();
+  assert.deepEqual(found, ["body TypeError", "step RangeError", "call URIError"]);
+});
