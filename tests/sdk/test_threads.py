@@ -4,6 +4,7 @@ import threading
 
 from holdfast._threads import Threads
 from tests.lib.stack import wait_until
+from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker, replace_worker
 
 
 def test_the_threads_of_a_burst_end():
@@ -13,3 +14,30 @@ def test_the_threads_of_a_burst_end():
     assert len(threads) == 50
     wait_until(lambda: not any(thread.is_alive() for thread in threads), 120, "idle threads end")
     assert pool.submit(int, "7").result(120) == 7
+
+
+def test_waiting_for_a_thread_uses_no_timeout(build, postgres, kafka, tmp_path):
+    cluster = Cluster(build, postgres, kafka, tmp_path, python_worker(ROOT / "sdk/python/src", APPS / "bounded.py"))
+    client = cluster.client
+
+    def parked(task_id):
+        task = client.submit("body", {"wait": True}, task_id=task_id)
+        leases = "@schema@.agent_runs r JOIN @schema@.worker_leases l USING (run_id)"
+        cluster.until(f"EXISTS (SELECT FROM {leases} WHERE task_id = '{task_id}' AND l.epoch > 0 AND owner IS NULL)")
+        return task
+
+    try:
+        pod = cluster.start({"pool.live_ms": 0})
+        tasks = [parked("replayed")]
+        replace_worker(pod)
+        tasks.append(parked("resumed"))
+        client.submit("hog")
+        wait_until((tmp_path / "hogging").exists, PATIENCE, "the only thread is taken")
+        for task in tasks:
+            client.signal(task.task_id, "go")
+        tasks += [client.submit("body", {"wait": False}), client.submit("parts")]
+        client.submit("clock").result(PATIENCE)
+        (tmp_path / "hogging").unlink()
+        assert [task.result(PATIENCE) for task in tasks] == [True] * 4
+    finally:
+        cluster.finish()

@@ -2,6 +2,7 @@
 
 from . import events
 from ._actions import Retry
+from ._database.enqueue import Enqueued, EnqueueOptions, enqueue, enqueue_async
 from ._forms import register_converter
 from ._live import Request, write_chunk
 from ._logs import log_context
@@ -29,7 +30,7 @@ from .errors import (
     TaskFailed,
 )
 from .hooks import Invocation, Middleware
-from .options import FailedRun, TaskOptions, ToolOptions
+from .options import FailedRun, TaskOptions, ToolOptions, TransactionalToolOptions
 from .serving import Worker
 from .streams import NoReply, StreamEvent
 
@@ -45,6 +46,8 @@ __all__ = [
     "Client",
     "Context",
     "Duration",
+    "EnqueueOptions",
+    "Enqueued",
     "Fail",
     "FailedRun",
     "Handle",
@@ -72,9 +75,12 @@ __all__ = [
     "TaskNotFound",
     "Tool",
     "ToolOptions",
+    "TransactionalToolOptions",
     "Undo",
     "Worker",
     "database_url",
+    "enqueue",
+    "enqueue_async",
     "events",
     "log_context",
     "register_converter",

@@ -16,12 +16,12 @@ import pydantic_core
 from . import _annotations, _forms, _json
 from ._annotations import Declared
 from ._forms import Form
-from ._values import FOREIGN, PRIVATE, Object, choose, dumps, input_type, limited
+from ._values import FOREIGN, PRIVATE, Object, Receiver, choose_for, dumps, input_receiver, input_type, limited
 
 _EXPLICIT = Form("validation", "omit")
 _sorted_json = json.JSONEncoder(sort_keys=True).encode
 
-Encode = Callable[[Any], tuple[Any, Any]]
+Encode = Callable[[Any, Receiver | None], tuple[Any, Any]]
 """Returns a value's JSON, and the same without unset fields."""
 
 
@@ -62,7 +62,23 @@ def _varied_in_0_2(value: object) -> bool:
         return False
 
 
-def _request(what: str, target: Object, field: str, value: Any, encode: Encode, recorded: Object | None) -> Request:
+def _explicit(value: object) -> Any:
+    """Without tags if possible, so that a digest does not depend on preserve_types."""
+    try:
+        return _EXPLICIT(value)
+    except _json.Unstorable:
+        return dataclasses.replace(_EXPLICIT, typed=True)(value)
+
+
+def _request(
+    what: str,
+    target: Object,
+    field: str,
+    value: Any,
+    encode: Encode,
+    recorded: Object | None,
+    receiver: Receiver | None = None,
+) -> Request:
     if _json.is_plain(value):
         body = target | {field: json.loads(limited(what, value))}
         return Request(body, _digest(body))
@@ -74,13 +90,20 @@ def _request(what: str, target: Object, field: str, value: Any, encode: Encode, 
     if former and recorded and recorded["digest"] and not recorded.get("value"):
         if recorded["digest"] == _digest(former) or _varied_in_0_2(value):
             return Request(former, recorded["digest"])  # even if it would now be refused: it has been sent
+    if receiver and recorded and recorded.get("value"):  # the setting may have changed since the request was sent
+        receiver = receiver._replace(preserve=json.loads(recorded["value"]).get("typed", False))
     try:
-        payload, explicit = encode(value)
+        payload, explicit = encode(value, receiver)
         _json.check_storable(payload)
-        note = {"digest": _digest(target | {field: _EXPLICIT(value)}), "defaults": _json.added(explicit, payload)}
+        note: Object = {
+            "digest": _digest(target | {field: _explicit(value)}),
+            "defaults": _json.added(explicit, payload),
+        }
     except _json.Unstorable as error:
         raise ValueError(f"{what} cannot be stored as JSON: {error}") from None
     limited(what, payload)
+    if receiver and receiver.preserve:
+        note["typed"] = True
     if recorded and recorded.get("value") and (first := json.loads(recorded["value"]))["digest"] == note["digest"]:
         body = target | {field: _json.merged(explicit, first["defaults"])}
         return Request(body, recorded["digest"] or _digest(former or body), recorded["value"])
@@ -90,8 +113,10 @@ def _request(what: str, target: Object, field: str, value: Any, encode: Encode, 
     return Request(body, _digest(note if differs else former or body), dumps(note))
 
 
-def _encode(value: Any, declared: Declared | None, forms: tuple[Form, ...], path: _json.Path = ()) -> tuple[Any, Any]:
-    form, payload = choose(value, declared, forms, path)
+def _encode(
+    receiver: Receiver | None, value: Any, declared: Declared | None, forms: tuple[Form, ...], path: _json.Path = ()
+) -> tuple[Any, Any]:
+    form, payload = choose_for(receiver, value, declared, forms, path)
     return payload, dataclasses.replace(form, unset="omit")(value, path)
 
 
@@ -102,25 +127,34 @@ def for_call(name: str, tool: Any, args: tuple[Any, ...], kwargs: Object, record
         if len(args) + bool(kwargs) > 1:
             raise TypeError("pass the request either as one argument or as keyword arguments")
         value = args[0] if args else kwargs
-        return _request(what, {"tool": tool}, "request", value, lambda v: _encode(v, None, FOREIGN), recorded)
+        return _request(what, {"tool": tool}, "request", value, lambda v, r: _encode(r, v, None, FOREIGN), recorded)
     if not hasattr(tool, "request"):
         raise TypeError(f'call "{name}" needs a function decorated with @app.tool, or the name of a configured tool')
 
-    def encode(arguments: Object) -> tuple[Object, Object]:
+    def encode(arguments: Object, receiver: Receiver | None) -> tuple[Object, Object]:
         pairs = {
-            key: _encode(value, _annotations.of_argument(tool.function, tool.signature, key), PRIVATE, (key,))
+            key: _encode(receiver, value, _annotations.of_argument(tool.function, tool.signature, key), PRIVATE, (key,))
             for key, value in arguments.items()
         }
         return {key: pair[0] for key, pair in pairs.items()}, {key: pair[1] for key, pair in pairs.items()}
 
-    return _request(what, {"tool": tool.name}, "request", tool.request(*args, **kwargs), encode, recorded)
+    receiver = Receiver(f"the request of {tool.name}", tool.hooks.preserve_types)
+    return _request(what, {"tool": tool.name}, "request", tool.request(*args, **kwargs), encode, recorded, receiver)
 
 
 def for_child(name: str, task: Any, input: object, recorded: Object | None) -> Request:
     """`task` is a Task or a name. Otherwise like for_call()."""
     what, target = f'the input of "{name}"', {"handler": task if isinstance(task, str) else task.name}
     value = {} if input is None else input
-    request = _request(what, target, "input", value, lambda v: _encode(v, input_type(task), PRIVATE), recorded)
+    request = _request(
+        what,
+        target,
+        "input",
+        value,
+        lambda v, r: _encode(r, v, input_type(task), PRIVATE),
+        recorded,
+        input_receiver(task),
+    )
     if not isinstance(request.body["input"], dict):
         raise TypeError(f"{what} must be a dict, dataclass or model, not {type(input).__name__}")
     return request

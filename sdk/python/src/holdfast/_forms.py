@@ -14,6 +14,7 @@ import pydantic
 import pydantic_core
 from pydantic.fields import FieldInfo
 
+from . import _standard_types
 from ._json import Path, Unstorable
 
 T = TypeVar("T")
@@ -32,7 +33,7 @@ class _Converter(NamedTuple):
 
 
 converters: dict[type, _Converter] = {}
-_decoders: dict[str, Callable[[Any], Any]] = {"bytes": base64.b64decode}
+_decoders: dict[str, Callable[[Any], Any]] = {"bytes": base64.b64decode, **_standard_types.DECODERS}
 
 
 def register_converter(
@@ -60,7 +61,12 @@ def revive(value: Any) -> Any:
         if value.keys() == {TAG, "value"} and isinstance(value[TAG], str):
             if value[TAG] not in _decoders:
                 raise ValueError(f'no converter named "{value[TAG]}" is registered in this process')
-            return _decoders[value[TAG]](revive(value["value"]))
+            try:
+                return _decoders[value[TAG]](revive(value["value"]))
+            except (ArithmeticError, AttributeError, LookupError, TypeError) as error:
+                if value[TAG] not in _standard_types.DECODERS:
+                    raise
+                raise ValueError(f'the value with the tag "{value[TAG]}" is malformed') from error
         return {key: revive(item) for key, item in value.items()}
     return [revive(item) for item in value] if isinstance(value, list) else value
 
@@ -111,6 +117,13 @@ def _is_default(field: FieldInfo, value: object) -> bool:
     return type(default) is type(value) and (default == value) is True
 
 
+def computed_fields(cls: type[pydantic.BaseModel]) -> dict[str, Any]:
+    """In Pydantic 2.5, only an instance has model_computed_fields."""
+    if isinstance(fields := cls.model_computed_fields, dict):
+        return fields
+    return {name: decorator.info for name, decorator in cls.__pydantic_decorators__.computed_fields.items()}
+
+
 @functools.lru_cache(maxsize=1024)
 def _serialized_fields(cls: type[pydantic.BaseModel]) -> frozenset[str]:
     """Return the fields for which the model defines its own JSON form."""
@@ -134,6 +147,8 @@ class Form:
     secrets: Literal["reveal", "mask", "refuse"] = "reveal"
     tags: bool = True
     """Whether the receiver is this SDK, which can revive binary data and converted instances."""
+    typed: bool = False
+    """Whether values of the standard library are tagged too."""
 
     def __call__(self, value: Any, path: Path = ()) -> Any:
         if type(value) in (str, int, bool) or value is None:
@@ -143,6 +158,8 @@ class Form:
         if converter := _converter(value):
             encoded = self(converter.encode(value), path)
             return {TAG: converter.name, "value": encoded} if self.tags else encoded
+        if self.typed and (tagged := _standard_types.tagged(value)):
+            return {TAG: tagged[0], "value": self(tagged[1], path)}
         if isinstance(value, Mapping):
             return self._mapping(value, path)
         if isinstance(value, _SEQUENCES):
@@ -234,6 +251,8 @@ class Form:
 
     def _is_walked(self, model: pydantic.BaseModel, item: Any) -> bool:
         """Return whether Pydantic's own form of a field could lose something or differ between processes."""
+        if self.typed and isinstance(item, _standard_types.TYPES):
+            return True
         if isinstance(item, bytes):
             return model.model_config.get("ser_json_bytes", "utf8") == "utf8"
         if type(item) in (str, int, bool) or item is None:
@@ -264,7 +283,7 @@ class Form:
         names = {name for name in fields if name in own or not self._is_walked(model, getattr(model, name))}
         if isinstance(model, pydantic.RootModel):
             return self(self._dump(model, path, None) if names else model.root, path)
-        computed = cls.model_computed_fields if self.aliases == "serialization" and "omit" not in self.unset else {}
+        computed = computed_fields(cls) if self.aliases == "serialization" and "omit" not in self.unset else {}
         dumped = self._dump(model, path, names | set(computed)) if names or computed else {}
         result: dict[str, Any] = {}
         for name, field in fields.items():

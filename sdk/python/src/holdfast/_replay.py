@@ -9,12 +9,13 @@ import json
 import logging
 import threading
 import time
+import weakref
 from collections import Counter
 from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
 from typing import Any, Generic, Self, TypeVar, cast
 
-from . import _arguments, _inputs, _json, _lingering, _loop, errors
+from . import _arguments, _inputs, _jobs, _json, _lingering, _loop, _sentry, errors
 from ._actions import Action, Retry, Step
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -77,6 +78,7 @@ class Run:
     """One execution of a task function. It outlives a lease if the worker keeps it. Not thread-safe."""
 
     timeout_ms = 300_000  # the task's, which also applies to steps that have none
+    preserve_types = False
     max_poll_ms = 3_600_000  # between two looks at a future that code outside the run resolves
     patience_ms = 10_000  # how long foreign timers and sockets can delay a decision
 
@@ -378,6 +380,8 @@ class Run:
 
     async def _execute(self, body: Callable[["Run"], Awaitable[Any]]) -> None:
         _lingering.threads.set(self._threads)
+        run = weakref.proxy(self)  # the task's context must not keep the run alive
+        _jobs.while_queued.set((lambda: run._restart_timeout(), self.timeout_ms / 3000))  # noqa: PLW0108
         try:
             output = plain("the task's output", await body(self))
         except BaseException as error:  # SystemExit must not end the other runs
@@ -423,6 +427,9 @@ class Run:
             return
         if isinstance(main, errors.StepFailed) and is_task_timeout(main.failure):
             failure["reason"] = "timeout"
+        last = self.context.get("failures", 0) + 1 >= self.context.get("max_attempts", 3)
+        if (final or last) and not isinstance(main, errors.StepFailed):  # the step has reported its own exception
+            _sentry.report(error, self.context)
         self._ending = {"decision": "fail", "failure": failure}
         if isinstance(main, errors.RetryAfter):
             self._ending["retry_after_ms"] = main.delay_ms
@@ -714,6 +721,16 @@ class Run:
             if not self._saving and self._keepalive_seconds() <= 0:
                 self.journal.add(0)
             self.activity.touch()
+
+    def _restart_timeout(self) -> None:
+        """The time that the function waits for a thread is not its own."""
+        if not self._send or self._saving or self._ending:
+            return
+        if self.journal.replaying:  # new entries are held back until the replay has succeeded
+            self._saving = True
+            self._send("save", {"decision": "continue", "consume": []})
+        else:
+            self._commit(None)
 
     def _fire_recorded_timer(self, times: list[int]) -> bool:
         """Keep the deadline of a foreign timer that a replay has restarted."""

@@ -6,9 +6,9 @@ import time
 import weakref
 from typing import TYPE_CHECKING, Any
 
-from . import _lingering, _live, _logs, _loop, errors
+from . import _jobs, _lingering, _live, _logs, _loop, _sentry, errors
 from ._actions import Step, backoff_ms
-from ._values import Object, dumps, encode, encode_result
+from ._values import Object, Receiver, dumps, encode, encode_result
 
 if TYPE_CHECKING:
     from ._replay import Run
@@ -48,8 +48,10 @@ class Steps:
         step.threads = _lingering.Jobs()
         step.context.run(_lingering.threads.set, step.threads)
         step.task = asyncio.create_task(self._attempt(step), context=step.context.copy())
-        limit_ms = self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms
-        step.timer = asyncio.get_running_loop().call_later(limit_ms / 1000, self._expire, step)
+        step.timer = asyncio.get_running_loop().call_later(self._limit(step), self._expire, step)
+
+    def _limit(self, step: Step) -> float:
+        return (self._run.timeout_ms if step.timeout_ms is None else step.timeout_ms) / 1000
 
     def cancel(self, *, linger: bool = True) -> None:
         for step in list(self.running):
@@ -91,11 +93,18 @@ class Steps:
             if step.task and step.task is own():  # a thread may outlive its attempt
                 self._run.send_chunk(step.action.name, text)
 
+        def restart_timeout() -> None:
+            if step.timer and step.task and step.task is own():
+                step.timer.cancel()
+                step.timer = asyncio.get_running_loop().call_later(self._limit(step), self._expire, step)
+
+        _jobs.while_queued.set((restart_timeout, self._limit(step) / 3))
         _live.writer.set(_live.ChunkWriter(send_chunk))
         try:
             value = await step.execute()
             try:
-                text = encode_result(step.action.function, value)
+                receiver = Receiver(f'the result of step "{step.action.name}"', self._run.preserve_types)
+                text = encode_result(step.action.function, value, receiver)
                 encode("the result", text)  # the journal holds it as a string, which is longer
             except ValueError as error:
                 raise errors.Fail(str(error), reason="invalid_result") from None
@@ -115,6 +124,7 @@ class Steps:
         error = errors.unwrap(error)
         failure, measured = errors.describe(error) | more, self._measured(step)
         if isinstance(error, errors.Fail) or failures >= step.retry.attempts:
+            step.context.copy().run(_sentry.report, error, run.context, step=name)
             run.step_finished(step.action, {"error": dumps(failure)} | measured)
             return
         until = run.now_ms() + backoff_ms(step.retry, failures - 1, error)

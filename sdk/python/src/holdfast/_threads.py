@@ -6,7 +6,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
-from . import _lingering
+from . import _django_connections, _lingering
 
 _IDLE_SECONDS = 10.0
 
@@ -14,7 +14,7 @@ _IDLE_SECONDS = 10.0
 class Threads(ThreadPoolExecutor):  # asyncio accepts no other base class
     """A pool that grows without limit and ends idle threads.
 
-    The pod limits concurrency. A limit here could fill the pool with tasks that wait for their own steps.
+    The pod and _jobs.py limit concurrency. A limit here could fill the pool with tasks that wait for their own steps.
     """
 
     def __init__(self, idle_seconds: float = _IDLE_SECONDS) -> None:
@@ -30,10 +30,14 @@ class Threads(ThreadPoolExecutor):  # asyncio accepts no other base class
             jobs.add(future)
             future.add_done_callback(jobs.discard)
 
+        connections = _django_connections.for_job()
+
         def job() -> None:
             if future.set_running_or_notify_cancel():
                 try:
-                    future.set_result(fn(*args, **kwargs))
+                    with connections:
+                        result = fn(*args, **kwargs)
+                    future.set_result(result)
                 except BaseException as error:
                     future.set_exception(error)
 

@@ -2,11 +2,13 @@
 
 import inspect
 import logging
+import math
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal
 
-from . import _annotations, _dropped, _forms, _key_order, _live, _loop, errors
+from . import _annotations, _dropped, _forms, _jobs, _key_order, _live, _sentry, errors
+from ._database.tool import Attempt
 from ._values import Duration, Object, decode, plain_reply, problems, tool_delay_ms
 from .app import Operation, Tool
 from .hooks import Invocation
@@ -14,6 +16,7 @@ from .hooks import Invocation
 log = logging.getLogger("holdfast")
 VERBS = ("invoke", "lookup")
 _MAX_REMOTE_ID = 1000
+_MAX_QUEUED_SECONDS = 30
 
 
 class Accepted(errors.HoldfastError):
@@ -86,20 +89,38 @@ def _operation(call: Object) -> Operation:
 
 
 async def _execute(
-    tool: Tool[..., Any], kind: Literal["tool", "lookup"], op: Operation, enter: Callable[[], Any], is_async: bool
+    tool: Tool[..., Any],
+    kind: Literal["tool", "lookup"],
+    op: Operation,
+    enter: Callable[[], Any],
+    is_async: bool,
+    call: Object,
 ) -> Any:
-    def proceed() -> Awaitable[Any]:
-        return enter() if is_async else _loop.invoke(enter)
+    # The pod's timeout is running, so most of it is kept for the function.
+    patience = min(call.get("start_before_ms", math.inf) / 1000 - time.time(), _MAX_QUEUED_SECONDS * 4) / 4
+    give_up_at = time.monotonic() + patience
 
+    def check_patience() -> None:
+        if time.monotonic() >= give_up_at:
+            raise errors.NotSent("all of the worker's threads are busy; see max_threads")
+
+    async def enter_async() -> Any:
+        return await enter()
+
+    def proceed() -> Awaitable[Any]:
+        return _jobs.invoke(enter_async if is_async else enter)
+
+    _jobs.while_queued.set((check_patience, patience))
     with _live.in_tool(tool.name):
-        if tool.hooks.middleware:
-            invocation = Invocation(kind, tool.name, op.tenant_id, op.task_id, op.run_id, op.traceparent, op)
-            result = await tool.hooks.around(invocation, proceed)
-        else:
-            result = await proceed()
+        invocation = Invocation(kind, tool.name, op.tenant_id, op.task_id, op.run_id, op.traceparent, op)
+        result = await tool.hooks.around(invocation, proceed)
     if isinstance(result, Accepted):
         raise result
     return result
+
+
+def _result(tool: Tool[..., Any], value: object) -> Any:
+    return plain_reply(f"the result of {tool.name}", value, tool.function, preserve=tool.hooks.preserve_types)
 
 
 def _accepted(error: Accepted) -> tuple[str, Any]:
@@ -109,6 +130,7 @@ def _accepted(error: Accepted) -> tuple[str, Any]:
 async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
     """Return the verb and body that report the outcome."""
     op, entered = _operation(call), False
+    attempt = Attempt(tool, tool._transactions, call) if tool._transactions else None
 
     def enter() -> Any:
         nonlocal entered
@@ -119,11 +141,17 @@ async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
         if time.time() * 1000 >= call["start_before_ms"]:
             raise errors.NotSent("the call reached the function after its deadline")
         entered = True
+        if attempt:
+            return attempt.start(lambda transaction: tool.function(op, transaction, **arguments))
         return tool.function(op, **arguments)
 
     try:
-        result = await _execute(tool, "tool", op, enter, inspect.iscoroutinefunction(tool.function))
-        return "succeeded", plain_reply(f"the result of {tool.name}", result, tool.function)
+        try:
+            result = await _execute(tool, "tool", op, enter, inspect.iscoroutinefunction(tool.function), call)
+        except BaseException:
+            if not (attempt and entered):
+                raise
+        return attempt.reply if attempt and entered else ("succeeded", _result(tool, result))
     except _InvalidArguments as error:
         return _refuse(error)
     except Accepted as error:
@@ -137,6 +165,7 @@ async def run_tool(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
             log.warning("tool %s was not entered, so %s will be sent again", tool.name, op.id, exc_info=error)
             return "not_sent", {"detail": errors.describe(error)["detail"], "retry_after_ms": 0}
         log.warning("tool %s raised an exception, so the outcome of %s is unknown", tool.name, op.id, exc_info=error)
+        _sentry.report(error, call, tool=tool.name)
         return "unknown", {"detail": errors.describe(error)["detail"]}
 
 
@@ -156,10 +185,10 @@ async def run_lookup(tool: Tool[..., Any], call: Object) -> tuple[str, Any]:
         )
 
     try:
-        result = await _execute(tool, "lookup", op, enter, inspect.iscoroutinefunction(function))
+        result = await _execute(tool, "lookup", op, enter, inspect.iscoroutinefunction(function), call)
         if result is None:
             return "absent", {}
-        return "found", plain_reply(f"the result of {tool.name}", result, tool.function)
+        return "found", _result(tool, result)
     except Accepted as error:
         return _accepted(error)
     except errors.Rejected as error:

@@ -1,17 +1,18 @@
 """Conversion and validation of names, durations and payloads."""
 
+import contextlib
 import dataclasses
 import json
 import logging
 import re
 from collections.abc import Callable
 from datetime import datetime, timedelta
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import pydantic
 import pydantic_core
 
-from . import _annotations, _forms, _json
+from . import _annotations, _forms, _json, _salvage, _standard_types, _type_changes
 from ._annotations import Declared
 from ._forms import Form
 from ._json import MAX_PAYLOAD_BYTES as MAX_PAYLOAD_BYTES
@@ -128,6 +129,47 @@ def choose(value: Any, declared: Declared | None, forms: tuple[Form, ...], path:
     raise max(refusals, key=lambda refusal: refusal[0] == "validation")[1]
 
 
+class Receiver(NamedTuple):
+    """Code of an App that will get a value, so that a change of its type can be prevented or reported."""
+
+    what: str
+    preserve: bool
+    published: bool = False
+    """Other programs read the value too, so a tuple alone is no reason for tags."""
+
+
+def choose_for(
+    receiver: Receiver | None, value: Any, declared: Declared | None, forms: tuple[Form, ...], path: _json.Path = ()
+) -> tuple[Form, Any]:
+    """Like choose(). If a type would change, it uses tags where the receiver wants them, and otherwise warns."""
+    try:
+        form, encoded = choose(value, declared, forms, path)
+    except Unstorable:
+        if not (receiver and receiver.preserve and declared is None):
+            raise
+        form = dataclasses.replace(forms[-1], typed=True)  # it also holds keys that have no distinct JSON name
+        encoded = form(value, path)
+    if receiver is None or _json.is_plain(value):
+        return form, encoded
+
+    def changes(candidate: Any) -> list[_type_changes.Change]:
+        arrived = decode(declared, candidate, own_type=form.unset == "mark")
+        found = _type_changes.find(value, arrived, ".".join(map(str, path)))
+        return [change for change in found if not (receiver.published and change.sent is tuple)]
+
+    found = []
+    with contextlib.suppress(Exception):  # a validator may raise anything, and then the first form stays
+        if found := changes(encoded):
+            typed = dataclasses.replace(form, typed=True)
+            remaining = changes(tagged := typed(value, path))
+            if receiver.preserve and remaining != found:
+                form, encoded, found = typed, tagged, remaining
+            requested = {change for change in remaining if change.sent in _standard_types.TYPES}  # by the annotation
+            found = [change for change in found if change not in requested]
+    _type_changes.warn(receiver.what, found, receiver.preserve)
+    return form, encoded
+
+
 class TooLarge(ValueError):
     """A value exceeds MAX_PAYLOAD_BYTES."""
 
@@ -140,11 +182,17 @@ def limited(what: str, value: object) -> str:
     return text
 
 
-def encode(what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED) -> str:
+def encode(
+    what: str,
+    value: object,
+    declared: Declared | None = None,
+    forms: tuple[Form, ...] = _PUBLISHED,
+    receiver: Receiver | None = None,
+) -> str:
     """Return JSON text that PostgreSQL can store, or raise a ValueError that names `what` and the field."""
     if not _json.is_plain(value):
         try:
-            _, value = choose(_forms.without_iterators(value), declared, forms)
+            _, value = choose_for(receiver, _forms.without_iterators(value), declared, forms)
             _json.check_storable(value)
         except Unstorable as error:
             raise ValueError(f"{what} cannot be stored as JSON: {error}") from None
@@ -157,9 +205,13 @@ def plain(what: str, value: object, declared: Declared | None = None, forms: tup
 
 
 def plain_object(
-    what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED
+    what: str,
+    value: object,
+    declared: Declared | None = None,
+    forms: tuple[Form, ...] = _PUBLISHED,
+    receiver: Receiver | None = None,
 ) -> Object:
-    copy = {} if value is None else plain(what, value, declared, forms)
+    copy = {} if value is None else json.loads(encode(what, value, declared, forms, receiver))
     if not isinstance(copy, dict):
         raise TypeError(f"{what} must be a dict, dataclass or model, not {type(value).__name__}")
     return copy
@@ -171,9 +223,13 @@ def input_type(task: Any) -> Declared | None:
     return next((_annotations.of(task.function, name) for name in parameters), None)
 
 
+def input_receiver(task: Any) -> Receiver | None:
+    return None if isinstance(task, str) else Receiver(f"the input of {task.name}", task.hooks.preserve_types)
+
+
 def plain_input(task: Any, value: object) -> Object:
     """Return the input for a Task, or for the name of one."""
-    return plain_object("the input", value, input_type(task), PRIVATE)
+    return plain_object("the input", value, input_type(task), PRIVATE, input_receiver(task))
 
 
 def plain_payload(value: object) -> Any:
@@ -181,31 +237,49 @@ def plain_payload(value: object) -> Any:
     return plain("the payload", value, None, PRIVATE)
 
 
-def plain_output(function: Callable[..., Any] | None, value: object, *, exclude_unset: bool = False) -> Any:
+def plain_output(
+    function: Callable[..., Any] | None, value: object, *, exclude_unset: bool = False, receiver: Receiver | None = None
+) -> Any:
     """Return a task's output, which is published."""
     forms = _SPARSE_OUTPUT if exclude_unset else _OUTPUT
-    return plain("the task's output", value, _annotations.of(function, "return"), forms)
+    return json.loads(encode("the task's output", value, _annotations.of(function, "return"), forms, receiver))
 
 
-def encode_result(function: Callable[..., Any] | None, value: object) -> str:
+def encode_result(function: Callable[..., Any] | None, value: object, receiver: Receiver | None = None) -> str:
     """Return a step's result. The journal keeps it as text, so it may contain any character."""
     if not _json.is_plain(value):
         try:
-            _, value = choose(_forms.without_iterators(value), _annotations.of(function, "return"), PRIVATE)
+            _, value = choose_for(
+                receiver, _forms.without_iterators(value), _annotations.of(function, "return"), PRIVATE
+            )
         except Unstorable as error:
             raise ValueError(f"the result cannot be stored as JSON: {error}") from None
     return limited("the result", value)
 
 
-def plain_reply(what: str, value: object, function: Callable[..., Any] | None = None) -> Any:
-    """Return part of a tool's reply. The effect has happened, so only a value without a JSON form is refused."""
+def plain_reply(
+    what: str,
+    value: object,
+    function: Callable[..., Any] | None = None,
+    *,
+    preserve: bool = False,
+    salvage: bool = True,
+) -> Any:
+    """Return a tool's result. The effect has happened, so with `salvage` only a value that is too large is refused."""
     if not _json.is_plain(value):
-        value = _forms.without_iterators(value)
         try:
-            _, value = choose(value, _annotations.of(function, "return"), _RESULT)
+            value = _forms.without_iterators(value)
+            _, encoded = choose_for(Receiver(what, preserve), value, _annotations.of(function, "return"), _RESULT)
+            _json.check_storable(encoded, any_text=True)
         except Exception as error:  # a validator may raise anything
-            value = Form()(value)
+            try:
+                _json.check_storable(encoded := Form(typed=preserve)(value), any_text=True)
+            except Exception:
+                if not salvage:
+                    raise
+                encoded = _salvage.salvage(value, Form(secrets="mask", typed=preserve))
             log.warning("%s will not arrive as it was returned: %s", what, error)
+        value = encoded
     return json.loads(limited(what, value))
 
 

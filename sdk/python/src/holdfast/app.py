@@ -7,10 +7,12 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
+from ._database.tool import Transactions
+from ._slots import Slots
 from ._values import Duration, Object, dumps, milliseconds, without_none
 from .context import Context, SyncContext
-from .hooks import Hooks, Middleware
-from .options import TaskOptions, ToolOptions
+from .hooks import Hooks, Middleware, ThreadMiddleware
+from .options import TaskOptions, ToolOptions, TransactionalToolOptions
 
 if TYPE_CHECKING:
     from .serving import Worker
@@ -20,6 +22,7 @@ Out = TypeVar("Out")
 P = ParamSpec("P")
 Hook = TypeVar("Hook", bound=Callable[[], object])
 Wrapper = TypeVar("Wrapper", bound=Middleware)
+ThreadWrapper = TypeVar("ThreadWrapper", bound=ThreadMiddleware)
 Lookup = TypeVar("Lookup", bound=Callable[..., object])
 Capability = Literal["none", "idempotency_key", "safe_to_repeat", "query", "deterministic_id"]
 
@@ -68,6 +71,7 @@ class Tool(_Registered, Generic[P, Out]):
     """A registered side effect. Pass it to ctx.call()."""
 
     lookup_function: Callable[..., Any] | None = None
+    _transactions: Transactions | None = None
 
     def lookup(self, function: Lookup) -> Lookup:
         """Register the function that finds out what became of a call whose outcome is unknown.
@@ -78,6 +82,8 @@ class Tool(_Registered, Generic[P, Out]):
         If the tool has `absent_is_final_after_ms`, None after that time lets the call be sent again.
         The tool's capability must be "query", "deterministic_id" or "idempotency_key".
         """
+        if self._transactions:
+            raise ValueError(f"tool {self.name} is transactional, so it needs no lookup")
         capability = self.options.get("capability")
         if capability not in ("query", "deterministic_id", "idempotency_key"):
             raise ValueError(f'tool {self.name} would never be looked up; set capability="query"')
@@ -111,17 +117,29 @@ class _ToolDecorator(Protocol):
     def __call__(self, function: Callable[Concatenate[Operation, P], Out], /) -> Tool[P, Out]: ...
 
 
+class _TransactionalDecorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[Concatenate[Operation, Any, P], Awaitable[Out]], /) -> Tool[P, Out]: ...
+    @overload
+    def __call__(self, function: Callable[Concatenate[Operation, Any, P], Out], /) -> Tool[P, Out]: ...
+
+
 def _optional_ms(duration: Duration | None) -> int | None:
     return None if duration is None else milliseconds(duration)
 
 
 class App:
-    """The tasks and tools that one worker serves."""
+    """The tasks and tools that one worker serves.
 
-    def __init__(self) -> None:
+    With `preserve_types`, decimals, times, UUIDs, bytes, tuples, sets and dict keys keep their types without an
+    annotation. `max_threads` limits how many `def` tasks, steps and tools execute at once in a process. A task that
+    waits for `ctx` does not count. By default there is no limit, except that of holdfast.django.
+    """
+
+    def __init__(self, *, preserve_types: bool = False, max_threads: int | None = None) -> None:
         self.tasks: dict[str, Task[Any, Any]] = {}
         self.tools: dict[str, Tool[..., Any]] = {}
-        self.hooks = Hooks()
+        self.hooks = Hooks(preserve_types=preserve_types, slots=None if max_threads is None else Slots(max_threads))
 
     def _add(self, registry: dict[str, Any], item: _Registered) -> Any:
         if registry.setdefault(item.name, item) is not item:
@@ -170,6 +188,61 @@ class App:
         """
         self.hooks.middleware.append(function)
         return function
+
+    def thread_middleware(self, function: ThreadWrapper) -> ThreadWrapper:
+        """Wrap every `def` task, step, tool and lookup in `def function(invocation, proceed)`, on that function's thread.
+
+        It must return `proceed()`. Use it for thread-local state, such as a scoped session. It runs inside middleware().
+        """
+        if inspect.iscoroutinefunction(function):
+            raise TypeError("a thread middleware cannot be async; use @app.middleware")
+        self.hooks.thread_middleware.append(function)
+        return function
+
+    def transactional_tool(
+        self,
+        database: object,
+        /,
+        name: str | None = None,
+        *,
+        max_attempts: int = 5,
+        retention: Duration = "7d",
+        timeout: Duration | None = None,
+        compensate: Tool[..., Any] | None = None,
+        approval_timeout: Duration | None = None,
+        **options: Unpack[TransactionalToolOptions],
+    ) -> _TransactionalDecorator:
+        """Register `function(op, transaction, ...)` as a tool whose writes to `database` are applied exactly once.
+
+        With django.db.connection, the function gets the connection inside atomic(). With an engine or sessionmaker of
+        SQLAlchemy it gets a Session, or an AsyncSession. Its result commits with its writes and is kept for `retention`.
+        Any exception rolls back. Rejected then fails the call, and so do others from attempt `max_attempts` on.
+        """
+        if unknown := options.keys() - TransactionalToolOptions.__annotations__.keys():
+            raise TypeError(f"a transactional tool has no option {min(unknown)}")
+        transactions = Transactions(database, max_attempts)
+        declared: Any = {"max_in_flight": 8, "capability": "idempotency_key", "replays_errors": True, **options}
+        add = self.tool(
+            name,
+            retention=retention,
+            timeout=timeout,
+            compensate=compensate,
+            approval_timeout=approval_timeout,
+            **declared,
+        )
+
+        def register(function: Callable[..., Any]) -> Any:
+            parameters = list(inspect.signature(function).parameters.values())
+            if len(parameters) < 2:
+                raise TypeError(f"tool {function.__name__} must take (op, transaction, ...)")
+            if inspect.iscoroutinefunction(function) != transactions.database.is_async:
+                kind = "async def" if transactions.database.is_async else "def"
+                raise TypeError(f"tool {function.__name__} must be declared with `{kind}` to match its database")
+            tool = add(function)
+            tool.signature, tool._transactions = inspect.Signature(parameters[2:]), transactions
+            return tool
+
+        return register
 
     @overload
     def task(self, function: Callable[[Context, In], Awaitable[Out]], /) -> Task[In, Out]: ...

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import functools
 import inspect
 import json
@@ -13,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NoReturn, ParamSpec, TypedDict, TypeVar, TypeVarTuple, Unpack, cast, overload
 
-from . import _annotations, _arguments, _lingering, _live, _loop, _publish, _race, _undo
+from . import _annotations, _arguments, _jobs, _lingering, _live, _loop, _publish, _race, _undo
 from ._actions import Action, Retry
 from ._continuation import ContinueAsNew
 from ._event_waits import EventKey, signal_name
@@ -163,7 +164,7 @@ class Context(_Common):
         action.function = function
         if undo := _undo.take(kwargs):
             _undo.register(self._run, action, undo)
-        execute = functools.partial(_loop.invoke, function, *args[2:], **kwargs)
+        execute = functools.partial(_jobs.invoke, function, *args[2:], **kwargs)
         return self._run.add_step(action, lambda: around_step(name, execute), retry, timeout_ms)
 
     @overload
@@ -379,12 +380,15 @@ class SyncContext(_Common):
 
     def __init__(self, run: Run) -> None:
         super().__init__(run)
-        self._async = _ThreadContext(run, self._on_loop)
+        self._async = _ThreadContext(run, self._briefly_on_loop)
         self._loop = asyncio.get_running_loop()
-        self.start = cast(Context, _Starter(self._on_loop))
+        self.start = cast(Context, _Starter(self._briefly_on_loop))
         """Starts work without blocking: `ctx.all(ctx.start.step(...), ctx.start.call(...))`."""
 
-    def _on_loop(self, operation: Callable[[Context], Any]) -> Any:
+    def _briefly_on_loop(self, operation: Callable[[Context], Any]) -> Any:
+        return self._on_loop(operation, waits=False)
+
+    def _on_loop(self, operation: Callable[[Context], Any], *, waits: bool = True) -> Any:
         if threading.get_ident() == self._run.activity.thread and _loop.current.get() is self._run.activity:
             raise Fail(
                 "a coroutine cannot use the ctx of a `def` task; make the task `async def`", reason="invalid_use"
@@ -400,9 +404,13 @@ class SyncContext(_Common):
             return await result if inspect.isawaitable(result) else result
 
         try:
-            return asyncio.run_coroutine_threadsafe(perform(), self._loop).result()
+            with _jobs.waiting(self._loop) if waits else contextlib.nullcontext():
+                result = asyncio.run_coroutine_threadsafe(perform(), self._loop).result()
         except concurrent.futures.CancelledError:
             raise asyncio.CancelledError from None  # `except Exception` must not catch it
+        if waits and self._run.closed:  # while it waited for a thread
+            raise asyncio.CancelledError
+        return result
 
     @overload
     def step(

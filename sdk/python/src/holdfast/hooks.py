@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
+    from ._slots import Slots
     from .app import Operation
 
 log = logging.getLogger("holdfast")
@@ -32,6 +33,7 @@ class Invocation:
 Proceed = Callable[[], Awaitable[Any]]
 Middleware = Callable[[Invocation, Proceed], Awaitable[Any]]
 """`async def middleware(invocation, proceed)`; see App.middleware()."""
+ThreadMiddleware = Callable[[Invocation, Callable[[], Any]], Any]
 
 
 async def _call(hook: Callable[[], object]) -> None:
@@ -48,6 +50,9 @@ class Hooks:
     middleware: list[Middleware] = field(default_factory=list)
     late: list[Callable[[], object]] = field(default_factory=list)
     """Registrations that must wait until the application is loaded, such as the tools of an agent."""
+    thread_middleware: list[ThreadMiddleware] = field(default_factory=list)
+    slots: "Slots | None" = None
+    preserve_types: bool = False
 
     def finish_registration(self) -> None:
         while self.late:
@@ -69,23 +74,23 @@ class Hooks:
                     log.exception("a stop hook failed")
 
     def around(self, invocation: Invocation, proceed: Proceed) -> Awaitable[Any]:
+        executing.set((self, invocation))
         for middleware in reversed(self.middleware):
             proceed = functools.partial(middleware, invocation, proceed)
         return proceed()
 
 
+executing: contextvars.ContextVar[tuple[Hooks, Invocation]] = contextvars.ContextVar("holdfast_executing")
 _task: contextvars.ContextVar[tuple[Hooks, dict[str, Any]]] = contextvars.ContextVar("holdfast_hooks")
 
 
 def around_task(hooks: Hooks, name: str, context: dict[str, Any], proceed: Proceed) -> Awaitable[Any]:
     """Apply the middleware to a task function, and remember it for the task's steps."""
-    if not hooks.middleware:
-        return proceed()
     run = {key: context.get(key) for key in ("tenant_id", "task_id", "run_id", "traceparent")}
     _task.set((hooks, run))
     return hooks.around(Invocation("task", name, **run), proceed)  # type: ignore[arg-type]
 
 
 def around_step(name: str, proceed: Proceed) -> Awaitable[Any]:
-    hooks, run = _task.get((None, {}))
-    return hooks.around(Invocation("step", name, **run), proceed) if hooks else proceed()
+    hooks, run = _task.get()
+    return hooks.around(Invocation("step", name, **run), proceed)

@@ -35,6 +35,17 @@ class TaskOptions(TypedDict, total=False):
     """Leave a model's unset fields out of the published output, so that they arrive unset. The SDK applies it."""
 
 
+class TransactionalToolOptions(TypedDict, total=False):
+    max_in_flight: int
+    """Calls at a time on each pod. Default: 8, because each takes a connection from the application's pool."""
+    max_in_flight_total: int
+    max_response_bytes: int
+    rate_per_s: int
+    rate_burst: int
+    escalate_after_ms: int
+    approval: Literal["none", "required"]
+
+
 class ToolOptions(TypedDict, total=False):
     max_attempts: int
     max_in_flight: int

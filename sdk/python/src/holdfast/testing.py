@@ -19,12 +19,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Generic, TypeVar, cast, overload
 
-from . import _live, _loop, _publish, _replay, _replay_check, _testing_options, _tools, _worker
+from . import _django_connections, _live, _loop, _publish, _replay, _replay_check, _testing_options, _tools, _worker
 from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name
 from ._testing_options import NotModelled as NotModelled
 from ._testing_rewind import rewind
+from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
@@ -692,6 +693,7 @@ class Runner:
         self._tools, self._require_approval, self._ignored = dict(app.tools), require_approval, ignore_options
         for name, function in (tools or {}).items():
             self._tools[name] = Tool(name, function, app.tools[name].options if name in app.tools else {})
+            self._tools[name].hooks.preserve_types = app.hooks.preserve_types and name in app.tools
         for name, function in (lookups or {}).items():
             if name not in self._tools:
                 raise LookupError(f'the app has no tool "{name}" for this lookup')
@@ -786,7 +788,8 @@ class Runner:
             pass
 
     def _settle(self) -> None:
-        asyncio.run_coroutine_threadsafe(self._progress(), _loop.background()).result()
+        with _django_connections.sharing_test_transaction():
+            asyncio.run_coroutine_threadsafe(self._progress(), _loop.background()).result()
 
     def _unknown_calls(self) -> list[Call]:
         return [call for run in self._runs for call in run.calls.values() if call.status == "unknown"]
@@ -831,7 +834,7 @@ class Runner:
         capability = tool.options.get("capability")
         repeatable = capability in ("idempotency_key", "safe_to_repeat")
         call.status, in_doubt = "unknown", False
-        for attempt in range(1, _MAX_SENDS + 1):
+        for attempt in range(1, _MAX_SENDS + (tool._transactions.max_attempts if tool._transactions else 1)):
             executed, verb, body = self._unknown.pop(call.name, None), "unknown", None
             if executed is not False:
                 call.executions += 1

@@ -1,0 +1,1 @@
+"""Transactional tools and enqueue(), on the application's own database."""

@@ -1,0 +1,114 @@
+"""The table holdfast_tool_results, which has the outcome of each call of a transactional tool."""
+
+import contextlib
+import logging
+import time
+from collections.abc import Iterator
+
+from .. import _json
+from ..errors import Fail, NotSent, describe
+from .base import Database, Execute, sqlstate
+
+log = logging.getLogger("holdfast")
+Reply = tuple[str, object]
+_NO_COMMIT = "a transactional tool cannot commit"
+_BATCH = 1000
+_CLEAN_SECONDS = 60
+_LOCK = """
+    SELECT pg_try_advisory_xact_lock(hashtextextended('holdfast ' || CAST(%(key)s AS text), 0)),
+           set_config('idle_in_transaction_session_timeout', %(idle)s, true),
+           CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END"""
+
+
+def _ended() -> Fail:
+    return Fail("the function ended its own transaction; some of its writes may be committed", reason="invalid_use")
+
+
+class Results:
+    """Thread-safe."""
+
+    def __init__(self, database: Database) -> None:
+        if database.vendor not in ("postgresql", "sqlite"):
+            raise ValueError(f"a transactional tool needs PostgreSQL or SQLite, not {database.vendor}")
+        self.exists = False
+        self._database, self._postgres = database, database.vendor == "postgresql"
+        self._clean_at = 0.0
+
+    def create(self) -> None:
+        if self.exists or not self._database.creates_table:
+            return
+        with self._database.begin() as (execute, _):
+            if self._postgres:
+                if execute("SELECT to_regclass('holdfast_tool_results') IS NOT NULL", {})[0]:
+                    self.exists = True  # and the role needs no CREATE privilege
+                    return
+                execute("SELECT pg_advisory_xact_lock(hashtextextended('holdfast_tool_results', 0))", {})
+            columns = "key text PRIMARY KEY, outcome text, result text, expires_at timestamptz NOT NULL"
+            execute(f"CREATE TABLE IF NOT EXISTS holdfast_tool_results ({columns})", {})
+            index = "holdfast_tool_results_expires_at ON holdfast_tool_results (expires_at)"
+            execute(f"CREATE INDEX IF NOT EXISTS {index}", {})
+        self.exists = True
+
+    def claim(self, execute: Execute, key: str, keep_ms: int, idle_ms: int) -> Reply | None:
+        """Return the stored reply, or reserve the key until the transaction ends. Raises NotSent if it is reserved.
+
+        The server ends a transaction that is idle for `idle_ms`, so a host that has vanished does not keep the key.
+        """
+        if self._postgres and not execute(_LOCK, {"key": key, "idle": str(idle_ms)})[0]:
+            raise NotSent("another attempt of this call is still in its transaction")
+        keep = f"'{keep_ms // 1000:d} seconds'"
+        expires = f"now() + interval {keep}" if self._postgres else f"datetime('now', {keep})"
+        insert = f"INSERT INTO holdfast_tool_results (key, expires_at) VALUES (%(key)s, {expires})"
+        if execute(f"{insert} ON CONFLICT (key) DO NOTHING RETURNING 1", {"key": key}):
+            return None
+        outcome, result = execute("SELECT outcome, result FROM holdfast_tool_results WHERE key = %(key)s", {"key": key})
+        if outcome is None:
+            return "rejected_again", describe(_ended())
+        return "succeeded" if outcome == "succeeded" else "rejected_again", _json.parse(result)
+
+    @contextlib.contextmanager
+    def refusing_commit(self, execute: Execute) -> Iterator[None]:
+        """Make any COMMIT fail, however it is sent: PostgreSQL evaluates a held cursor then, and this one raises."""
+        if not self._postgres:
+            yield
+            return
+        execute(f"DECLARE holdfast_guard CURSOR WITH HOLD FOR SELECT current_setting('{_NO_COMMIT}')", {})
+        try:
+            yield
+        except Exception as error:
+            if sqlstate(error) == "42704" and _NO_COMMIT in str(error):
+                raise Fail(f"{_NO_COMMIT}; return instead", reason="invalid_use") from None
+            raise
+        try:
+            execute("CLOSE holdfast_guard", {})
+        except Exception as error:
+            if sqlstate(error) == "34000":
+                raise _ended() from None
+            raise
+
+    def store(self, execute: Execute, key: str, outcome: str, result: str) -> None:
+        update = "UPDATE holdfast_tool_results SET outcome = %(outcome)s, result = %(result)s"
+        values = {"key": key, "outcome": outcome, "result": result}
+        if not execute(f"{update} WHERE key = %(key)s AND outcome IS NULL RETURNING 1", values):
+            raise _ended()
+
+    def clean(self) -> None:
+        """Delete a batch of expired rows, if that is due. Never raises."""
+        if time.monotonic() < self._clean_at:
+            return
+        self._clean_at = time.monotonic() + _CLEAN_SECONDS
+        expired = f"SELECT key FROM holdfast_tool_results WHERE expires_at < CURRENT_TIMESTAMP LIMIT {_BATCH}"
+        delete = (
+            f"DELETE FROM holdfast_tool_results WHERE key IN ({expired}{' FOR UPDATE SKIP LOCKED' * self._postgres})"
+        )
+        try:
+            with self._database.begin() as (execute, _):
+                if self._postgres:
+                    count = execute(f"WITH gone AS ({delete} RETURNING 1) SELECT count(*) FROM gone", {})[0]
+                else:
+                    execute(delete, {})
+                    count = execute("SELECT changes()", {})[0]
+            if count == _BATCH:
+                self._clean_at = 0
+        except Exception:
+            log.warning("cannot delete the expired rows of holdfast_tool_results", exc_info=True)

@@ -1,0 +1,87 @@
+"""Transactions on an engine of SQLAlchemy. An asynchronous one is driven through SQLAlchemy's greenlet bridge."""
+
+import asyncio
+import contextlib
+import functools
+import re
+import weakref
+from collections.abc import Iterator
+from typing import Any
+
+from sqlalchemy import Connection, Engine, Pool, QueuePool, event, text
+from sqlalchemy.orm import sessionmaker
+
+from .base import Transaction, check_statement
+
+_pools: weakref.WeakKeyDictionary[Pool, tuple[asyncio.AbstractEventLoop, Pool]] = weakref.WeakKeyDictionary()
+
+
+def execute(target: Any, sql: str, parameters: dict[str, Any]) -> Any:
+    """An Execute for a session or connection."""
+    result = target.execute(text(re.sub(r"%\((\w+)\)s", r":\1", sql)), parameters)
+    return next(iter(result.all()), None) if result.returns_rows else None
+
+
+class AlchemyDatabase:
+    creates_table = True
+
+    def __init__(self, source: Any) -> None:
+        self._factory = source if hasattr(source, "kw") else None
+        self._bind: Any = source.kw.get("bind") if self._factory else source
+        self._engine = getattr(self._bind, "sync_engine", self._bind)
+        if not isinstance(self._engine, Engine) or hasattr(self._bind, "commit"):
+            raise TypeError("transactional_tool() takes an engine, or a sessionmaker that is bound to one")
+        if self._factory and source.kw.get("binds"):
+            raise ValueError("a transactional tool has one transaction, so its sessionmaker cannot have `binds`")
+        self.is_async = self._engine is not self._bind
+        self.vendor: str = self._engine.dialect.name
+
+    def _connect(self) -> Connection:
+        shared = self._engine.pool
+        if not (self.is_async and isinstance(shared, QueuePool)):
+            return Connection(self._engine)
+        # Asynchronous connections belong to one event loop, and a web server in this process has another.
+        loop = asyncio.get_running_loop()
+        if shared not in _pools or _pools[shared][0] is not loop:
+            _pools[shared] = loop, shared.recreate()
+        return Connection(self._engine, _pools[shared][1].connect())
+
+    @contextlib.contextmanager
+    def begin(self) -> Iterator[Transaction]:
+        with self._connect() as connection:
+            driver = connection.connection.dbapi_connection
+            if self.vendor == "sqlite":
+                connection.execution_options(isolation_level="SERIALIZABLE")
+            elif getattr(driver, "autocommit", False):
+                connection.execution_options(isolation_level="READ COMMITTED")
+            with connection.begin():
+                yield Transaction(functools.partial(execute, connection), functools.partial(self._session, connection))
+
+    @contextlib.contextmanager
+    def _session(self, connection: Connection) -> Iterator[Any]:
+        """The session's commit() and rollback() act on a savepoint, so existing code may call them."""
+        if self.is_async:
+            from sqlalchemy.ext.asyncio import AsyncConnection, async_sessionmaker
+
+            bind = AsyncConnection(self._bind, connection)
+            given: Any = (self._factory or async_sessionmaker())(bind=bind, join_transaction_mode="create_savepoint")
+            session = given.sync_session
+        else:
+            factory = self._factory or sessionmaker()
+            given = session = factory(bind=connection, join_transaction_mode="create_savepoint")
+        # A subclass, such as that of Flask-SQLAlchemy, may choose an engine by itself.
+        session.get_bind = lambda *_, **__: connection
+
+        def refuse_commit(_: object) -> None:
+            connection.invalidate()  # SQLAlchemy would take the open transaction for ended
+            check_statement("COMMIT")
+
+        event.listen(connection, "commit", refuse_commit)
+        event.listen(connection, "before_cursor_execute", lambda *args: check_statement(args[2]))
+        try:
+            yield given
+            session.commit()
+        finally:
+            with contextlib.suppress(Exception):  # it must not hide the function's exception
+                session.close()
+        event.remove(connection, "commit", refuse_commit)

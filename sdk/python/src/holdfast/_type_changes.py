@@ -1,0 +1,67 @@
+"""Finds the parts of a value that arrive with another type, and warns about each once."""
+
+import contextlib
+import enum
+import logging
+import re
+import sys
+import warnings
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from . import _forms, _standard_types
+
+log = logging.getLogger("holdfast")
+_MAX_SUBJECTS, _MAX_FIELDS = 1000, 20  # names and keys may come from data
+_GENERIC = (str, int, float, bool, list, dict, tuple)
+_warned: dict[str, set[str]] = {}
+
+
+class TypeChangeWarning(UserWarning):
+    """In tests: a value arrives with another type than it was sent with, such as a Decimal as a str."""
+
+
+class Change(NamedTuple):
+    field: str
+    sent: type
+    arrived: type
+
+
+def find(sent: Any, arrived: Any, field: str = "") -> Iterator[Change]:
+    """Yield the changes. All items of a list have the same field name."""
+    kind = type(arrived)
+    if type(sent) is not kind and kind in _GENERIC and type(sent) not in (str, int, float, bool, list, dict):
+        named = isinstance(sent, enum.Enum | tuple)
+        if named or not isinstance(sent, Mapping if kind is dict else kind):
+            yield Change(field or "the value", type(sent), kind)
+    before, after = _forms.parts(sent), _forms.parts(arrived)
+    if before is None or after is None:
+        return
+    texts = list(after) if len(before) == len(after) and isinstance(sent, Mapping) else None
+    for index, (key, item) in enumerate(before.items()):
+        other = key
+        if key not in after and texts and not isinstance(key, str):
+            other = texts[index]
+            yield Change(f"a key of {field or 'the value'}", type(key), type(other))
+        if other in after and type(item) not in (str, int, bool):
+            inner = f"{field}.{key:.40}".removeprefix(".") if type(key) is str else f"{field}[]"
+            yield from find(item, after[other], inner)
+
+
+def warn(what: str, changes: list[Change], preserving: bool) -> None:
+    """`what` names the step, tool or task. Names that differ only in a key, such as "load:42", count as one."""
+    subject = re.sub(r'[:#][^"]*|[0-9a-f-]{32,}|(?<=[-_ ./])\d+', "", what)
+    if not changes or (subject not in _warned and len(_warned) >= _MAX_SUBJECTS):
+        return
+    known = _warned.setdefault(subject, set())
+    new = list({c.field: c for c in changes if c.field not in known}.values())[: max(0, _MAX_FIELDS - len(known))]
+    if not new:
+        return
+    known.update(change.field for change in new)
+    found = "; ".join(f"{c.field} is {c.sent.__name__} and arrives as {c.arrived.__name__}" for c in new)
+    helps = not preserving and any(c.sent in (*_standard_types.TYPES, int) for c in new)
+    message = f"{what} changes type: {found}. Annotate the type{', or use App(preserve_types=True)' * helps}"
+    log.warning("TypeChangeWarning: %s", message)  # a terminal does not show the level
+    if "holdfast.testing" in sys.modules:  # pytest hides the log of a test that passes
+        with contextlib.suppress(TypeChangeWarning):  # a filter must not change what the task does
+            warnings.warn(message, TypeChangeWarning, stacklevel=1)

@@ -1,0 +1,7 @@
+"""Passes a value without annotations through a step and a tool."""
+
+import holdfast
+
+app = holdfast.App(preserve_types=True)
+echo = app.tool("echo")(lambda op, value: value)
+relay = app.task("relay")(lambda ctx, value: ctx.call("call", echo, ctx.step("step", lambda: value)))
