@@ -1,6 +1,6 @@
 import holdfast
 
-app = holdfast.App()
+app = holdfast.App(preserve_types=True)
 
 
 @app.tool()

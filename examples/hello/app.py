@@ -2,7 +2,7 @@ import random
 
 import holdfast
 
-app = holdfast.App()
+app = holdfast.App(preserve_types=True)
 
 
 @app.task

@@ -11,7 +11,7 @@ from pydantic import BaseModel
 
 import holdfast
 
-app = holdfast.App()
+app = holdfast.App(preserve_types=True)
 
 
 class Document(BaseModel):

@@ -6,7 +6,7 @@ import services
 
 import holdfast
 
-app = holdfast.App()
+app = holdfast.App(preserve_types=True)
 
 
 # docs/guides/payments.md

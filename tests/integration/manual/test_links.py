@@ -72,7 +72,7 @@ def test_the_sdk_reference_names_every_export():
     python, typescript = read("docs/reference/sdk-api.md").split("## TypeScript", 1)
     exported = re.findall(r'"([A-Za-z]\w+)"', read("sdk/python/src/holdfast/__init__.py"))
     assert "Context" in exported
-    assert [name for name in exported if not re.search(rf"(`|class |holdfast\.){name}\b", python)] == []
+    assert [name for name in exported if not re.search(rf"(`|`async |class |holdfast\.){name}\b", python)] == []
     exported = re.findall(r"(\w+)(?=,| })", read("sdk/typescript/src/index.ts"))
     assert "Context" in exported
     assert [

@@ -7,7 +7,7 @@ from wsgiref.simple_server import make_server
 
 import holdfast
 
-app = holdfast.App()
+app = holdfast.App(preserve_types=True)
 
 
 @app.task
