@@ -2,18 +2,17 @@
 
 import os
 import re
-import runpy
 import shutil
-import threading
-from http.server import HTTPServer
 from pathlib import Path
 
 import pytest
 
 import holdfast
+from tests.lib.stack import DEPS, wait_until
 from tests.sdk.cluster import PATIENCE, ROOT, run
 from tests.sdk.java.fixtures import QUICK, pack
 from tests.sdk.local import await_output, up
+from tests.sdk.spring.billing import billing
 
 pytestmark = [pytest.mark.java, pytest.mark.timeout(1800)]
 JAR = ("target/app.jar", "--pods", "1")
@@ -31,9 +30,11 @@ def maven(tmp_path_factory):
 
     def execute(project, goal):
         options = {"cwd": project, "env": os.environ | {"MAVEN_OPTS": " ".join(QUICK)}}
-        run("mvn", "-q", "-B", f"-Dmaven.repo.local={folder}/repository", goal, **options)
+        run("mvn", "-q", "-B", execute.repository, goal, **options)
 
+    execute.repository = f"-Dmaven.repo.local={folder}/repository"
     execute(shutil.copytree(ROOT / "sdk/java", folder / "sdk", ignore=IGNORED), "install")
+    execute(folder / "sdk/spring-boot-starter", "install")
     return execute
 
 
@@ -55,27 +56,17 @@ def test_the_first_example_runs_and_reloads(build, maven, project, java_app):
 
 
 @pytest.mark.full
-def test_spring_injects_beans_into_a_tool(build, maven, project):
+@pytest.mark.parametrize("tool", ["maven", "gradle"])
+def test_spring_starts_with_its_usual_command(build, maven, project, tool):
+    gradle = Path(DEPS, "gradle/bin/gradle").resolve()
+    if tool == "gradle" and not gradle.exists():
+        pytest.skip("scripts/deps --full installs Gradle")
+    words = ["mvn", "-q", "-B", "spring-boot:run"] if tool == "maven" else [gradle, "--no-daemon", "bootRun"]
     shutil.copytree(ROOT / "examples/spring", project, ignore=IGNORED, dirs_exist_ok=True)
-    maven(project, "package")
-    shop = runpy.run_path(ROOT / "examples/orders/shop.py")["Handler"]
-    with HTTPServer(("127.0.0.1", 0), shop) as server:
-        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
-        try:
-            with (
-                up(build, *JAR, SHOP_URL=f"http://127.0.0.1:{server.server_port}") as process,
-                holdfast.Client() as client,
-            ):
-                assert (
-                    client.submit("bill", {"card": "tok", "amount": 19.99}, task_id="bill-1").result(PATIENCE)
-                    == "charge-1"
-                )
-                await_output(process, "charging 1999 cents")
-                assert re.search("bill-1.*charging 1999 cents", process.log.read_text())
-                assert ":: Spring Boot ::" in process.log.read_text()
-        finally:
-            server.shutdown()
-    assert shop.shop.effects == ["/charges"]
+    with up(build, "--dir", ".holdfast", "--pods", "1"), billing(project) as service, holdfast.Client() as client:
+        service.start([*words, maven.repository], JAVA_TOOL_OPTIONS=QUICK[0])
+        wait_until(lambda: service.health() == "UP", PATIENCE, "the connection")
+        assert [client.task(service.create("i1")).result(PATIENCE)] == service.payments("i1") == ["charge-1"]
 
 
 @pytest.mark.full

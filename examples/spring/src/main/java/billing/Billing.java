@@ -4,42 +4,53 @@ import holdfast.Context;
 import holdfast.Operation;
 import holdfast.Task;
 import holdfast.Tool;
+import holdfast.spring.HoldfastTask;
+import holdfast.spring.HoldfastTool;
+import holdfast.spring.TransactionalTool;
 import java.io.IOException;
-import java.math.BigDecimal;
 import java.time.Duration;
-import java.util.Map;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
+import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.stereotype.Service;
 
-/** A task and its tool. Other beans can submit the task through a client, with {@link #BILL}. */
+/** Charges the card of an invoice, and books the payment. */
 @Service
 class Billing {
-    record Invoice(String card, BigDecimal amount) {}
+    record Invoice(String id, String card, long cents) {}
 
-    record Charge(String card, long cents) {}
+    record Payment(String invoice, String charge) {}
 
     static final Task<Invoice, String> BILL = Task.of("bill", Invoice.class, String.class);
-    static final Tool<Charge, String> CHARGE =
-            Tool.of("charge", Charge.class, String.class).idempotencyKey(Duration.ofHours(23));
+    static final Tool<Invoice, String> CHARGE =
+            Tool.of("charge", Invoice.class, String.class).idempotencyKey(Duration.ofHours(23));
+    static final Tool<Payment, Void> BOOK = Tool.of("book", Payment.class, Void.class);
 
     private static final Logger LOG = LoggerFactory.getLogger(Billing.class);
 
     private final PaymentGateway gateway;
+    private final JdbcTemplate jdbc;
 
-    Billing(PaymentGateway gateway) {
+    Billing(PaymentGateway gateway, JdbcTemplate jdbc) {
         this.gateway = gateway;
+        this.jdbc = jdbc;
     }
 
-    String charge(Operation op, Charge charge) throws IOException, InterruptedException {
-        LOG.info("charging {} cents", charge.cents());
-        return gateway.charge(op.key(), charge.card(), charge.cents());
-    }
-
+    @HoldfastTask
     String bill(Context ctx, Invoice invoice) {
-        long cents = invoice.amount().movePointRight(2).longValueExact();
-        String payment = ctx.call("charge", CHARGE, new Charge(invoice.card(), cents));
-        ctx.emit("invoice.paid", Map.of("payment", payment));
-        return payment;
+        LOG.info("billing {} cents", invoice.cents());
+        String charge = ctx.call("charge", CHARGE, invoice);
+        ctx.call("book", BOOK, new Payment(invoice.id(), charge));
+        return charge;
+    }
+
+    @HoldfastTool
+    String charge(Operation op, Invoice invoice) throws IOException, InterruptedException {
+        return gateway.charge(op.key(), invoice.card(), invoice.cents());
+    }
+
+    @TransactionalTool
+    void book(Payment payment) {
+        jdbc.update("INSERT INTO payments (invoice, charge) VALUES (?, ?)", payment.invoice(), payment.charge());
     }
 }

@@ -4,9 +4,12 @@ import com.fasterxml.jackson.databind.BeanDescription;
 import com.fasterxml.jackson.databind.DeserializationConfig;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyName;
+import com.fasterxml.jackson.databind.annotation.JsonDeserialize;
 import com.fasterxml.jackson.databind.annotation.JsonNaming;
+import com.fasterxml.jackson.databind.annotation.JsonSerialize;
 import com.fasterxml.jackson.databind.deser.BeanDeserializerModifier;
 import com.fasterxml.jackson.databind.introspect.Annotated;
+import com.fasterxml.jackson.databind.introspect.AnnotatedMember;
 import com.fasterxml.jackson.databind.introspect.BeanPropertyDefinition;
 import com.fasterxml.jackson.databind.introspect.JacksonAnnotationIntrospector;
 import com.fasterxml.jackson.databind.module.SimpleModule;
@@ -60,12 +63,16 @@ final class Jackson3 extends JacksonAnnotationIntrospector {
     @Override
     @SuppressWarnings("checkstyle:MethodName")
     protected <A extends Annotation> A _findAnnotation(Annotated element, Class<A> type) {
+        if (type == JsonDeserialize.class) { // so that checking a type for reading also refuses its serializers
+            _findAnnotation(element, JsonSerialize.class);
+        }
         A own = element.getAnnotation(type);
         Annotation other = own == null ? counterpart(element, type) : null;
         if (other == null) {
             return own;
         }
-        String what = "the Jackson 3 annotation @" + type.getSimpleName() + " on " + element;
+        String what = "the Jackson 3 annotation @" + type.getSimpleName() + " on "
+                + (element instanceof AnnotatedMember member ? member.getFullName() : element.getName());
         if (!enabled && WARNED.add(what)) {
             Logs.warn(what + " does not apply to what holdfast writes; call App.useJackson3Annotations()", null);
         }
