@@ -49,6 +49,7 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
     bool is_command = h->kind == HANDLER_COMMAND;
     bool is_http = h->kind == HANDLER_HTTP;
     bool is_plugin = h->kind == HANDLER_PLUGIN;
+    config_check_schedule(l, section, h);
     check_on_failure(l, section, h);
     h->kind_is_default = config_setting(l->cfg, section, "kind") == NULL;
     if (is_command || is_http || is_plugin)

@@ -170,6 +170,12 @@ NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long an in
 NAMED(handler, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails, unless its submission sets max_attempts")
 NAMED(handler, on_failure, TEXT, "", 0, 0, "", 0,
       "The handler of a task that starts when a run has failed for good; see [Failure hooks](tasks.md#failure-hooks)")
+NAMED(handler, schedule, TEXT, "", 0, 0, "", 0, "A cron expression for the times at which a task of this handler starts; see [Schedules](../guides/schedules.md)")
+NAMED(handler, schedule_time_zone, TEXT, "UTC", 0, 0, "", 0, "The time zone of schedule, such as Europe/Berlin")
+NAMED(handler, schedule_input, TEXT, "{}", 0, 0, "", 0, "The input of each scheduled task: a JSON object")
+NAMED(handler, schedule_tenant, TEXT, "default", 0, 0, "", 0, "The tenant of the scheduled tasks")
+NAMED(handler, schedule_missed, CHOICE, "latest", 0, 0, "latest|all|skip", 0, "Which of the times that an outage has missed still fire")
+NAMED(handler, schedule_overlap, CHOICE, "allow", 0, 0, "allow|skip|queue", 0, "What a firing does while the previous run is active")
 NAMED(handler, retry_ms, INT, "1000", 10, 86400000, "ms", 0,
       "First back-off after a failed attempt; doubles with every failure")
 NAMED(handler, retry_max_ms, INT, "60000", 10, 86400000, "ms", 0, "Longest back-off")

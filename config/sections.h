@@ -382,6 +382,8 @@ enum config_rollback_on {
     ROLLBACK_ON_CANCEL_OR_FAILURE
 };
 enum config_on_diverged { ON_DIVERGED_FAIL, ON_DIVERGED_WAIT };
+enum config_schedule_missed { MISSED_LATEST, MISSED_ALL, MISSED_SKIP };
+enum config_schedule_overlap { OVERLAP_ALLOW, OVERLAP_SKIP, OVERLAP_QUEUE };
 struct config_handler {
     const char *name;
     enum config_handler_kind kind;
@@ -389,6 +391,9 @@ struct config_handler {
     enum config_signals signals;
     int64_t signal_window;
     enum config_on_diverged on_diverged;
+    const char *schedule, *schedule_time_zone, *schedule_input, *schedule_tenant;
+    enum config_schedule_missed schedule_missed;
+    enum config_schedule_overlap schedule_overlap;
     int64_t max_attempts;
     const char *on_failure; /* "": none */
     enum config_rollback_on rollback_on;

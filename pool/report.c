@@ -8,6 +8,7 @@
 #include "pool/builds_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/ingest/peers_int.h"
+#include "pool/schedules_int.h"
 #include "schemas/protect/seal_text.h"
 #include "worker/worker.h"
 
@@ -51,6 +52,7 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     json_put_integer(b, report, "ttl_ms", ttl_ms);
     json_put_node(b, report, "config", peers_describe(p->peers, b, arena));
     json_put_node(b, report, "outages", outages(b, arena));
+    schedules_describe(p->cfg, fence_seal(p->sweep_fence), stopping, b, report, arena);
     struct text errors CLEANUP(text_free) = TEXT_EMPTY;
     if (p->sdk_workers != NULL && !stopping)
         workers_errors(p->sdk_workers, &errors);
@@ -64,6 +66,8 @@ void report_pod(struct pool *p, struct report_timer *timer, struct arena *arena)
     if (outcome == OUTCOME_OK && n == 1 &&
         peers_update(p->peers, rows->document.text, now + ttl_ms * CLOCK_MS))
         timer->next_us = now;
+    if (outcome == OUTCOME_OK && n == 1)
+        schedules_log_errors(rows->document.text, &timer->schedule_errors, arena);
     if (outcome != OUTCOME_OK && fence_is_connected(p->sweep_fence))
         log_event(LOG_WARN, "pod.report_failed", LOG_OUTCOME(outcome),
                   LOG_TEXT("detail", fence_error(p->sweep_fence)));

@@ -3,10 +3,12 @@
 #define HOLDFAST_POOL_REPORT_INT_H
 
 #include "pool/pool_int.h"
+#include "schemas/codec/canon.h"
 
 /* Monotonic times; zero before the first report. */
 struct report_timer {
     int64_t started_us, next_us;
+    struct digest schedule_errors; /* that were last logged */
 };
 
 /* Sends a report if one is due. A stopping pod withdraws its report. Errors are only logged.

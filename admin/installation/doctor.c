@@ -363,7 +363,8 @@ static void check_workflows(struct doctor *d, struct db *db)
             found(d, VERDICT_FAIL,
                   arena_printf(d->arena, "schedule %.*s/%.*s", SPAN_ARG(row->tenant_id),
                                SPAN_ARG(row->name)),
-                  "correct it with holdfast schedule set, or give the pods a missing key",
+                  "correct its declaration or use holdfast schedule set, or give the pods a "
+                  "missing key",
                   "cannot fire: %.*s", SPAN_ARG(row->error));
     }
 }

@@ -228,6 +228,8 @@ type Schedule = {
   last_run_id: string | null;
   last_status: string | null;
   cron: string;
+  declared: boolean;
+  suspended: boolean;
   time_zone: string;
   handler: string;
   input: unknown;

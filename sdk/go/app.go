@@ -121,6 +121,15 @@ type TaskOpts struct {
 	RateLimit  int           `option:"rate_limit"`
 	RatePeriod time.Duration `option:"rate_period_ms"`
 	RateBurst  int           `option:"rate_burst"`
+	// Schedule is a cron expression for the times at which the task starts, in ScheduleTimeZone (default: UTC).
+	Schedule         string `option:"schedule"`
+	ScheduleTimeZone string `option:"schedule_time_zone"`
+	// ScheduleInput, a struct or map, and ScheduleTenant are those of each scheduled task.
+	ScheduleInput  any    `option:"schedule_input"`
+	ScheduleTenant string `option:"schedule_tenant"`
+	// ScheduleMissed is "latest" (default), "all" or "skip". ScheduleOverlap is "allow" (default), "skip" or "queue".
+	ScheduleMissed  string `option:"schedule_missed"`
+	ScheduleOverlap string `option:"schedule_overlap"`
 	// RollbackOn says when the run's calls are compensated: [OnCancel], [OnFailure] or [OnCancelOrFailure].
 	RollbackOn string `option:"rollback_on"`
 	// OnDiverged is "fail" or "wait": what a run does when no live build can replay it.
@@ -154,6 +163,13 @@ func NewTask[In, Out any](app *App, name string, fn func(*Context, In) (Out, err
 	chosen := only(opts)
 	if t := reflect.TypeFor[In](); !canBeObject(t) {
 		panic(fmt.Sprintf("holdfast: the input of task %s must be a struct or map, not %s", name, t))
+	}
+	if chosen.ScheduleInput != nil {
+		text, err := jsonvalue.EncodeObject("the schedule's input", chosen.ScheduleInput)
+		if err != nil {
+			panic(fmt.Sprintf("holdfast: task %s: %v", name, err))
+		}
+		chosen.ScheduleInput = string(text)
 	}
 	execute := func(ctx context.Context, r *run, text json.RawMessage) (json.RawMessage, error) {
 		input, err := jsonvalue.Accept[In](text)

@@ -59,6 +59,10 @@ static void print_list(const struct admin_reply *r)
     print_row(NULL, widths);
     for (struct json_iter it = json_iter(list); json_next(&it);) {
         print_row(it.value, widths);
+        if (json_bool(json_get(it.value, "suspended")))
+            puts("  suspended: no live pod declares it; delete it if its handler is gone for good");
+        else if (json_bool(json_get(it.value, "declared")))
+            puts("  declared by its handler");
         const struct json_value *input = json_get(it.value, "input");
         if (json_count(input) > 0 || json_is(input, JSON_STRING))
             printf("  input: %s\n", json_write(input, arena).p);

@@ -32,21 +32,22 @@ export async function schedulesPage(route) {
   const { items } = await getExact("/schedules", filterOf(route.query));
   const rows = table(items, {
     Schedule: ({ name, tenant_id }) => [name, tenant_id !== "default" && small(tenant_id)],
-    State: ({ paused, error }) => [
-      paused ? badge("paused", "warn") : error ? badge("failing", "bad") : badge("active", "good"),
+    State: ({ paused, error, declared, suspended }) => [
+      paused || suspended ? badge(paused ? "paused" : "suspended", "warn") : error ? badge("failing", "bad") : badge("active", "good"),
+      declared && small(suspended ? "No live pod declares it" : "Declared by its handler"),
       error !== null && small(error),
     ],
     When: ({ cron, time_zone }) => [code(cron), small(time_zone)],
     Handler: ({ handler, input }) => [handler, input !== null && h("details", {}, h("summary", {}, "Input"), json(input))],
     "Last run": ({ last_run_id, last_status, tenant_id }) =>
       last_status ? link(withQuery("#/runs", { search: last_run_id, tenant: tenant_id }), badge(last_status)) : "–",
-    "Next run": ({ paused, next_at }) => !paused && time(next_at),
-    Actions: ({ name, tenant_id, paused }) => [
+    "Next run": ({ paused, suspended, next_at }) => !paused && !suspended && time(next_at),
+    Actions: ({ name, tenant_id, paused, declared, suspended }) => [
       action("Run now", () => runDialog(name, tenant_id), { "aria-label": `Run now: schedule ${name}` }),
       " ",
       pauseAction("schedule", name, paused, tenant_id),
       " ",
-      action("Delete", () => deleteDialog(name, tenant_id), { "aria-label": `Delete schedule ${name}` }),
+      (!declared || suspended) && action("Delete", () => deleteDialog(name, tenant_id), { "aria-label": `Delete schedule ${name}` }),
     ],
   });
   return {

@@ -54,6 +54,14 @@ export interface TaskOptions<In> {
   maxAttempts?: number;
   /** A task that starts with a FailedRun when a run of this one has failed for good. */
   onFailure?: { name: string } | string;
+  /** A cron expression for the times at which the task starts. */
+  schedule?: string;
+  /** Default "UTC". */
+  scheduleTimeZone?: string;
+  scheduleInput?: object;
+  scheduleTenant?: string;
+  scheduleMissed?: "latest" | "all" | "skip";
+  scheduleOverlap?: "allow" | "skip" | "queue";
   onDiverged?: "fail" | "wait";
   /** When the calls that succeeded are compensated, newest first. Default "never". */
   rollbackOn?: "never" | "cancel" | "failure" | "cancel_or_failure";

@@ -4,6 +4,7 @@ import { HoldfastError } from "./errors.js";
 /** Each of these is modelled, cannot change a result, or is refused at the point where it would. */
 const ACCEPTED = {
   task: `timeout_ms retry_ms retry_max_ms rollback_on max_attempts on_failure
+    schedule schedule_time_zone schedule_input schedule_tenant schedule_missed schedule_overlap
     max_in_flight max_concurrency rate_limit rate_period_ms rate_burst signals mask on_diverged`.split(/\s+/),
   tool: `capability max_attempts replays_errors lookup query approval approval_timeout_ms on_cancel
     compensate_tool compensate_request max_response_bytes

@@ -24,6 +24,7 @@ BOUNDED = {
     "until the topic is read, or an hour": "held_timeouts forced_timeouts",
     "one row per recent pod": "relay_pods pod_presence pod_reports",
     "one row per handler, tool or schedule": "registry handler_limits tool_limits tool_pauses approval_rules schedules",
+    "one row per handler that has declared a schedule": "declared_schedules",
     "one row per task, which retention keeps": "stalled_tasks",
     "one hour of samples": "claim_durations",
     "one day of samples": "activity",

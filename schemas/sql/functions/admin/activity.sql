@@ -38,7 +38,8 @@ END $$;
 --
 -- Records {pod, version, slots, uptime_ms} for ttl_ms (0: the pod is stopping), and samples the activity.
 -- Also records "config", "outages" and "worker_errors", and returns {others}: the sources of other pods (other_sources).
--- Errors: 25001. Locks: the pod's row of pod_reports.
+-- Passes "token" and "schedules" to declare_schedules(), and returns its errors as {schedule_errors}.
+-- Errors: 25001. Locks: the pod's row of pod_reports, then those of declare_schedules().
 CREATE OR REPLACE FUNCTION @iface@.pod_report(p_query jsonb)
 RETURNS TABLE (document jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -60,7 +61,8 @@ BEGIN
     UPDATE @schema@.pod_reports p SET config = p_query -> 'config', worker_errors = p_query -> 'worker_errors'
      WHERE p.pod = p_query ->> 'pod' AND (p.config, p.worker_errors) IS DISTINCT FROM (p_query -> 'config', p_query -> 'worker_errors');
     PERFORM @schema@.sample_activity(t);
-    RETURN QUERY SELECT jsonb_build_object('others', @schema@.other_sources(p_query ->> 'pod'));
+    RETURN QUERY SELECT jsonb_build_object('others', @schema@.other_sources(p_query ->> 'pod'))
+        || jsonb_strip_nulls(jsonb_build_object('schedule_errors', nullif(@schema@.declare_schedules(p_query), '{}')));
 END $$;
 
 -- admin_activity(p_query) → document                                    interface; worker, operator, viewer

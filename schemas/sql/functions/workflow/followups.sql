@@ -79,10 +79,12 @@ DECLARE
 BEGIN
     -- Schedules that a pod could not decrypt stay due. They take turns in a share of their own, so that they delay no others.
     FOR f IN (SELECT s.firing_id AS id, 'schedule' AS kind, s.tenant_id || '/' || s.name AS subject, s.input
-              FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NULL ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
+              FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NULL AND (s.next_at > s.declared_until) IS NOT TRUE
+              ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
              UNION ALL
              (SELECT s.firing_id, 'schedule', s.tenant_id || '/' || s.name, s.input
-              FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NOT NULL ORDER BY random() LIMIT v_limit / 8 + 1)
+              FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NOT NULL AND (s.next_at > s.declared_until) IS NOT TRUE
+              ORDER BY random() LIMIT v_limit / 8 + 1)
              UNION ALL
              (SELECT x.id, x.kind, x.subject, NULL FROM unnest(@schema@.next_followups(t, v_limit)) WITH ORDINALITY AS u(id, n)
               CROSS JOIN LATERAL (SELECT * FROM @schema@.followups y WHERE y.id = u.id OFFSET 0) x ORDER BY u.n)

@@ -30,8 +30,13 @@ BEGIN
     WITH zones AS MATERIALIZED (
         SELECT d.time_zone, @schema@.time_zone_error(d.time_zone) AS error FROM (SELECT DISTINCT x.time_zone FROM @schema@.schedules x) d)
     SELECT 'schedule', s.tenant_id, s.name, e.error, s.skipped, s.missed_firings
-    FROM @schema@.schedules s JOIN zones z ON z.time_zone = s.time_zone
-    CROSS JOIN LATERAL (SELECT CASE WHEN s.next_at IS NULL THEN s.error ELSE coalesce(z.error, s.error) END) AS e(error)
+    FROM (SELECT tenant_id, name, x.time_zone, x.next_at, x.error, coalesce(x.skipped, 0) AS skipped,
+                 coalesce(x.missed_firings, 0) AS missed_firings, 'the handler''s declaration is not applied: ' || d.error AS refusal
+          FROM @schema@.schedules x
+          FULL JOIN (SELECT * FROM @schema@.declared_schedules y WHERE y.error IS NOT NULL AND @schema@.held_until(y.holders) > now()) d
+              USING (tenant_id, name)) s
+    LEFT JOIN zones z ON z.time_zone = s.time_zone
+    CROSS JOIN LATERAL (SELECT coalesce(CASE WHEN s.next_at IS NULL THEN s.error ELSE coalesce(z.error, s.error) END, s.refusal)) AS e(error)
     WHERE e.error IS NOT NULL OR s.skipped + s.missed_firings > 0
     ORDER BY e.error IS NULL, s.skipped + s.missed_firings DESC, s.tenant_id, s.name LIMIT 100;
 END $$;

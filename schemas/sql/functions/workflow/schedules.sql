@@ -16,8 +16,8 @@ DECLARE
 BEGIN
     FOR s IN SELECT * FROM @schema@.schedules x WHERE x.firing_id = ANY (p_ids) FOR UPDATE SKIP LOCKED LOOP
         n := array_position(p_ids, s.firing_id);
-        CONTINUE WHEN p_inputs[n] IS NULL OR (s.next_at <= t) IS NOT TRUE;
-        v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, t) END;
+        CONTINUE WHEN p_inputs[n] IS NULL OR (s.next_at <= least(t, s.declared_until)) IS NOT TRUE;
+        v_at := CASE s.missed WHEN 'all' THEN s.next_at ELSE @schema@.cron_latest(s.cron, s.time_zone, s.next_at, least(t, s.declared_until)) END;
         v_next := @schema@.cron_next(s.cron, s.time_zone, v_at);
         v_task := 'schedule:' || s.name || to_char(v_at AT TIME ZONE 'UTC', ':YYYYMMDD"T"HH24MISS"Z"');
         v_late := s.missed = 'skip' AND v_at <= t - interval '1 minute';
@@ -52,7 +52,8 @@ END $$;
 -- schedule_json: a schedule as the interface shows it, without its input. Times are in UTC. Internal.
 CREATE OR REPLACE FUNCTION @schema@.schedule_json(s @schema@.schedules) RETURNS jsonb
 LANGUAGE sql STABLE SET TimeZone = 'UTC' AS $$
-    SELECT to_jsonb(s) - 'input' - 'firing_id' || jsonb_build_object('paused', s.next_at IS NULL,
+    SELECT to_jsonb(s) - 'input' - 'firing_id' - 'declared_until' || jsonb_build_object('paused', s.next_at IS NULL,
+               'declared', s.declared_until IS NOT NULL, 'suspended', coalesce(s.declared_until <= statement_timestamp(), false),
                'max_attempts', coalesce(s.max_attempts, @schema@.default_attempts(s.handler)),
                'last_status', (SELECT r.status FROM @schema@.agent_runs r WHERE r.run_id = @schema@.current_run(s.last_run_id)))
 $$;
@@ -83,7 +84,7 @@ BEGIN
         -- PostgreSQL reads a name such as CET as a fixed offset.
         WHEN v_zone <> 'UTC' AND NOT EXISTS (SELECT FROM pg_timezone_names z WHERE z.name = v_zone AND z.name LIKE '%/%')
             THEN format('unknown time zone "%s"; use UTC or a name such as Europe/Berlin', v_zone)
-        ELSE @schema@.too_long('by', p_by) END);
+        ELSE @schema@.too_long('by', p_by) END, @schema@.declared_refusal(p_tenant, p_name));
     IF detail IS NULL THEN
         BEGIN
             v_next := @schema@.cron_next(p_cron, v_zone, clock_timestamp());
@@ -102,7 +103,7 @@ BEGIN
     ON CONFLICT (tenant_id, name) DO UPDATE
     SET cron = p_cron, time_zone = v_zone, handler = p_handler, input = p_input, priority = excluded.priority,
         max_attempts = excluded.max_attempts, missed = excluded.missed, overlap = excluded.overlap, changed_by = p_by,
-        firing_id = excluded.firing_id,
+        firing_id = excluded.firing_id, declared_until = NULL,
         error = NULL,
         next_at = CASE WHEN s.error IS NOT NULL AND s.next_at IS NULL THEN v_next
                        WHEN s.next_at IS NULL OR (s.cron, s.time_zone) = (p_cron, v_zone) THEN s.next_at ELSE v_next END
@@ -111,7 +112,7 @@ BEGIN
 END $$;
 
 -- schedule_control: p_action is pause, resume or delete. Times passed while paused do not fire.       interface; operator
--- Outcomes: ok, missing.
+-- Outcomes: ok, missing, invalid (a live pod declares the schedule to be deleted).
 -- Errors: 22023, 25001, 54000. Locks: the schedule.
 CREATE OR REPLACE FUNCTION @iface@.schedule_control(p_tenant text, p_name text, p_action text, p_by text DEFAULT NULL)
 RETURNS TABLE (outcome text, detail text, schedule jsonb)
@@ -124,6 +125,11 @@ BEGIN
     PERFORM @schema@.read_committed('schedule_control');
     PERFORM @schema@.check_texts('schedule_control', 'by', ARRAY[p_by]);
     IF p_action = 'delete' THEN
+        detail := @schema@.declared_refusal(p_tenant, p_name);
+        IF detail IS NOT NULL THEN
+            RETURN QUERY SELECT 'invalid', detail, NULL::jsonb;
+            RETURN;
+        END IF;
         DELETE FROM @schema@.schedules s WHERE s.tenant_id = p_tenant AND s.name = p_name
         RETURNING @schema@.schedule_json(s) INTO schedule;
     ELSIF p_action IN ('pause', 'resume') THEN

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec,
 
 from ._database.tool import Transactions
 from ._slots import Slots
-from ._values import Duration, Object, dumps, milliseconds, without_none
+from ._values import Duration, Object, dumps, milliseconds, plain_input, without_none
 from .context import Context, SyncContext
 from .hooks import Hooks, Middleware, ThreadMiddleware
 from .options import TaskOptions, ToolOptions, TransactionalToolOptions
@@ -275,6 +275,8 @@ class App:
                 raise TypeError(
                     f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"
                 )
+            if "schedule_input" in task.options:
+                task.options["schedule_input"] = plain_input(task, task.options["schedule_input"])
             return self._add(self.tasks, task)
 
         return register(name) if callable(name) else register

@@ -28,6 +28,13 @@ class TaskOptions(TypedDict, total=False):
     max_attempts: int
     on_failure: "Task[Any, Any] | str"
     """A task that starts with a FailedRun when a run of this one has failed for good."""
+    schedule: str
+    """A cron expression for the times at which the task starts."""
+    schedule_time_zone: str
+    schedule_input: Any
+    schedule_tenant: str
+    schedule_missed: Literal["latest", "all", "skip"]
+    schedule_overlap: Literal["allow", "skip", "queue"]
     rollback_on: Literal["never", "cancel", "failure", "cancel_or_failure"]
     signals: Literal["next_decision", "until_waited"]
     on_diverged: Literal["fail", "wait"]

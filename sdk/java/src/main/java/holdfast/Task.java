@@ -1,9 +1,13 @@
 package holdfast;
 
 import com.fasterxml.jackson.core.type.TypeReference;
+import holdfast.internal.Json;
 import holdfast.internal.Names;
+import holdfast.internal.Values;
 import java.lang.reflect.Type;
 import java.time.Duration;
+import java.time.ZoneId;
+import java.time.ZoneOffset;
 import java.util.Map;
 
 /**
@@ -69,6 +73,24 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
     /** The same for a task that another application declares. */
     public Task<I, O> onFailure(String hook) {
         return with("on_failure", hook);
+    }
+
+    /**
+     * Starts the task at the times of a cron expression, in UTC. Set schedule_missed, schedule_overlap and
+     * schedule_tenant with {@link #option(String, String)}.
+     */
+    public Task<I, O> schedule(String cron) {
+        return with("schedule", cron);
+    }
+
+    /** The same in a region's time zone, such as Europe/Berlin. */
+    public Task<I, O> schedule(String cron, ZoneId zone) {
+        return schedule(cron).option("schedule_time_zone", zone.normalized().equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
+    }
+
+    /** Sets the input of each scheduled task. Default: an empty object. */
+    public Task<I, O> scheduleInput(I input) {
+        return with("schedule_input", Json.text(Values.object("the schedule's input", input, inputType())));
     }
 
     public Task<I, O> rollbackOn(Rollback when) {

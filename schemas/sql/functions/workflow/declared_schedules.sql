@@ -1,0 +1,138 @@
+-- Makes schedules follow the declarations of the live pods. Internal, for pod_report().
+--
+-- A declaration stays in force while any live pod has it, so the pods of a rolling deploy do not overwrite each other.
+
+-- held_until: the end of the last report among the holders; NULL if there are none.
+CREATE OR REPLACE FUNCTION @schema@.held_until(p_holders jsonb) RETURNS timestamptz
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT max(h.value::timestamptz) FROM jsonb_each_text(p_holders) h);
+END $$;
+
+-- declared_refusal: why an operator cannot replace or delete the schedule, or NULL. Locks: the schedule.
+CREATE OR REPLACE FUNCTION @schema@.declared_refusal(p_tenant text, p_name text) RETURNS text
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN (SELECT CASE WHEN s.declared_until > clock_timestamp()
+                        THEN format('handler "%s" declares this schedule; change the declaration, or pause the schedule', s.handler) END
+            FROM @schema@.schedules s WHERE s.tenant_id = p_tenant AND s.name = p_name FOR UPDATE);
+END $$;
+
+-- schedule_state: the value of declared_schedules.previous.
+CREATE OR REPLACE FUNCTION @schema@.schedule_state(t timestamptz, s @schema@.schedules) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN jsonb_build_object('at', t, 'cron', s.cron, 'time_zone', s.time_zone, 'next_at', s.next_at,
+                              'paused', s.next_at IS NULL AND s.error IS NULL);
+END $$;
+
+-- apply_declaration: creates the schedule, or replaces the locked schedule s. Returns why it cannot, or NULL.
+CREATE OR REPLACE FUNCTION @schema@.apply_declaration(t timestamptz, d @schema@.declared_schedules, s @schema@.schedules, p_spec jsonb)
+RETURNS text LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_error text;
+BEGIN
+    UPDATE @schema@.schedules x SET declared_until = t WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
+    SELECT r.detail INTO v_error
+    FROM @iface@.schedule_set(d.tenant_id, d.name, p_spec ->> 'cron', d.name, p_spec -> 'input', p_spec ->> 'time_zone',
+                              p_spec ->> 'missed', p_spec ->> 'overlap', p_by => 'handler.' || d.name) r;
+    UPDATE @schema@.schedules x SET declared_until = t, next_at = CASE
+        WHEN s.next_at IS NOT NULL AND (s.cron, s.time_zone) <> (x.cron, x.time_zone)
+            THEN @schema@.cron_next(x.cron, x.time_zone, greatest(d.ends_at, s.last_at))
+        WHEN s.name IS NOT NULL THEN x.next_at
+        WHEN (d.previous ->> 'paused')::boolean THEN NULL
+        -- A restart of the only pod with a new schedule looks like a removal.
+        WHEN (d.previous ->> 'at')::timestamptz > t - interval '5 min' AND (d.previous ->> 'cron', d.previous ->> 'time_zone') = (x.cron, x.time_zone)
+            THEN least(x.next_at, (d.previous ->> 'next_at')::timestamptz)
+        ELSE x.next_at END
+    WHERE x.tenant_id = d.tenant_id AND x.name = d.name AND v_error IS NULL;
+    RETURN v_error;
+END $$;
+
+-- follow_declaration: applies one pod's report to the locked row d, and returns the row as it is to be stored.
+-- p_spec is NULL if the pod does not declare the schedule. p_serves: the pod has the handler and is not stopping.
+-- Locks: the schedule.
+CREATE OR REPLACE FUNCTION @schema@.follow_declaration(t timestamptz, d @schema@.declared_schedules, p_process text,
+    p_until timestamptz, p_spec jsonb, p_serves boolean) RETURNS @schema@.declared_schedules
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    s      @schema@.schedules;
+    v_own  jsonb := CASE WHEN p_spec IS NULL THEN '{}' ELSE jsonb_build_object(p_process, p_until) END;
+BEGIN
+    SELECT * INTO s FROM @schema@.schedules x WHERE x.tenant_id = d.tenant_id AND x.name = d.name FOR UPDATE;
+    SELECT coalesce(jsonb_object_agg(h.key, h.value), '{}') INTO d.holders FROM jsonb_each_text(d.holders) h
+    WHERE h.key IS DISTINCT FROM p_process AND h.value::timestamptz > t;
+
+    IF s.name IS NOT NULL AND s.declared_until IS NULL THEN
+        -- An operator's schedule is not taken over, because a rollback would then remove it.
+        d.digest := NULL;
+        d.holders := d.holders || v_own;
+        d.previous := @schema@.schedule_state(t, s);
+        d.error := 'schedule set created a schedule of this name, which fires instead; delete it to use the declaration';
+        RETURN d;
+    ELSIF s.name IS NOT NULL AND p_spec ->> 'digest' = d.digest THEN
+        d.holders := d.holders || v_own;
+        d.ends_at := NULL;
+    ELSIF p_serves AND (d.holders = '{}' OR (s.name IS NULL AND p_spec IS NOT NULL)) THEN
+        d.ends_at := coalesce(d.ends_at, CASE WHEN p_spec IS NULL THEN least(t, s.declared_until) ELSE t END);
+        IF s.next_at <= d.ends_at AND s.error IS NULL AND (s.cron, s.time_zone) IS DISTINCT FROM (p_spec ->> 'cron', p_spec ->> 'time_zone') THEN
+            UPDATE @schema@.schedules x SET declared_until = d.ends_at WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
+            RETURN d; -- a later report finds that the due times have fired
+        ELSIF p_spec IS NULL THEN
+            DELETE FROM @schema@.schedules x WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
+            d.previous := CASE WHEN FOUND THEN @schema@.schedule_state(t, s) ELSE d.previous END;
+            d.error := NULL;
+        ELSE
+            d.error := @schema@.apply_declaration(t, d, s, p_spec);
+            d.previous := CASE WHEN d.error IS NOT NULL THEN d.previous END;
+        END IF;
+        d.digest := p_spec ->> 'digest';
+        d.holders := v_own;
+        d.ends_at := NULL;
+    END IF;
+    UPDATE @schema@.schedules x SET declared_until = coalesce(@schema@.held_until(d.holders), least(t, x.declared_until))
+    WHERE x.tenant_id = d.tenant_id AND x.name = d.name AND x.declared_until IS NOT NULL;
+    RETURN d;
+END $$;
+
+-- declare_schedules: applies a pod's report, whose "schedules" maps handlers to {digest, tenant, cron, time_zone, input, missed,
+-- overlap}. Returns {handler: why its declaration is not applied}.
+-- Locks: declarations (advisory), schedules. After a lock timeout, the pod's next report tries again.
+CREATE OR REPLACE FUNCTION @schema@.declare_schedules(p_report jsonb) RETURNS jsonb
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_process text := @schema@.process_of(p_report ->> 'token');
+    v_errors  jsonb := '{}';
+    v_spec    jsonb;
+    d         @schema@.declared_schedules;
+    t         timestamptz;
+BEGIN
+    IF NOT p_report ? 'schedules' AND NOT EXISTS (SELECT FROM @schema@.declared_schedules x WHERE x.digest IS NOT NULL) THEN
+        RETURN v_errors;
+    END IF;
+    PERFORM pg_advisory_xact_lock(hashtextextended('holdfast declared schedules @schema@', 0));
+    t := clock_timestamp();
+    -- A starting pod may report before it has registered its handlers.
+    INSERT INTO @schema@.declared_schedules (tenant_id, name)
+    SELECT e.value ->> 'tenant', e.key FROM jsonb_each(p_report -> 'schedules') e
+    WHERE EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = e.key)
+    ON CONFLICT DO NOTHING;
+    FOR d IN SELECT * FROM @schema@.declared_schedules x WHERE p_report -> 'slots' ? x.name OR x.holders ? v_process
+             ORDER BY x.tenant_id, x.name
+    LOOP
+        v_spec := p_report -> 'schedules' -> d.name;
+        v_spec := CASE WHEN v_spec ->> 'tenant' = d.tenant_id THEN v_spec END;
+        CONTINUE WHEN v_spec IS NULL AND d.digest IS NULL AND d.holders = '{}';
+        d := @schema@.follow_declaration(t, d, v_process, t + (p_report ->> 'ttl_ms')::bigint * interval '1 ms', v_spec,
+                                         p_report -> 'slots' ? d.name);
+        UPDATE @schema@.declared_schedules x
+        SET digest = d.digest, holders = d.holders, ends_at = d.ends_at, error = d.error, previous = d.previous
+        WHERE x.tenant_id = d.tenant_id AND x.name = d.name;
+        IF d.error IS NOT NULL AND d.holders ? v_process THEN
+            v_errors := v_errors || jsonb_build_object(d.name, d.error);
+        END IF;
+    END LOOP;
+    RETURN v_errors;
+EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+    RETURN '{}';
+END $$;

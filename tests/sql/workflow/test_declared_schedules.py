@@ -1,0 +1,118 @@
+"""Schedules that handlers declare, through deploys and rollbacks."""
+
+import hashlib
+import random
+from datetime import UTC, datetime
+
+import pytest
+from workflow_calls import call, declare, define, drain, utc
+
+YEAR = datetime.now(UTC).year
+
+
+@pytest.fixture(autouse=True)
+def handler(db):
+    declare(db)
+
+
+def report(db, pod, cron=None, slots=("plan",), ttl_ms=600_000, **options):
+    spec = {"tenant": "default", "cron": cron, "time_zone": "UTC", "input": {}, "missed": "all"} | options
+    schedules = {"plan": spec | {"digest": str(spec)}} if cron else {}
+    identity = {"pod": pod, "token": hashlib.sha256(pod.encode()).hexdigest()[:36], "version": "test", "uptime_ms": 0}
+    reply = call(db, "pod_report", **identity, slots=dict.fromkeys(slots, 1), ttl_ms=ttl_ms, schedules=schedules)
+    return reply.get("schedule_errors")
+
+
+def stop(db, pod):
+    report(db, pod, slots=(), ttl_ms=0)
+
+
+def listed(db, field="cron"):
+    return [row.schedule[field] for row in db.sql("SELECT schedule FROM @iface@.schedule_list()")]
+
+
+def control(db, action):
+    return db.one("SELECT outcome FROM @iface@.schedule_control('default', 'plan', %s)", action)
+
+
+def fall_behind(db, years=2):
+    db.sql("UPDATE @schema@.schedules SET next_at = %s", utc(f"{YEAR - years + 1}-01-01"))
+
+
+def fired(db):
+    drain(db)
+    return [int(row.task_id[14:18]) for row in db.sql("SELECT task_id FROM @schema@.agent_runs ORDER BY 1")]
+
+
+def test_a_declaration_stays_in_force_while_a_pod_has_it(db):
+    rng, pods, current = random.Random(41), {}, None
+    for number in range(60):
+        if pods and rng.random() < 0.5:
+            stop(db, gone := rng.choice(list(pods)))
+            del pods[gone]
+        else:
+            pods[f"p{number}"] = rng.choice([None, "@yearly", "0 0 29 2 *", "0 1 29 2 *"])
+        for pod in rng.sample(list(pods), len(pods)):
+            report(db, pod, pods[pod])
+        declared = set(pods.values()) - {None}
+        [found] = listed(db) or [None]
+        assert found in ({current} if current in declared or not pods else declared or {None})
+        current = found
+
+
+@pytest.mark.parametrize("cron", [None, "0 0 29 2 *"])
+def test_due_times_fire_before_a_change_or_removal(db, cron):
+    report(db, "old", "@yearly")
+    fall_behind(db)
+    stop(db, "old")
+    report(db, "new", cron)
+    assert fired(db) == [YEAR - 1, YEAR]
+    report(db, "new", cron)
+    assert (listed(db), fired(db)) == ([cron] if cron else [], [YEAR - 1, YEAR])
+
+
+def test_the_new_expression_starts_where_the_old_one_ended(db):
+    report(db, "old", "0 0 29 2 *")
+    stop(db, "old")
+    db.sql("UPDATE @schema@.declared_schedules SET ends_at = %s", utc(f"{YEAR - 1}-01-01"))
+    report(db, "new", "@yearly")
+    assert fired(db) == [YEAR]
+
+
+@pytest.mark.parametrize("slots", [["another"], ["plan"]], ids=["no handler", "no declaration"])
+def test_times_wait_for_the_declaring_pod_to_return(db, slots):
+    report(db, "a", "@yearly", ttl_ms=0)
+    fall_behind(db)
+    db.sql("UPDATE @schema@.schedules SET declared_until = next_at - interval '1 day'")
+    assert (listed(db, "suspended"), fired(db)) == ([True], [])
+    report(db, "other", slots=slots)
+    assert fired(db) == []
+    report(db, "b", "@yearly")
+    assert (listed(db, "suspended"), fired(db)) == ([False], [YEAR - 1, YEAR])
+
+
+def test_a_pause_survives_changes_and_a_rollback(db):
+    report(db, "a", "@yearly")
+    assert (control(db, "delete"), define(db, name="plan").outcome, control(db, "pause")) == ("invalid", "invalid", "ok")
+    for cron in "@monthly", None, "@yearly":
+        report(db, "a", cron)
+        assert listed(db, "paused") == ([True] if cron else [])
+
+
+def test_an_operators_schedule_is_kept_until_it_is_deleted(db):
+    define(db, name="plan")
+    fall_behind(db)
+    assert "delete it" in report(db, "a", "@yearly")["plan"]
+    assert (listed(db, "declared"), control(db, "delete")) == ([False], "ok")
+    assert report(db, "a", "@yearly") is None
+    assert (listed(db, "declared"), fired(db)) == ([True], [YEAR - 1, YEAR])
+
+
+def test_an_invalid_declaration_is_reported_and_keeps_the_previous_one(db):
+    problems = "SELECT error FROM @iface@.workflow_problems()"
+    for kept in [], [False]:
+        assert "unknown time zone" in report(db, "a", "@yearly", time_zone="Europe/Berln")["plan"]
+        assert "Europe/Berln" in db.one(problems)
+        assert listed(db, "suspended") == kept
+        assert report(db, "a", "@yearly") is None
+        assert db.sql(problems) == []
