@@ -69,9 +69,6 @@ static bool first_of_all(struct marks *set, const struct task_record *r)
     bool first = add_mark(set, mark_of('r', m->tenant_id, m->request_key));
     if (!span_is_null(m->task_id))
         first &= add_mark(set, task_mark('t', r)) || extends_signals(set, r);
-    /* submit() stores a repeated request ID under the record's position. */
-    if (r->share != NULL && m->own_key && (m->type == MESSAGE_SUBMIT || !span_is_null(r->reject)))
-        first &= add_mark(set, mark_of('p', m->tenant_id, m->source));
     if (m->has_run) {
         struct span run = {(const char *)m->run_id.b, sizeof(m->run_id.b)};
         first &= add_mark(set, mark_of('n', m->tenant_id, run));

@@ -274,7 +274,10 @@ BEGIN
         array_agg(p_digest[g.n] ORDER BY g.n), array_agg(p_source[g.n] ORDER BY g.n), array_agg(p_task[g.n] ORDER BY g.n),
         array_agg(v_run[g.n] ORDER BY g.n), array_agg(v_outcome[g.n] ORDER BY g.n), array_agg(v_detail[g.n] ORDER BY g.n),
         array_agg(p_by[g.n] ORDER BY g.n))
-    FROM generate_series(1, v_n) AS g(n) WHERE v_news[g.n];
+    FROM generate_series(1, v_n) AS g(n) WHERE v_news[g.n]
+      -- Sources with fan_out can repeat several requests in one record, whose position is stored once.
+      AND NOT (v_known[g.n] AND EXISTS (SELECT FROM unnest(array_positions(p_source, p_source[g.n])) m
+                                        WHERE m < g.n AND v_news[m] AND v_known[m] AND p_tenant[m] = p_tenant[g.n]));
 
     SELECT array_agg(CASE WHEN v_outcome[g.n] = 'duplicate' THEN v_run[g.n] END ORDER BY g.n) AS run_ids,
            array_agg(p_tenant[g.n] ORDER BY g.n) AS tenants, array_agg(p_task[g.n] ORDER BY g.n) AS tasks,
