@@ -24,7 +24,7 @@ static const struct {
       "timeout_ms", "rate_per_s", "approval", "allow_private"}},
     {"handler",
      {"kind", "command", "max_concurrency", "rate_limit", "timeout_ms", "max_attempts",
-      "on_failure"}},
+      "on_failure", "schedule"}},
     {"source", {"topic", "action", "handler", "task_id", "start_time", "format"}},
     {"worker", {"command", "env", "processes"}},
 };

@@ -31,7 +31,7 @@ struct entry {
     struct registry *registry;
     char id[ID_SIZE];
     char subject[SUBJECT_SIZE]; /* an ID is unique only within the context of its subject */
-    struct arena *arena; /* of the last result; NULL before the first */
+    struct arena *arena;        /* of the last result; NULL before the first */
     enum fetch_result result;
     struct schema schema;
     bool fetching;

@@ -188,6 +188,7 @@ static bool decode_binary(struct reader *r, const struct avro_type *type)
     } else {
         add_quoted(&r->out, to_base64(bytes, r->scratch));
         arena_reset(r->scratch);
+        r->types->base64_bytes = true;
     }
     return true;
 }

@@ -168,6 +168,8 @@ static bool add_value(struct walk *w, const struct json_value *schema, const str
         return add_object(w, schema, v);
     if (schema != NULL && json_is(v, JSON_ARRAY))
         return add_array(w, schema, v);
+    w->types->base64_bytes |=
+        json_is(v, JSON_STRING) && span_eq_text(json_text(json_get(schema, "type")), "bytes");
     text_add_span(&w->out, json_write(v, w->scratch));
     return true;
 }

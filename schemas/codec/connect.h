@@ -11,6 +11,7 @@ struct logical_types {
     enum config_connect_types convert;
     bool changed;       /* connect_convert() replaced a value */
     bool numeric_times; /* a date, time or duration remains a number, whose unit is lost */
+    bool base64_bytes;  /* a string holds bytes in base64 */
 };
 
 /* Replaces *payload, which Connect's JsonConverter wrote with this schema, by at most max_bytes of

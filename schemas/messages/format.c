@@ -213,6 +213,7 @@ bool format_convert(const struct config *cfg, const struct schema_lookup *lookup
         ok = decode_key(&c, cfg, ret) && decode_value(&c, ret);
         ret->avro_type = c.type_name;
         ret->numeric_times = c.types.numeric_times;
+        ret->base64_bytes = c.types.base64_bytes;
         break;
     }
     if (!ok && !c.pending) {

@@ -128,6 +128,8 @@ const struct json_value *kafka_record_describe(const struct raw_record *record,
         json_put_bool(b, o, "tombstone", true);
     if (types.numeric_times)
         json_put_bool(b, o, "numeric_times", true);
+    if (types.base64_bytes)
+        json_put_bool(b, o, "base64_bytes", true);
     return json_seal(b, o);
 }
 

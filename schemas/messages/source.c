@@ -143,7 +143,9 @@ static struct event open_event(const struct raw_record *record, enum config_conn
                                struct arena *arena, struct reject *reject)
 {
     struct event e = {.record = record,
-                      .types = {.convert = convert, .numeric_times = record->numeric_times},
+                      .types = {.convert = convert,
+                                .numeric_times = record->numeric_times,
+                                .base64_bytes = record->base64_bytes},
                       .arena = arena,
                       .reject = reject};
     bool empty = record->value.n == 0;

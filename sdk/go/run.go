@@ -18,16 +18,17 @@ import (
 // run is one execution of a task function. It outlives a lease if the worker keeps it.
 // The application's code never executes under its lock, except a log handler.
 type run struct {
-	app        *App
-	invocation Invocation
-	ctx        context.Context // cancelled when the run closes
-	cancel     context.CancelFunc
-	gone       chan struct{} // closed once the function's goroutines have ended
-	unwound    func()
-	throttle   func(context.Context) // waits while the pod is slow to read; may be nil
-	virtual    bool                  // the clock moves only with as_of
-	checking   *wire.Context         // for `holdfast replay`: stop where a real run would start work
-	rehearsal  *rehearsal            // for the test runner; may be nil
+	app         *App
+	invocation  Invocation
+	kafkaRecord *wire.Record
+	ctx         context.Context // cancelled when the run closes
+	cancel      context.CancelFunc
+	gone        chan struct{} // closed once the function's goroutines have ended
+	unwound     func()
+	throttle    func(context.Context) // waits while the pod is slow to read; may be nil
+	virtual     bool                  // the clock moves only with as_of
+	checking    *wire.Context         // for `holdfast replay`: stop where a real run would start work
+	rehearsal   *rehearsal            // for the test runner; may be nil
 
 	mu      sync.Mutex
 	journal *journal
@@ -120,6 +121,7 @@ func newRun(app *App, task *taskHandler, start *wire.Context) *run {
 		ended := slices.ContainsFunc(row.Entries, func(e *wire.Entry) bool { return e != nil && e.Type == "reset" })
 		r.failedBefore = r.failedBefore || ended
 	}
+	r.kafkaRecord = start.Record
 	input := start.Input
 	r.root = &branch{source: task.source, fn: func() (err error) {
 		r.output, err = task.execute(r.ctx, r, jsonvalue.Ordered(input))

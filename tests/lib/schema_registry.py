@@ -4,7 +4,7 @@ import json
 import threading
 import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from urllib.parse import unquote, urlsplit
+from urllib.parse import parse_qsl, unquote, urlsplit
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -19,6 +19,8 @@ class Handler(BaseHTTPRequestHandler):
         if from_pod:
             registry.requests.append(("/".join(path), self.headers, body))
         fault = registry.fault if from_pod else None
+        if callable(fault):
+            fault = fault("/".join(path), dict(parse_qsl(urlsplit(self.path).query)).get("subject"))
         if fault == "hang":
             self.rfile.read()
             return
@@ -40,7 +42,10 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Registry(ThreadingHTTPServer):
-    """`fault` ("hang", or a status and body) and `accepted` (Authorization headers) apply only to holdfast."""
+    """`fault` ("hang", or a status and body) and `accepted` (Authorization headers) apply only to holdfast.
+
+    `fault` may also be a function of the path and the subject that returns such a value, or None.
+    """
 
     def __init__(self, context=None):
         super().__init__(("127.0.0.1", 0), Handler)

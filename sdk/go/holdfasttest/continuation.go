@@ -21,7 +21,7 @@ type earlierLinks struct {
 // continueAsNew starts the next link. The state, the stream and the concurrency slot belong to the task.
 func (t *task) continueAsNew(input json.RawMessage) {
 	t.earlier = earlierLinks{t.earlier.count + 1, t.firstInput(), append(t.earlier.journal, t.journal...), t.Chunks()}
-	t.input, t.journal, t.effects = input, nil, nil
+	t.input, t.journal, t.effects, t.kafkaRecord = input, nil, nil, nil
 	state, began := t.state, t.began
 	t.begin()
 	t.state, t.began = state, began

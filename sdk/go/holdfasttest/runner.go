@@ -102,6 +102,8 @@ func ReplaceTask[In, Out any](r *Runner, task *holdfast.Task[In, Out], fn func(*
 type StartOpts struct {
 	TaskID      string // default: task-1, task-2 and so on
 	MaxAttempts int    // default: the task's, or 3
+	// Record is what the task's context returns, as if a source had started it.
+	Record *holdfast.KafkaRecord
 }
 
 // Start executes a task until it ends or waits.
@@ -111,6 +113,7 @@ func Start[In, Out any](r *Runner, task *holdfast.Task[In, Out], input In, opts 
 	}
 	id := cmp.Or(chosen.TaskID, fmt.Sprintf("task-%d", len(r.tasks)+1))
 	run := &Run[Out]{r.create(task.Name(), must(jsonvalue.EncodeObject("the input", input)), id, chosen.MaxAttempts)}
+	run.kafkaRecord = wireRecord(chosen.Record)
 	r.settle()
 	return run
 }

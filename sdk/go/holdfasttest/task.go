@@ -29,6 +29,7 @@ type task struct {
 	id, handler string
 	options     wire.Options
 	input       json.RawMessage
+	kafkaRecord *wire.Record
 	maxAttempts int
 	key         string // of concurrency
 	keyLimit    int
@@ -234,6 +235,7 @@ func (t *task) context() *wire.Context {
 	return &wire.Context{
 		TenantID: "default", TaskID: t.id, RunID: t.runID, Handler: t.handler, Epoch: 1, Revision: t.revision,
 		Failures: t.failures, MaxAttempts: t.maxAttempts, Now: t.runner.Now(), Input: t.input, Journal: t.journal, News: *t.news(),
+		Record: t.kafkaRecord,
 	}
 }
 

@@ -9,6 +9,7 @@ import { digest, type MessageHeaders, publication, PUBLISH } from "./publish.js"
 import { type Json, type Known, withIntegers } from "./json.js";
 import { encodeLive, plainState, REPLY, type Request as SignalRequest } from "./live.js";
 import { race } from "./race.js";
+import { type KafkaRecord, kafkaRecord } from "./records.js";
 import type { Run } from "./replay.js";
 import { operationName, Request } from "./requests.js";
 import { insideStep } from "./scope.js";
@@ -58,12 +59,15 @@ export class Context<Preserve extends boolean = boolean> {
   /** Changes when the task is retried, so keep it out of tool requests. */
   readonly runId: string;
   readonly traceparent?: string;
+  /** The Kafka record whose value is the input. Undefined unless a source started the run. */
+  readonly record?: KafkaRecord;
 
   constructor(private readonly run: Run) {
     this.tenantId = run.context.tenant_id;
     this.taskId = run.context.task_id;
     this.runId = run.context.run_id;
     this.traceparent = run.context.traceparent;
+    this.record = run.context.record && kafkaRecord(run.context.record);
   }
 
   /** 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start. */

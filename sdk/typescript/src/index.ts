@@ -26,6 +26,7 @@ export type { ResultEvent } from "./events.js";
 export type { Invocation, Middleware } from "./hooks.js";
 export type { Json } from "./json.js";
 export type { MessageHeaders, Published } from "./publish.js";
+export type { KafkaRecord } from "./records.js";
 export { KafkaError } from "./kafka/connection.js";
 export type { KafkaOptions } from "./kafka/options.js";
 export { writeChunk } from "./live.js";

@@ -1,5 +1,6 @@
 // Message bodies; see docs/internals/worker-protocol.md.
 import type { Publication } from "./publish.js";
+import type { WireRecord } from "./records.js";
 
 /** `value` and `error` are JSON text. */
 export interface Result {
@@ -94,6 +95,7 @@ export interface StepContext {
   masked?: boolean;
   earlier?: { operations?: LedgerRow[] }[];
   input: unknown;
+  record?: WireRecord;
   journal?: JournalRow[];
   operations: LedgerRow[];
   signals: Signal[];

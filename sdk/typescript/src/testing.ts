@@ -9,6 +9,7 @@ import { HoldfastError, TaskFailed } from "./errors.js";
 import { type EventKey, signalName } from "./event-waits.js";
 import type { Decision, Divergence, Intent, JournalRow, Message, Signal, StepContext } from "./protocol.js";
 import { message, type Published } from "./publish.js";
+import { type KafkaRecord, type WireRecord, wireRecord } from "./records.js";
 import { check, type History } from "./replay-check.js";
 import { Run } from "./replay.js";
 import { inStoredOrder, type Json, type Known, parse, stringify, withSortedKeys } from "./json.js";
@@ -176,6 +177,8 @@ export class TestRun<Out = unknown> {
   /** Of each earlier run. */
   private readonly earlierCalls: Map<string, Call>[] = [];
   private awaitedCalls: Call[] = [];
+  /** @internal */
+  kafkaRecord?: WireRecord;
   private awaitedSignals: string[] = [];
 
   constructor(
@@ -583,6 +586,7 @@ export class TestRun<Out = unknown> {
       max_attempts: this.maxAttempts,
       now: this.runner.now.toISOString(),
       input: this.input,
+      ...(this.kafkaRecord && this.link === 1 ? { record: this.kafkaRecord } : {}),
       journal: this.journal,
       ...this.news(),
     });
@@ -719,17 +723,17 @@ export class Runner {
   start<In, Out, Preserve extends boolean = boolean>(
     task: Task<In, Out, Preserve> & Known<Out>,
     input?: NoInfer<In>,
-    options?: { taskId?: string; maxAttempts?: number },
+    options?: { taskId?: string; maxAttempts?: number; record?: Partial<KafkaRecord> },
   ): Promise<TestRun<Json<Out, Preserve>>>;
   start<In, Out>(
     task: Task<In, Out> | string,
     input?: NoInfer<In>,
-    options?: { taskId?: string; maxAttempts?: number },
+    options?: { taskId?: string; maxAttempts?: number; record?: Partial<KafkaRecord> },
   ): Promise<TestRun<Out>>;
   async start<In, Out>(
     task: Task<In, Out> | string,
     input?: NoInfer<In>,
-    options: { taskId?: string; maxAttempts?: number } = {},
+    options: { taskId?: string; maxAttempts?: number; record?: Partial<KafkaRecord> } = {},
   ): Promise<TestRun<Out>> {
     const run = this.create<Out>(
       typeof task === "string" ? task : task.name,
@@ -737,6 +741,7 @@ export class Runner {
       options.taskId,
       options.maxAttempts,
     );
+    run.kafkaRecord = options.record && wireRecord(options.record);
     await this.settle();
     return run;
   }

@@ -93,7 +93,11 @@ def test_times_wait_for_the_declaring_pod_to_return(db, slots):
 
 def test_a_pause_survives_changes_and_a_rollback(db):
     report(db, "a", "@yearly")
-    assert (control(db, "delete"), define(db, name="plan").outcome, control(db, "pause")) == ("invalid", "invalid", "ok")
+    assert (control(db, "delete"), define(db, name="plan").outcome, control(db, "pause")) == (
+        "invalid",
+        "invalid",
+        "ok",
+    )
     for cron in "@monthly", None, "@yearly":
         report(db, "a", cron)
         assert listed(db, "paused") == ([True] if cron else [])

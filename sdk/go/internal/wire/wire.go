@@ -19,6 +19,7 @@ type Context struct {
 	Now         time.Time       `json:"now"`
 	SinceEpoch  *int64          `json:"since_epoch,omitempty"`
 	Input       json.RawMessage `json:"input"`
+	Record      *Record         `json:"record,omitempty"`
 	Journal     []Row           `json:"journal"`
 	Traceparent string          `json:"traceparent,omitempty"`
 	Masked      bool            `json:"masked,omitempty"`

@@ -31,6 +31,7 @@ from .errors import (
 )
 from .hooks import Invocation, Middleware
 from .options import FailedRun, TaskOptions, ToolOptions, TransactionalToolOptions
+from .records import KafkaRecord
 from .serving import Worker
 from .streams import NoReply, StreamEvent
 
@@ -54,6 +55,7 @@ __all__ = [
     "HoldfastError",
     "InvalidSignal",
     "Invocation",
+    "KafkaRecord",
     "Middleware",
     "NoReply",
     "NotSent",

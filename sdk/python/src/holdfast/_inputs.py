@@ -3,7 +3,7 @@
 import json
 from typing import TYPE_CHECKING, Any
 
-from . import _json, errors
+from . import _json, _source_types, errors
 from ._values import decode, dumps, generated_defaults, input_type, problems
 
 if TYPE_CHECKING:
@@ -25,7 +25,9 @@ def arguments(task: "Task[Any, Any]", run: "Run") -> list[Any]:
         elif not run.journal.replaying and (defaults := generated_defaults(declared, value)):
             run.start(run.create("value", _DEFAULTS), dumps(defaults))
             value = _json.merged(value, defaults)
-        return [decode(declared, value)]
+        decoded = decode(declared, value)
+        _source_types.check(run.context.get("record"), value, decoded)
+        return [decoded]
     except ValueError as error:
         run.input_rejected = True
         raise errors.Fail(problems(error), reason="invalid_input") from None

@@ -25,6 +25,7 @@ from ._undo import Undo
 from ._values import Duration, epoch_ms, identifier, milliseconds, plain_object
 from .errors import Fail
 from .hooks import around_step
+from .records import KafkaRecord, from_json
 
 if TYPE_CHECKING:
     from .app import Task, Tool
@@ -68,6 +69,8 @@ class _Common:
         self.run_id: str = run.context["run_id"]
         """Changes when the task is retried, so keep it out of tool requests."""
         self.traceparent: str | None = run.context.get("traceparent")
+        self.record: KafkaRecord | None = from_json(run.context.get("record"))
+        """The Kafka record whose value is the input. None unless a source started the run."""
 
     @property
     def replaying(self) -> bool:

@@ -29,6 +29,7 @@ from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
 from .app import App, Task, Tool
 from .errors import HoldfastError, TaskFailed
+from .records import KafkaRecord, to_json
 from .streams import NoReply
 
 In = TypeVar("In")
@@ -121,6 +122,7 @@ class Run(Generic[Out]):
         self.published: list[_publish.Message] = []
         self._runner, self._task, self._max_attempts = runner, task, max_attempts
         self._input = stored(plain_input(task, input))
+        self._kafka_record: Object | None = None
         self._journal: list[Object] = []
         self._link, self._first_input = 1, None
         self._earlier_links: list[Object] = []  # their journal rows, which hold replies
@@ -558,6 +560,8 @@ class Run(Generic[Out]):
         identity = {"tenant_id": "default", "task_id": self.task_id, "run_id": self._run_id, "handler": self._task.name}
         state = {"epoch": 1, "revision": self._revision, "failures": self._failures, "now": self._runner.now}
         state["max_attempts"] = self._max_attempts
+        if self._kafka_record and self._link == 1:
+            state["record"] = self._kafka_record
         history: Object = json.loads(dumps(identity | state | {"input": self._input, "journal": self._journal}))
         return history | self._news()
 
@@ -711,11 +715,23 @@ class Runner:
 
     @overload
     def start(
-        self, task: Task[In, Out], input: In = ..., *, task_id: str | None = ..., max_attempts: int | None = ...
+        self,
+        task: Task[In, Out],
+        input: In = ...,
+        *,
+        task_id: str | None = ...,
+        max_attempts: int | None = ...,
+        record: KafkaRecord | None = ...,
     ) -> Run[Out]: ...
     @overload
     def start(
-        self, task: str, input: object = ..., *, task_id: str | None = ..., max_attempts: int | None = ...
+        self,
+        task: str,
+        input: object = ...,
+        *,
+        task_id: str | None = ...,
+        max_attempts: int | None = ...,
+        record: KafkaRecord | None = ...,
     ) -> Run[Any]: ...
     def start(
         self,
@@ -724,10 +740,13 @@ class Runner:
         *,
         task_id: str | None = None,
         max_attempts: int | None = None,
+        record: KafkaRecord | None = None,
     ) -> Run[Any]:
+        """Execute a task until it ends or waits. `record` becomes ctx.record, as if a source had started it."""
         run = self._create(
             task if isinstance(task, str) else task.name, input, task_id or f"task-{len(self._runs) + 1}", max_attempts
         )
+        run._kafka_record = to_json(record) if record else None
         self._settle()
         return run
 

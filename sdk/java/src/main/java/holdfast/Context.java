@@ -31,6 +31,11 @@ public interface Context {
     /** Returns the task's W3C trace context, or null. */
     String traceparent();
 
+    /** Returns a copy of the Kafka record whose value is the input, or null unless a source started the run. Any thread. */
+    default KafkaRecord record() {
+        return null;
+    }
+
     /** Returns 1, plus the attempts that have failed in a row. It differs on replay, so it must not decide what to start. */
     default int attempt() {
         return 1;

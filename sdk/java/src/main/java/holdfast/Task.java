@@ -85,7 +85,8 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
 
     /** The same in a region's time zone, such as Europe/Berlin. */
     public Task<I, O> schedule(String cron, ZoneId zone) {
-        return schedule(cron).option("schedule_time_zone", zone.normalized().equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
+        return schedule(cron)
+                .option("schedule_time_zone", zone.normalized().equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
     }
 
     /** Sets the input of each scheduled task. Default: an empty object. */

@@ -59,6 +59,7 @@ public final class Run {
     final Mode mode;
     final ObjectNode identity;
     final Map<String, Action<?>> actions = new LinkedHashMap<>();
+    final JsonNode kafkaRecord;
     final Journal journal;
     final Replay replay;
     final Branches branches = new Branches(this);
@@ -90,6 +91,7 @@ public final class Run {
         identity = Json.object()
                 .<ObjectNode>setAll(context)
                 .retain("handler", "tenant_id", "task_id", "run_id", "traceparent");
+        kafkaRecord = context.path("record");
         journal = new Journal(context);
         replay = new Replay(this, context);
         events = new EventWaits(journal, replay.waits.values());

@@ -3,6 +3,7 @@ package holdfast.internal;
 import com.fasterxml.jackson.databind.JsonNode;
 import holdfast.Context;
 import holdfast.Handle;
+import holdfast.KafkaRecord;
 import holdfast.Starter;
 import holdfast.Stopped;
 import java.time.Instant;
@@ -46,6 +47,11 @@ final class TaskContext implements Context {
     @Override
     public String runId() {
         return run.id("run_id");
+    }
+
+    @Override
+    public KafkaRecord record() {
+        return KafkaRecords.read(run.kafkaRecord);
     }
 
     @Override

@@ -4,10 +4,12 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.App;
 import holdfast.HoldfastException;
+import holdfast.KafkaRecord;
 import holdfast.Task;
 import holdfast.Tool;
 import holdfast.internal.Checks;
 import holdfast.internal.Json;
+import holdfast.internal.KafkaRecords;
 import holdfast.internal.Names;
 import holdfast.internal.Registry;
 import holdfast.internal.Values;
@@ -141,6 +143,15 @@ public final class Runner {
     /** Starts a task with this ID. With {@code maxAttempts} 0, it has its declared attempts or three. */
     public <I, O> TestRun<O> start(Task<I, O> task, I input, String taskId, int maxAttempts) {
         TestRun<O> run = create(task.name(), Values.object("the input", input, task.inputType()), taskId, maxAttempts);
+        settle();
+        return run;
+    }
+
+    /** Starts a task as a source would, with the record that its context returns. */
+    public <I, O> TestRun<O> start(Task<I, O> task, I input, KafkaRecord record) {
+        JsonNode json = Values.object("the input", input, task.inputType());
+        TestRun<O> run = create(task.name(), json, "task-" + (runs.size() + 1), 0);
+        run.kafkaRecord = KafkaRecords.write(record);
         settle();
         return run;
     }

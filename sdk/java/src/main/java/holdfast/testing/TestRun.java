@@ -69,6 +69,7 @@ public final class TestRun<O> {
     private final List<JsonNode> earlierLinks = new ArrayList<>(); // their journal rows, which hold replies
     private final List<Chunk> earlierChunks = new ArrayList<>();
     private JsonNode input;
+    JsonNode kafkaRecord;
     private int link = 1;
     private JsonNode firstInput; // once it has continued
     private TestRun<?> hook;
@@ -327,6 +328,9 @@ public final class TestRun<O> {
                 .put("failures", failures)
                 .put("max_attempts", maxAttempts)
                 .put("now", runner.now().toString());
+        if (kafkaRecord != null && link == 1) {
+            context.set("record", kafkaRecord);
+        }
         context.setAll(identity());
         context.setAll(news());
         return context.deepCopy();

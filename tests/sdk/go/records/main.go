@@ -1,0 +1,60 @@
+// The tasks of records.py in Go.
+package main
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast.local/holdfast"
+)
+
+var app = holdfast.NewApp()
+
+type Payment struct {
+	Account string `json:"account"`
+	Cents   int64  `json:"cents"`
+}
+
+var Book = holdfast.NewTask(app, "book", func(ctx *holdfast.Context, payment Payment) (int64, error) {
+	if record := ctx.Record(); record != nil && record.Type == "shop.Refunded" {
+		return -payment.Cents, nil
+	}
+	return payment.Cents, nil
+})
+
+type Layout struct {
+	Format string `json:"format"`
+}
+
+var Report = holdfast.NewTask(app, "report", func(ctx *holdfast.Context, input Layout) (string, error) {
+	return ctx.TaskID() + "." + input.Format, nil
+}, holdfast.TaskOpts{Schedule: "0 9 * * mon-fri", ScheduleTimeZone: "Europe/Berlin", ScheduleInput: Layout{"pdf"}})
+
+type row struct {
+	Total json.Number `json:"total"`
+	At    time.Time   `json:"at"`
+	Day   string      `json:"day"`
+	Clock string      `json:"clock"`
+	Blob  []byte      `json:"blob"`
+	Big   int64       `json:"big"`
+	Ratio float32     `json:"ratio"`
+	ID    string      `json:"id"`
+}
+
+func main() {
+	holdfast.NewTask(app, "describe", func(ctx *holdfast.Context, _ struct{}) ([]any, error) {
+		_, err := holdfast.Signal[any](ctx, "go")
+		r := ctx.Record()
+		return []any{
+			r.Topic, r.Partition, r.Offset, r.Timestamp.UnixMilli(), r.Key, hex.EncodeToString(r.KeyBytes), r.Header("x"),
+			hex.EncodeToString(r.Headers[0].Value), r.Headers[1].Value == nil, r.Type, r.CloudEvent["id"], r.Tombstone,
+		}, err
+	})
+	holdfast.NewTask(app, "typed", func(_ *holdfast.Context, r row) ([]string, error) {
+		return strings.Fields(fmt.Sprintln(r.Total, r.At.UnixMilli(), r.Day, r.Clock, hex.EncodeToString(r.Blob), r.Big, r.Ratio, r.ID)), nil
+	})
+	app.Serve()
+}

@@ -1,0 +1,79 @@
+package apps;
+
+import holdfast.App;
+import holdfast.Task;
+import java.math.BigDecimal;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalTime;
+import java.time.ZoneId;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/** The tasks of records.py in Java. */
+public final class Records {
+    private static final HexFormat HEX = HexFormat.of();
+
+    record Row(
+            BigDecimal total,
+            Instant at,
+            LocalDate day,
+            LocalTime clock,
+            byte[] blob,
+            long big,
+            float ratio,
+            UUID id) {}
+
+    private Records() {}
+
+    public static void main(String[] args) {
+        var app = new App();
+
+        record Payment(String account, long cents) {}
+
+        app.task(Task.of("book", Payment.class, Long.class), (ctx, payment) -> {
+            var record = ctx.record();
+            return record != null && "shop.Refunded".equals(record.type()) ? -payment.cents() : payment.cents();
+        });
+
+        record Layout(String format) {}
+
+        var report = Task.of("report", Layout.class, String.class)
+                .schedule("0 9 * * mon-fri", ZoneId.of("Europe/Berlin"))
+                .scheduleInput(new Layout("pdf"));
+        app.task(report, (ctx, input) -> ctx.taskId() + "." + input.format());
+
+        app.task(Task.of("describe", Void.class, Object.class), (ctx, input) -> {
+            ctx.signal("go", Object.class);
+            var r = ctx.record();
+            return List.of(
+                    r.topic(),
+                    r.partition(),
+                    (int) r.offset(),
+                    r.timestamp().toEpochMilli(),
+                    r.key(),
+                    HEX.formatHex(r.keyBytes()),
+                    r.header("x"),
+                    HEX.formatHex(r.headers().get(0).value()),
+                    r.headers().get(1).value() == null,
+                    r.type(),
+                    r.cloudEvent().get("id"),
+                    r.tombstone());
+        });
+        app.task(Task.of("typed", Row.class, Object.class), (ctx, r) -> {
+            var values = Stream.<Object>of(
+                    r.total(),
+                    r.at().toEpochMilli(),
+                    r.day(),
+                    r.clock(),
+                    HEX.formatHex(r.blob()),
+                    r.big(),
+                    r.ratio(),
+                    r.id());
+            return values.map(String::valueOf).toList();
+        });
+        app.serve();
+    }
+}

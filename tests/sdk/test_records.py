@@ -1,0 +1,215 @@
+"""Kafka records, typed events and declared schedules in every SDK, on a pod with encryption."""
+
+import contextlib
+import io
+import json
+import os
+import re
+import time
+from datetime import date, datetime, timedelta
+from datetime import time as clock
+
+import fastavro
+import pydantic
+import pytest
+from confluent_kafka import Producer
+
+import holdfast
+from holdfast import _source_types, testing
+from tests.lib.schema_registry import Registry
+from tests.lib.stack import wait_until
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster, replace_worker, run
+from tests.sdk.languages import LANGUAGES, worker
+
+pytestmark = pytest.mark.timeout(900)
+UUID = "00000000-0000-0000-0000-000000000007"
+CONNECT, DEBEZIUM = "org.apache.kafka.connect.data.", "io.debezium.time."
+# The Avro type and logical type, Connect's type and name, the value written, and the task's rendering of it.
+ROW = {
+    "total": ("bytes", "decimal", "bytes", CONNECT + "Decimal", b"\x04\xce", "12.30"),
+    "at": ("long", "timestamp-millis", "int64", CONNECT + "Timestamp", 1234, "1234"),
+    "day": ("int", "date", "int32", DEBEZIUM + "Date", 19000, "2022-01-08"),
+    "clock": ("long", "time-micros", "int64", DEBEZIUM + "MicroTime", 1_000_001, "00:00:01.000001"),
+    "blob": ("bytes", "none", "bytes", None, b"\x04\xce", "04ce"),
+    "big": ("long", "none", "int64", None, 2**63 - 1, str(2**63 - 1)),
+    "ratio": ("float", "none", "float", None, 0.1, "0.1"),
+    "id": ("string", "uuid", "string", "io.debezium.data.Uuid", UUID, UUID),
+}
+
+
+def record(name, fields):
+    return {"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]}
+
+
+class Shop(Cluster):
+    def send(self, topic, key, value, **options):
+        self.producer.produce(self.topic(topic), value, key, partition=1, **options)
+        assert self.producer.flush(PATIENCE) == 0
+
+    def avro(self, schema, value):
+        data = io.BytesIO()
+        fastavro.schemaless_writer(data, schema, value)
+        return b"\0" + self.registry.add("s", schema)["id"].to_bytes(4, "big") + data.getvalue()
+
+    def cli(self, *words, settings=None):
+        return run(*self.command(*words, settings={"postgres.dsn": self.db.dsn} | (settings or {})))
+
+    def output(self, task):
+        wait_until(lambda: self.run_status(task), PATIENCE, task)
+        return json.loads(self.cli("wait", task, "--timeout", str(PATIENCE), "--json"))["output"]
+
+
+@pytest.fixture(scope="module", params=LANGUAGES)
+def shop(request, build, postgres, kafka, tmp_path_factory):
+    folder, command = tmp_path_factory.mktemp("records"), worker(request, request.param, "records")
+    with contextlib.closing(Registry()) as registry:
+        made = Shop(build, postgres, kafka, folder, command)
+        made.language, made.registry = request.param, registry
+        made.producer = Producer({"bootstrap.servers": kafka.bootstrap})
+        made.create_topics("book", "describe", "typed", "raw")
+        made.settings |= {"schema_registry.url": registry.url, "encryption.write_key": "a"}
+        for key in "ab":
+            (folder / key).write_text(os.urandom(32).hex())
+            made.settings[f"key.{key}.file"] = folder / key
+        for name in "book", "describe", "typed", "raw":
+            options = {"topic": made.topic(name), "format": "avro", "task_id": "key", "task_id_prefix": f"{name}-"}
+            options |= {"handler": "typed"} if name == "raw" else {"handler": name, "connect_types": "all"}
+            made.settings |= {f"source.{name}.{option}": value for option, value in options.items()}
+        if made.language == "python":
+            state = "relay." + made.topic("shipped")
+            made.create_topics("shipped", state, partitions=1)
+            made.set_topic(state, "cleanup.policy", "compact")
+            made.settings["publish.topics"] = made.topic("shipped")
+            made.settings["worker.app.command"] = f"REGISTRY={registry.url} TOPIC={made.topic('shipped')} {command}"
+        made.start().await_events("pod.running", PATIENCE)
+        yield made
+        made.finish()
+
+
+def test_the_avro_type_tells_equal_events_apart(shop):
+    types = [record(f"shop.{name}", {"account": "string", "cents": "int"}) for name in ("Charged", "Refunded")]
+    payment = {"account": "a", "cents": 50}
+    shop.send("book", "1", shop.avro(types[0], payment))
+    shop.send("book", "2", shop.avro(types, ("shop.Refunded", payment)))
+    assert [shop.output("book-1"), shop.output("book-2")] == [50, -50]
+    assert shop.client.submit("book", payment).result(PATIENCE) == 50
+
+
+def test_the_record_is_encrypted_and_survives_a_retry_rekey_and_replay(shop, tmp_path):
+    now, task = int(time.time() * 1000), "describe-é"
+    headers = [
+        ("X", b"\0\xff"),
+        ("null", None),
+        ("X", "MARK-é"),
+        ("ce_specversion", "1.0"),
+        ("ce_id", "7"),
+        ("ce_type", "t"),
+    ]
+    shop.send("describe", "é", "{}", headers=headers, timestamp=now)
+    shop.await_run(task, "running")
+    shop.cli("cancel", task, "--reason", "test")
+    shop.cli("rekey", settings={"encryption.write_key": "b"})
+    shop.cli("retry", task, "--reason", "test")
+    stored = "SELECT string_agg(kafka_record::text, '') FROM @schema@.run_data JOIN @schema@.agent_runs USING (run_id) WHERE task_id = %s"
+    assert re.findall(r"v1\.\w\.|MARK-", shop.db.one(stored, task)) == ["v1.b."] * 2
+    if shop.language == "python":
+        shop.cli("replay", "--export", tmp_path)
+        assert "MARK-" in "".join(file.read_text() for file in tmp_path.rglob("*.json"))
+        replace_worker(shop.pods[0])
+    shop.cli("signal", task, "go")
+    assert shop.output(task) == [
+        shop.topic("describe"),
+        1,
+        0,
+        now,
+        "é",
+        "c3a9",
+        "MARK-é",
+        "00ff",
+        True,
+        "t",
+        "7",
+        False,
+    ]
+    wait_until(lambda: not shop.db.sql("SELECT 1 FROM @schema@.outbox_events"), PATIENCE, "the relay")
+    assert shop.db.one("SELECT document ->> 'outcome' FROM @iface@.erase_task(%s)", json.dumps({"task": task})) == "ok"
+    assert shop.db.one(stored, task) is None
+
+
+def test_a_typed_input_gets_the_written_value_or_is_refused(shop):
+    values = {name: row[4] for name, row in ROW.items()}
+    avro = {name: {"type": row[0], "logicalType": row[1], "precision": 9, "scale": 2} for name, row in ROW.items()}
+    fields = [
+        {"field": name, "type": row[2], "name": row[3], "parameters": {"scale": "2"}} for name, row in ROW.items()
+    ]
+    connect = {"schema": {"type": "struct", "fields": fields}, "payload": values | {"total": "BM4=", "blob": "BM4="}}
+    shop.send("typed", "avro", shop.avro(record("Row", avro), values))
+    shop.send("typed", "connect", json.dumps(connect))
+    assert shop.output("typed-avro") == shop.output("typed-connect") == [row[5] for row in ROW.values()]
+    if shop.language != "typescript":  # which converts nothing
+        connect["payload"] |= {"day": "2022-01-08", "clock": "00:00:01"}
+        shop.send("raw", "number", json.dumps(connect))
+        shop.await_run("raw-number", "failed")
+        assert "invalid_input" in shop.cli("show", "raw-number")
+
+
+def test_a_task_declares_its_schedule(shop):
+    query = "SELECT cron, time_zone FROM @schema@.schedules WHERE name = 'report' AND input ? '$sealed'"
+    [row] = wait_until(lambda: shop.db.sql(query), PATIENCE, "the schedule")
+    assert (row.cron, row.time_zone) == ("0 9 * * mon-fri", "Europe/Berlin")
+    shop.db.sql("UPDATE @schema@.schedules SET next_at = next_at - interval '7 days'")
+    query = "SELECT min(task_id) FROM @schema@.agent_runs WHERE handler = 'report'"
+    task = wait_until(lambda: shop.db.one(query), PATIENCE, "a firing")
+    assert shop.output(task) == f"{task}.pdf"
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_a_task_publishes_avro_with_its_trace_context(shop):
+    trace = f"00-{'a' * 32}-{'b' * 16}-01"
+    shop.client.submit("ship", {"id": "o-17"}, traceparent=trace).result(PATIENCE)
+    [message] = shop.read("shipped", 1)
+    assert message.value() == b"\0" + shop.registry.schemas[-1]["id"].to_bytes(4, "big") + b"\x08o-17"
+    assert dict(message.headers())["traceparent"].decode()[:35] == trace[:35]
+
+
+def test_the_runner_supplies_a_record():
+    app, seen = holdfast.App(), []
+    sent = holdfast.KafkaRecord(key={"id": 1}, key_bytes=b"", headers=(("a", b"\xff"), ("b", None)), type="T")
+
+    @app.task(schedule="@daily")
+    async def look(ctx):
+        seen.append(ctx.record)
+
+    testing.Runner(app).start(look, record=sent)
+    assert seen[-1] == sent
+
+
+@pytest.mark.parametrize(
+    ("declared", "value", "refused"),
+    [
+        (bytes, "BM4=", True),
+        (pydantic.Base64Bytes, "BM4=", False),
+        (int, 19000, False),
+        (datetime, 19000, True),
+        (datetime, 10**14, True),
+        (datetime, 1_700_000_000_123, False),
+        (date, 86400, True),
+        (clock, 5000, True),
+        (timedelta, 5, True),
+    ],
+)
+def test_pydantic_may_not_guess_a_unit_or_an_encoding(declared, value, refused):
+    model, sent = pydantic.create_model("Row", a=(list[declared], ...)), {"a": [value]}
+    with pytest.raises(ValueError, match=r"^a\.0: ") if refused else contextlib.nullcontext():
+        _source_types.check(
+            {"numeric_times": True, "base64_bytes": True}, sent, model.model_validate_json(json.dumps(sent))
+        )
+
+
+@pytest.mark.parametrize("page", ["sources", "schedules"])
+def test_the_guides_show_the_tested_code(page):
+    files = "apps/records.py", "apps/records.mjs", "go/records/main.go", "java/apps/Records.java"
+    tested = "".join("".join((ROOT / "tests/sdk" / file).read_text().split()) for file in files)
+    blocks = re.findall(r"(?s)```(?:python|ts|go|java)\n(.*?)```", (ROOT / f"docs/guides/{page}.md").read_text())
+    assert len(blocks) >= 4
+    assert [block for block in blocks if "".join(block.split()) not in tested] == []
