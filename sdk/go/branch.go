@@ -70,8 +70,9 @@ func (n *node) awaited() bool {
 }
 
 // unwantedCall reports whether a losing branch started this call or child, and it is neither detached nor awaited.
-func (n *node) unwantedCall() bool {
-	return n.intent != nil && n.owner != nil && n.owner.suspended && !n.awaited() && !n.detached
+// Once the function is leaving, by its return or a rollback, a future that lost a race counts too.
+func (n *node) unwantedCall(leaving bool) bool {
+	return n.intent != nil && (n.owner != nil && n.owner.suspended || leaving && n.suspended) && !n.awaited() && !n.detached
 }
 
 type branch struct {

@@ -189,8 +189,9 @@ func (r *run) end() {
 
 // withdraw returns the calls of losing branches that the pod has not been told about.
 func (r *run) withdraw() (names []string) {
+	leaving := r.rollingBack() || r.ending != nil && r.ending.Decision != "fail"
 	for name, call := range r.calls {
-		if !call.withdrawn && call.unwantedCall() && len(names) < maxWaitedOperations {
+		if !call.withdrawn && call.unwantedCall(leaving) && len(names) < maxWaitedOperations {
 			call.withdrawn, names = true, append(names, name)
 		}
 	}
@@ -359,7 +360,7 @@ func (r *run) reportUnawaited() {
 		}
 		what := fmt.Sprintf("%s %q", action.kind, action.name)
 		switch operation := r.operations[action.name]; {
-		case operation.Status == "cancelled" && action.unwantedCall():
+		case operation.Status == "cancelled" && action.unwantedCall(true):
 		case action.intent != nil && operation.Settled() && operation.Status != "succeeded":
 			report(action, what, "failed: "+operationError(operation))
 		case action.kind == "step" && action.err != nil:

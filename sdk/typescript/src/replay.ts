@@ -964,7 +964,10 @@ export class Run {
 
   /** True for a call or child that a losing branch started, unless it is detached or other code awaits it. */
   private isUnwantedCall(action: Action): boolean {
-    return action.intent !== undefined && !action.detached && isLost(action.owner) && !this.isAwaited(action);
+    // The function may await a losing handle again, until it returns or rolls back.
+    const leaving = this.ending ? this.ending.decision !== "fail" : this.rollbacks.at(-1)?.done === false;
+    const lost = isLost(action.owner) || (leaving && (action.abandoned || action.waiters.size > 0));
+    return action.intent !== undefined && !action.detached && lost && !this.isAwaited(action);
   }
 
   /** Returns the calls of losing branches that the pod has not been told about. */
@@ -982,7 +985,7 @@ export class Run {
     if (batch.journal) this.progressedAt = performance.now();
     const listen = this.events.listen();
     if (listen.length) batch.listen = listen;
-    const withdraw = this.strands.lostAt && !this.journal.unsaved.length ? this.takeWithdrawals() : [];
+    const withdraw = this.races && !this.journal.unsaved.length ? this.takeWithdrawals() : [];
     if (withdraw.length) batch.withdraw = withdraw;
     if (!decision || this.journal.unsaved.length) {
       this.saving = true;

@@ -63,10 +63,13 @@ class Action:
     position: int = 0  # how many actions existed when the function received the result
     waiters: dict[asyncio.Future[None], Branch | None] = field(default_factory=dict)
 
-    @property
-    def unwanted_call(self) -> bool:
-        """True for a call or child that a losing branch started, unless it is detached or other code awaits it."""
-        return bool(self.intent and self.branch and self.branch.lost and not self.waiters and not self.detached)
+    def unwanted_call(self, leaving: bool) -> bool:
+        """True for a call or child that a losing branch started, unless it is detached or other code awaits it.
+
+        Once the function is `leaving`, by its return or a rollback, a handle that it stopped waiting for counts too.
+        """
+        lost = (self.branch and self.branch.lost) or (leaving and self.abandoned)
+        return bool(self.intent and lost and not self.waiters and not self.detached)
 
     @property
     def wanted(self) -> bool:

@@ -462,7 +462,7 @@ class Run:
         for action in self.actions.values():
             if action.observed or action.detached:
                 continue
-            if action.unwanted_call and self._status(action.name) == "cancelled":
+            if action.unwanted_call(leaving=True) and self._status(action.name) == "cancelled":
                 continue
             if action.intent and self._status(action.name) in ("failed_final", "cancelled"):
                 problem = f"failed: {self._call_result(action.name)['error']:.200}"
@@ -828,7 +828,11 @@ class Run:
 
     def _withdraw(self) -> list[str]:
         """Return the calls of losing branches that the pod has not been told about."""
-        calls = [a for a in self._calls.values() if a.unwanted_call and not a.withdrawn][:_MAX_WAITED_OPERATIONS]
+        leaving = self._ending["decision"] != "fail" if self._ending else any(not a.done for a in self.rollbacks[-1:])
+        if not (self.races or leaving):
+            return []
+        calls = [a for a in self._calls.values() if a.unwanted_call(leaving) and not a.withdrawn]
+        del calls[_MAX_WAITED_OPERATIONS:]
         for call in calls:
             call.withdrawn = True
         return [call.name for call in calls]
@@ -842,7 +846,7 @@ class Run:
             self.progressed_at = time.monotonic()
         if listen := self._events.listen(() if self._ending else self._waits.values()):
             batch["listen"] = listen
-        if self.races and not self.journal.unsaved and (withdraw := self._withdraw()):
+        if not self.journal.unsaved and (withdraw := self._withdraw()):
             batch["withdraw"] = withdraw
         if decision is None or self.journal.unsaved:
             self._saving = True

@@ -23,6 +23,7 @@ final class Action<T> extends Pending<T> {
     Long until; // Unix milliseconds
     boolean recorded; // its start was found in the journal
     boolean abandoned; // the function has stopped waiting for it
+    boolean outraced; // it lost a race, or a branch that waited for it did
     boolean withdrawn; // the pod was asked to cancel it if it waits for approval
     int position; // how many actions existed when the function received the result
     JsonNode failure;
@@ -42,9 +43,12 @@ final class Action<T> extends Pending<T> {
         return !waiters.isEmpty() || !(abandoned || owner.isLost());
     }
 
-    /** True for a call or child that a losing branch started, unless it is detached or other code awaits it. */
-    boolean isUnwantedCall() {
-        return intent != null && owner.lostRace() && waiters.isEmpty() && !detached;
+    /**
+     * True for a call or child that a losing branch started, unless it is detached or other code awaits it.
+     * Once the function is leaving, by its return or a rollback, a handle that lost a race counts too.
+     */
+    boolean isUnwantedCall(boolean leaving) {
+        return intent != null && (owner.lostRace() || leaving && outraced) && waiters.isEmpty() && !detached;
     }
 
     @Override

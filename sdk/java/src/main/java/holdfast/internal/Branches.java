@@ -138,6 +138,8 @@ final class Branches {
             for (Pending<?> item : awaited) {
                 if (item instanceof Branch<?> other && other.waiters.isEmpty() && !other.done && other != current) {
                     todo.add(other);
+                } else if (item instanceof Action<?> action) {
+                    action.outraced = true;
                 }
             }
             if (todo.isEmpty()) {

@@ -611,7 +611,7 @@ final class Replay {
         for (Action<?> action : run.actions.values()) {
             if (action.observed
                     || action.detached
-                    || action.isUnwantedCall() && status(action.name).equals("cancelled")) {
+                    || action.isUnwantedCall(true) && status(action.name).equals("cancelled")) {
                 continue;
             } else if (action.intent != null
                     && isSettled(action.name)

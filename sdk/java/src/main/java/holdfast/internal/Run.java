@@ -466,9 +466,12 @@ public final class Run {
 
     /** Returns the calls of losing branches that the pod has not been told about. */
     private List<String> withdraw() {
+        boolean leaving = replay.ending == null
+                ? replay.undos.isRollingBack()
+                : !replay.ending.path("decision").asText().equals("fail");
         List<String> names = new ArrayList<>();
         for (Action<?> call : replay.calls.values()) {
-            if (!call.withdrawn && call.isUnwantedCall() && names.size() < MAX_WAITED_OPERATIONS) {
+            if (!call.withdrawn && call.isUnwantedCall(leaving) && names.size() < MAX_WAITED_OPERATIONS) {
                 call.withdrawn = true;
                 names.add(call.name);
             }

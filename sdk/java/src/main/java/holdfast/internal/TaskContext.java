@@ -185,6 +185,7 @@ final class TaskContext implements Context {
                 losers.add(loser);
             } else if (item instanceof Action<?> action && !action.done) {
                 action.abandoned = true;
+                action.outraced = true;
             }
         }
         run.branches.stop(losers);
