@@ -15,6 +15,8 @@ struct action {
     const struct json_value *call; // its state in the ledger
     bool recorded;                 // the retry inherits its result or error from the journal
     bool failed;
+    bool forgotten_undo;
+    bool replayed; // it precedes a rollback that the retry keeps
 };
 
 struct actions {
@@ -42,6 +44,7 @@ static struct action from_entry(const struct journal_entry *entry, size_t positi
     return (struct action){.name = entry->name,
                            .kind = span_is_null(kind) ? SPAN_LIT("step") : kind, // an attempt
                            .position = position,
+                           .forgotten_undo = !entry->kept && span_eq_text(kind, "undo"),
                            .recorded = entry->kept && (done || span_eq_text(kind, "event")),
                            .failed = done && json_get(entry->value, "error") != NULL};
 }
@@ -77,6 +80,10 @@ static struct actions list_actions(const struct json_value *rows, const struct j
         last->call = v[i].call != NULL ? v[i].call : last->call;
     }
     qsort(v, joined.n, sizeof(*v), by_position);
+    while (entry_n > 0 && !journal_keeps_rollback(&entries[entry_n - 1]))
+        entry_n--;
+    for (size_t i = 0; i < joined.n; i++)
+        v[i].replayed = v[i].position < entry_n;
     return joined;
 }
 
@@ -91,6 +98,10 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
     bool is_child = span_eq_text(action->kind, "child");
     if (action->recorded && action->failed && !fresh)
         return (struct fate){true, "its failure is replayed"};
+    if (action->replayed && span_eq_text(state, "undone") && !fresh)
+        return (struct fate){true, "stays undone, because the task continued after its rollback"};
+    if (action->forgotten_undo && span_eq_text(state, "remains"))
+        return (struct fate){false, "is registered again; a rollback undoes both executions"};
     if (action->call == NULL && action->recorded && !fresh)
         return (struct fate){true, "its record is kept"};
     if (span_starts_with(action->name, SPAN_LIT("$publish:")) && !fresh)
@@ -98,7 +109,8 @@ static struct fate fate_of(const struct action *action, bool fresh, bool resumes
     if (action->call == NULL)
         return (struct fate){false, span_eq_text(action->kind, "signal") ? "needs a new signal"
                                                                          : "is executed again"};
-    if (span_eq_text(state, "remains") && fresh)
+    if (span_eq_text(state, "remains") &&
+        (fresh || json_bool(json_get(action->call, "superseded"))))
         return (struct fate){false, "has succeeded, so its effect happens twice"};
     if (span_eq_text(state, "remains"))
         return (struct fate){true, action->recorded || resumes

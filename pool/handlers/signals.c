@@ -69,15 +69,14 @@ static void tally_add(struct tally *tally, struct span name)
     tally->counts[tally->n++] = 1;
 }
 
-/* {field: {name: count}}, for p_mailbox of commit_step(). */
-static struct span tally_write(const struct tally *tally, const char *field, struct arena *arena)
+/* {name: count}, for p_mailbox of commit_step(). */
+static struct json_node *tally_node(const struct tally *tally, struct json_builder *b,
+                                    struct arena *arena)
 {
-    struct json_builder *b = json_builder_new(arena);
-    struct json_node *mailbox = json_new_object(b), *counts = json_new_object(b);
+    struct json_node *counts = json_new_object(b);
     for (size_t i = 0; i < tally->n; i++)
         json_put_integer(b, counts, arena_dup_text(arena, tally->names[i]), tally->counts[i]);
-    json_put_node(b, mailbox, field, counts);
-    return json_build(b, mailbox);
+    return counts;
 }
 
 /* The name of the signal that a journal entry received, or the null span. An action's name has a
@@ -106,8 +105,12 @@ static void count_received(const struct json_value *shown, struct arena *arena, 
         if (!span_is_null(name))
             tally_add(&received, name);
     }
-    if (received.n > 0)
-        d->mailbox.text = tally_write(&received, "received", arena);
+    if (received.n == 0)
+        return;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *mailbox = json_new_object(b);
+    json_put_node(b, mailbox, "received", tally_node(&received, b, arena));
+    d->mailbox.text = json_build(b, mailbox);
 }
 
 bool signals_rewind(const struct session *s, struct arena *arena, struct decision *ret)
@@ -119,11 +122,12 @@ bool signals_rewind(const struct session *s, struct arena *arena, struct decisio
     for (struct json_iter row = json_iter(rows); json_next(&row);)
         for (struct json_iter it = json_iter(json_get(row.value, "entries")); json_next(&it);)
             received += !span_is_null(received_by(it.value, NULL));
-    if (received == 0)
-        return false;
     const struct journal_entry *entries = journal_sdk_entries(rows, arena, &n);
     struct tally kept = tally_new(received, arena);
+    struct span rollback = SPAN_NULL;
     for (size_t i = 0; i < n; i++) {
+        if (journal_keeps_rollback(&entries[i]))
+            rollback = entries[i].name;
         struct span name = entries[i].kept ? received_by(entries[i].value, NULL) : SPAN_NULL;
         if (span_is_null(name))
             continue;
@@ -133,8 +137,14 @@ bool signals_rewind(const struct session *s, struct arena *arena, struct decisio
     *ret = decision_empty("rewind");
     ret->by_pool = true;
     ret->release = true;
-    ret->mailbox.text = tally_write(&kept, "kept", arena);
-    return received > 0;
+    struct json_builder *b = json_builder_new(arena);
+    struct json_node *mailbox = json_new_object(b);
+    if (received > 0)
+        json_put_node(b, mailbox, "kept", tally_node(&kept, b, arena));
+    if (!span_is_null(rollback))
+        json_put_text(b, mailbox, "rollback", rollback);
+    ret->mailbox.text = json_build(b, mailbox);
+    return received > 0 || !span_is_null(rollback);
 }
 
 /* ---- decisions ---- */

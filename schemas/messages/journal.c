@@ -8,7 +8,8 @@ struct walk {
     struct journal_entry *entries;
     size_t n;
     struct span run;
-    const struct json_value *reset; /* the names of the run's last entry, if that is a reset */
+    const struct json_value *reset;     /* the names of the run's last entry, if that is a reset */
+    const struct json_value *requested; /* the run's rewind that has "undone" */
     const struct journal_entry *unguarded; /* the earliest patch that unguard() has forgotten */
     bool literal;                          /* resets mean what they say, as for an SDK */
 };
@@ -90,6 +91,19 @@ static void rewind_to_signal(struct walk *w, struct span signal, int64_t nth)
             rewind_to(w, (struct names){&e->name, 1});
 }
 
+/* The entry of an undo precedes its step. A step that executes again needs a new one. */
+static void forget_undos_of_forgotten_steps(struct walk *w)
+{
+    struct names steps = {arena_array(w->arena, w->n + 1, sizeof(*steps.v)), 0};
+    for (const struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (!e->kept && is_type(e->value, "done"))
+            steps.v[steps.n++] = e->name;
+    qsort(steps.v, steps.n, sizeof(*steps.v), compare);
+    for (struct journal_entry *e = w->entries; e < w->entries + w->n; e++)
+        if (is_kind(e->value, "undo") && has(steps, json_text(json_get(e->value, "value"))))
+            e->kept = false;
+}
+
 /* Adds the steps of the named undos. An undo that new code registered during a replay follows its
  * step in the journal. */
 static struct names with_undone_steps(const struct walk *w, struct names names)
@@ -101,6 +115,43 @@ static struct names with_undone_steps(const struct walk *w, struct names names)
             all.v[all.n++] = json_text(json_get(w->entries[i].value, "value"));
     qsort(all.v, all.n, sizeof(*all.v), compare);
     return all;
+}
+
+static bool is_success(const struct json_value *entry)
+{
+    return is_type(entry, "done") && json_get(entry, "error") == NULL;
+}
+
+bool journal_keeps_rollback(const struct journal_entry *entry)
+{
+    return entry->kept && is_success(entry->value) &&
+           span_starts_with(entry->name, SPAN_LIT("holdfast.rollback:"));
+}
+
+/* Work that follows a rollback may replace what was undone. While such work stands, only what was
+ * undone after that rollback is repeated. */
+static void rewind_to_undone(struct walk *w)
+{
+    struct names undone =
+        with_undone_steps(w, names_of(json_get(w->requested, "undone"), w->arena));
+    struct names followed = names_of(json_get(w->requested, "followed"), w->arena);
+    size_t request_end = 0, kept_end = 0;
+    for (size_t i = 0; i < w->n; i++) {
+        const struct journal_entry *e = &w->entries[i];
+        if (journal_keeps_rollback(e))
+            request_end = i + 1;
+        if (is_success(e->value) &&
+            (is_kind(e->value, "step") ? !has(undone, e->name) : has(followed, e->name)))
+            kept_end = request_end;
+    }
+    for (struct journal_entry *e = w->entries + kept_end; e < w->entries + w->n; e++) {
+        bool begins =
+            is_type(e->value, "start") || (is_type(e->value, "done") && is_kind(e->value, "step"));
+        if (begins && has(undone, e->name)) {
+            rewind_to(w, (struct names){&e->name, 1});
+            return;
+        }
+    }
 }
 
 /* Forgets the failures after which the function began nothing. An earlier failure stands, because
@@ -194,6 +245,7 @@ static void next_run(struct walk *w, struct span run)
     w->n = kept;
     w->run = run;
     w->unguarded = NULL;
+    w->requested = NULL;
 }
 
 /* True if the row ends with a rewind. */
@@ -216,6 +268,10 @@ static bool read_row(struct walk *w, const struct json_value *row)
                 forget_last_failures(w);
             if (json_is(json_get(it.value, "unguard"), JSON_STRING))
                 unguard(w, json_text(json_get(it.value, "unguard")));
+            if (json_get(it.value, "undone") != NULL)
+                w->requested = it.value;
+            rewind_to_undone(w); /* also if this rewind has forgotten a request */
+            forget_undos_of_forgotten_steps(w);
         } else if (!span_is_null(name)) {
             w->entries[w->n++] = (struct journal_entry){it.value, name, is_inheritable(it.value)};
         }
@@ -242,6 +298,8 @@ struct journal_entry *journal_entries(const struct json_value *rows, struct span
     apply_reset(&w);
     if (!span_is_null(from))
         rewind_to(&w, (struct names){&from, 1});
+    rewind_to_undone(&w);
+    forget_undos_of_forgotten_steps(&w);
     *ret_n = w.n;
     return w.entries;
 }

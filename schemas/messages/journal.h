@@ -5,7 +5,9 @@
  * of these steps and every action that began later. With "interrupted": true, it also forgets the
  * failures after which the function began nothing. With "unguard": NAME, it forgets that action if
  * it follows a patch that was rolled back. With "signal": NAME and "nth": N, it rewinds to the wait
- * that received that signal. Results live in the arena. Threads: any. */
+ * that received that signal. With "undone": [...], it rewinds to the earliest of those actions, but
+ * not past a rollback request that is in "followed" or precedes a step that was not undone.
+ * Results live in the arena. Threads: any. */
 #ifndef HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 #define HOLDFAST_SCHEMAS_MESSAGES_JOURNAL_H
 
@@ -16,6 +18,9 @@ struct journal_entry {
     struct span name;
     bool kept; /* by a retry of the last run */
 };
+
+/* Whether the entry is the result of a rollback request, and the retry keeps it. */
+bool journal_keeps_rollback(const struct journal_entry *entry);
 
 /* The named entries of the last run, after those that it inherited. `from` (may be null) is a
  * step to rewind to. */

@@ -11,6 +11,7 @@ def guard(name, harm, test, *edit):
 RENAMED = "a_renamed_call_is_not_claimed_by_its_commit_or_later"
 ADOPTED = "an_adopted_effect_keeps_its_new_name_and_is_undone_once"
 CHILD = "a_renamed_child_is_held_and_keeps_its_effects"
+MOVED = "a_call_that_moves_to_another_task_is_held_adopted_and_undone_once"
 ENDING = "every_ending_reports_what_is_left_over"
 DIVERGENCE = "a_divergence_starts_no_rollback_in_its_family"
 
@@ -34,6 +35,10 @@ EFFECTS = (
           "held_calls", "CONTINUE WHEN o.status <> 'prepared' OR", "CONTINUE WHEN true OR"),
     guard("announce", "a held call never reaches the inbox", "a_held_call_of_a_busy_run_is_listed_after_a_minute",
           "sweep_approvals", "PERFORM @schema@.announce_held_calls(p_limit);"),
+    guard("moved", "a call that moves into a child is sent again", MOVED, "commit_intents", " OR r.below_retry"),
+    guard("moved_name", "an effect that another task has adopted is left over", MOVED, "moved_effects", "e.kind = 'moved'", "false"),
+    guard("review", "a child's call stays held without a rival", "the_hold_of_a_child_ends_when_its_parent_adopts_the_effect",
+          "sweep_approvals", "PERFORM @schema@.review_held_calls();"),
     guard("child_start", "a held child starts", CHILD,
           "register_intents", "AND (n = ANY (p_held)) IS NOT TRUE"),
     guard("failed_child", "a renamed child repeats the effects of one that failed", CHILD,

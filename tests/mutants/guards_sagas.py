@@ -16,6 +16,8 @@ EARLIER = "a_requested_rollback_covers_only_earlier_work"
 OUTLIVES = "a_requested_rollback_outlives_the_run"
 ADOPTED = "a_retry_can_roll_back_what_it_has_adopted"
 ONCE = "a_call_with_an_undo_is_refunded_once"
+KEPT = "a_retry_that_keeps_a_rollback_replays_what_it_undid"
+FRESH = "a_retry_continues_a_fresh_one_unless_that_was_cancelled"
 OWN = "a_refund_by_the_task_counts_for_one_charge"
 
 SAGAS = (
@@ -34,7 +36,7 @@ SAGAS = (
     guard("limit", "work after a requested rollback is undone", EARLIER,
           "rollback", "(c.id <> p_chains[1] OR", "(true OR"),
     guard("rewind", "a retry keeps a step that the task had undone", EARLIER,
-          "stale_children", " || @schema@.requested_rewind(p_run_id)"),
+          "stale_children", " := @schema@.requested_rewind(p_run_id)"),
     guard("outlives", "a cancellation withdraws an undo", OUTLIVES,
           "cancel_operations", " AND NOT (o.detached AND o.compensates IS NOT NULL)"),
     guard("request_cancelled", "a run continues during its rollback", OUTLIVES,
@@ -52,4 +54,23 @@ SAGAS = (
     journal("interrupted", "a retry forgets a response that a cancellation interrupted",
             'is_type(entry, "response")', 'is_type(entry, "")'),
     journal("late_undo", "a retry keeps an undone step", 'is_kind(w->entries[i].value, "undo")', 'is_kind(w->entries[i].value, "")'),
+    journal("plan_b", "a retry repeats work whose replacement stands", "kept_end = request_end;", "kept_end = 0 * request_end;"),
+    journal("new_undo", "a step executes again without another undo", "e->kept = false;", "(void)e;"),
+    guard("replayed", "a retry that keeps a rollback sends the undone calls", KEPT,
+          "commit_intents", "r.kept_rollback", "NULL"),
+    guard("replayed_request", "a replayed rollback undoes the work that followed it", KEPT,
+          "register_intents", "AND p_adopted[n] IS NULL AND p_write[p_item[n]] HAVING", "AND p_write[p_item[n]] HAVING"),
+    guard("replaced", "undone work is sent beside its replacement", "work_that_was_rolled_back_is_held_while_its_replacement_stands",
+          "earlier_effects", " AND NOT @schema@.precedes_rollback(x)"),
+    guard("step_twice", "two executions of a step share one undo", "each_execution_of_a_step_is_reported_and_undone",
+          "commit_intents", "AND k.tool <> 'holdfast.undo' --", "--"),
+    guard("completed", "a failed fresh retry refunds a finished order", "only_an_operator_rolls_back_a_success_before_a_fresh_retry",
+          "rollback", "EXIT WHEN e.created_at < p_since;"),
+    guard("fresh", "a retry adopts what a fresh one was to repeat", FRESH,
+          "fresh", "NOT @schema@.was_called_off(r.run_id)", "false"),
+    guard("called_off", "a cancelled fresh retry still repeats effects", FRESH,
+          "fresh", "NOT @schema@.was_called_off(r.run_id)", "true"),
+    Mutant("saga_overlap", "compensation", "a retry executes beside the cancelled run",
+           without("stopping", "l.owner IS NOT NULL AND", "false AND"),
+           sql("workflow/test_attempts.py::test_a_retry_waits_until_the_cancelled_run_has_stopped")),
 )  # fmt: skip

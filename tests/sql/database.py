@@ -128,8 +128,16 @@ class Database:
     def cancel(self, *items, **item):
         return self.call("cancel", **arrays(CANCEL_ITEM, [self.record(CANCEL_ITEM, i) for i in items or [item]]))
 
-    def retry(self, *items, **item):
-        return self.call("retry", **arrays(RETRY_ITEM, [self.record(RETRY_ITEM, i) for i in items or [item]]))
+    def retry(self, *items, stop=True, **item):
+        """With `stop`, a cancelled run that the retry waits for loses its lease, and the retry becomes ready."""
+        rows = self.call("retry", **arrays(RETRY_ITEM, [self.record(RETRY_ITEM, i) for i in items or [item]]))
+        for row in rows if stop else ():
+            if row.outcome == "created" and not row.due:
+                self.sql("UPDATE @schema@.worker_leases l SET expires_at = clock_timestamp() FROM @schema@.agent_runs r "
+                         "WHERE r.run_id = %s AND l.run_id = r.prev_run_id AND l.owner IS NOT NULL", row.run_id)
+                self.sql("SELECT @iface@.followups_apply(ARRAY[id], '{NULL}', '{NULL}', '{0}') FROM @schema@.followups "
+                         "WHERE kind = 'start_retry' AND subject = %s", str(row.run_id))
+        return rows
 
     def acquire(self, owner, *run_ids, token=None, ttl_ms=60000, handlers=None):
         return self.call("acquire", p_owner=(owner, "text"), p_token=(token or uuid.uuid4(), "uuid"),

@@ -111,6 +111,26 @@ static void a_rewind_forgets_the_step_and_what_began_later(void **state)
         "[\"b\",\"d\",\"c\"]");
 }
 
+static void a_rollback_stands_with_the_work_that_follows_it(void **state)
+{
+    (void)state;
+    struct arena *arena CLEANUP(arena_drop) = arena_new();
+#define REQUEST "holdfast.rollback:1"
+#define PLAN_B                                                                                     \
+    ROW("1", START("a") DONE("x")                                                                  \
+                 DONE(REQUEST) "{'type':'start','kind':'undo','name':'b.undo','value':'b'},"       \
+                               "{'type':'done','kind':'step','name':'b'}")
+#define UNDONE(names, followed)                                                                    \
+    "," ROW("1", "{'type':'rewind','undone':[" names "],'followed':['" followed "']}")
+    const char *all = "[\"a\",\"x\",\"" REQUEST "\",\"b.undo\",\"b\"]",
+               *last = "[\"b.undo\",\"b\"]";
+    assert_string_equal(forgotten("[" PLAN_B UNDONE("'a'", "") "]", arena), "[]");
+    assert_string_equal(forgotten("[" PLAN_B UNDONE("'a','b.undo'", "") "]", arena), all);
+    assert_string_equal(forgotten("[" PLAN_B UNDONE("'a','b.undo'", REQUEST) "]", arena), last);
+    assert_string_equal(forgotten("[" PLAN_B UNDONE("'a'", "") REWIND("1", "b") "]", arena), last);
+    assert_string_equal(forgotten("[" PLAN_B UNDONE("'a'", "") REWIND("1", "x") "]", arena), all);
+}
+
 static void a_retry_forgets_only_what_a_patch_guarded(void **state)
 {
     (void)state;
@@ -178,6 +198,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_keyword_accepts_and_refuses),
+        cmocka_unit_test(a_rollback_stands_with_the_work_that_follows_it),
         cmocka_unit_test(a_retry_forgets_only_what_a_patch_guarded),
         cmocka_unit_test(a_request_needs_exact_integers_and_uuids),
         cmocka_unit_test(a_rewind_forgets_the_step_and_what_began_later),

@@ -22,6 +22,7 @@ type earlierLinks struct {
 func (t *task) continueAsNew(input json.RawMessage) {
 	t.earlier = earlierLinks{t.earlier.count + 1, t.firstInput(), append(t.earlier.journal, t.journal...), t.Chunks()}
 	t.input, t.journal, t.effects, t.kafkaRecord = input, nil, nil, nil
+	t.earlierCalls, t.replayed = nil, nil
 	state, began := t.state, t.began
 	t.begin()
 	t.state, t.began = state, began

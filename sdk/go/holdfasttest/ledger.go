@@ -74,7 +74,10 @@ func (t *task) register(intent *wire.Intent) {
 	r, call := t.runner, t.planned(intent)
 	t.calls, t.named[call.Name] = append(t.calls, call), call
 	call.registered = cmp.Or(intent.Undo, call.registered) // new code may add one to an adopted call
-	t.rollingBack = t.rollingBack || call.Tool == rollbackTool
+	if intent.Undo != nil && call.stands {                 // it replaces an undo that failed
+		call.undo, call.stands = nil, false
+	}
+	t.rollingBack = t.rollingBack || call.Tool == rollbackTool && call.open()
 	if call.Status != "prepared" || call.Tool == rollbackTool {
 		return
 	}
@@ -106,6 +109,7 @@ func (t *task) admit(call *Call) {
 		call.child = t.effects[earlier].child
 	default:
 		call.child = r.create(intent.Handler, call.Request, t.id+":"+call.Name, intent.MaxAttempts)
+		call.child.parent, call.child.via = t, call
 		call.child.key, call.child.keyLimit = intent.ConcurrencyKey, cmp.Or(intent.ConcurrencyLimit, 1)
 		call.started()
 	}

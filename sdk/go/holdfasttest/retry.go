@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
 	"holdfast.local/holdfast/internal/wire"
@@ -40,14 +41,49 @@ func (t *task) unsettled() bool {
 }
 
 func (t *task) restart(steps []string) {
-	for _, call := range t.calls {
-		if call.Tool == rollbackTool {
-			steps = append(append(steps, call.Name), t.undoneNames()...)
+	t.earlierCalls, t.replayed = append(t.earlierCalls, t.calls), map[string]*Call{}
+	if t.hasRequestedRollback() {
+		latest := map[string]*Call{}
+		for _, call := range slices.Concat(t.earlierCalls...) {
+			latest[call.Name] = call
+		}
+		kept := t.beforeKeptRollback(steps, latest)
+		for name, call := range latest {
+			if kept[name] && call.Status == "succeeded" {
+				t.replayed[name] = call
+			} else if !kept[name] && (call.Tool == rollbackTool || call.undone()) {
+				steps = append(steps, name)
+			}
 		}
 	}
 	t.rewind(steps, t.status == "cancelled")
-	t.earlierCalls = append(t.earlierCalls, t.named)
 	t.begin()
+}
+
+func (t *task) hasRequestedRollback() bool {
+	return slices.ContainsFunc(append(slices.Concat(t.earlierCalls...), t.calls...), func(c *Call) bool { return c.Tool == rollbackTool })
+}
+
+// beforeKeptRollback returns the actions up to the last rollback request that precedes the steps and is followed by work that stands.
+func (t *task) beforeKeptRollback(steps []string, latest map[string]*Call) map[string]bool {
+	entries := slices.DeleteFunc(t.inherited(), func(e *wire.Entry) bool { return e.Type == "response" })
+	requestEnd, keptEnd, forgotten := 0, 0, false
+	for i, e := range entries {
+		succeeded, call, undo := e.Type == "done" && e.Error == "", latest[e.Name], latest[e.Name+".undo"]
+		forgotten = forgotten || slices.Contains(steps, e.Name)
+		if strings.HasPrefix(e.Name, rollbackTool+":") {
+			if succeeded && !forgotten {
+				requestEnd = i + 1
+			}
+		} else if e.Kind == "step" && succeeded && (undo == nil || undo.remains()) || call != nil && call.hasEffects() {
+			keptEnd = requestEnd
+		}
+	}
+	kept := map[string]bool{}
+	for _, e := range entries[:keptEnd] {
+		kept[e.Name] = true
+	}
+	return kept
 }
 
 func (t *task) recordedNames() map[string]bool {
@@ -103,6 +139,11 @@ func (t *task) rewind(steps []string, interrupted bool) {
 			forgotten[entry.Name] = true
 		}
 	}
+	for _, entry := range entries {
+		if step, ok := entry.Value.(string); ok && entry.Kind == "undo" && forgotten[step] {
+			forgotten[entry.Name] = true
+		}
+	}
 	reset := &wire.Entry{Type: "reset", Names: slices.Sorted(maps.Keys(forgotten))}
 	t.revision++
 	t.journal = append(t.journal, wire.Row{RunID: t.runID, Revision: t.revision, Entries: []*wire.Entry{reset}})
@@ -114,13 +155,16 @@ func (c *Call) sameRequest(other *Call) bool {
 
 // planned returns the earlier effect that answers the intent, or else a new call.
 func (t *task) planned(intent *wire.Intent) *Call {
+	if call := t.replayed[intent.ID]; call != nil {
+		return call
+	}
 	call := newCall(intent.ID, intent.Tool, t.runID, cmp.Or(intent.EffectVersion, 1))
 	call.Request, call.detached = jsonvalue.Ordered(intent.Request), intent.Detached
 	if intent.Handler != "" {
 		call.Tool, call.Request = "holdfast.task", jsonvalue.Ordered(intent.Input)
 	}
 	for _, earlier := range slices.Backward(t.effects) {
-		if earlier.Name != call.Name {
+		if earlier.Name != call.Name || call.Tool == undoTool {
 			continue
 		} else if earlier.remains() && earlier.sameRequest(call) {
 			return earlier
@@ -134,34 +178,71 @@ func (t *task) planned(intent *wire.Intent) *Call {
 // conflicts reports whether the intent would repeat an earlier effect with another request.
 func (t *task) conflicts(intent *wire.Intent) bool {
 	call := t.planned(intent)
-	return call.Status == "prepared" && slices.ContainsFunc(t.effects, func(earlier *Call) bool {
+	return call.Status == "prepared" && call.Tool != undoTool && slices.ContainsFunc(t.effects, func(earlier *Call) bool {
 		return earlier.Name == call.Name && earlier.version == call.version && earlier.remains() && !earlier.sameRequest(call)
 	})
 }
 
 // hasRival reports whether the call may repeat an effect of an earlier run under another name.
 func (t *task) hasRival(call *Call) bool {
-	if len(t.earlierCalls) == 0 || t.runner.option(call, "capability") == "safe_to_repeat" {
+	if t.runner.option(call, "capability") == "safe_to_repeat" {
 		return false
 	}
-	return slices.ContainsFunc(t.effects, func(old *Call) bool {
+	return t.hasMoved(call, t, call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
 		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler {
 			return false
 		}
-		distinct := slices.ContainsFunc(t.earlierCalls, func(calls map[string]*Call) bool {
-			return calls[old.Name] != nil && calls[call.Name] != nil && (!old.sameRequest(call) || calls[call.Name].sameRequest(call))
-		})
+		distinct := slices.ContainsFunc(t.beside(old, call), func(c *Call) bool { return !old.sameRequest(call) || c.sameRequest(call) })
 		replaced := slices.ContainsFunc(t.effects, func(c *Call) bool {
 			return c.Name == old.Name && c.version > old.version && c.Status == "succeeded"
 		})
-		return !distinct && !replaced && (old.remains() || old.child != nil && old.child.hasEffects())
+		return !distinct && !replaced && old.hasEffects()
 	})
 }
 
-func (t *task) hasEffects() bool {
-	return slices.ContainsFunc(t.family(), func(member *task) bool {
-		return slices.ContainsFunc(member.effects, func(c *Call) bool { return c.child == nil && c.remains() })
+// beside returns the call as made by each earlier run that also made old, and did not then request a rollback.
+func (t *task) beside(old, call *Call) (found []*Call) {
+	for _, calls := range t.earlierCalls {
+		for _, other := range slices.Backward(calls) {
+			if other.Tool == rollbackTool {
+				break
+			} else if other.Name == call.Name && slices.ContainsFunc(calls, func(c *Call) bool { return c.Name == old.Name }) {
+				found = append(found, other)
+			}
+		}
+	}
+	return found
+}
+
+// hasMoved reports whether another task made the call before a retry. via is the call, or the child that leads to it.
+func (t *task) hasMoved(call *Call, caller *task, via *Call) bool {
+	moved := len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
+		reached := t.named[old.Name] != nil
+		if old.Tool == via.Tool && old.intent.Handler == via.intent.Handler || reached && old.child == nil {
+			return false
+		}
+		known := slices.ContainsFunc(caller.effects, func(c *Call) bool { return c.Name == call.Name && c != call && !c.held })
+		return slices.ContainsFunc(old.toolCalls(), func(e *Call) bool {
+			same := !known && e.Name == call.Name && e.sameRequest(call)
+			return e.Tool == call.Tool && e.remains() && e.created < t.began && (same || !reached && t.beside(old, via) == nil)
+		})
 	})
+	return moved || t.parent != nil && t.parent.hasMoved(call, caller, t.via)
+}
+
+// toolCalls returns the call itself or, for a child, the calls that it and the tasks below it have made.
+func (c *Call) toolCalls() (calls []*Call) {
+	if c.child == nil {
+		return []*Call{c}
+	}
+	for _, member := range c.child.family() {
+		calls = append(calls, member.effects...)
+	}
+	return slices.DeleteFunc(calls, func(other *Call) bool { return other.child != nil })
+}
+
+func (c *Call) hasEffects() bool {
+	return c.remains() || slices.ContainsFunc(c.toolCalls(), (*Call).remains)
 }
 
 // rejoin takes the child of an earlier run, or retries it, so that its effects are not repeated.

@@ -79,7 +79,7 @@ func (t *task) advanceRollback() bool {
 		for _, call := range member.effects {
 			call.gone = call.gone || call.child != nil && !call.detached && call.child.rolledBack
 		}
-		if member.status != running { // otherwise the retry does it
+		if !member.hasRequestedRollback() { // otherwise the retry does it
 			member.rewind(member.undoneNames(), false)
 		}
 		member.rolledBack = member.rolledBack || member == t || len(member.undoneNames()) > 0

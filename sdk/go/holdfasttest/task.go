@@ -37,8 +37,11 @@ type task struct {
 	journal                []wire.Row
 	signals                []wire.Signal
 	consumed               map[string]bool
-	earlierCalls           []map[string]*Call // of each earlier run
-	effects                []*Call            // the calls and children that its runs have made, oldest first
+	earlierCalls           [][]*Call        // of each earlier run
+	replayed               map[string]*Call // the calls up to a rollback request that the latest run keeps
+	parent                 *task
+	via                    *Call   // of the parent
+	effects                []*Call // the calls and children that its runs have made, oldest first
 	events                 []Event
 	published              []Message
 	executing, rollingBack bool

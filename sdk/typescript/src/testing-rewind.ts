@@ -34,5 +34,23 @@ export function rewind(journal: JournalRow[], steps: string[], interrupted: bool
     if (entry.type !== "done" || (entry.kind === "step" && entry.error === undefined)) break;
     if (entry.error !== undefined) kept.delete(entry.name);
   }
+  const repeated = new Set<unknown>(entries.filter((e) => e.type === "done" && !kept.has(e.name)).map((e) => e.name));
+  for (const { kind, name, value } of entries) if (kind === "undo" && repeated.has(value)) kept.delete(name);
   return { type: "reset", names: [...recordedNames(journal)].filter((name) => !kept.has(name)) };
+}
+
+/**
+ * Returns the actions up to the last rollback request that precedes `steps` and is followed by work that stands.
+ * `stands` has that fact for each call, child and undo.
+ */
+export function beforeKeptRollback(journal: JournalRow[], steps: string[], stands: Map<string, boolean>): Set<string> {
+  const entries = inherited(journal).filter(({ type }) => type !== "response");
+  let [requestEnd, keptEnd, forgotten] = [0, 0, false];
+  for (const [i, { type, kind, error, name = "" }] of entries.entries()) {
+    const succeeded = type === "done" && error === undefined;
+    forgotten ||= steps.includes(name);
+    if (succeeded && !forgotten && name.startsWith("holdfast.rollback:")) requestEnd = i + 1;
+    else if (kind === "step" ? succeeded && stands.get(`${name}.undo`) !== false : stands.get(name)) keptEnd = requestEnd;
+  }
+  return new Set(entries.slice(0, keptEnd).map(({ name }) => name!));
 }

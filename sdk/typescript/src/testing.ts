@@ -17,7 +17,7 @@ import { REPLY } from "./live.js";
 import { operationName } from "./requests.js";
 import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
-import { recordedNames, rewind } from "./testing-rewind.js";
+import { beforeKeptRollback, recordedNames, rewind } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
 import { runLookup, runTool } from "./tools.js";
 import { revive } from "./type-changes.js";
@@ -176,6 +176,9 @@ export class TestRun<Out = unknown> {
   private readonly effects: Effect[] = [];
   /** Of each earlier run. */
   private readonly earlierCalls: Map<string, Call>[] = [];
+  /** The calls up to a rollback request that the latest run keeps. */
+  private readonly replayed = new Map<string, Call>();
+  private parent?: { run: TestRun; via: Effect };
   private awaitedCalls: Call[] = [];
   /** @internal */
   kafkaRecord?: WireRecord;
@@ -307,11 +310,30 @@ export class TestRun<Out = unknown> {
     this.journal.push({ run_id: this.runId, revision: this.journal.length + 1, entries });
   }
 
+  private hasRequestedRollback(): boolean {
+    return [...this.earlierCalls, this.calls].some((calls) => calls.has(`${ROLLBACK}:1`));
+  }
+
+  /** Returns the calls that the effect's child and the tasks below that have made. */
+  private below({ call }: Effect): Effect[] {
+    return (call.child?.family() ?? []).flatMap((run) => run.effects).filter((effect) => !effect.call.child);
+  }
+
+  /** Chooses the calls to replay, and returns what a retry forgets because the task has requested rollbacks. */
+  private requestedRewind(steps: string[]): string[] {
+    if (!this.hasRequestedRollback()) return [];
+    const stands = new Map(this.effects.map((one) => [one.call.name, [one, ...this.below(one)].some(remains)]));
+    const kept = beforeKeptRollback(this.journal, steps, stands);
+    const latest = [...new Map(this.earlierCalls.flatMap((calls) => [...calls])).values()];
+    const undone = new Set(this.effects.filter(isUndone).map(({ call }) => call));
+    this.replayed.clear();
+    for (const call of latest) if (kept.has(call.name) && call.status === "succeeded") this.replayed.set(call.name, call);
+    return latest.filter((c) => !kept.has(c.name) && (c.tool === ROLLBACK || undone.has(c))).map(({ name }) => name);
+  }
+
   private restart(steps: string[]): void {
-    const requests = [...this.calls.values()].filter(({ tool }) => tool === ROLLBACK);
-    const undone = requests.length ? this.effects.filter(isUndone).map(({ call }) => call) : [];
-    this.rewind([...steps, ...[...requests, ...undone].map(({ name }) => name)], this.status === "cancelled");
     this.earlierCalls.push(new Map(this.calls));
+    this.rewind([...steps, ...this.requestedRewind(steps)], this.status === "cancelled");
     this.rolledBack = this.diverged = false;
     this.failureHook = undefined;
     this.began = this.runner.sequence++;
@@ -378,7 +400,7 @@ export class TestRun<Out = unknown> {
     for (const run of family.reverse()) {
       for (const effect of run.effects) if (!effect.detached && effect.call.child?.rolledBack) effect.gone = true;
       const undone = run.effects.filter(isUndone).map(({ call }) => call.name);
-      if (run.status !== "running") run.rewind(undone); // otherwise the retry does it
+      if (!run.hasRequestedRollback()) run.rewind(undone); // otherwise the retry does it
       run.rolledBack ||= run === this || undone.length > 0;
     }
     this.rollingBack = false;
@@ -419,7 +441,7 @@ export class TestRun<Out = unknown> {
 
   /** Returns the earlier effect that answers the intent. */
   private adoptable(intent: Intent): Effect | undefined {
-    for (const effect of this.effects.filter(({ call }) => call.name === intent.id).reverse()) {
+    for (const effect of this.effects.filter(({ call }) => call.name === intent.id && call.tool !== UNDO).reverse()) {
       if (remains(effect) && answers(effect, intent)) return effect;
       if (effect.call.status === "succeeded" && effect.version > 1) break; // it has replaced the lower versions
     }
@@ -432,6 +454,7 @@ export class TestRun<Out = unknown> {
 
   /** Returns whether the intent would repeat an earlier effect with another request. */
   private conflicts(intent: Intent): boolean {
+    if (intent.tool === UNDO) return false;
     return !this.adoptable(intent) && this.namesakes(intent).some((effect) => remains(effect) && !answers(effect, intent));
   }
 
@@ -440,9 +463,11 @@ export class TestRun<Out = unknown> {
     const { id: name, effect_version: version = 1, detached = false } = intent;
     const adopted = this.adoptable(intent);
     if (adopted && intent.undo) adopted.registered = intent.undo; // new code may have added it
-    const call = adopted?.call ?? newCall(name, toolOf(intent), intent.input ?? intent.request, runId, version);
+    if (adopted?.gone === false && intent.undo) adopted.undo = adopted.gone = undefined; // it replaces one that failed
+    const call =
+      this.replayed.get(name) ?? adopted?.call ?? newCall(name, toolOf(intent), intent.input ?? intent.request, runId, version);
     this.calls.set(name, call);
-    this.rollingBack ||= call.tool === ROLLBACK;
+    this.rollingBack ||= call.tool === ROLLBACK && call.status === "prepared";
     if (call.status !== "prepared" || call.tool === ROLLBACK) return call;
     const effect: Effect = { call, created: runner.sequence++, runId, version, detached, intent, registered: intent.undo };
     this.effects.push(effect);
@@ -453,17 +478,44 @@ export class TestRun<Out = unknown> {
   }
 
   /** Returns whether the call may repeat an effect of an earlier run under another name. */
-  private hasRival({ call, intent }: Effect): boolean {
-    if (!this.earlierCalls.length || this.runner.optionsOf(call).capability === "safe_to_repeat") return false;
+  private hasRival(effect: Effect): boolean {
+    const { call, intent } = effect;
+    if (this.runner.optionsOf(call).capability === "safe_to_repeat") return false;
+    if (this.hasMoved(effect, this, effect)) return true;
+    if (!this.earlierCalls.length) return false;
     return this.effects.some((old) => {
-      const { name, child } = old.call;
+      const { name } = old.call;
       if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
-      const below = (child?.family() ?? []).flatMap((run) => run.effects).filter((effect) => !effect.call.child);
-      const beside = this.earlierCalls.flatMap((calls) => (calls.has(name) && calls.get(call.name)) || []);
+      const below = this.below(old);
+      const beside = this.beside(old.call, call);
       const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));
       const newer = this.effects.filter((other) => other.call.name === name && other.version > old.version);
       return [old, ...below].some(remains) && !distinct && !newer.some((other) => other.call.status === "succeeded");
     });
+  }
+
+  /** Returns the call as made by each earlier run that also made `old`, and did not then request a rollback. */
+  private beside(old: Call, call: Call): Call[] {
+    return this.earlierCalls.flatMap((calls) => {
+      const last = [...calls.values()].reverse().find(({ name, tool }) => name === call.name || tool === ROLLBACK);
+      return calls.has(old.name) && last?.name === call.name ? last : [];
+    });
+  }
+
+  /** Returns whether another task made the call before a retry. `via` is the call, or the child that leads to it. */
+  private hasMoved(own: Effect, caller: TestRun, via: Effect): boolean {
+    const { name, tool } = own.call;
+    for (const old of this.earlierCalls.length ? this.effects : []) {
+      const reached = this.calls.has(old.call.name);
+      if ((old.call.tool === via.call.tool && old.intent.handler === via.intent.handler) || (reached && !old.call.child)) continue;
+      for (const effect of old.call.child ? this.below(old) : [old]) {
+        if (effect.call.tool !== tool || !remains(effect) || effect.created > this.began) continue;
+        const known = caller.effects.some((other) => other.call.name === name && other !== own && !other.held);
+        const same = !known && effect.call.name === name && answers(effect, own.intent);
+        if (same || !(reached || this.beside(old.call, via.call).length)) return true;
+      }
+    }
+    return this.parent?.run.hasMoved(own, caller, this.parent.via) ?? false;
   }
 
   private admit(effect: Effect): void {
@@ -479,6 +531,7 @@ export class TestRun<Out = unknown> {
     } else {
       const { concurrency_key: key, concurrency_limit: limit = 1 } = intent;
       call.child = runner.create(intent.handler, intent.input, `${this.taskId}:${call.name}`, intent.max_attempts);
+      call.child.parent = { run: this, via: effect };
       call.child.concurrency = key === undefined ? undefined : { key, limit };
       call.status = detached ? "succeeded" : "dispatching";
     }
@@ -550,7 +603,8 @@ export class TestRun<Out = unknown> {
   private continueAsNew(input: unknown): void {
     if (this.link++ === 1) this.firstInput = this.input;
     this.input = input;
-    this.effects.length = 0;
+    this.effects.length = this.earlierCalls.length = 0;
+    this.replayed.clear();
     this.earlierLinks = this.earlierLinks.concat(this.journal.splice(0));
     for (const ofRun of [this.calls, this.settledAt, this.streaming]) ofRun.clear();
     this.runId = randomUUID();

@@ -39,6 +39,9 @@ async function run(ctx, id, node, seen) {
     await ctx.all(items.map(inner));
   } else if (op === "race") {
     await ctx.race({ ...items.map((item) => () => inner(item)) });
+  } else if (op === "start") {
+    const call = ctx.call(name, name, { case: id, value: node.value });
+    if (node.raced) await ctx.race({ call, late: ctx.signal("late") });
   } else if (op === "try") {
     await inner(node.body).catch((error) => (error instanceof ActionFailed ? inner(node.handler) : Promise.reject(error)));
   } else if (op === "step") {

@@ -52,6 +52,10 @@ async def run(ctx, case, node, seen):
         await ctx.all(*(run(ctx, case, item, seen) for item in node["items"]))
     elif op == "race":
         await ctx.race(**{str(n): run(ctx, case, item, seen) for n, item in enumerate(node["items"])})
+    elif op == "start":
+        handle = ctx.call(name, name, {"case": case, "value": node["value"]})
+        if node["raced"]:
+            await ctx.race(call=handle, late=ctx.signal("late"))
     elif op == "try":
         try:
             await run(ctx, case, node["body"], seen)

@@ -6,7 +6,7 @@ executed meanwhile, in order; "!" marks a refusal. Before the command, it may re
 
 from dataclasses import dataclass
 
-from tests.sdk.programs.recovery import FAIL, ROLLBACK, THROW, attempt, both, call, child, race, seq, step, wait
+from tests.sdk.programs.recovery import FAIL, ROLLBACK, THROW, attempt, both, call, child, race, seq, start, step, wait
 
 
 @dataclass
@@ -86,6 +86,25 @@ CASES = {
         Turn("signal b", "running"),
         Turn("approve wire", "refused: running"),
         Turn("signal go", "succeeded"),
+    ],
+    "a losing handle is withdrawn when the function returns": [
+        Turn("start plain", "running", "", [start("wire", raced=True)]),
+        Turn("signal late", "succeeded"),
+        Turn("retry", "succeeded"),
+    ],
+    "a losing handle is withdrawn by a rollback": [
+        Turn("start plain", "running", "pay", [PAY, start("wire", raced=True), ROLLBACK]),
+        Turn("signal late", "succeeded, rolled back", "pay.compensate"),
+    ],
+    "a losing handle stays while the function runs": [
+        Turn("start plain", "running", "", [start("wire", raced=True), MAIL, wait()]),
+        Turn("signal late", "running", "mail"),
+        Turn("approve wire", "running", "wire"),
+    ],
+    "a call that was never awaited stays": [
+        Turn("start plain", "running", "", [start("wire"), race(wait("a"), wait("b"))]),
+        Turn("signal a", "running"),
+        Turn("approve wire", "succeeded", "wire"),
     ],
     # Attempts
     "a task declares its attempts": [Turn("start twice", "failed exception", "throw1 throw2-last", [THROW])],
@@ -174,6 +193,26 @@ CASES = {
         Turn("retry quote", "running", "quote", [QUOTE, child("b", PAY)]),
         Turn("approve b", "succeeded", "pay"),
     ],
+    "a call that moves into a child is held": [
+        Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
+        Turn("retry quote", "running", "quote", [QUOTE, child("a", call("payment", "pay", 2))]),
+        Turn("approve a/payment", "succeeded", "payment"),
+    ],
+    "a call that moves out of a child is held": [
+        Turn("start plain", FAILED, "quote pay", [QUOTE, child("a", PAY), FAIL]),
+        Turn("retry quote", "running", "quote", [QUOTE, PAY]),
+        Turn("approve pay", "succeeded", "pay"),
+    ],
+    "a child that remains holds only the same call": [
+        Turn("start plain", FAILED, "pay", [child("a", PAY), FAIL]),
+        Turn("retry", "running", "tip", [child("a"), call("tip", "pay"), PAY]),
+    ],
+    "a parent and its children may use one tool": [
+        Turn(
+            "start plain", "failed call_failed", "pay pay mail!", [PAY, child("a", PAY), MAIL, child("b", PAY)], NO_MAIL
+        ),
+        Turn("retry", "succeeded", "mail pay", faults=FIXED),
+    ],
     "a hold ends when the earlier effect is adopted": [
         Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),
         Turn("retry quote", "running", "quote", [QUOTE, both(call("tip", "pay", 2), seq(wait(), PAY))]),
@@ -252,6 +291,58 @@ CASES = {
             NO_MAIL,
         ),
         Turn("retry", "succeeded", "pay mail", faults=FIXED),
+    ],
+    "a rollback stands with the call that follows it": [
+        Turn(
+            "start plain",
+            "succeeded, rolled back",
+            "quote pay mail! pay.compensate book",
+            [QUOTE, attempt(seq(child("a", PAY), MAIL), ROLLBACK, BOOK)],
+            NO_MAIL,
+        ),
+        Turn("retry", "succeeded", faults=FIXED),
+        Turn("rollback", "succeeded, rolled back", "book.compensate"),
+        Turn("retry", "succeeded", "pay mail"),
+    ],
+    "a rollback stands with the step that follows it": [
+        Turn(
+            "start plain",
+            "failed call_failed, rolled back",
+            "charge mail! charge.undo.compensate pack reserve book! reserve.undo.compensate",
+            [attempt(seq(CHARGE, MAIL), ROLLBACK, PACK), RESERVE, BOOK],
+            NO_MAIL | {"book": "rejected"},
+        ),
+        Turn("retry", "succeeded", "reserve book", faults=FIXED),
+        Turn("retry", "succeeded"),
+        Turn("retry pack", "succeeded", "pack reserve"),
+    ],
+    "a retry from before a rollback repeats what it undid and holds what was replaced": [
+        Turn(
+            "start plain",
+            "succeeded, rolled back",
+            "pay pack mail! pay.compensate other",
+            [attempt(seq(PAY, PACK, MAIL), ROLLBACK, call("other", "mail", 2))],
+            NO_MAIL,
+        ),
+        Turn("retry pack", "running", "pay pack", faults=FIXED),
+        Turn("approve mail", "succeeded", "mail"),
+    ],
+    "each execution of a step has its undo": [
+        Turn("start plain", "succeeded", "reserve", [RESERVE]),
+        Turn("retry reserve", "succeeded", "reserve"),
+        Turn("retry reserve", "succeeded", "reserve", [step("reserve", 9, undo=True)]),
+        Turn("rollback", "succeeded, rolled back", "reserve.undo.compensate " * 3),
+    ],
+    "a retry renews the undo of an effect that stands": [
+        Turn(
+            "start plain",
+            FAILED,
+            "charge charge.undo.compensate!",
+            [CHARGE, FAIL],
+            {"charge.undo.compensate": "rejected"},
+        ),
+        Turn("stands charge", UNDONE),
+        Turn("retry", UNDONE, "charge.undo.compensate", faults=FIXED),
     ],
     "a function's rollback outlives its cancellation": [
         Turn("start plain", "running", "pay guarded", [PAY, call("guarded"), ROLLBACK, BOOK]),

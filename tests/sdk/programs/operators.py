@@ -73,8 +73,8 @@ STATE = """
     JOIN @schema@.run_data d ON d.run_id = r.run_id WHERE t.task_id = %s"""
 OPERATION = """
     SELECT o.* FROM @schema@.tool_operations o JOIN @schema@.agent_runs r USING (run_id)
-    WHERE r.task_id = %s AND o.step_id = %s AND @schema@.undo_is_open(o) = %s
-    ORDER BY o.status IN ('prepared', 'unknown') DESC, o.created_at DESC LIMIT 1"""
+    WHERE r.task_id = %s AND %s IN (o.step_id, o.declaration ->> 'call') AND @schema@.undo_is_open(o) = %s
+    ORDER BY o.status IN ('prepared', 'unknown') DESC, o.created_at DESC, o.step_id LIMIT 1"""
 
 OPERATIONS = """
     SELECT o.operation_id, o.step_id, o.tool_name, o.status, o.result, o.remote_id, o.run_id = t.active_run_id AS latest,

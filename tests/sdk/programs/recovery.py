@@ -63,6 +63,11 @@ def call(name, tool=None, value=1, version=1, undo=False):
     return {"op": "call", "name": name, "tool": tool or name, "value": value, "version": version, "undo": undo}
 
 
+def start(tool, raced=False):
+    """A call that is not awaited, except in a race of its handle against the signal "late"."""
+    return {"op": "start", "name": tool, "value": 1, "raced": raced}
+
+
 def child(name, *body, task="plain", keyed=False, op="child"):
     return {"op": op, "name": name, "task": task, "keyed": keyed, "body": seq(*body)}
 

@@ -83,7 +83,7 @@ FUNCTIONS = {
     "submit": lambda db, f, back: db.submit(*[{"task": g.task_id, "cancel_previous": random.random() < 0.3,
                                                "allow_unsettled": True} for g in f.some(f.got, back)]),
     "cancel": lambda db, f, back: db.cancel(*[{"task": g.task_id} for g in f.some(f.got, back)]),
-    "retry": lambda db, f, back: db.retry(*[{"task": g.task_id, "allow_unsettled": True} for g in f.some(f.got, back)]),
+    "retry": lambda db, f, back: db.retry(*[{"task": g.task_id, "allow_unsettled": True} for g in f.some(f.got, back)], stop=False),
     "signal": lambda db, f, back: verbs.signal(db, *[{"task": g.task_id} for g in f.some(f.got, back)]),
     "acquire": lambda db, f, back: db.acquire("pod", *[g.run_id for g in f.some(f.got, back)], ttl_ms=20),
     "claim": lambda db, f, back: db.claim("pod", ttl_ms=20, limit=8),

@@ -64,7 +64,7 @@ class World:
         side.db.cancel(*({"task": t} for t in side.order(self.tasks)))
 
     def retry(self, side):
-        side.db.retry(*({"task": t, "allow_unsettled": True} for t in side.order(self.tasks)))
+        side.db.retry(*({"task": t, "allow_unsettled": True} for t in side.order(self.tasks)), stop=False)
 
     def signal(self, side):
         verbs.signal(side.db, *({"task": t, "name": "x"} for t in side.order(self.tasks)))

@@ -103,7 +103,7 @@ class Worker(threading.Thread):
         self.db.cancel(*({"task": t} for t in self.some()[:1]))
 
     def retry(self):
-        self.db.retry(*({"task": t} for t in self.some()))
+        self.db.retry(*({"task": t} for t in self.some()), stop=False)
 
     def signal(self):
         """What the signal verb will do, in the order of locks: run, then signal, then the wake rule."""

@@ -36,6 +36,22 @@ def test_a_cancelled_run_keeps_its_key_until_its_lease_ends(db, released):
     assert db.one("SELECT count(*) FROM @schema@.followups") == 0
 
 
+@pytest.mark.parametrize("key", [{}, {"concurrency_key": "k", "concurrency_limit": 5}])
+@pytest.mark.parametrize("released", [True, False])
+def test_a_retry_waits_until_the_cancelled_run_has_stopped(db, key, released):
+    db.submit({"task": "a"} | key)
+    [first] = claim(db)
+    for _ in range(2):
+        db.cancel(task="a")
+        [retry] = db.retry(task="a", stop=False)
+        assert (retry.outcome, retry.due, claim(db)) == ("created", False, [])
+    [details] = call(db, "admin_run_details", runs=[str(retry.run_id)]).values()
+    assert details["waiting"]["reason"] == ("concurrency_key" if key else "step")
+    db.release(lease(first, "pod")) if released else db.expire(first.run_id)
+    assert [run.run_id for run in claim(db)] == [retry.run_id]
+    assert db.one("SELECT count(*) FROM @schema@.followups") == 0
+
+
 def test_a_run_past_its_deadline_keeps_its_key_until_it_is_released(db):
     later = db.one("SELECT clock_timestamp() + interval '1 hour'")
     db.submit({"task": "a", "concurrency_key": "k", "deadline": later}, {"task": "b", "concurrency_key": "k"})

@@ -5,6 +5,7 @@ import random
 import pytest
 from database import intent, item
 from retention_calls import call, start
+from rollback_calls import child, end, rollback, undo_all
 from verbs import answered, compensate, told, undo_due
 from workflow_calls import claim, commit, declare, drain
 
@@ -379,3 +380,70 @@ def test_a_changed_request_starts_no_rollback(db):
     assert db.commit(item(run, "pod", intents=[intent(run, "charge")]))[0].outcome == "intent_conflict"
     commit(db, run, finish="failed")
     assert db.sql("SELECT 1 AS n FROM @schema@.rollbacks") == []
+
+
+def descend(db, run, handlers):
+    """Returns the run and a line of children below it."""
+    runs = [run]
+    for handler in handlers:
+        declare(db, handler)
+        commit(db, runs[-1], intents=[intent(runs[-1], handler, **CHILD | {"declaration": {"handler": handler}})])
+        runs += claim(db, handlers=[handler])
+    return runs
+
+
+def move(db, old, new):
+    runs = descend(db, start(db), old)
+    [charge] = effects(db, runs[-1], "charge", **UNDOABLE)
+    for run in runs[:0:-1]:
+        end(db, run)
+    runs = descend(db, retry(db, runs[0]), new)
+    return runs, charge, plan(db, runs[-1], "charge", **UNDOABLE)[0]
+
+
+@pytest.mark.parametrize(("old", "new"), [("", "a"), ("a", ""), ("a", "b"), ("", "ab"), ("ab", ""), ("ab", "a")])
+def test_a_call_that_moves_to_another_task_is_held_adopted_and_undone_once(db, old, new):
+    runs, charge, moved = move(db, old, new)
+    assert is_held(db, moved) and adopt(db, moved, charge) == "ok"
+    effects(db, runs[-1], "tip")
+    for run in runs[::-1]:
+        end(db, run, "succeeded")
+    assert left_over(db, runs[0]) == []
+    rollback(db)
+    assert undo_all(db) == ["charge"]
+    db.retry(task="t")
+    last = descend(db, claim(db)[0], new)[-1]
+    effects(db, last, "charge")
+
+
+def test_a_moved_effect_belongs_to_the_rollback_of_its_new_task(db):
+    [parent, run], charge, moved = move(db, "a", "b")
+    adopt(db, moved, charge)
+    rollback(db, run.task_id.replace(":b:", ":a:"))
+    assert undo_all(db) == []
+    end(db, run)
+    rollback(db, run.task_id)
+    assert undo_all(db) == ["charge"]
+    end(db, parent)
+    rollback(db)
+    assert undo_all(db) == []
+
+
+def test_the_hold_of_a_child_ends_when_its_parent_adopts_the_effect(db):
+    [parent, _], _, held = move(db, "", "a")
+    db.sweep()
+    assert is_held(db, held)
+    plan(db, parent, "charge")
+    db.sweep()
+    send(db, held)
+
+
+def test_a_child_that_is_adopted_holds_only_the_same_call(db):
+    declare(db)
+    first = start(db)
+    below = child(db, first)
+    effects(db, below, "charge")
+    end(db, below, "succeeded")
+    run = retry(db, first)
+    commit(db, run, intents=[intent(run, "child", **CHILD)])
+    assert [is_held(db, one) for one in plan(db, run, "tip", "charge")] == [False, True]

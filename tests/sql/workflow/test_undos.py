@@ -3,7 +3,7 @@
 import random
 
 import pytest
-from database import intent
+from database import intent, item
 from retention_calls import call, start
 from rollback_calls import UNDOABLE, child, effect, end, endings, report, retry, rollback, undo_all, undo_next
 from verbs import answered, close_undo, compensate, resolve, sent, undo_due, undo_refused
@@ -47,9 +47,9 @@ def expire_leases(db):
     db.sql("UPDATE @schema@.worker_leases SET expires_at = clock_timestamp() WHERE owner IS NOT NULL")
 
 
-def rewound(db, run):
+def rewound(db, run, field="steps"):
     rows = call(db, "admin_journal", run=str(run.run_id))["rows"]
-    return {name for row in rows for entry in row["entries"] for name in entry.get("steps", ())}
+    return {name for row in rows for entry in row["entries"] for name in entry.get(field, ())}
 
 
 @pytest.mark.parametrize("ending", ["failure", "cancellation", "deadline", "crash loop"])
@@ -146,7 +146,7 @@ def test_a_retry_repeats_a_call_only_if_its_undo_took_effect(db, run, said):
     again = retry(db)
     assert db.operation(call_with_undo(db, again, "charge")).adopted_from == (charge if said == "stands" else None)
     end(db, again)
-    assert undo_all(db) == ([] if said == "stands" else ["charge.undo"])
+    assert undo_all(db) == ["charge.undo"]
 
 
 def test_a_call_that_failed_may_change_its_undo_in_a_retry(db, run):
@@ -199,7 +199,8 @@ def test_a_requested_rollback_covers_only_earlier_work(db, run):
     end(db, run, "succeeded")
     assert undo_all(db) == []
     retry(db)
-    assert rewound(db, run) == {"reserve.undo", "child", "sibling", "holdfast.rollback:1"}
+    assert rewound(db, run, "undone") == {"reserve.undo", "child", "sibling", "holdfast.rollback:1"}
+    assert rewound(db, run, "followed") == {"holdfast.rollback:1"}
 
 
 def test_a_requested_rollback_outlives_the_run(db, run):
@@ -303,3 +304,86 @@ def test_random_sagas_undo_each_effect_once_and_in_order(db, run, seed):
         end(db, run)
         assert undo_all(db) == ["last.undo", *standing[::-1]]
         run = retry(db)
+
+
+def test_a_retry_that_keeps_a_rollback_replays_what_it_undid(db, run):
+    commit(db, run, journal=[{"type": "start", "name": "charge"}])
+    charge = call_with_undo(db, run, "charge")
+    asked = request(db, run)
+    assert undo_all(db) == ["charge.undo"]
+    other = effect(db, run, "other", {})
+    for _ in range(2):
+        assert db.operation(call_with_undo(db, run, "fee")).adopted_from is None
+        end(db, run)
+        assert undo_all(db) == ["fee.undo"]
+        earlier, run = run, retry(db)
+        assert (rewound(db, earlier), rewound(db, earlier, "followed")) == (set(), {"holdfast.rollback:1"})
+        [done] = db.commit(item(run, "pod", mailbox={"rollback": "holdfast.rollback:1"}), dispatcher="d")
+        run.revision = done.revision
+        again = call_with_undo(db, run, "charge"), request(db, run), effect(db, run, "other", {})
+        assert [db.operation(one).adopted_from for one in again] == [charge, asked, other]
+        assert report(db, run) is None
+
+
+def test_work_that_was_rolled_back_is_held_while_its_replacement_stands(db, run):
+    effect(db, run, "first")
+    request(db, run)
+    undo_all(db)
+    effect(db, run, "second")
+    end(db, run)
+    assert db.operation(effect(db, retry(db), "first", verdict=None)).approval == "pending"
+
+
+def test_each_execution_of_a_step_is_reported_and_undone(db, run):
+    first = step(db, run, "reserve")
+    end(db, run, "succeeded")
+    run = retry(db)
+    step(db, run, "reserve")
+    end(db, run, "succeeded")
+    [details] = call(db, "admin_run_details", runs=[str(run.run_id)]).values()
+    assert [one["operation_id"] for one in details["left_over"]] == [first]
+    rollback(db)
+    assert undo_all(db) == ["reserve.undo"] * 2
+
+
+def fresh(db):
+    db.retry(task="t", fresh=True)
+    return claim(db)[0]
+
+
+@pytest.mark.parametrize("ending", ["succeeded", "failed"])
+def test_only_an_operator_rolls_back_a_success_before_a_fresh_retry(db, run, ending):
+    effect(db, run, "first")
+    end(db, run, ending)
+    run = fresh(db)
+    call_with_undo(db, run, "second")
+    end(db, run)
+    assert undo_all(db) == ["second.undo"] + ["first"] * (ending == "failed")
+    assert report(db, run)["total"] == endings(db)[0]["total"] == endings(db)[0]["undone"]
+    rollback(db)
+    assert undo_all(db) == ["first"] * (ending == "succeeded")
+
+
+@pytest.mark.parametrize("cancelled", [False, True])
+def test_a_retry_continues_a_fresh_one_unless_that_was_cancelled(db, run, cancelled):
+    ship = effect(db, run, "ship")
+    end(db, run, "succeeded")
+    run = fresh(db)
+    cancel(db) if cancelled else end(db, run)
+    expire_leases(db)
+    assert [one["superseded"] for one in call(db, "admin_retry_facts", task="t")["calls"]] == [not cancelled]
+    assert db.operation(effect(db, retry(db), "ship")).adopted_from == (ship if cancelled else None)
+
+
+@pytest.mark.parametrize("reached", [False, True])
+def test_a_retry_continues_a_fresh_one_in_its_children(db, run, reached):
+    below = child(db, run)
+    effect(db, below, "ship")
+    end(db, below, "succeeded")
+    end(db, run, "succeeded")
+    run = fresh(db)
+    if reached:
+        child(db, run)
+    end(db, run)
+    expire_leases(db)
+    assert db.operation(effect(db, child(db, retry(db)), "ship")).adopted_from is None

@@ -111,6 +111,8 @@ BEGIN
             CASE v_limit ->> 'limit' WHEN 'paused' THEN 'Resume it with holdfast handler resume ' || r.handler
                                      WHEN 'concurrency_key' THEN 'Wait for the earlier runs with this key, or cancel them.'
                                      ELSE 'Wait, or raise the limit in the handler''s configuration.' END);
+    ELSIF r.condition = 'parked' AND r.status = 'pending' AND r.wait_until IS NULL THEN
+        RETURN @schema@.wait_reason('step', 'The run starts when the cancelled run that it retries has stopped executing.');
     ELSIF r.condition = 'ready' THEN
         RETURN coalesce(@schema@.explain_gate(), @schema@.explain_tenant(r.tenant_id), @schema@.explain_queue(r.handler));
     ELSIF r.condition = 'lease ran out' THEN

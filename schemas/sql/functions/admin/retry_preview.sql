@@ -31,18 +31,20 @@ BEGIN
                    'resumes', (SELECT s.run_id FROM @schema@.agent_runs s
                                WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),
                    'calls', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', o.step_id, 'tool_name', o.tool_name,
+                                        'superseded', o.run_id = ANY (d.superseded),
                                         'repeatable', o.capability = 'safe_to_repeat', 'state', CASE
                                         WHEN o.status = 'succeeded' THEN CASE WHEN o.remains THEN 'remains' WHEN o.stale THEN 'stale' ELSE 'undone' END
                                         WHEN o.status = 'failed_final' THEN 'failed'
                                         WHEN o.attempts = o.attempts_not_sent THEN 'unsent' ELSE 'unsettled' END)
                                     ORDER BY o.created_at, o.step_id), '[]')
                              FROM (SELECT DISTINCT ON (x.step_id) x.step_id, x.tool_name, x.status, x.attempts, x.attempts_not_sent,
-                                          x.capability, x.created_at, @schema@.effect_remains(x) AS remains, @schema@.is_stale_child(x) AS stale
+                                          x.run_id, x.capability, x.created_at, @schema@.effect_remains(x) AS remains, @schema@.is_stale_child(x) AS stale
                                    FROM @schema@.operations_of_chain(r.first_run_id) x
                                    WHERE NOT (x.compensates IS NOT NULL AND x.detached) AND NOT @schema@.is_bookkeeping(x)
                                    ORDER BY x.step_id, x.status IN ('cancelled', 'failed_final'), x.effect_version DESC,
                                             remains DESC, x.created_at DESC) o))
         FROM @schema@.agent_runs r,
-             LATERAL (SELECT @schema@.in_doubt_before(r.run_id), @schema@.rolling_back(r.run_id) OFFSET 0) AS d(doubt, rolling_back)
+             LATERAL (SELECT @schema@.in_doubt_before(r.run_id), @schema@.rolling_back(r.run_id), @schema@.superseded_runs(r.first_run_id)
+                      OFFSET 0) AS d(doubt, rolling_back, superseded)
         WHERE r.run_id = v_run), 'null');
 END $$;

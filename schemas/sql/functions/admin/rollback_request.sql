@@ -2,7 +2,7 @@
 CREATE OR REPLACE FUNCTION @schema@.rollback_report(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN (SELECT @schema@.rollback_summary(b.run_id) || jsonb_build_object(
+    RETURN (SELECT @schema@.rollback_summary(b.run_id, b.since) || jsonb_build_object(
                        'by', b.requested_by, 'reason', b.reason, 'started_at', b.started_at, 'ended_at', b.ended_at,
                        'waiting', CASE WHEN b.ended_at IS NULL THEN @schema@.rollback_obstacle(@schema@.rollback_chains(b.run_id)) END)
             FROM @schema@.rollbacks b WHERE b.run_id = p_run_id);
@@ -74,5 +74,6 @@ BEGIN
     END IF;
     RETURN QUERY
     SELECT jsonb_build_object('outcome', v_answer[1], 'detail', v_answer[2], 'run_id', v_run, 'task_id', v_task, 'status', r.status,
-               'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.rollback_summary(v_run) END);
+               'rollback', CASE WHEN v_answer[1] IN ('ok', 'cancelled', 'exists') THEN @schema@.rollback_summary(v_run,
+                   (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = v_run AND b.ended_at IS NULL)) END);
 END $$;

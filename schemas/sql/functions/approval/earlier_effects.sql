@@ -20,7 +20,8 @@ CREATE OR REPLACE FUNCTION @schema@.child_has_effects(p_operation_id text) RETUR
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN EXISTS (SELECT FROM @schema@.child_runs c, @schema@.rollback_effects(@schema@.chain_family(c.run_id)) x
-                   WHERE c.operation_id = p_operation_id AND (x.status <> 'succeeded' OR @schema@.effect_remains(x)));
+                   WHERE c.operation_id = p_operation_id AND (x.status <> 'succeeded' OR @schema@.effect_remains(x))
+                     AND NOT (x.adopted_from IS NULL AND @schema@.has_moved(x.operation_id)));
 END $$;
 
 -- is_unadopted: whether an operation that an earlier run sent has an effect that run p_run_id does not build on. An effect or child
@@ -37,10 +38,19 @@ BEGIN
                            @schema@.operations_of_chain(p_first_run_id, s.step) x
                WHERE x.tool_name = o.tool_name AND (x.run_id = p_run_id OR (x.adopted_from IS NULL AND x.created_at > o.created_at))
                  AND CASE WHEN v_child THEN x.remote_id = o.remote_id AND x.status <> 'cancelled'
-                          ELSE x.status = 'succeeded' AND @schema@.remote_key(x) = o.external_key END) THEN
+                          ELSE x.status = 'succeeded' AND @schema@.remote_key(x) = o.external_key END)
+       OR @schema@.has_moved(o.operation_id) THEN
         RETURN false;
     END IF;
     RETURN @schema@.effect_remains(o) OR (v_child AND @schema@.child_has_effects(o.operation_id));
+END $$;
+
+-- is_repeated_step: whether the operation is the unsent undo of a step that a later run has executed again.
+CREATE OR REPLACE FUNCTION @schema@.is_repeated_step(o @schema@.tool_operations, p_first_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN o.tool_name = 'holdfast.undo' AND @schema@.effect_remains(o)
+           AND EXISTS (SELECT FROM @schema@.operations_of_chain(p_first_run_id, o.step_id) x WHERE x.adopted_from IS NULL AND x.created_at > o.created_at);
 END $$;
 
 -- effect_summary: an earlier effect as operators and events show it.
@@ -65,7 +75,7 @@ BEGIN
                                WHERE n.run_id = p_run_id AND n.step_id = x.step_id AND n.adopted_from = x.operation_id OFFSET 0)
              ORDER BY x.created_at, x.operation_id
     LOOP
-        CONTINUE WHEN NOT @schema@.is_unadopted(o, p_run_id, p_first_run_id);
+        CONTINUE WHEN NOT @schema@.is_unadopted(o, p_run_id, p_first_run_id) AND NOT @schema@.is_repeated_step(o, p_first_run_id);
         IF cardinality(v_found) = 100 THEN
             RETURN jsonb_build_object('left_over', v_found, 'left_over_truncated', true);
         END IF;
@@ -83,20 +93,15 @@ CREATE OR REPLACE FUNCTION @schema@.rival_effects(p_run_id uuid, p_target text, 
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
-    v_knew  uuid[]; -- the earlier runs that have the step
+    v_knew  uuid[]; -- the earlier runs that have the step, and did not roll it back themselves
     v_same  uuid[]; -- those in which it has this request
     o       @schema@.tool_operations;
 BEGIN
     SELECT coalesce(array_agg(x.run_id), '{}'), coalesce(array_agg(x.run_id) FILTER (WHERE x.request_digest = p_digest), '{}')
     INTO v_knew, v_same FROM @schema@.operations_of_chain(v_first, p_step) x
-    WHERE x.run_id <> p_run_id AND @schema@.call_target(x.tool_name, x.declaration) = p_target;
+    WHERE x.run_id <> p_run_id AND @schema@.call_target(x.tool_name, x.declaration) = p_target AND NOT @schema@.precedes_rollback(x);
     FOR o IN
-        WITH RECURSIVE earlier(run_id) AS (
-            SELECT p_run_id
-            UNION ALL
-            SELECT (SELECT r.prev_run_id FROM @schema@.agent_runs r WHERE r.run_id = e.run_id AND NOT r.fresh)
-            FROM earlier e WHERE e.run_id IS NOT NULL)
-        SELECT x.* FROM earlier e
+        SELECT x.* FROM (SELECT @schema@.chain_of(v_first) EXCEPT SELECT unnest(@schema@.superseded_runs(v_first))) AS e(run_id)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y WHERE y.run_id = e.run_id OFFSET 0) x
         WHERE e.run_id <> p_run_id AND e.run_id <> ALL (v_same) AND (e.run_id <> ALL (v_knew) OR x.request_digest = p_digest)
           AND @schema@.call_target(x.tool_name, x.declaration) = p_target AND x.adopted_from IS NULL AND x.compensates IS NULL
@@ -116,12 +121,14 @@ BEGIN
     END LOOP;
 END $$;
 
--- rivals_of: rival_effects() of a registered call. A NULL limit returns all.
+-- rivals_of: rival_effects() and moved_effects() of a registered call. A NULL limit returns all.
 CREATE OR REPLACE FUNCTION @schema@.rivals_of(o @schema@.tool_operations, p_limit integer) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN QUERY SELECT * FROM @schema@.rival_effects(o.run_id, @schema@.call_target(o.tool_name, o.declaration), o.step_id,
-                                                      o.request_digest, '{}', p_limit);
+                                                      o.request_digest, '{}', p_limit)
+                 UNION ALL
+                 SELECT * FROM @schema@.moved_effects(o.run_id, o.tool_name, o.step_id, o.request_digest, '{}') LIMIT p_limit;
 END $$;
 
 -- held_for: the first 20 effects that a held call may repeat; NULL if the operation is not held.

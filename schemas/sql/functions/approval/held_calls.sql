@@ -12,15 +12,19 @@ DECLARE
     v_planned text[];
     g         record;
 BEGIN
-    FOR g IN SELECT i.item, r.run_id, i.target, i.intents
+    FOR g IN SELECT i.item, r.run_id, i.target, i.intents, r.prev_run_id IS NULL OR i.target = ANY (r.accounted) AS accounted
              FROM (SELECT p_item[n] AS item, @schema@.call_target(p_tool[n], p_declaration[n]) AS target, array_agg(n) AS intents
                    FROM generate_series(1, cardinality(p_item)) n
                    WHERE p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_compensates[n] IS NULL AND p_write[p_item[n]]
                      AND p_end[p_item[n]] IS NULL AND p_capability[n] IS DISTINCT FROM 'safe_to_repeat' GROUP BY 1, 2) i
              CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = p_run_ids[i.item] OFFSET 0) r
-             WHERE r.prev_run_id IS NOT NULL AND NOT r.fresh AND i.target <> ALL (coalesce(r.accounted, '{}'))
+             WHERE (r.prev_run_id IS NOT NULL OR r.below_retry) AND NOT r.fresh
     LOOP
         v_planned := ARRAY(SELECT p_step[n] FROM unnest(array_positions(p_item, g.item)) n);
+        PERFORM @schema@.skip_empty_searches(g.run_id, g.target);
+        v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (
+            SELECT FROM @schema@.moved_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned)));
+        CONTINUE WHEN g.accounted;
         IF EXISTS (SELECT FROM @schema@.rival_effects(g.run_id, g.target, NULL, NULL, v_planned, 1)) THEN
             v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (
                 SELECT FROM @schema@.rival_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned, 1)));
@@ -62,7 +66,7 @@ BEGIN
     FOR h IN SELECT p.operation_id, p.quiet, r.run_id, r.priority
              FROM (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = ANY (p_run_ids) OFFSET 0) r
              CROSS JOIN LATERAL (SELECT * FROM @schema@.pending_approvals x WHERE x.task_id = r.task_id OFFSET 0) p
-             WHERE r.prev_run_id IS NOT NULL AND p.held AND starts_with(p.operation_id, r.tenant_id || '/' || r.run_id)
+             WHERE (r.prev_run_id IS NOT NULL OR r.below_retry) AND p.held AND starts_with(p.operation_id, r.tenant_id || '/' || r.run_id)
              ORDER BY p.operation_id
     LOOP
         SELECT * INTO o FROM @schema@.tool_operations x WHERE x.operation_id = h.operation_id FOR NO KEY UPDATE;
@@ -76,6 +80,20 @@ BEGIN
         v_followups := v_followups OR o.tool_name = 'holdfast.task';
     END LOOP;
     RETURN v_followups;
+END $$;
+
+-- review_held_calls: the sweep's release_calls(), for holds that the progress of another task ends. It looks at 20 runs at a time.
+-- Locks: runs, then operations (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.review_held_calls() RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_runs uuid[] := ARRAY(SELECT (SELECT o.run_id FROM @schema@.tool_operations o WHERE o.operation_id = h.operation_id)
+                           FROM (SELECT p.operation_id FROM @schema@.pending_approvals p WHERE p.held ORDER BY random() LIMIT 20) h);
+BEGIN
+    IF v_runs <> '{}' THEN
+        v_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r WHERE r.run_id = ANY (v_runs) AND r.below_retry FOR NO KEY UPDATE SKIP LOCKED);
+        PERFORM @schema@.release_calls(clock_timestamp(), @schema@.endable_runs(v_runs));
+    END IF;
 END $$;
 
 -- announce_held_calls: the sweep's part. Puts a held call into the inbox once its run waits for nothing else that ends by itself, or
@@ -118,9 +136,11 @@ CREATE OR REPLACE FUNCTION @schema@.adopt_effect(p_t timestamptz, o @schema@.too
 RETURNS void LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_settles boolean := @schema@.effect_remains(e);
+    v_chain   uuid := @schema@.sending_chain(o.operation_id);
 BEGIN
     INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
-    VALUES (p_t, e.operation_id, 'renamed', jsonb_build_object('step_id', o.step_id, 'who', p_by));
+    VALUES (p_t, e.operation_id, CASE v_chain WHEN @schema@.sending_chain(e.operation_id) THEN 'renamed' ELSE 'moved' END,
+            jsonb_build_object('step_id', o.step_id, 'chain', v_chain, 'who', p_by));
     UPDATE @schema@.tool_operations x
     SET status = CASE WHEN v_settles THEN 'succeeded' ELSE x.status END, settled_at = CASE WHEN v_settles THEN p_t END,
         adopted_from = CASE WHEN v_settles THEN e.operation_id END, remote_id = e.remote_id

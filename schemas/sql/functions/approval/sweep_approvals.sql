@@ -9,6 +9,7 @@ DECLARE
     v_runs    uuid[];
     v_expired text[];
 BEGIN
+    PERFORM @schema@.review_held_calls();
     PERFORM @schema@.announce_held_calls(p_limit);
     v_ids := ARRAY(
         (SELECT p.operation_id FROM @schema@.pending_approvals p WHERE p.expires_at <= t ORDER BY p.expires_at LIMIT p_limit)

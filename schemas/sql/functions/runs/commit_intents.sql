@@ -9,7 +9,7 @@
 --   adopted    the operation of an earlier run of the submission that had this very effect
 --   key        its external_key (shared_key)
 -- o_problems: p_problems with the first refused intent of each item (commit_problems.sql).
--- o_ordinary: every intent is the valid first version of a new step in a run that is no retry.
+-- o_ordinary: every intent is the valid first version of a new step in a run that is no retry, nor below one.
 -- Tables: agent_runs, tool_operations.
 DROP FUNCTION IF EXISTS @schema@.commit_intents;
 CREATE OR REPLACE FUNCTION @schema@.commit_intents(p_problems jsonb[], p_run_ids uuid[], p_item integer[], p_operation_id text[],
@@ -43,7 +43,7 @@ BEGIN
     -- This query starts much faster than the complete one.
     o_ordinary := v_times IS NULL AND NOT EXISTS (
         SELECT FROM generate_series(1, v_n) n LEFT JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[p_item[n]]
-        WHERE p_version[n] <> 1 OR p_compensates[n] IS NOT NULL OR r.prev_run_id IS NOT NULL
+        WHERE p_version[n] <> 1 OR p_compensates[n] IS NOT NULL OR r.prev_run_id IS NOT NULL OR r.below_retry
            OR @schema@.intent_problem(r.tenant_id, r.run_id, r.first_run_id, p_operation_id[n], p_step[n], p_version[n], p_tool[n],
                   p_digest[n], @schema@.payload_bytes(p_body[n], p_max_bytes), p_capability[n], pg_column_size(p_declaration[n]),
                   p_external_key[n], p_max_bytes) IS NOT NULL
@@ -95,10 +95,13 @@ BEGIN
                                         OR (o.status = 'unknown' AND o.attempts <> o.attempts_not_sent)
                                         OR (v_lost AND o.status IN ('prepared', 'unknown')))))[1] AS in_doubt
               FROM @schema@.tool_operations o WHERE o.run_id = r.run_id AND o.step_id = k.step) p ON true
-          LEFT JOIN LATERAL (SELECT @schema@.adoptable(r.run_id, r.first_run_id, k.step, k.tool, k.digest) AS adopted
-                             WHERE r.prev_run_id IS NOT NULL AND NOT r.fresh AND e.operation_id IS NULL) a ON true
+          LEFT JOIN LATERAL (SELECT coalesce(@schema@.replayed_operation(r.first_run_id, r.kept_rollback, k.step, k.tool, k.digest),
+                                             @schema@.adoptable(r.run_id, r.first_run_id, k.step, k.tool, k.digest)) AS adopted
+                             WHERE r.prev_run_id IS NOT NULL AND NOT r.fresh AND e.operation_id IS NULL
+                               AND k.tool <> 'holdfast.undo' -- each execution of a step has its own undo
+                             OFFSET 0) a ON true
           LEFT JOIN LATERAL (SELECT @schema@.changed_effect(r.run_id, r.first_run_id, k.step, k.version, k.tool, k.digest) AS changed
-                             WHERE r.prev_run_id IS NOT NULL AND a.adopted IS NULL AND NOT r.fresh) m ON true
+                             WHERE r.prev_run_id IS NOT NULL AND a.adopted IS NULL AND NOT r.fresh AND k.tool <> 'holdfast.undo') m ON true
           CROSS JOIN LATERAL (SELECT coalesce(
               @schema@.intent_problem(r.tenant_id, r.run_id, r.first_run_id, k.operation_id, k.step, k.version, k.tool, k.digest,
                   @schema@.payload_bytes(k.body, p_max_bytes), k.capability, pg_column_size(k.declaration), k.external_key,
@@ -157,14 +160,17 @@ END $$;
 -- submission, and refuse what a run that goes on, or has succeeded, has adopted.
 CREATE OR REPLACE FUNCTION @schema@.adoptable(p_run_id uuid, p_first_run_id uuid, p_step text, p_tool text, p_digest text)
 RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_superseded uuid[] := @schema@.superseded_runs(p_first_run_id);
 BEGIN
     RETURN (SELECT coalesce(o.adopted_from, o.operation_id) -- the original, which may have had another step
             FROM @schema@.operations_of_chain(p_first_run_id, p_step) o
             WHERE o.run_id <> p_run_id AND o.tool_name = p_tool AND o.request_digest = p_digest
               AND o.status = 'succeeded'
+              AND o.run_id <> ALL (v_superseded)
               AND @schema@.effect_remains(o)
               AND NOT EXISTS (SELECT 1 FROM @schema@.operations_of_chain(p_first_run_id, p_step) n
-                              WHERE n.effect_version > o.effect_version
+                              WHERE n.effect_version > o.effect_version AND n.run_id <> ALL (v_superseded)
                                 AND n.status NOT IN ('cancelled', 'failed_final'))
             ORDER BY o.created_at DESC LIMIT 1);
 END $$;
@@ -174,11 +180,13 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.changed_effect(p_run_id uuid, p_first_run_id uuid, p_step text, p_version integer,
                                                    p_tool text, p_digest text)
 RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_superseded uuid[] := @schema@.superseded_runs(p_first_run_id);
 BEGIN
     RETURN (SELECT coalesce(o.adopted_from, o.operation_id)
             FROM @schema@.operations_of_chain(p_first_run_id, p_step) o
             WHERE o.run_id <> p_run_id AND (o.effect_version = p_version OR o.external_key LIKE '%/' || p_version) -- see correct.sql
-              AND (o.tool_name, o.request_digest) <> (p_tool, p_digest) AND @schema@.effect_remains(o)
+              AND (o.tool_name, o.request_digest) <> (p_tool, p_digest) AND @schema@.effect_remains(o) AND o.run_id <> ALL (v_superseded)
             ORDER BY o.created_at DESC LIMIT 1);
 END $$;
 
@@ -195,10 +203,17 @@ BEGIN
 END $$;
 
 -- same_effect(o) → what stands for one effect: the operations that its remote knows by one key, which those of several runs are
--- with key_scope = submission, and those of later runs that adopted it, also under another step.
+-- with key_scope = submission, and those of later runs that adopted it, also under another step or in another task.
 CREATE OR REPLACE FUNCTION @schema@.same_effect(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
+    IF o.adopted_from IS NOT NULL AND @schema@.sending_chain(o.adopted_from) IS NULL THEN -- the task that sent it was purged
+        RETURN QUERY SELECT x.* FROM @schema@.operations_of_chain(@schema@.sending_chain(o.operation_id), o.step_id) x WHERE x.adopted_from = o.adopted_from;
+        RETURN;
+    ELSIF o.adopted_from IS NOT NULL THEN
+        SELECT * INTO o FROM @schema@.tool_operations x WHERE x.operation_id = o.adopted_from;
+    END IF;
+    RETURN QUERY SELECT * FROM @schema@.moved_names(o.operation_id);
     RETURN QUERY
     SELECT x.* FROM @schema@.agent_runs r
      CROSS JOIN unnest(@schema@.effect_steps(coalesce(o.adopted_from, o.operation_id))) AS s(step)

@@ -15,7 +15,7 @@
 --                             changes nothing
 --   p_open_waits              the sleeps and signal waits that an SDK's journal entries start and end; see track_waits()
 --   p_mailbox                 {"received": {name: n}} consumes the n oldest signals of each name; for "kept" and "offered", see
---                             rewind_signals() and close_mailboxes()
+--                             rewind_signals() and close_mailboxes(). "rollback" sets the kept_rollback of a retry.
 --   p_withdraw                the step IDs of calls to cancel if they still wait for approval, separated by spaces
 --   p_next                    with p_finish = succeeded: {run_id, input, checkpoint} of the run that continues this one
 --   p_large                   the run's history has passed half of its limit
@@ -316,6 +316,8 @@ BEGIN
     IF num_nonnulls(VARIADIC p_mailbox) > 0 THEN
         PERFORM @schema@.rewind_signals(t, r, p_mailbox[k.n] -> 'kept')
         FROM unnest(v_ok) AS k(n) JOIN @schema@.agent_runs r ON r.run_id = p_run_ids[k.n] WHERE p_mailbox[k.n] ? 'kept';
+        UPDATE @schema@.agent_runs r SET kept_rollback = p_mailbox[k.n] ->> 'rollback'
+        FROM unnest(v_ok) AS k(n) WHERE r.run_id = p_run_ids[k.n] AND p_mailbox[k.n] ? 'rollback';
     END IF;
     IF cardinality(p_e_item) > 0 THEN
         PERFORM @schema@.emit_step_events(t, p_run_ids, p_epochs, v_write, p_e_item, p_e_type, p_e_body);

@@ -122,7 +122,7 @@ BEGIN
         RETURN false;
     END IF;
     PERFORM @schema@.start_requested_rollbacks(t, array_agg(p_run_ids[p_item[n]])) FROM unnest(array_positions(p_tool, 'holdfast.rollback')) n
-    WHERE p_verdict[n] = 'new' AND p_write[p_item[n]] HAVING count(*) > 0;
+    WHERE p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_write[p_item[n]] HAVING count(*) > 0;
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT 'start_child', p_operation_id[n], split_part(p_operation_id[n], '/', 1) FROM generate_series(1, cardinality(p_item)) n
     WHERE p_tool[n] = 'holdfast.task' AND p_verdict[n] = 'new' AND p_adopted[n] IS NULL AND p_write[p_item[n]]

@@ -35,10 +35,10 @@ CREATE OR REPLACE FUNCTION @schema@.child_requests(p_ids bigint[])
 RETURNS TABLE (id bigint, operation_id text, status text, options jsonb, parent_run_id uuid, tenant_id text, priority integer,
     fresh boolean, task_id text, last_run_id uuid, first_run_id uuid)
 LANGUAGE sql STABLE AS $$
-    SELECT f.id, o.operation_id, o.status, o.declaration, r.run_id, r.tenant_id, r.priority, r.fresh,
+    SELECT f.id, o.operation_id, o.status, o.declaration, r.run_id, r.tenant_id, r.priority, z.fresh,
            n.task_id, c.run_id,
            -- A fresh parent starts a child that has continued from its beginning, in a new chain.
-           CASE WHEN NOT (r.fresh AND @schema@.is_later_link(c.first_run_id)) THEN c.first_run_id END
+           CASE WHEN NOT (z.fresh AND @schema@.is_later_link(c.first_run_id)) THEN c.first_run_id END
     FROM @schema@.followups f
     LEFT JOIN @schema@.tool_operations o ON o.operation_id = f.subject
     LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
@@ -47,6 +47,7 @@ LANGUAGE sql STABLE AS $$
     LEFT JOIN LATERAL (SELECT x.active_run_id FROM @schema@.agent_tasks x WHERE x.tenant_id = r.tenant_id
                        AND x.task_id = n.task_id OFFSET 0) k ON true
     LEFT JOIN @schema@.agent_runs c ON c.run_id = k.active_run_id
+    LEFT JOIN LATERAL (SELECT r.fresh OR (c.run_id IS NOT NULL AND c.created_at < @schema@.fresh_since(r.first_run_id)) OFFSET 0) AS z(fresh) ON true
     WHERE f.id = ANY (p_ids) OFFSET 0
 $$;
 
@@ -71,19 +72,20 @@ DECLARE
     c record;
     p record;
 BEGIN
-    SELECT r.tenant_id, r.task_id, r.status, @schema@.is_later_link(r.first_run_id) AS continued INTO c FROM @schema@.agent_runs r
+    SELECT r.tenant_id, r.task_id, r.status, r.created_at, @schema@.is_later_link(r.first_run_id) AS continued INTO c FROM @schema@.agent_runs r
     WHERE r.run_id = p_last_run_id FOR NO KEY UPDATE SKIP LOCKED;
     PERFORM FROM @schema@.agent_tasks k
     WHERE k.tenant_id = c.tenant_id AND k.task_id = c.task_id AND k.active_run_id = p_last_run_id FOR NO KEY UPDATE SKIP LOCKED;
     IF NOT FOUND THEN
         RETURN NULL;
     END IF;
-    SELECT NOT r.fresh AND o.request_digest = (SELECT e.request_digest FROM @schema@.operations_of_chain(r.first_run_id, o.step_id) e
+    SELECT NOT z.fresh AND o.request_digest = (SELECT e.request_digest FROM @schema@.operations_of_chain(r.first_run_id, o.step_id) e
                                                WHERE e.remote_id = c.task_id ORDER BY e.created_at DESC LIMIT 1) AS same,
            EXISTS (SELECT FROM @schema@.run_events h WHERE h.run_id = r.run_id AND h.detail ? 'resumed_from') AS resumed,
-           r.fresh
+           z.fresh
     INTO p
-    FROM @schema@.tool_operations o LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id WHERE o.operation_id = p_operation_id;
+    FROM @schema@.tool_operations o LEFT JOIN @schema@.agent_runs r ON r.run_id = o.run_id
+    CROSS JOIN LATERAL (SELECT r.fresh OR c.created_at < @schema@.fresh_since(r.first_run_id)) AS z(fresh) WHERE o.operation_id = p_operation_id;
     RETURN CASE WHEN @schema@.rolling_back(p_last_run_id) THEN NULL
                 WHEN p.same AND c.status IN ('pending', 'running', 'succeeded')
                      AND NOT EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = p_last_run_id)
@@ -130,6 +132,8 @@ BEGIN
                           ELSE p_inputs[d.n] END) AS inputs,
            array_agg(d.labels) AS labels, array_agg(d.traceparent) AS traceparents,
            array_agg(d.tracestate) AS tracestates, array_agg(d.source) AS sources,
+           array_agg(p_run_ids[d.n]) FILTER (WHERE (SELECT NOT p.fresh AND (p.prev_run_id IS NOT NULL OR p.below_retry)
+                                                    FROM @schema@.agent_runs p WHERE p.run_id = d.parent_run_id)) AS below_retry,
            array_agg(jsonb_strip_nulls(jsonb_build_object('parent_run_id', d.parent_run_id, 'resumed_from', d.source))) AS details,
            array_agg(d.options ->> 'concurrency_key') AS keys, array_agg((d.options ->> 'concurrency_limit')::integer) AS limits
     INTO n
@@ -145,6 +149,8 @@ BEGIN
     PERFORM @schema@.rewind_for_retry(n.prevs) WHERE v_actions && '{retry,resume}';
     PERFORM @schema@.resume_runs(t, n.run_ids, n.sources) WHERE 'resume' = ANY (v_actions);
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
+    PERFORM @schema@.delay_retries(n.run_ids) WHERE v_actions && '{retry,resume}';
+    UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.below_retry);
     PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     o_runs := n.run_ids || @schema@.link_children(t, v_started,
         ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action IN ('reject', 'refuse')),

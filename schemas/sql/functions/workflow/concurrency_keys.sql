@@ -45,12 +45,14 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_running bigint := (SELECT count(*) FROM @schema@.keyed_runs k
                          WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state IN ('admitted', 'stopping'));
+    v_stopping boolean := v_running > 0 AND EXISTS (SELECT FROM @schema@.stopping_runs(p_tenant, p_key));
     w         record;
 BEGIN
     FOR w IN SELECT k.run_id, k.max_running FROM @schema@.keyed_runs k
              WHERE k.tenant_id = p_tenant AND k.key = p_key AND k.state = 'waiting' ORDER BY k.position LIMIT 1000
     LOOP
         EXIT WHEN v_running >= w.max_running;
+        EXIT WHEN v_stopping AND @schema@.follows_executing_run(w.run_id);
         v_running := v_running + 1;
         RETURN NEXT w.run_id;
     END LOOP;

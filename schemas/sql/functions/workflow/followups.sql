@@ -151,6 +151,8 @@ BEGIN
         r := @schema@.advance_rollbacks(p_ids);
     WHEN 'settle_child' THEN
         r := @schema@.settle_children(p_ids, p_values);
+    WHEN 'start_retry' THEN
+        r := @schema@.start_retries(p_ids);
     WHEN 'start_child' THEN
         r := @schema@.start_children(p_ids, p_run_ids, p_places, p_values);
     WHEN 'schedule' THEN

@@ -114,18 +114,19 @@ BEGIN
 END $$;
 
 -- rollback_effects: the calls and undos of steps in these chains that have or may have an effect. An effect that several runs share
--- appears once, as the operation that was sent.
+-- appears once, as the operation that was sent, or else as the one that took it over from another task.
 CREATE OR REPLACE FUNCTION @schema@.rollback_effects(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
 LANGUAGE sql STABLE AS $$
     SELECT DISTINCT ON (o.tool_name, o.external_key) o.* FROM @schema@.rollback_operations(p_chains) o
-    WHERE o.adopted_from IS NULL AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
+    WHERE (o.adopted_from IS NULL OR (o.approval = 'approved' AND (@schema@.sending_chain(o.adopted_from) = ANY (p_chains)) IS NOT TRUE))
+      AND o.compensates IS NULL AND NOT @schema@.is_bookkeeping(o)
       AND (o.status IN ('succeeded', 'dispatching') OR (o.status = 'unknown' AND o.attempts > o.attempts_not_sent))
       AND (o.tool_name <> 'holdfast.task' OR o.detached OR o.declaration @> '{"detached": true}')
     ORDER BY o.tool_name, o.external_key, o.status <> 'succeeded', o.created_at
 $$;
 
 -- rollback_calls: rollback_effects(), newest first. A call's registered undo replaces it, unless something else has dealt with it.
-CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[]) RETURNS SETOF @schema@.tool_operations
+CREATE OR REPLACE FUNCTION @schema@.rollback_calls(p_chains uuid[], p_since timestamptz DEFAULT NULL) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_undos boolean := EXISTS (SELECT FROM unnest(p_chains) AS c(id) WHERE @schema@.has_undos(c.id));
@@ -133,6 +134,9 @@ DECLARE
     u       @schema@.tool_operations;
 BEGIN
     FOR e IN SELECT * FROM @schema@.rollback_effects(p_chains) o ORDER BY o.created_at DESC, o.settled_at DESC, o.operation_id DESC LOOP
+        EXIT WHEN e.created_at < p_since;
+        CONTINUE WHEN EXISTS (SELECT FROM @schema@.moved_names(e.operation_id) m -- a task outside this rollback builds on it
+                              WHERE @schema@.sending_chain(m.operation_id) <> ALL (p_chains) AND @schema@.is_current_run(m.run_id));
         SELECT * INTO u FROM @schema@.call_undo(e) WHERE v_undos;
         IF FOUND AND (u.undo_state IS NOT NULL
                       OR (@schema@.rollback_state(e) IN ('kept', 'pending') AND e.undo_state IS DISTINCT FROM 'stands')) THEN
@@ -176,7 +180,7 @@ BEGIN
 END $$;
 
 -- rollback_summary: the rollback of a run as operators and events show it, or what one would do. Lists the newest 200 calls.
-CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid) RETURNS jsonb
+CREATE OR REPLACE FUNCTION @schema@.rollback_summary(p_run_id uuid, p_since timestamptz DEFAULT NULL) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('total', count(*), 'undone', count(*) FILTER (WHERE s.state = 'undone'),
@@ -189,15 +193,17 @@ BEGIN
                        FROM @schema@.run_links k WHERE k.run_id = ANY (@schema@.chain_family(p_run_id)))
             FROM (SELECT o.operation_id, o.run_id, o.step_id, o.tool_name, @schema@.rollback_state(o) AS state,
                          nullif(o.declaration ->> 'compensate_tool', '') AS compensate_tool, row_number() OVER () AS n
-                  FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id)) o OFFSET 0) s);
+                  FROM @schema@.rollback_calls(@schema@.rollback_chains(p_run_id), p_since) o OFFSET 0) s);
 END $$;
 
 -- start_rollback: the caller holds the lock of the run, which has ended, and has checked that it is not rolling back.
 CREATE OR REPLACE FUNCTION @schema@.start_rollback(p_t timestamptz, p_run_id uuid, p_by text, p_reason text) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    INSERT INTO @schema@.rollbacks (run_id, requested_by, reason, started_at, advanced_at) VALUES (p_run_id, p_by, p_reason, p_t, p_t)
-    ON CONFLICT (run_id) DO UPDATE SET requested_by = p_by, reason = p_reason, started_at = p_t, advanced_at = p_t, ended_at = NULL;
+    INSERT INTO @schema@.rollbacks (run_id, requested_by, reason, started_at, advanced_at, since)
+    VALUES (p_run_id, p_by, p_reason, p_t, p_t, CASE WHEN p_by IS NULL THEN @schema@.completed_before(p_run_id) END)
+    ON CONFLICT (run_id) DO UPDATE SET requested_by = p_by, reason = p_reason, started_at = p_t, advanced_at = p_t, ended_at = NULL,
+                                       since = excluded.since;
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT 'rollback', r.run_id, r.tenant_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
 END $$;
@@ -226,7 +232,11 @@ LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN ARRAY(
         WITH RECURSIVE undone(operation_id, run_id) AS (
-            SELECT o.operation_id, o.run_id FROM @schema@.rollback_effects(p_chains) o
+            SELECT n.operation_id, n.run_id FROM @schema@.rollback_effects(p_chains) o
+            CROSS JOIN LATERAL (SELECT o.operation_id, o.run_id
+                                UNION ALL
+                                SELECT m.operation_id, m.run_id FROM @schema@.moved_names(o.operation_id) m
+                                WHERE @schema@.sending_chain(m.operation_id) = ANY (p_chains)) n
             WHERE @schema@.rollback_state(o) = 'undone'
                OR EXISTS (SELECT FROM @schema@.call_undo(o) u WHERE @schema@.rollback_state(u) = 'undone')
             UNION
@@ -242,19 +252,18 @@ CREATE OR REPLACE FUNCTION @schema@.finish_rollback(p_t timestamptz, p_run_id uu
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_undone text[] := @schema@.undone_operations(p_chains);
-    v_active boolean := @schema@.rollback_limit(p_chains[1]) < 'infinity';
     c        record;
 BEGIN
     UPDATE @schema@.tool_operations o SET undo = 'compensate', undo_state = 'gone'
     WHERE o.operation_id = ANY (v_undone) AND o.status = 'succeeded'
       AND (o.tool_name = 'holdfast.task' OR EXISTS (SELECT FROM @schema@.call_undo(o)));
-    FOR c IN SELECT @schema@.last_of_chain(r.first_run_id) AS run_id, array_agg(DISTINCT o.step_id) AS steps
+    FOR c IN SELECT @schema@.last_of_chain(r.first_run_id) AS run_id, r.first_run_id, array_agg(DISTINCT o.step_id) AS steps
              FROM @schema@.tool_operations o
              CROSS JOIN LATERAL (SELECT x.first_run_id FROM @schema@.agent_runs x WHERE x.run_id = o.run_id OFFSET 0) r
              WHERE o.operation_id = ANY (v_undone) GROUP BY r.first_run_id
     LOOP
-        CONTINUE WHEN v_active AND c.run_id = p_run_id; -- see requested_rewind()
-        PERFORM @schema@.rewind_journal(c.run_id, c.steps);
+        PERFORM @schema@.rewind_journal(c.run_id, c.steps) -- otherwise, see requested_rewind()
+        WHERE NOT EXISTS (SELECT FROM @schema@.operations_of_chain(c.first_run_id) o WHERE o.tool_name = 'holdfast.rollback');
         INSERT INTO @schema@.rollbacks (run_id, reason, started_at, advanced_at, ended_at)
         VALUES (c.run_id, 'its parent was rolled back', p_t, p_t, p_t) ON CONFLICT DO NOTHING;
     END LOOP;
@@ -262,7 +271,7 @@ BEGIN
     -- Not "run.*": clients take the latest such event of a task for its result.
     PERFORM @schema@.emit(p_t, ARRAY[r.run_id], ARRAY[r.tenant_id], ARRAY[r.task_id], '{submission.rolled_back}',
                 ARRAY[(SELECT l.epoch FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)], ARRAY[r.revision],
-                ARRAY[jsonb_build_object('rollback', @schema@.rollback_summary(r.run_id))])
+                ARRAY[jsonb_build_object('rollback', @schema@.rollback_summary(r.run_id, (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)))])
     FROM @schema@.agent_runs r WHERE r.run_id = p_run_id;
     PERFORM @schema@.answer_rollback_requests(p_t, p_chains[1]);
 END $$;
@@ -283,7 +292,7 @@ BEGIN
         RETURN false; -- changed before the locks were taken
     END IF;
     t := clock_timestamp();
-    FOR o IN SELECT * FROM @schema@.rollback_calls(v_chains) LOOP
+    FOR o IN SELECT * FROM @schema@.rollback_calls(v_chains, (SELECT b.since FROM @schema@.rollbacks b WHERE b.run_id = p_run_id)) LOOP
         CONTINUE WHEN @schema@.rollback_state(o) <> 'pending';
         UPDATE @schema@.tool_operations x
         SET undo = 'compensate', undo_state = 'due', settled_at = coalesce(x.settled_at, x.updated_at), updated_at = t

@@ -43,12 +43,14 @@ END $$;
 CREATE OR REPLACE FUNCTION @schema@.retry_rewind(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_steps       text[] := @schema@.stale_children(p_run_id) || @schema@.requested_rewind(p_run_id);
+    v_steps       text[] := @schema@.stale_children(p_run_id);
+    v_requested   jsonb := @schema@.requested_rewind(p_run_id);
     v_interrupted boolean := (SELECT d.failure ->> 'reason' IN ('cancelled', 'deadline_exceeded', 'attempts_exhausted')
                               FROM @schema@.run_data d WHERE d.run_id = p_run_id);
 BEGIN
-    RETURN CASE WHEN v_steps IS NOT NULL OR v_interrupted THEN
-        jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'interrupted', nullif(v_interrupted, false))) END;
+    RETURN CASE WHEN v_steps IS NOT NULL OR v_requested IS NOT NULL OR v_interrupted THEN
+        jsonb_strip_nulls(jsonb_build_object('type', 'rewind', 'steps', v_steps, 'interrupted', nullif(v_interrupted, false)))
+        || coalesce(v_requested, '{}') END;
 END $$;
 
 -- rewind_for_retry: appends retry_rewind() to the journals of runs that are being retried. The tasks are locked.

@@ -20,7 +20,7 @@ BEGIN
 END $$;
 
 -- call_undo: the undo of a call, if any: the one that a rollback has chosen, or else that of the latest run with this effect.
--- A corrected call has a higher version than its undo.
+-- A corrected call has a higher version than its undo. If an undo failed and the effect stands, that of a later run takes over.
 CREATE OR REPLACE FUNCTION @schema@.call_undo(o @schema@.tool_operations) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -29,7 +29,7 @@ BEGIN
     CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = c.run_id AND x.step_id = c.step_id || '.undo'
                           AND x.effect_version <= c.effect_version ORDER BY x.effect_version DESC LIMIT 1) u
     WHERE u.tool_name = 'holdfast.undo' AND u.declaration ? 'call'
-    ORDER BY u.undo_state IS NULL, u.created_at DESC LIMIT 1;
+    ORDER BY coalesce(u.undo_state, 'stands') = 'stands', u.created_at DESC LIMIT 1;
 END $$;
 
 -- is_bookkeeping: the operation is no effect of its own, so a retry registers it again instead of adopting it.
@@ -73,21 +73,57 @@ BEGIN
     PERFORM @schema@.settle_operations(p_t, v_ids, array_fill('succeeded'::text, ARRAY[cardinality(v_ids)]), NULL, NULL, NULL);
 END $$;
 
--- requested_rewind: what a retry of this ended run forgets because the run requested a rollback: the undone actions and the requests.
--- The journal could not be rewound while the run was writing it.
-CREATE OR REPLACE FUNCTION @schema@.requested_rewind(p_run_id uuid) RETURNS text[]
+-- requested_rewind: for a chain that has requested a rollback, the fields of the rewind entry of its next retry; otherwise NULL.
+-- "undone" has the requests and the undone actions. "followed" has the requests after which a call or child had an effect that remains.
+-- Only the pod sees the steps, so it decides which requests the retry keeps (schemas/messages/journal.h).
+CREATE OR REPLACE FUNCTION @schema@.requested_rewind(p_run_id uuid) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
-    v_steps  text[] := (SELECT array_agg(o.step_id) FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = p_run_id OFFSET 0) o
-                        WHERE o.tool_name = 'holdfast.rollback');
-    v_chains uuid[];
+    v_chain    uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
+    v_requests @schema@.tool_operations[] := ARRAY(SELECT o FROM @schema@.operations_of_chain(v_chain) o WHERE o.tool_name = 'holdfast.rollback');
+    v_undone   text[];
 BEGIN
-    IF v_steps IS NULL THEN
+    IF cardinality(v_requests) = 0 THEN
         RETURN NULL;
     END IF;
-    v_chains := @schema@.chain_family(p_run_id);
-    RETURN v_steps || ARRAY(SELECT DISTINCT unnest(@schema@.effect_steps(o.operation_id)) FROM @schema@.operations_of_chain(v_chains[1]) o
-                            WHERE o.operation_id IN (SELECT unnest(@schema@.undone_operations(v_chains))));
+    v_undone := @schema@.undone_operations(@schema@.chain_family(p_run_id));
+    RETURN jsonb_build_object(
+        'undone', ARRAY(SELECT (l.o).step_id
+                        FROM (SELECT DISTINCT ON (o.step_id) o FROM @schema@.operations_of_chain(v_chain) o
+                              WHERE NOT (o.compensates IS NOT NULL AND o.detached) AND NOT o.declaration ? 'call'
+                              ORDER BY o.step_id, o.created_at DESC OFFSET 0) l
+                        WHERE CASE WHEN (l.o).status = 'succeeded' THEN NOT @schema@.effect_remains(l.o)
+                                   ELSE (l.o).tool_name = 'holdfast.rollback' OR (l.o).operation_id = ANY (v_undone) END),
+        'followed', ARRAY(SELECT DISTINCT q.step_id FROM unnest(v_requests) q
+                          WHERE NOT EXISTS (SELECT FROM unnest(v_requests) n
+                                            WHERE n.step_id = q.step_id AND n.adopted_from IS NULL AND n.created_at > q.created_at)
+                            AND EXISTS (SELECT FROM @schema@.tool_operations o
+                                        WHERE o.run_id = q.run_id AND o.created_at > q.created_at AND o.compensates IS NULL
+                                          AND (o.status IN ('dispatching', 'unknown') OR @schema@.effect_remains(o)
+                                               OR @schema@.child_has_effects(o.operation_id)) OFFSET 0)));
+END $$;
+
+-- replayed_operation: the operation that answers an intent that precedes the request p_request, which a retry keeps; or NULL.
+-- Its effect may be undone. The function needs only its result to reach the request again.
+CREATE OR REPLACE FUNCTION @schema@.replayed_operation(p_chain uuid, p_request text, p_step text, p_tool text, p_digest text) RETURNS text
+LANGUAGE plpgsql STABLE STRICT AS $$
+BEGIN
+    RETURN (SELECT coalesce(o.adopted_from, o.operation_id)
+            FROM (SELECT x.run_id, x.created_at FROM @schema@.operations_of_chain(p_chain, p_request) x
+                  WHERE x.adopted_from IS NULL AND x.status = 'succeeded' ORDER BY x.created_at DESC LIMIT 1) q
+            CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = q.run_id AND x.step_id = p_step OFFSET 0) o
+            WHERE o.created_at <= q.created_at AND o.status = 'succeeded' AND o.tool_name = p_tool AND o.request_digest = p_digest
+            ORDER BY o.effect_version DESC LIMIT 1);
+END $$;
+
+-- precedes_rollback: whether the operation's run went on to request a rollback. Later work may then be its replacement.
+CREATE OR REPLACE FUNCTION @schema@.precedes_rollback(o @schema@.tool_operations) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN CASE WHEN EXISTS (SELECT FROM @schema@.rollbacks b WHERE b.run_id = o.run_id)
+                     OR (SELECT r.kept_rollback IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = o.run_id)
+                THEN EXISTS (SELECT FROM (SELECT * FROM @schema@.tool_operations x WHERE x.run_id = o.run_id OFFSET 0) q
+                             WHERE q.tool_name = 'holdfast.rollback' AND q.created_at >= o.created_at) ELSE false END;
 END $$;
 
 -- executing_task: a task of these chains with an undo for a step, whose ended run may still be executing that step; or NULL.

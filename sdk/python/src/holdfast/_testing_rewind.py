@@ -1,7 +1,7 @@
 """The test runner's model of how the pod rewinds a journal for a retry (schemas/messages/journal.c)."""
 
 import itertools
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from ._values import Object
 
@@ -19,6 +19,23 @@ def _inherited(journal: list[Object]) -> list[Object]:
     return kept
 
 
+def before_kept_rollback(journal: list[Object], steps: Collection[str], stands: Mapping[str, bool]) -> set[str]:
+    """Return the actions up to the last rollback request that precedes `steps` and is followed by work that stands.
+
+    `stands` has that fact for each call, child and undo.
+    """
+    entries = [entry for entry in _inherited(journal) if entry["type"] != "response"]
+    request_end, kept_end, forgotten = 0, 0, False
+    for i, entry in enumerate(entries):
+        name, succeeded = entry["name"], entry["type"] == "done" and "error" not in entry
+        forgotten |= name in steps
+        if succeeded and not forgotten and name.startswith("holdfast.rollback:"):
+            request_end = i + 1
+        elif succeeded and stands.get(name + ".undo", True) if entry.get("kind") == "step" else stands.get(name):
+            kept_end = request_end
+    return {entry["name"] for entry in entries[:kept_end]}
+
+
 def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool = False) -> Object:
     """Return the reset entry that forgets the earliest of `steps` and every action that began later.
 
@@ -33,5 +50,7 @@ def rewind(journal: list[Object], steps: Collection[str], *, interrupted: bool =
             break
         if "error" in entry:
             kept.discard(entry["name"])
+    repeated = {entry["name"] for entry in entries if entry["type"] == "done"} - kept
+    kept -= {entry["name"] for entry in entries if entry.get("kind") == "undo" and entry["value"] in repeated}
     names = {entry["name"] for row in journal for entry in row["entries"] if "name" in entry}
     return {"type": "reset", "names": sorted(names - kept)}

@@ -24,7 +24,7 @@ from ._event_waits import EventKey, signal_name
 from ._json import stored
 from ._requests import operation_name
 from ._testing_options import NotModelled as NotModelled
-from ._testing_rewind import rewind
+from ._testing_rewind import before_kept_rollback, rewind
 from ._type_changes import TypeChangeWarning as TypeChangeWarning
 from ._values import Duration, Object, convert_result, dumps, milliseconds, plain, plain_input, plain_payload
 from .app import App, Task, Tool
@@ -97,6 +97,14 @@ class Call:
     def _remains(self) -> bool:
         return self.status == "succeeded" and not self._is_undone()
 
+    def _below(self) -> list["Call"]:
+        """Return the calls that its child and the tasks below that have made."""
+        family = self.child._family() if self.child else []
+        return [effect for run in family for effect in run._effects if not effect.child]
+
+    def _stands(self) -> bool:
+        return any(call._remains() for call in (self, *self._below()))
+
     def _undo_failed(self) -> bool:
         return self._undo is not None and self._undo.status in ("failed_final", "cancelled") and self._gone is None
 
@@ -130,6 +138,8 @@ class Run(Generic[Out]):
         self._consumed: set[str] = set()
         self._effects: list[Call] = []  # the calls and children that its runs have made, oldest first
         self._earlier_calls: list[dict[str, Call]] = []  # of each earlier run
+        self._replayed: dict[str, Call] = {}  # the calls up to a rollback request that the latest run keeps
+        self._parent: tuple[Run[Any], Call] | None = None
         self._rolling_back = False
         self._key: tuple[str | None, int] = None, 1  # the concurrency key and its limit
         self._executing = False
@@ -262,11 +272,17 @@ class Run(Generic[Out]):
         return is_open or any(call._undo_failed() for call in self._effects)
 
     def _restart(self, steps: list[str]) -> None:
-        if requests := [call.name for call in self.calls.values() if call.tool == _ROLLBACK]:
-            steps = steps + requests + [call.name for call in self._effects if call._is_undone()]
-        self._rewind(steps, interrupted=self.status == "cancelled")
         self._earlier_calls.append(self.calls)
+        latest = {name: call for calls in self._earlier_calls for name, call in calls.items()}
+        if self._has_requested_rollback():
+            kept = before_kept_rollback(self._journal, steps, {call.name: call._stands() for call in self._effects})
+            self._replayed = {n: call for n, call in latest.items() if n in kept and call.status == "succeeded"}
+            steps = steps + [n for n, c in latest.items() if n not in kept and (c.tool == _ROLLBACK or c._is_undone())]
+        self._rewind(steps, interrupted=self.status == "cancelled")
         self._begin()
+
+    def _has_requested_rollback(self) -> bool:
+        return any(call.tool == _ROLLBACK for calls in (*self._earlier_calls, self.calls) for call in calls.values())
 
     def _rewind(self, steps: list[str], *, interrupted: bool = False) -> None:
         if steps or interrupted:
@@ -327,7 +343,7 @@ class Run(Generic[Out]):
                 if call.child and not call._detached and call.child.rolled_back:
                     call._gone = True
             undone = [call.name for call in run._effects if call._is_undone()]
-            if run.status != "running":  # otherwise the retry does it
+            if not run._has_requested_rollback():  # otherwise the retry does it
                 run._rewind(undone)
             run.rolled_back |= run is self or bool(undone)
         self._rolling_back = False
@@ -379,7 +395,9 @@ class Run(Generic[Out]):
         """Return the earlier effect that answers the intent, or else a new call."""
         name, version = intent["id"], intent.get("effect_version", 1)
         tool, request = intent.get("tool", "holdfast.task"), intent.get("request", intent.get("input"))
-        for earlier in reversed([call for call in self._effects if call.name == name]):
+        if name in self._replayed:
+            return self._replayed[name]
+        for earlier in reversed([call for call in self._effects if call.name == name and tool != _UNDO]):
             if earlier._remains() and (earlier.tool, earlier.request) == (tool, request):
                 return earlier
             if earlier.status == "succeeded" and earlier._version > 1:  # it has replaced the lower versions
@@ -400,6 +418,8 @@ class Run(Generic[Out]):
     def _register(self, intent: Object) -> None:
         call = self.calls[intent["id"]] = self._planned(intent)
         call._registered = intent.get("undo", call._registered)  # new code may add one to an adopted call
+        if "undo" in intent and call._gone is False:  # it replaces an undo that failed
+            call._undo = call._gone = None
         if call.status != "prepared":
             return
         if call.tool == _ROLLBACK:
@@ -416,20 +436,41 @@ class Run(Generic[Out]):
 
     def _has_rival(self, call: Call) -> bool:
         """Return whether the call may repeat an effect of an earlier run under another name."""
-        if not self._earlier_calls or self._runner._options(call).get("capability") == "safe_to_repeat":
+        if self._runner._options(call).get("capability") == "safe_to_repeat":
             return False
-        for old in self._effects:
+        if self._has_moved(call, self, call):
+            return True
+        for old in self._effects if self._earlier_calls else ():
             if old.name in self.calls or old._target() != call._target():
                 continue
-            below = [effect for run in old.child._family() for effect in run._effects] if old.child else []
-            beside = [calls[call.name] for calls in self._earlier_calls if {old.name, call.name} <= calls.keys()]
+            beside = self._beside(old, call)
             distinct = any(old.request != call.request or other.request == call.request for other in beside)
             newer = (other for other in self._effects if other.name == old.name and other._version > old._version)
             replaced = any(other.status == "succeeded" for other in newer)
-            remains = old._remains() or any(effect._remains() and not effect.child for effect in below)
-            if remains and not distinct and not replaced:
+            if old._stands() and not distinct and not replaced:
                 return True
         return False
+
+    def _beside(self, old: Call, call: Call) -> list[Call]:
+        """Return the call as made by each earlier run that also made `old`, and did not then request a rollback."""
+        runs = [calls for calls in self._earlier_calls if old.name in calls]
+        since = [itertools.takewhile(lambda c: c.tool != _ROLLBACK, reversed(calls.values())) for calls in runs]
+        return [other for others in since for other in others if other.name == call.name]
+
+    def _has_moved(self, call: Call, caller: "Run[Any]", via: Call) -> bool:
+        """Return whether another task made the call before a retry. `via` is the call, or the child that leads to it."""
+        for old in self._effects if self._earlier_calls else ():
+            reached = old.name in self.calls
+            if old._target() == via._target() or (reached and not old.child):
+                continue
+            for effect in old._below() if old.child else [old]:
+                if effect.tool != call.tool or not effect._remains() or effect._created > self._began:
+                    continue
+                known = any(c.name == call.name and c is not call and not c._held for c in caller._effects)
+                same = not known and (effect.name, effect.request) == (call.name, call.request)
+                if same or not (reached or self._beside(old, via)):
+                    return True
+        return self._parent is not None and self._parent[0]._has_moved(call, caller, self._parent[1])
 
     def _admit(self, call: Call) -> None:
         intent, call._held = call._intent, False
@@ -445,6 +486,7 @@ class Run(Generic[Out]):
         else:
             task_id = f"{self.task_id}:{call.name}"
             call.child = self._runner._create(intent["handler"], call.request, task_id, intent.get("max_attempts"))
+            call.child._parent = self, call
             call.child._key = intent.get("concurrency_key"), intent.get("concurrency_limit", 1)
             call.status = "succeeded" if call._detached else "dispatching"
 
@@ -473,7 +515,7 @@ class Run(Generic[Out]):
 
     def _apply(self, decision: Object) -> None:
         undos = [undo | {"tool": _UNDO, "undo": undo} for undo in decision.get("undos", ())]
-        for intent in filter(self._conflict, undos + decision.get("intents", [])):
+        for intent in filter(self._conflict, decision.get("intents", [])):
             detail = f'step "{intent["id"]}" already succeeded with a different request, so the new one was not sent'
             return self._end("failed", {"reason": "intent_conflict", "detail": detail})
         if decision.get("failure", {}).get("reason") == "replay_diverged":
@@ -527,7 +569,7 @@ class Run(Generic[Out]):
             self._first_input = self._input
         self._input, self._link = stored(input), self._link + 1
         self._earlier_links += self._journal
-        self._journal, self._effects = [], []
+        self._journal, self._effects, self._earlier_calls, self._replayed = [], [], [], {}
         kept = self.state, self.chunks, self._began
         self._begin()
         self.state, self.chunks, self._began = kept

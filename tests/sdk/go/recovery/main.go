@@ -22,7 +22,7 @@ type (
 	node   struct {
 		Op, Name, Tool, Task string
 		Value, Version       int
-		Keyed, Undo          bool
+		Keyed, Raced, Undo   bool
 		Items                []node
 		Body, Handler        *node
 	}
@@ -121,6 +121,11 @@ func (in *interpreter) run(n node) (err error) {
 		err = hf.All(ctx, in.branches(n.Items)...)
 	case "race":
 		_, err = hf.Race(ctx, in.branches(n.Items)...)
+	case "start":
+		call := hf.StartCall(ctx, n.Name, hf.ToolNamed[object, string](n.Name), object{"case": in.id, "value": n.Value})
+		if n.Raced {
+			_, err = hf.Race(ctx, call, hf.StartSignal[any](ctx, "late"))
+		}
 	case "try":
 		if err = in.run(*n.Body); errors.As(err, new(*hf.ActionError)) {
 			err = in.run(*n.Handler)

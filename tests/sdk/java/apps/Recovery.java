@@ -121,6 +121,12 @@ public final class Recovery {
             }
             case "all" -> ctx.all(branches(node));
             case "race" -> ctx.race(branches(node)).get();
+            case "start" -> {
+                var call = ctx.start().call(name, tool(name), request);
+                if (node.get("raced").asBoolean()) {
+                    ctx.race(call, ctx.start().signal("late", Object.class));
+                }
+            }
             case "try" -> {
                 try {
                     run(node.get("body"));

@@ -7,6 +7,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.internal.Json;
 import java.util.ArrayList;
 import java.util.Comparator;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.NoSuchElementException;
@@ -20,6 +21,8 @@ final class Effects {
 
     final List<Call> all = new ArrayList<>(); // oldest first
     final List<Map<String, Call>> earlierCalls = new ArrayList<>(); // of each earlier run
+    final Map<String, Call> replayed = new HashMap<>(); // up to a rollback request that the latest run keeps
+    Call startedBy; // of the parent
     boolean rollingBack;
     boolean diverged;
     boolean rolledBack; // the latest run
@@ -43,6 +46,9 @@ final class Effects {
                 intent.get(intent.has("tool") ? "request" : "input"));
         call.detached = intent.path("detached").asBoolean();
         call.intent = intent;
+        if (replayed.containsKey(call.name) || call.tool.equals(Call.UNDO)) {
+            return replayed.getOrDefault(call.name, call);
+        }
         for (int i = all.size() - 1; i >= 0; i--) {
             Call earlier = all.get(i);
             if (earlier.name.equals(call.name) && earlier.remains() && earlier.hasRequestOf(call)) {
@@ -57,32 +63,81 @@ final class Effects {
     /** Returns whether the call would repeat an earlier effect with another request. */
     boolean conflicts(Call call) {
         return call.isOpen()
+                && !call.tool.equals(Call.UNDO)
                 && all.stream().anyMatch(old -> old.hasNameOf(call) && old.remains() && !old.hasRequestOf(call));
     }
 
     /** Returns whether the call may repeat an effect of an earlier run under another name. */
     boolean hasRival(Call call) {
-        return !earlierCalls.isEmpty()
-                && !runner.dispatcher.option(call, "capability").equals("safe_to_repeat")
-                && all.stream().anyMatch(old -> !run.calls().containsKey(old.name) && isRival(old, call));
+        if (runner.dispatcher.option(call, "capability").equals("safe_to_repeat")) {
+            return false;
+        }
+        return hasMoved(call, call)
+                || !earlierCalls.isEmpty()
+                        && all.stream().anyMatch(old -> !run.calls().containsKey(old.name) && isRival(old, call));
+    }
+
+    /** Returns whether another task made the call before a retry. {@code via} is it, or the child that leads to it. */
+    private boolean hasMoved(Call call, Call via) {
+        for (Call old : earlierCalls.isEmpty() ? List.<Call>of() : all) {
+            boolean reached = run.calls().containsKey(old.name);
+            if (sameTarget(old, via) || reached && old.child == null) {
+                continue;
+            }
+            boolean known = call.owner.effects.all.stream()
+                    .anyMatch(other -> other.name.equals(call.name) && other != call && !other.held);
+            for (Call effect : toolCalls(old)) {
+                boolean same = !known && effect.name.equals(call.name) && effect.hasRequestOf(call);
+                if (effect.tool.equals(call.tool)
+                        && effect.remains()
+                        && effect.created < run.began
+                        && (same || !reached && beside(old, via).isEmpty())) {
+                    return true;
+                }
+            }
+        }
+        return startedBy != null && startedBy.owner.effects.hasMoved(call, startedBy);
+    }
+
+    /** Returns the call as made by each earlier run that also made the old one, and did not then request a rollback. */
+    private List<Call> beside(Call old, Call call) {
+        return earlierCalls.stream()
+                .filter(calls -> calls.containsKey(old.name) && calls.containsKey(call.name))
+                .filter(calls -> calls.values().stream()
+                        .dropWhile(other -> !other.name.equals(call.name))
+                        .noneMatch(other -> other.tool.equals(Call.ROLLBACK)))
+                .map(calls -> calls.get(call.name))
+                .toList();
+    }
+
+    /** Returns the call itself or, for a child, the calls that it and the tasks below it have made. */
+    private static List<Call> toolCalls(Call call) {
+        return call.child == null
+                ? List.of(call)
+                : call.child.effects.family().stream()
+                        .flatMap(member -> member.all.stream())
+                        .filter(effect -> effect.child == null)
+                        .toList();
+    }
+
+    private static boolean hasEffects(Call call) {
+        return call.remains() || toolCalls(call).stream().anyMatch(Call::remains);
+    }
+
+    private static boolean sameTarget(Call old, Call call) {
+        return old.tool.equals(call.tool) && old.intent.path("handler").equals(call.intent.path("handler"));
     }
 
     private boolean isRival(Call old, Call call) {
-        if (!old.tool.equals(call.tool) || !old.intent.path("handler").equals(call.intent.path("handler"))) {
+        if (!sameTarget(old, call)) {
             return false;
         }
-        boolean distinct = earlierCalls.stream()
-                .filter(calls -> calls.containsKey(old.name) && calls.containsKey(call.name))
-                .anyMatch(
-                        calls -> !old.hasRequestOf(call) || calls.get(call.name).hasRequestOf(call));
+        boolean distinct =
+                beside(old, call).stream().anyMatch(other -> !old.hasRequestOf(call) || other.hasRequestOf(call));
         boolean replaced = all.stream()
                 .anyMatch(other ->
                         other.name.equals(old.name) && other.version > old.version && other.status.equals("succeeded"));
-        boolean below = old.child != null
-                && old.child.effects.family().stream()
-                        .flatMap(member -> member.all.stream())
-                        .anyMatch(effect -> effect.child == null && effect.remains());
-        return !distinct && !replaced && (old.remains() || below);
+        return !distinct && !replaced && hasEffects(old);
     }
 
     boolean isUnsettled() {
@@ -139,10 +194,25 @@ final class Effects {
                 .toList();
     }
 
-    /** Returns what a retry forgets because of them. The journal could not be rewound while the run was active. */
-    List<String> requestedRewind() {
-        List<String> steps = new ArrayList<>(requests().isEmpty() ? List.of() : undoneNames());
-        requests().forEach(call -> steps.add(call.name));
+    private boolean hasRequestedRollback() {
+        return !requests().isEmpty()
+                || earlierCalls.stream().anyMatch(calls -> calls.containsKey(Call.ROLLBACK + ":1"));
+    }
+
+    /** Chooses the calls to replay, and returns what a retry forgets because the task has requested rollbacks. */
+    List<String> requestedRewind(List<JsonNode> journal, List<String> from) {
+        if (!hasRequestedRollback()) {
+            return List.of();
+        }
+        Map<String, Boolean> stands = new HashMap<>();
+        all.forEach(call -> stands.put(call.name, hasEffects(call)));
+        List<String> kept = Rewind.beforeKeptRollback(journal, from, stands);
+        earlierCalls.forEach(replayed::putAll);
+        List<String> steps = replayed.values().stream()
+                .filter(call -> !kept.contains(call.name) && (call.tool.equals(Call.ROLLBACK) || call.isUndone()))
+                .map(call -> call.name)
+                .toList();
+        replayed.values().removeIf(call -> !kept.contains(call.name) || !call.status.equals("succeeded"));
         return steps;
     }
 
@@ -154,7 +224,7 @@ final class Effects {
         for (Call call : all) {
             call.gone |= call.child != null && !call.detached && call.child.effects.rolledBack;
         }
-        if (!run.isRunning()) {
+        if (!hasRequestedRollback()) { // otherwise the retry does it
             run.rewind(undoneNames(), false);
         }
         rolledBack |= !undoneNames().isEmpty();

@@ -5,6 +5,7 @@ import holdfast.internal.Json;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.TreeSet;
 
@@ -46,7 +47,35 @@ final class Rewind {
                 break;
             }
         }
+        entries.stream()
+                .filter(entry -> text(entry, "kind").equals("undo") && forgotten.contains(text(entry, "value")))
+                .forEach(entry -> forgotten.add(text(entry, "name")));
         return Json.object("type", "reset", "names", List.copyOf(forgotten));
+    }
+
+    /**
+     * Returns the actions up to the last rollback request that precedes the steps and is followed by work that stands.
+     * {@code stands} has that fact for each call, child and undo.
+     */
+    static List<String> beforeKeptRollback(List<JsonNode> journal, List<String> steps, Map<String, Boolean> stands) {
+        List<String> names = new ArrayList<>();
+        int requestEnd = 0;
+        int keptEnd = 0;
+        for (JsonNode entry : inherited(journal)) {
+            String name = text(entry, "name");
+            boolean succeeded = text(entry, "type").equals("done") && !entry.has("error");
+            names.add(name);
+            if (succeeded
+                    && name.startsWith(Call.ROLLBACK + ":")
+                    && steps.stream().noneMatch(names::contains)) {
+                requestEnd = names.size();
+            } else if (text(entry, "kind").equals("step")
+                    ? succeeded && stands.getOrDefault(name + ".undo", true)
+                    : stands.getOrDefault(name, false)) {
+                keptEnd = requestEnd;
+            }
+        }
+        return names.subList(0, keptEnd);
     }
 
     /** Returns the entries that a retry of the last run keeps, and that run's marks of a response to a failure. */

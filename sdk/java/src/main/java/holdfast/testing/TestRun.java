@@ -308,8 +308,11 @@ public final class TestRun<O> {
     }
 
     private void restart(List<String> steps) {
-        rewind(Stream.concat(steps.stream(), effects.requestedRewind().stream()).toList(), status.equals("cancelled"));
-        effects.earlierCalls.add(Map.copyOf(calls));
+        effects.earlierCalls.add(new LinkedHashMap<>(calls));
+        rewind(
+                Stream.concat(steps.stream(), effects.requestedRewind(journal, steps).stream())
+                        .toList(),
+                status.equals("cancelled"));
         begin();
     }
 
@@ -429,7 +432,11 @@ public final class TestRun<O> {
         Call call = effects.planned(intent, runId);
         add(call);
         call.registered = intent.has("undo") ? intent.get("undo") : call.registered; // also of an adopted call
-        effects.rollingBack |= call.tool.equals(Call.ROLLBACK);
+        if (intent.has("undo") && call.stands) { // it replaces an undo that failed
+            call.undo = null;
+            call.stands = false;
+        }
+        effects.rollingBack |= call.tool.equals(Call.ROLLBACK) && call.isOpen();
         if (!call.isOpen() || call.tool.equals(Call.ROLLBACK)) {
             return;
         }
@@ -460,6 +467,7 @@ public final class TestRun<O> {
                     call.request,
                     taskId + ":" + call.name,
                     intent.path("max_attempts").asInt());
+            call.child.effects.startedBy = call;
             call.child.key = intent.path("concurrency_key").textValue();
             call.child.keyLimit = intent.path("concurrency_limit").asInt(1);
             call.status = call.detached ? "succeeded" : "dispatching";
@@ -565,6 +573,8 @@ public final class TestRun<O> {
         earlierLinks.addAll(journal);
         journal.clear();
         effects.all.clear();
+        effects.earlierCalls.clear();
+        effects.replayed.clear();
         JsonNode keptState = state;
         long keptSlot = began;
         earlierChunks.addAll(

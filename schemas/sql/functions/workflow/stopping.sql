@@ -1,0 +1,37 @@
+-- A retry waits while a pod may still be executing a cancelled run of its chain. Internal.
+
+-- follows_executing_run: whether an earlier run of the chain has a valid lease.
+CREATE OR REPLACE FUNCTION @schema@.follows_executing_run(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.agent_runs r, @schema@.chain_of(r.first_run_id) AS h(run_id)
+                   WHERE r.run_id = p_run_id AND h.run_id <> p_run_id
+                     AND (SELECT l.owner IS NOT NULL AND l.expires_at > clock_timestamp() FROM @schema@.worker_leases l WHERE l.run_id = h.run_id));
+END $$;
+
+-- delay_retries: parks those of these new runs that have to wait. For a run with a concurrency key, admissible() decides.
+CREATE OR REPLACE FUNCTION @schema@.delay_retries(p_run_ids uuid[]) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_ids uuid[] := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
+                          WHERE r.run_id = ANY (p_run_ids) AND r.wait_mode IS NULL AND @schema@.follows_executing_run(r.run_id));
+BEGIN
+    WITH parked AS (UPDATE @schema@.agent_runs r SET wait_mode = 'none' WHERE r.run_id = ANY (v_ids) RETURNING r.run_id, r.tenant_id)
+    INSERT INTO @schema@.followups (kind, subject, tenant_id) SELECT 'start_retry', p.run_id, p.tenant_id FROM parked p;
+    PERFORM @schema@.requeue_pending(v_ids) WHERE v_ids <> '{}';
+END $$;
+
+-- start_retries: applies locked start_retry follow-ups. o_done: those that are finished. o_runs: the runs that are now ready.
+-- Locks: runs (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.start_retries(p_ids bigint[], OUT o_done bigint[], OUT o_runs uuid[])
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    o_runs := ARRAY(SELECT f.subject::uuid FROM @schema@.followups f WHERE f.id = ANY (p_ids));
+    o_runs := ARRAY(SELECT r.run_id FROM @schema@.agent_runs r
+                    WHERE r.run_id = ANY (o_runs) AND r.status = 'pending' AND NOT @schema@.follows_executing_run(r.run_id)
+                    FOR NO KEY UPDATE SKIP LOCKED);
+    UPDATE @schema@.agent_runs r SET wait_mode = NULL, woke_reason = NULL, updated_at = clock_timestamp() WHERE r.run_id = ANY (o_runs);
+    PERFORM @schema@.requeue_pending(o_runs);
+    o_done := ARRAY(SELECT f.id FROM (SELECT x.id, x.subject::uuid AS run_id FROM @schema@.followups x WHERE x.id = ANY (p_ids) OFFSET 0) f
+                    WHERE f.run_id = ANY (o_runs) OR (SELECT r.status = 'pending' FROM @schema@.agent_runs r WHERE r.run_id = f.run_id) IS NOT TRUE);
+END $$;
