@@ -1,0 +1,108 @@
+"""Generated sagas are retried, rolled back and changed. Each effect must be adopted, undone or shown as left over."""
+
+import random
+
+import pytest
+
+from tests.sdk.languages import LANGUAGES
+from tests.sdk.programs.operators import on_pod
+from tests.sdk.programs.recovery import ROLLBACK, attempt, call, child, deploy, log_of, nodes, seq, step
+
+pytestmark = pytest.mark.timeout(1800)
+
+
+class Saga:
+    """A program and its operator. The value of a request identifies an effect, whatever the call's name or task."""
+
+    def __init__(self, seed, pod):
+        self.rng, self.pod, self.case = random.Random(seed), pod, f"saga-{seed}"
+        self.parts = [self.part(value) for value in range(1, self.rng.randint(4, 6))]
+        self.deploy()
+
+    def part(self, value):
+        name, kind = f"e{value}", self.rng.choice(["pay", "pay", "mail", "undo", "step", "fallback"])
+        if kind == "step":
+            return step(name, value, undo=True)
+        if kind == "fallback":
+            return attempt(call(name, "mail", value), ROLLBACK, call(f"{name}b", "mail", value))
+        return call(name, "book" if kind == "undo" else kind, value, undo=kind == "undo")
+
+    def deploy(self):
+        code = seq(step("first"), *self.parts)
+        names = [node["name"] for node in nodes(code) if node["op"] == "call"]
+        faults = {name: self.rng.choice(["rejected", "rejected", "lost"]) for name in names if self.rng.random() < 0.3}
+        deploy(self.pod.folder, self.case, code, faults)
+
+    def change(self):
+        at = self.rng.randrange(len(self.parts))
+        part = self.parts[at]
+        if part["op"] == "child":
+            self.parts[at : at + 1] = part["body"]["items"]
+        elif part["op"] == "call":
+            renamed, moved = part | {"name": part["name"] + "x"}, child(f"c{part['name']}", part)
+            self.parts[at : at + 1] = self.rng.choice([[renamed], [moved], [moved], [] if at else [part]])
+
+    def command(self):
+        for kind, path in self.pod.decisions(self.case):
+            if kind == "unknown":
+                return f"resolve {path}"
+            number = path.split("/")[-1].strip("cebx")
+            same = [rival for rival in kind.split()[2:] if rival.split("/")[2].strip("cebx") == number]
+            return f"adopt {path} {same[0]}" if same else f"approve {path}"
+        command = self.rng.choice(["retry", "retry", "retry first", "retry first", "rollback"])
+        if command == "retry first":
+            self.change()
+        self.deploy()
+        return command
+
+    def standing(self):
+        """Returns the keys of the calls that stand, and how many executions of steps do."""
+        calls, steps = {}, []
+        for line in log_of(self.pod.folder, self.case):
+            if line["fault"] == "rejected" or line["name"] == "first":
+                continue
+            if not (request := line.get("request")):
+                steps.append(int(line["name"][1:]))
+                continue
+            value = request.get("request", request)["value"]
+            if not line["name"].endswith(".compensate"):
+                assert value not in calls, f"{line} repeats an effect"
+                calls[value] = line["key"]
+            elif value in steps:
+                steps.remove(value)
+            else:
+                assert calls.pop(value, None), f"{line} undoes nothing"
+        return set(calls.values()), len(steps)
+
+    def check(self, command, state):
+        keys, steps = self.standing()
+        assert "refused" not in state or command == "rollback"
+        if state["status"] == "running":
+            assert self.pod.decisions(self.case), "the task hangs"
+            return
+        adopted, left_over = self.pod.shown(self.case, keys)
+        assert keys <= adopted | left_over
+        if command == "rollback":
+            tools = {o.tool_name for _, o in self.pod.family(self.case) if o.operation_id in keys}
+            assert tools <= {"mail"} and steps == 0
+        elif state["status"] == "succeeded":
+            assert {key for key in state["output"] if "/" in key} <= keys, "the result rests on an undone effect"
+
+
+@pytest.mark.parametrize(
+    ("language", "count", "turns"),
+    [("python", 10, 6), *(pytest.param(language, 40, 12, marks=pytest.mark.full) for language in LANGUAGES)],
+)
+def test_no_effect_is_doubled_or_orphaned(request, language, count, turns, tmp_path):
+    with on_pod(request, language, tmp_path) as pod:
+        sagas, history = [Saga(seed, pod) for seed in range(count)], []
+        for turn in range(turns):
+            history.append({saga.case: saga.command() if turn else "start plain" for saga in sagas})
+            states = pod.act(history[-1])
+            for saga in sagas:
+                try:
+                    saga.check(history[-1][saga.case], states[saga.case])
+                except AssertionError as error:
+                    executed = [f"{line['name']} {line['fault']}".strip() for line in log_of(tmp_path, saga.case)]
+                    error.add_note(f"{saga.case}: {[one[saga.case] for one in history]}\n{executed}\n{saga.parts}")
+                    raise
