@@ -37,12 +37,10 @@ def main() -> None:
     )
     parser.add_argument("app", help="app.py, package.module or package.module:name")
     target = parser.parse_args().app
-    piped = serving.claim_pipes()
-    serving.loading = True
+    serving.claim_pipes()
     app = load(target)
-    serving.loading = False
     gc.freeze()  # imported modules need not be scanned again
-    serving.serve(app, None, piped)
+    serving.serve_imported(app)
 
 
 if __name__ == "__main__":

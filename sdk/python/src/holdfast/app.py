@@ -155,7 +155,7 @@ class App:
         """
         from . import serving
 
-        serving.serve(self, socket, serving.claim_pipes())
+        serving.serve(self, socket)
 
     def connect(self, socket: str | os.PathLike[str] | None = None) -> "Worker":
         """Like serve(), but on a background thread with its own event loop, and without handling signals.

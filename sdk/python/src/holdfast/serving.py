@@ -2,6 +2,7 @@
 
 import asyncio
 import atexit
+import functools
 import logging
 import os
 import signal
@@ -18,12 +19,12 @@ from .app import App
 log = logging.getLogger("holdfast")
 _RETRY_SECONDS, _REFUSED_SECONDS, _WELCOME_SECONDS, _LINGER_SECONDS = 0.25, 10, 5, 60
 _SIGNALS = (signal.SIGTERM, signal.SIGINT)
-loading = False
-"""`python -m holdfast` is importing the application, and will serve it."""
+_first: "Worker | None" = None  # only it may use the pipes
 
 
+@functools.cache
 def claim_pipes() -> bool:
-    """Return whether a pod started this process, and if so pass the output to it. True at most once."""
+    """Return whether a pod started this process, and if so pass the output to it."""
     if os.environ.pop("HOLDFAST_WORKER_PROTOCOL", None) is None:
         return False
     if int(os.environ.get("HOLDFAST_WORKER_PROTOCOL_MAX", "1")) < _worker.PROTOCOL:
@@ -182,10 +183,24 @@ class Worker:
             event.set()
 
 
-def serve(app: App, socket: str | os.PathLike[str] | None, piped: bool) -> None:
-    if loading:
-        return
-    worker = Worker(app, socket, piped)
+def _new_worker(app: App, socket: str | os.PathLike[str] | None) -> Worker:
+    global _first
+    worker = Worker(app, socket, claim_pipes() and _first is None)
+    _first = _first or worker
+    return worker
+
+
+def serve_imported(app: App) -> None:
+    """Serve in the foreground, or wait for the worker that importing the application has started."""
+    if _first is None:
+        serve(app, None)
+    else:
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+        _first._ended.wait()
+
+
+def serve(app: App, socket: str | os.PathLike[str] | None) -> None:
+    worker = _new_worker(app, socket)
     worker._foreground = True
     worker._run_loop()
     if worker._refused:
@@ -193,9 +208,7 @@ def serve(app: App, socket: str | os.PathLike[str] | None, piped: bool) -> None:
 
 
 def connect(app: App, socket: str | os.PathLike[str] | None) -> Worker:
-    worker = Worker(app, socket, claim_pipes())
-    if loading:
-        return worker
+    worker = _new_worker(app, socket)
     threading.Thread(target=worker._run_in_background, name="holdfast-worker", daemon=True).start()
     worker._started.wait()
     if worker._error:
