@@ -9,6 +9,7 @@
 
 #define RESTART_US CLOCK_SECOND
 #define TRIAL_US CLOCK_SECOND /* a program may open its port just after its hello */
+#define EXTRA_RETRY_US (600 * CLOCK_SECOND)
 #define IDLE_US (60 * CLOCK_SECOND)
 #define KILL_WAIT_US (500 * CLOCK_MS)
 enum { MESSAGE_BYTES = 16 << 20, OUTPUT_BYTES = 1 << 20 };
@@ -38,6 +39,7 @@ static bool is_extra(const struct worker_process *p)
 static void forgo_extras(struct worker *w)
 {
     w->extra = EXTRA_FAILS;
+    w->extra_retry_us = clock_deadline_us(EXTRA_RETRY_US);
     log_event(LOG_WARN, "worker.no_extra_process", LOG_TEXT("worker", w->config->name),
               LOG_TEXT("detail", "an extra process cannot start, perhaps because a port is in use; "
                                  "crashes are isolated and processes replaced without one"));
@@ -185,6 +187,8 @@ void worker_process_tick(struct worker_process *p, int64_t now_us)
         connection_tick(p);
         return;
     }
+    if (p->worker->extra == EXTRA_FAILS && now_us >= p->worker->extra_retry_us)
+        p->worker->extra = EXTRA_UNTRIED;
     replace_tick(p);
     if (p->spare)
         return;

@@ -60,6 +60,7 @@ struct worker {
     int64_t running_us;              /* when it was last running */
     /* Whether an extra process can run beside the others. It cannot if they hold a port. */
     enum { EXTRA_UNTRIED, EXTRA_WORKS, EXTRA_FAILS } extra;
+    int64_t extra_retry_us;             /* the failure may have had another cause */
     int listen_fd, lock_fd;             /* -1 without a socket */
     char next_build[WORKER_BUILD_SIZE]; /* until workers_reload() */
 };
