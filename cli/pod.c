@@ -50,6 +50,7 @@ struct pod {
     struct pool *pool;
     struct outbox *outbox;
     struct console *console;
+    struct auto_open *auto_open;
     struct broker *broker; // the pool's; outlives it
     bool embedded_broker;
     bool asked_to_end; // before it ran
@@ -445,6 +446,8 @@ static bool reload(struct pod *pod, const sigset_t *signals)
     if (!start_rooms(pod))
         return false;
     workers_resume(pod->workers);
+    auto_open_stop(pod->auto_open);
+    pod->auto_open = auto_open_start(pod->cfg, pod->broker);
     log_event(LOG_INFO, "pod.reloaded",
               LOG_INT("after_ms", (clock_mono_us() - started_us) / CLOCK_MS));
     return true;
@@ -518,7 +521,7 @@ int pod_run(const struct config *cfg)
     int code = start(&pod, &signals);
     int64_t grace_end_us = 0;
     if (pod.pool != NULL || pod.outbox != NULL) {
-        struct auto_open *auto_open = auto_open_start(pod.cfg, pod.broker);
+        pod.auto_open = auto_open_start(pod.cfg, pod.broker);
         log_event(LOG_INFO, "pod.running", LOG_BOOL("embedded_broker", pod.embedded_broker));
         code = serve(&pod, &signals);
         grace_end_us = clock_deadline_us(cfg->pool.grace_ms * CLOCK_MS);
@@ -528,7 +531,7 @@ int pod_run(const struct config *cfg)
         pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
         ending_begin(cfg->pool.grace_ms * CLOCK_MS);
         stop_rooms(&pod, "the pod is shutting down");
-        auto_open_stop(auto_open);
+        auto_open_stop(pod.auto_open);
     }
     poll_filter_stop();
     console_stop(pod.console);
