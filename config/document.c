@@ -26,7 +26,7 @@ static const struct {
      {"kind", "command", "max_concurrency", "rate_limit", "timeout_ms", "max_attempts",
       "on_failure", "schedule"}},
     {"source", {"topic", "action", "handler", "task_id", "start_time", "format"}},
-    {"worker", {"command", "env", "processes"}},
+    {"worker", {"command", "listen", "env", "processes"}},
 };
 
 static bool is_common(const struct option *o)

@@ -102,12 +102,12 @@ def test_the_web_server_of_the_guide(request, language, started_by, build, postg
 
     port, cluster = free_port(), Listening(build, postgres, kafka, tmp_path)
     request.addfinalizer(cluster.finish)
-    web = ["env", f"PORT={port}", *map(str, as_script(command(request, language, "web")))]
-    own = started_by == "itself"
+    own, words = started_by == "itself", command(request, language, "web")
+    web = ["env", f"PORT={port}", *map(str, as_script(words) if own else words)]
     pod = cluster.start({} if own else {"worker.app.listen": "", "worker.app.command": "exec " + shlex.join(web)})
     with cluster.application(web) if own else contextlib.nullcontext(pod) as owner:
         wait_until(healthy, PATIENCE, "the web server")
-        assert cluster.client.submit("greet", "Ada").result(PATIENCE) == "Hello Ada"
+        assert cluster.client.submit("greet", {"name": "Ada"}).result(PATIENCE) == "Hello Ada"
         owner.signal(signal.SIGTERM)
         assert owner.wait(50) in (0, 143), owner.tail()  # within the grace period
 

@@ -56,12 +56,12 @@ def test_a_worker_with_a_port_is_replaced_after_a_hung_step(cluster):
 @pytest.mark.parametrize("cluster", [("typescript", "computing")], indirect=True)
 def test_a_step_may_block_the_event_loop_within_its_timeout(cluster):
     pod = cluster.start({"worker.app.heartbeat_timeout_ms": 5000})
-    mail, render = begin(cluster, "welcome", "mail"), begin(cluster, "render", "render", "10m")
+    mail, render = begin(cluster, "welcome", "mail"), begin(cluster, "render", "render", {"timeout": "10m"})
     pod.await_events("worker.unresponsive", PATIENCE)
     unblock(cluster, "render")
     assert render.result(PATIENCE) == mail.result(PATIENCE) == worker_pid(pod)
     assert not pod.events("worker.ended")
 
-    begin(cluster, "render", "endless", "1s")
+    begin(cluster, "render", "endless", {"timeout": "1s"})
     assert "heartbeat_timeout_ms" in pod.await_events("worker.ended", PATIENCE)[0]["detail"]
     unblock(cluster, "endless")

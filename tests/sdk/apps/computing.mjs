@@ -18,5 +18,5 @@ function compute(taskId) {
 }
 
 app.task("welcome", (ctx) => ctx.call("mail", mail, {}));
-app.task("render", { timeout: "5s" }, (ctx, timeout) => ctx.step("render", () => compute(ctx.taskId), { timeout }));
+app.task("render", { timeout: "5s" }, (ctx, options) => ctx.step("render", () => compute(ctx.taskId), options));
 app.serve();

@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import { App } from "holdfast-sdk";
 
 const app = new App({ preserveTypes: true });
-app.task("greet", (ctx, name) => `Hello ${name}`);
+app.task("greet", (ctx, { name }) => `Hello ${name}`);
 
 const worker = await app.connect();
 const server = createServer((request, response) => response.end(worker.problem ?? "connected"));

@@ -11,8 +11,8 @@ app = holdfast.App(preserve_types=True)
 
 
 @app.task
-def greet(ctx: holdfast.SyncContext, name: str) -> str:
-    return f"Hello {name}"
+def greet(ctx: holdfast.SyncContext, person: dict[str, str]) -> str:
+    return f"Hello {person['name']}"
 
 
 def health(environ, respond):

@@ -15,7 +15,9 @@ import (
 
 func main() {
 	app := holdfast.NewApp()
-	holdfast.NewTask(app, "greet", func(_ *holdfast.Context, name string) (string, error) { return "Hello " + name, nil })
+	holdfast.NewTask(app, "greet", func(_ *holdfast.Context, person map[string]string) (string, error) {
+		return "Hello " + person["name"], nil
+	})
 
 	worker, err := app.Connect("")
 	if err != nil {

@@ -12,7 +12,9 @@ public final class Web {
     private Web() {}
 
     public static void main(String[] args) throws IOException {
-        var app = new App().task(Task.of("greet", String.class, String.class), (ctx, name) -> "Hello " + name);
+        record Person(String name) {}
+        var app = new App();
+        app.task(Task.of("greet", Person.class, String.class), (ctx, person) -> "Hello " + person.name());
         Worker worker = app.connect();
         Runtime.getRuntime().addShutdownHook(new Thread(worker::close));
 
