@@ -227,7 +227,8 @@ static struct json_node *fill_cell(void *opaque, const struct json_value *ref, s
         problem = "is not a column of the row";
     else if (as_json && source->candidate->verdict != NULL &&
              !json_parse(statement_text(cell, r->scratch), NULL, r->scratch, &cell, &error))
-        problem = "is not valid JSON";
+        problem =
+            arena_printf(r->scratch, "is not valid JSON in line %zu", source->candidate->row->line);
     if (problem == NULL)
         return json_new_copy(source->b, cell);
     *ret_fault = (struct json_ref_fault){
@@ -304,6 +305,8 @@ static bool check_unidentified_rows(struct resolution *r)
         struct span id = cell_of(r, probe.row, column);
         const char *damage =
             statement_has_shape(id, SHAPE_MARKUP) ? "has markup" : statement_damage(id);
+        if (statement_has_shape(id, SHAPE_PLACEHOLDER))
+            id.n = 0;
         if (id.n > 0 && damage == NULL)
             continue;
         if (r->n_conditions > 0)

@@ -3,8 +3,10 @@
 
 #include <pthread.h>
 #include <regex.h>
+#include <stdio.h>
+#include <stdlib.h>
 
-enum { LONGEST_SHAPE = 80, GENERAL_FORMAT_DIGITS = 6 };
+enum { LONGEST_SHAPE = 80, GENERAL_FORMAT_DIGITS = 6, SHORTEST_FIXED_WIDTH = 5 };
 
 #define MONTH "(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6}"
 #define TIME "[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?( ?[ap]m)?"
@@ -12,15 +14,18 @@ static const char *const patterns[] = {
     [SHAPE_NUMBER] = "^[-+]?[0-9][0-9.,]*(e[-+]?[0-9]+)?$",
     [SHAPE_ROUNDED] = "^-?[0-9][0-9.,]*e\\+[0-9]+$|^-?[0-9][.,][0-9]+e[0-9]{2}$",
     [SHAPE_EXPONENT] = "^[0-9]+e-?[0-9]{1,3}$",
-    [SHAPE_FORMATTED] = "^[0-9]+[.,]0+$|^[0-9]{1,3}([., '][0-9]{3})+$",
+    [SHAPE_FORMATTED] = "^[0-9]+[.,]0+$|^[0-9]{1,3}([., '][0-9]{3})+$|^\\$[0-9.,]+$|^[0-9.,]+%$",
     [SHAPE_THOUSANDS] = "^-?[1-9][0-9]{0,2}\\.[0-9]{3}$",
     [SHAPE_DATE] = "^([0-9]{1,2}[-/]([0-9]{1,2}|[0-9]{4})|[0-9]{4}[-/][0-9]{1,2}|"
                    "[0-9]{1,4}[-/.][0-9]{1,2}[-/.][0-9]{1,4}|"
                    "([0-9]{1,2}[-/. ]{0,2})?" MONTH "[-/. ]{0,2}[0-9]{1,4}|"
                    "[0-9]{1,2}[-/. ]{0,2}" MONTH "|" TIME ")([ t]" TIME ")?$",
-    [SHAPE_MARKUP] = "</[a-z]+>|<br ?/?>|&#?[a-z0-9]+;|\x1B",
-    [SHAPE_ERROR] = ("^(#{2,}|#(n/a|nv|n/d|n/b)|#[^ 0-9]+[!?]|#div/0!|err:[0-9]{3}|nan|<na>|"
-                     "\\[object object])$"),
+    [SHAPE_MARKUP] = "</[a-z]+>|<br ?/?>|&#?[a-z0-9]+;|_x00[0-9a-f]{2}_|\x1B",
+    [SHAPE_PLACEHOLDER] = "^(0|-|null|none|nil|undefined|n/a|true|false|\\\\n)$",
+    [SHAPE_ESCAPED] = "^'[0-9]+$|_x00[0-9a-f]{2}_",
+    [SHAPE_ERROR] =
+        ("^(#{2,}|#nv|#[^ 0-9/]{1,2}/[^ 0-9/]{1,2}|#[^ 0-9]+[!?]|#div/0!|err:[0-9]{3}|nan|<na>|"
+         "\\[object object])$"),
 };
 static regex_t shapes[COUNT_OF(patterns)];
 
@@ -58,9 +63,9 @@ const char *statement_damage(struct span text)
         return "is an error value of a spreadsheet or an export";
     if (ends_with(text, "...") || ends_with(text, "\xE2\x80\xA6"))
         return "was cut off";
-    // U+FFFD, or UTF-8 that was read as Windows-1252 and saved again.
+    // U+FFFD, or UTF-8 that was read as Windows-1252 or Mac Roman and saved again.
     if (contains(text, "\xEF\xBF\xBD") || contains(text, "\xC3\x83\xC2") ||
-        contains(text, "\xC3\xA2\xE2\x82\xAC"))
+        contains(text, "\xE2\x88\x9A\xC2") || contains(text, "\xC3\xA2\xE2\x82\xAC"))
         return "has characters that a change of encoding has damaged";
     return NULL;
 }
@@ -90,6 +95,33 @@ static bool ends_in_padding(struct span text)
     return true;
 }
 
+// A program that reads a number as a double keeps 53 bits.
+static bool is_rounded_to_double(struct span text)
+{
+    char printed[LONGEST_SHAPE + 1];
+    if (text.n <= SPREADSHEET_DIGITS + 2 || text.n > LONGEST_SHAPE)
+        return false;
+    (void)snprintf(printed, sizeof printed, "%.*s", SPAN_ARG(text));
+    double value = strtod(printed, NULL);
+    (void)snprintf(printed, sizeof printed, "%.0f", value);
+    return span_eq_text(text, printed);
+}
+
+// The length of the longest number in a column in which none starts with a zero; otherwise 0.
+static size_t unpadded_width(const struct statement *s, struct statement_column *column)
+{
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    for (size_t i = 0; !column->measured && i < s->n; i++, arena_reset(scratch)) {
+        struct span text = statement_cell_text(s, &s->rows[i], column, scratch);
+        if (text.n < 2 || leading_digits(text) < text.n)
+            continue;
+        column->measured = text.p[0] == '0';
+        column->width = column->measured ? 0 : text.n > column->width ? text.n : column->width;
+    }
+    column->measured = true;
+    return column->width;
+}
+
 // One long number may end in zeros by chance. If all of a column do, they were rounded.
 static bool is_padded(const struct statement *s, struct statement_column *column)
 {
@@ -99,7 +131,8 @@ static bool is_padded(const struct statement *s, struct statement_column *column
     column->scanned = column->padded = true;
     for (size_t i = 0; column->padded && i < s->n; i++, arena_reset(scratch)) {
         struct span text = statement_cell_text(s, &s->rows[i], column, scratch);
-        column->padded = !is_long_integer(text) || ends_in_padding(text);
+        column->padded =
+            !is_long_integer(text) || ends_in_padding(text) || is_rounded_to_double(text);
     }
     return column->padded;
 }
@@ -120,6 +153,13 @@ const char *statement_copy_damage(const struct statement *s, const struct statem
     if (use == USE_ID && !exact &&
         (statement_has_shape(text, SHAPE_FORMATTED) || statement_has_shape(text, SHAPE_DATE)))
         return "looks like an ID that a spreadsheet has formatted as a number or a date";
+    if (use == USE_ID && !exact && text.n > 0 && leading_digits(text) == text.n &&
+        unpadded_width(s, column) >= SHORTEST_FIXED_WIDTH && text.n < column->width)
+        return "is shorter than other IDs, and may have lost leading zeros";
+    if (!exact &&
+        (statement_has_shape(text, SHAPE_ESCAPED) ||
+         (use == USE_ID && (contains(text, "?") || statement_has_shape(text, SHAPE_PLACEHOLDER)))))
+        return "has a placeholder or an escape of a spreadsheet or an export";
     if (use == USE_JSON && s->delimiter == ';' && statement_has_shape(text, SHAPE_THOUSANDS))
         return "has a point that may separate thousands or decimals";
     return statement_damage(text);

@@ -41,7 +41,7 @@ static struct span loose_key(struct span text, struct arena *arena)
     size_t n = 0;
     for (size_t i = 0; i < end; i++)
         if (isalnum((unsigned char)text.p[i]) && !has_accent(text, i) &&
-            (n > 0 || text.p[i] != '0'))
+            (text.p[i] != '0' || (n > 0 && isdigit((unsigned char)key[n - 1]))))
             key[n++] = (char)tolower((unsigned char)text.p[i]);
     if (n > SPREADSHEET_DIGITS && is_digits((struct span){key, n}))
         memset(key + SPREADSHEET_DIGITS, '0', n - SPREADSHEET_DIGITS);

@@ -20,8 +20,9 @@ struct statement_row {
 
 struct statement_column {
     struct span name;
-    size_t index;         // in CSV; SIZE_MAX if there is no such column
-    bool scanned, padded; // cached by statement_copy_damage()
+    size_t index;                   // in CSV; SIZE_MAX if there is no such column
+    bool scanned, padded, measured; // these and the next are cached by statement_copy_damage()
+    size_t width;
     struct statement_column *next;
 };
 
@@ -61,13 +62,15 @@ bool statement_same_value(struct span a, struct span b);
 // statement_damage.c
 enum statement_shape {
     SHAPE_NUMBER,
-    SHAPE_ROUNDED,   // 1.23457E+11
-    SHAPE_EXPONENT,  // 12E5, which a spreadsheet takes for a number
-    SHAPE_FORMATTED, // 1234.0 or 1,234
-    SHAPE_THOUSANDS, // 1.250
-    SHAPE_DATE,      // 3-4, MAR1 or 2024-03-04
-    SHAPE_MARKUP,    // an HTML tag or entity, or a colour code of a terminal
-    SHAPE_ERROR,     // #N/A
+    SHAPE_ROUNDED,     // 1.23457E+11
+    SHAPE_EXPONENT,    // 12E5, which a spreadsheet takes for a number
+    SHAPE_FORMATTED,   // 1234.0 or 1,234
+    SHAPE_THOUSANDS,   // 1.250
+    SHAPE_DATE,        // 3-4, MAR1 or 2024-03-04
+    SHAPE_MARKUP,      // an HTML tag or entity, or a colour code of a terminal
+    SHAPE_PLACEHOLDER, // NULL or 0, in place of a missing value
+    SHAPE_ESCAPED,     // '123, or _x000D_ for a line break
+    SHAPE_ERROR,       // #N/A
 };
 bool statement_has_shape(struct span text, enum statement_shape shape);
 // Why a text cannot be the original value, as a static phrase such as "was cut off", or NULL.

@@ -234,7 +234,9 @@ def test_a_damaged_cell_is_not_stored(bank, use):
     for cell in ("1,23457E+15", "1234567890123450", "123457000000", "#REF!", "ch_12...", "MÃ¼ller", "M\ufffdller"):
         assert match(f";{cell};") == "ambiguous", cell
     assert match("") == match(";ch;1;") == "ambiguous"
-    for cell in ("1234.0", "1,234,567", "4-Mar"):
+    for cell in ("'123", "ch_x000D_", "#Н/Д", "Zo√´", "1234567890123456768"):  # noqa: RUF001
+        assert match(f";{cell};") == "ambiguous", cell
+    for cell in ("1234.0", "1,234,567", "4-Mar", "$12.00", "1200%", "Zo?", "NULL", "1234;\ny;paid;567890"):
         assert match(f";{cell};") == ("matched" if "result" in use else "ambiguous"), cell
     for rest in (";ch_1", ";1234567890123451;", ";#1001;", ";12e5;", ";1234567890123450;\ny;paid;1234567890123461;"):
         assert match(rest) == "matched", rest
@@ -250,6 +252,13 @@ def test_a_damaged_condition_or_amount_decides_nothing(bank):
     assert [match(code, **codes) for code in ("00", "0")] == ["matched", "ambiguous"]
     amount = {"$ref": "/more", "as": "json"}
     assert [match(f"paid;{cell}", result=amount) for cell in ("1.25", "1.250")] == ["matched", "ambiguous"]
+
+
+@pytest.mark.parametrize("identifier", ["K_x000D_", "NULL", "0"])
+def test_a_row_without_a_usable_identifier_keeps_absent_calls_from_failing(bank, identifier):
+    assert "line 2" in preview(
+        bank, "bank", f"order,status\n{identifier},paid", 400, **STATUS | {"absent_failed": True}
+    )
 
 
 def test_too_many_columns_are_named_as_the_limit(bank):
