@@ -466,6 +466,14 @@ static void check_redis(struct doctor *d)
               "Redis Cluster is not supported");
         return;
     }
+    if (won &&
+        redis_ask(d->cfg, (const char *[]){"SCRIPT", "LOAD", "return 1", NULL}, info,
+                  sizeof info) &&
+        info[0] == '-') {
+        found(d, VERDICT_WARN, "redis", "allow the @scripting commands",
+              "Redis refuses scripts, which streams need");
+        return;
+    }
     must(d, won, VERDICT_WARN, "redis", "connected",
          "no response; pods continue without Redis (redis.on_failure)",
          "start Redis, or correct redis.url");

@@ -24,6 +24,7 @@ struct tool {
 
     // The latest hold after a 401 or 429, on the monotonic clock. Thread: settle
     int64_t held_us, held_until_us;
+    bool key_warned;
     int32_t holds; // since the tool last accepted a call
 };
 

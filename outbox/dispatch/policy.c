@@ -44,6 +44,21 @@ static void give_up(struct dispatch *d, const char *error, int32_t attempts, int
     d->result = json_build(b, result);
 }
 
+// A mistyped key_by would silently make all calls share one limit.
+static void warn_of_missing_key(const struct dispatch *d)
+{
+    static const char field[] = "\"rate_key\"";
+    struct span declared = d->claim.declaration.text;
+    if (d->tool->config->key_by[0] == '\0' ||
+        memmem(declared.p, declared.n, field, sizeof field - 1) != NULL || d->tool->key_warned)
+        return;
+    d->tool->key_warned = true;
+    log_event(LOG_WARN, "dispatch.key_missing", LOG_SPAN("operation_id", d->claim.operation_id),
+              LOG_TEXT("key_by", d->tool->config->key_by),
+              LOG_TEXT("detail", "calls without a key share one limit; compare key_by with the "
+                                 "request in holdfast op show"));
+}
+
 bool policy_admit(struct dispatch *d)
 {
     if (!is_repeatable(d) || attempts_sent(d) <= d->declared->max_attempts)
@@ -190,6 +205,7 @@ void policy_apply(struct dispatch *d, struct fence *lane)
 {
     if (d->tool == NULL)
         return;
+    warn_of_missing_key(d);
     if (!span_is_null(d->incompatible))
         give_back_call(d, lane);
     if (d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL || d->taken)

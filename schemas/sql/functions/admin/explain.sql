@@ -8,7 +8,8 @@ RETURN jsonb_build_object('reason', p_reason, 'message', p_message, 'advice', p_
 CREATE OR REPLACE FUNCTION @schema@.explain_gate() RETURNS jsonb
 LANGUAGE sql VOLATILE AS $$
     SELECT @schema@.wait_reason('gate', format('The failover gate is closed (%s).', g.reason),
-                                'Check holdfast gate status; holdfast gate open resumes work.')
+                                CASE g.reason WHEN 'relay_unchecked' THEN 'It opens by itself once a pod can use the Kafka topics; run holdfast doctor.'
+                                ELSE 'Check holdfast gate status; holdfast gate open resumes work.' END)
       FROM @schema@.gate_reason() g (reason) WHERE g.reason <> 'not_primary'
 $$;
 

@@ -27,6 +27,7 @@ BEGIN
     FOR v_last, v_item IN
         SELECT o.operation_id,
                CASE WHEN o.tool_name = coalesce(p_query ->> 'tool', o.tool_name) AND @schema@.first_sent_within(o.created_at, p_query)
+                     AND (o.adopted_from IS NULL OR o.operation_id = v_text) -- a retry's copy would read as a second effect
                      AND (v_text IN (o.remote_id, o.operation_id, @schema@.remote_key(o)) OR o.result ? '$sealed'
                           OR strpos(o.result::text, v_escaped) > 0 OR @schema@.declared(o.declaration, 'key_length') > 0)
                     THEN (SELECT jsonb_build_object('operation_id', o.operation_id, 'tenant_id', r.tenant_id, 'task_id', r.task_id,

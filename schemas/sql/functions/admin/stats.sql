@@ -121,9 +121,9 @@ BEGIN
                                                  'approvals_pending', g.approvals, 'approval_oldest_seconds', coalesce(g.unapproved, 0))
                               ORDER BY g.tool_name), '[]')
       INTO prepared, dispatching, unsent, unknown, oldest, tools
-      FROM (SELECT x.tool_name, count(*) FILTER (WHERE x.status = 'prepared' AND x.priority IS NOT NULL) AS prepared,
+      FROM (SELECT x.tool_name, count(*) FILTER (WHERE x.status = 'prepared' AND x.approval IS DISTINCT FROM 'pending') AS prepared,
                    count(*) FILTER (WHERE x.status = 'dispatching') AS dispatching,
-                   count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts = x.attempts_not_sent AND x.priority IS NOT NULL) AS unsent,
+                   count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts = x.attempts_not_sent AND x.approval IS DISTINCT FROM 'pending') AS unsent,
                    count(*) FILTER (WHERE x.status = 'unknown' AND x.attempts > x.attempts_not_sent) AS unknown,
                    max(extract(epoch FROM t - x.first_sent_at))
                        FILTER (WHERE x.status = 'unknown' AND x.attempts > x.attempts_not_sent)::double precision
