@@ -296,6 +296,14 @@ static bool has_status(struct resolution *r, const struct statement_row *row)
     return false;
 }
 
+static bool is_matched(const struct resolution *r, const struct statement_row *row)
+{
+    for (size_t i = 0; i < r->n; i++)
+        if (r->candidates[i].row == row && r->candidates[i].match == MATCH_FOUND)
+            return true;
+    return false;
+}
+
 // A row that identifies no call could belong to any absent one, unless it shows a failure.
 static bool check_unidentified_rows(struct resolution *r)
 {
@@ -305,7 +313,7 @@ static bool check_unidentified_rows(struct resolution *r)
         struct span id = cell_of(r, probe.row, column);
         const char *damage =
             statement_has_shape(id, SHAPE_MARKUP) ? "has markup" : statement_damage(id);
-        if (statement_has_shape(id, SHAPE_PLACEHOLDER))
+        if (statement_has_shape(id, SHAPE_PLACEHOLDER) && !is_matched(r, probe.row))
             id.n = 0;
         if (id.n > 0 && damage == NULL)
             continue;

@@ -254,10 +254,10 @@ def test_a_damaged_condition_or_amount_decides_nothing(bank):
     assert [match(f"paid;{cell}", result=amount) for cell in ("1.25", "1.250")] == ["matched", "ambiguous"]
 
 
-@pytest.mark.parametrize("identifier", ["K_x000D_", "NULL", "0"])
+@pytest.mark.parametrize("identifier", ["L_x000D_", "NULL", "undefined"])
 def test_a_row_without_a_usable_identifier_keeps_absent_calls_from_failing(bank, identifier):
     assert "line 2" in preview(
-        bank, "bank", f"order,status\n{identifier},paid", 400, **STATUS | {"absent_failed": True}
+        bank, "bank", f"order,status\n{identifier},paid\nK,paid", 400, **STATUS | {"absent_failed": True}
     )
 
 
