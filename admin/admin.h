@@ -67,6 +67,8 @@ struct admin_reply admin_control(struct admin *a, struct span record, const char
 // and returns the counts. `dedup` (may be NULL) applies to submissions without that field.
 struct submission;
 MUST_CHECK struct submission *admin_submit_begin(struct admin *a, const char *dedup);
+// Sends each handler's submissions through one partition, also if the configuration lacks it.
+void admin_submit_in_order(struct submission *s);
 MUST_CHECK bool admin_submit(struct submission *s, struct span record);
 struct admin_reply admin_submit_end(struct submission *s);
 // Why admin_submit would refuse the record (in the arena), or NULL. Needs no connection.

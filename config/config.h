@@ -103,6 +103,9 @@ MUST_CHECK bool config_has(const struct config *cfg, unsigned needs, struct text
 /* NULL when there is none. */
 const struct config_tool *config_tool(const struct config *cfg, const char *name);
 const struct config_handler *config_handler(const struct config *cfg, const char *name);
+/* Whether its runs are queued by key, and whether the order of their submission matters then. */
+bool config_has_flow_control(const struct config_handler *h);
+bool config_keeps_order(const struct config_handler *h);
 const struct config_key *config_key(const struct config *cfg, const char *name);
 
 /* The value of header.NAME, ignoring case; NULL if it is not set or empty. */

@@ -130,5 +130,6 @@ const char *load_secret(struct loading *l, const char *section, const char *what
                         const char *file);
 /* Validates the options that depend on the handler's kind, and loads its secret. */
 void config_apply_handler_kind(struct loading *l, struct config_handler *h);
+void config_check_flow(struct loading *l, const char *section, const struct config_handler *h);
 
 #endif

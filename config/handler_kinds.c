@@ -51,6 +51,7 @@ void config_apply_handler_kind(struct loading *l, struct config_handler *h)
     bool is_plugin = h->kind == HANDLER_PLUGIN;
     config_check_schedule(l, section, h);
     check_on_failure(l, section, h);
+    config_check_flow(l, section, h);
     h->kind_is_default = config_setting(l->cfg, section, "kind") == NULL;
     if (is_command || is_http || is_plugin)
         h->prefetch_ms = 0; /* they have no queue from which a run could be released in time */

@@ -166,6 +166,16 @@ NAMED(handler, max_concurrency, INT, "0", 0, 1000000, "", 0, "Invocations that m
 NAMED(handler, rate_limit, INT, "0", 0, 1000000, "", 0, "Invocations that may start per rate_period_ms across all pods. 0: no limit")
 NAMED(handler, rate_period_ms, INT, "1000", 1000, 86400000, "ms", 0, "Period of rate_limit")
 NAMED(handler, rate_burst, INT, "0", 0, 1000000, "", 0, "Invocations that may start at once after an idle time. 0: one second's worth, at least 1")
+NAMED(handler, key_by, TEXT, "", 0, 0, "", 0,
+      "Selects the key for [flow control](flow-control.md#keys), such as /customer_id. Empty: all runs of a tenant have one key")
+NAMED(handler, ordered, BOOL, "false", 0, 0, "", 0, "Runs of one key execute one at a time, in the order of their submission")
+NAMED(handler, key_rate_limit, INT, "0", 0, 1000000, "", 0, "Runs of one key that may start per key_rate_period_ms across all pods. 0: no limit")
+NAMED(handler, key_rate_period_ms, INT, "1000", 1000, 86400000, "ms", 0, "Period of key_rate_limit")
+NAMED(handler, key_rate_burst, INT, "0", 0, 1000000, "", 0, "Runs of one key that may start at once after an idle time. 0: one second's worth, at least 1")
+NAMED(handler, debounce_ms, INT, "0", 0, 604800000, "ms", 0, "Execute only the latest input of a key, once none has arrived for this long. 0: off")
+NAMED(handler, debounce_max_ms, INT, "0", 0, 604800000, "ms", 0, "Longest wait for such a quiet period. 0: ten times debounce_ms")
+NAMED(handler, batch_size, INT, "0", 0, 1000, "", 0, "Execute up to this many inputs of a key in one run. 0: off")
+NAMED(handler, batch_wait_ms, INT, "1000", 0, 86400000, "ms", 0, "Longest wait for a batch to fill")
 NAMED(handler, timeout_ms, INT, "300000", 10, 86400000, "ms", 0, "How long an invocation may take before the attempt fails")
 NAMED(handler, max_attempts, INT, "3", 1, 1000, "", 0, "Attempts before a run fails, unless its submission sets max_attempts")
 NAMED(handler, on_failure, TEXT, "", 0, 0, "", 0,

@@ -414,6 +414,11 @@ struct config_handler {
     int64_t max_steps;
     int64_t prefetch_ms;
     int64_t max_concurrency, rate_limit, rate_period_ms, rate_burst;
+    const char *key_by;
+    bool ordered;
+    int64_t key_rate_limit, key_rate_period_ms, key_rate_burst;
+    int64_t debounce_ms, debounce_max_ms;
+    int64_t batch_size, batch_wait_ms;
     int64_t timeout_ms;
     int64_t retry_ms;
     int64_t retry_max_ms;

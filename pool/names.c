@@ -49,6 +49,27 @@ static const char *handler_kind_word(enum config_handler_kind kind)
     return "";
 }
 
+struct json_node *flow_declaration(const struct config_handler *h, struct json_builder *b)
+{
+    const struct {
+        const char *name;
+        int64_t value;
+    } numbers[] = {
+        {"key_rate_limit", h->key_rate_limit},   {"key_rate_period_ms", h->key_rate_period_ms},
+        {"key_rate_burst", h->key_rate_burst},   {"debounce_ms", h->debounce_ms},
+        {"debounce_max_ms", h->debounce_max_ms}, {"batch_size", h->batch_size},
+        {"batch_wait_ms", h->batch_wait_ms},
+    };
+    struct json_node *d = json_new_object(b);
+    if (h->key_by[0] != '\0')
+        json_put_text(b, d, "key_by", span_of(h->key_by));
+    json_put_bool(b, d, "ordered", h->ordered);
+    for (size_t i = 0; i < COUNT_OF(numbers); i++)
+        if (numbers[i].value > 0)
+            json_put_integer(b, d, numbers[i].name, numbers[i].value);
+    return d;
+}
+
 static struct span handler_declaration(const struct config_handler *handler, struct arena *arena)
 {
     struct json_builder *b = json_builder_new(arena);
@@ -63,6 +84,8 @@ static struct span handler_declaration(const struct config_handler *handler, str
     }
     if (handler->rate_burst > 0)
         json_put_integer(b, d, "rate_burst", handler->rate_burst);
+    if (config_has_flow_control(handler))
+        json_put_node(b, d, "flow", flow_declaration(handler, b));
     /* A worker's is reported with its build. */
     if (handler->kind != HANDLER_WORKER && handler->signal_window < CONFIG_MAX_SIGNAL_WINDOW)
         json_put_integer(b, d, "signal_window", handler->signal_window);

@@ -26,4 +26,7 @@ bool names_has_handler(const struct names *n, struct span name);
 struct span names_nearest_handler(const struct names *n, struct span name);
 struct plan_names names_tools(const struct names *n);
 
+/* The flow control options, as the database stores them. */
+struct json_node *flow_declaration(const struct config_handler *h, struct json_builder *b);
+
 #endif

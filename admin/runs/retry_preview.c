@@ -194,8 +194,9 @@ static struct span refusal_of(const struct json_value *facts, const struct json_
     enum outcome code;
     if (allowed || span_eq_text(outcome, "created") || !outcome_from_word(outcome, &code))
         return SPAN_NULL;
-    return span_of(code == OUTCOME_NOT_ALLOWED ? "the run's input was erased"
-                                               : outcome_sentence(code));
+    return span_of(code == OUTCOME_NOT_ALLOWED
+                       ? "the run's input was erased, or it is a batch without effects"
+                       : outcome_sentence(code));
 }
 
 struct admin_reply admin_retry_preview(struct admin *a, const struct json_value *request)

@@ -12,6 +12,7 @@ struct submission {
     struct broker_producer *producer;
     const char *topic;
     const char *dedup; // --dedup, or NULL
+    bool ordered;
     struct admin *admin;
     size_t sent, accepted;
     int32_t last_partition;
@@ -69,6 +70,11 @@ bool admin_submit(struct submission *s, struct span record)
     }
     // Runs with a concurrency key start in the order in which they arrive.
     struct span key = span_is_null(m.concurrency_key) ? m.task_id : m.concurrency_key;
+    if (m.type == MESSAGE_SUBMIT) {
+        const struct config_handler *h = config_handler(s->admin->cfg, m.handler.p);
+        if (s->ordered || (h != NULL && config_keeps_order(h)))
+            key = m.handler;
+    }
     struct broker_message message = {
         .topic = s->topic, .partition = BROKER_BY_KEY, .key = key, .value = record};
     struct broker_error error;
@@ -101,6 +107,11 @@ struct submission *admin_submit_begin(struct admin *a, const char *dedup)
     admin_fail(a, OUTCOME_KAFKA_ERROR, "check kafka.bootstrap.servers: holdfast doctor",
                "Kafka: %s", error.text);
     return NULL;
+}
+
+void admin_submit_in_order(struct submission *s)
+{
+    s->ordered = true;
 }
 
 struct admin_reply admin_submit_end(struct submission *s)

@@ -89,6 +89,11 @@ enum outcome fence_followups(struct fence *f, int32_t limit, struct arena *arena
     struct due_in in = {limit};
     struct followup *items = NULL;
     enum outcome o = fence_call(f, &call_due, &in, NULL, arena, (void *)&items, &ret->found);
+    ret->flow = o == OUTCOME_OK && ret->found > 0 && items[0].id == 0;
+    if (ret->flow) {
+        items++;
+        ret->found--;
+    }
     if (o != OUTCOME_OK || ret->found == 0)
         return o;
     for (size_t i = 0; i < ret->found; i++)

@@ -7,6 +7,7 @@
 
 struct fence_followups {
     size_t found;
+    bool flow; /* fence_flow() has work now or soon */
     int32_t applied;
     struct db_uuids due;    /* runs that may have become ready */
     struct span unreadable; /* why a payload could not be decrypted; null if all could */

@@ -34,8 +34,11 @@ static struct capacity_request *reserve(struct pool *p, struct fence_submit_item
     for (size_t i = 0; i < n; i++) {
         if (span_is_null(items[i].handler) || !span_is_null(items[i].concurrency_key))
             continue;
+        const struct config_handler *handler = config_handler(p->cfg, items[i].handler.p);
+        if (handler != NULL && config_has_flow_control(handler))
+            continue;
         requests[i] = (struct capacity_request){
-            .handler = config_handler(p->cfg, items[i].handler.p),
+            .handler = handler,
             .tenant = items[i].of.tenant,
             .priority = items[i].priority,
             .may_wait = items[i].max_attempts.v > 1,

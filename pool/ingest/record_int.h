@@ -28,6 +28,7 @@ struct task_record {
     struct span reject; /* {"reason","place","detail"}: to be recorded as invalid; NULL: valid */
     enum dead_reason dead_reason; /* of `reject`, or of the letter */
     struct span dead_detail;
+    bool keeps_order;           /* see note_order() */
     bool was_aside;             /* see struct submit */
     struct fence_letter letter; /* of a control out of the database: what acknowledges it there */
     struct letter_place *place; /* of the letter */
@@ -93,5 +94,11 @@ size_t round_pick(struct task_record **records, size_t n, const struct aside *as
                   const struct fence_limits *limits, struct arena *arena);
 
 struct fence_submit_item submit_item(const struct task_record *r);
+
+/* Sets keeps_order if the record starts a run whose handler may depend on the order of the
+ * partition. That includes every handler that only other pods declare. */
+void note_order(const struct config *cfg, struct task_record *r);
+/* Whether the two must be stored in the order of their offsets for that reason. */
+bool shares_order(const struct task_record *a, const struct task_record *b);
 
 #endif

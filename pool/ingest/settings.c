@@ -1,5 +1,7 @@
 #include "pool/ingest/settings_int.h"
 
+#include "pool/names_int.h"
+
 static void put_handler(const struct config_handler *h, struct json_builder *b,
                         struct json_node *settings, struct arena *arena)
 {
@@ -8,6 +10,8 @@ static void put_handler(const struct config_handler *h, struct json_builder *b,
                   span_of(arena_printf(arena, "%lld %lld %lld %lld", (long long)h->max_concurrency,
                                        (long long)h->rate_limit, (long long)h->rate_period_ms,
                                        (long long)h->rate_burst)));
+    json_put_node(b, settings, arena_printf(arena, "handler.%s flow control", h->name),
+                  flow_declaration(h, b));
 }
 
 static void put_tool(const struct config_tool *t, struct json_builder *b,

@@ -35,6 +35,7 @@ struct submit {
     struct batch_lease lease;   /* of the round */
     struct fence_limits limits; /* of a round, and so of a statement */
     enum outcome told;          /* why it waits, as logged; OK: it does not */
+    int64_t order_warning_us;   /* no record.order_not_kept before this time */
     bool given_up; /* the pod ends, and a record was left for another: no later one overtakes it */
 };
 
@@ -133,6 +134,22 @@ static bool check_plan(struct submit *s, struct task_record *r)
     return true;
 }
 
+/* Records without a key, or with their task ID as the key, are spread over all partitions. */
+static void check_record_key(struct submit *s, const struct task_record *r)
+{
+    const struct message *m = &r->message;
+    if (!r->keeps_order || m->type != MESSAGE_SUBMIT || r->origin.partition == 0 ||
+        (r->origin.key.n > 0 && !span_eq(r->origin.key, m->task_id)) ||
+        config_handler(s->pool->cfg, m->handler.p) == NULL || clock_mono_us() < s->order_warning_us)
+        return;
+    s->order_warning_us = clock_deadline_us(60 * CLOCK_SECOND);
+    log_event(LOG_WARN, "record.order_not_kept", LOG_SPAN("handler", m->handler),
+              LOG_SPAN("task_id", m->task_id),
+              LOG_TEXT("detail", "the handler is ordered or debounced, but its records are spread "
+                                 "over partitions; submit with the option ordered, or give related "
+                                 "records the same record key"));
+}
+
 /* Rejects what cannot be. False: the pod ends, and nothing was decided. */
 static bool check(struct submit *s, struct task_record *r)
 {
@@ -144,6 +161,7 @@ static bool check(struct submit *s, struct task_record *r)
         /* Applied after decoding, so that the digest does not depend on configuration. */
         if (span_is_null(r->message.dedup) && config_dedups_topic(s->pool->cfg, r->origin.topic))
             r->message.dedup = SPAN_LIT("task_id");
+        check_record_key(s, r);
         if (!check_handler(s, r))
             return false;
         return !span_is_null(r->reject) || !is_plan(s, r) || check_plan(s, r);
@@ -253,7 +271,9 @@ static enum outcome offer_submits(struct submit *s, struct task_record **records
         note_handler_mismatch(records[i], &rows[i]);
         if (rows[i].due)
             hint_run(s->pool, rows[i].run_id, rows[i].epoch + 1, items[i].handler);
-        else if (!span_is_null(items[i].concurrency_key))
+        else if (!span_is_null(items[i].concurrency_key) ||
+                 (rows[i].outcome == OUTCOME_CREATED && rows[i].attempt.is_null &&
+                  !records[i]->message.has_not_before))
             followups_announce(s->pool);
         finish_record(s, records[i], rows[i].outcome, rows[i].first_outcome);
     }
@@ -407,7 +427,7 @@ static bool follows_aside(const struct submit *s, const struct task_record *r)
 {
     for (size_t i = 0; !r->was_aside && !span_is_null(r->message.task_id) && i < s->aside.n; i++) {
         const struct message *other = &((const struct task_record *)s->aside.things[i])->message;
-        if (span_eq(other->task_id, r->message.task_id) &&
+        if ((span_eq(other->task_id, r->message.task_id) || shares_order(s->aside.things[i], r)) &&
             span_eq(other->tenant_id, r->message.tenant_id))
             return true;
     }
@@ -568,8 +588,10 @@ static void collect(struct submit *s)
     int64_t timeout_us = at_work == 0 ? aside_timeout_us(&s->aside) : 0;
     size_t n = room > 0 ? queue_pop_many(s->pool->records, taken, room, timeout_us) : 0;
     make_room(s, n);
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
+        note_order(s->pool->cfg, taken[i]);
         s->pending[s->pending_n++] = taken[i];
+    }
     bool waited = room > 0 && !queue_is_closed(s->pool->records);
     if (n == 0 && timeout_us > 0 && s->aside.n > 0 && !waited)
         (void)!fence_again(s->fence, aside_timeout_us(&s->aside));

@@ -89,10 +89,50 @@ static uint64_t place_of(char kind, const struct task_record *r)
                    (struct span){(const char *)&from->partition, sizeof(from->partition)});
 }
 
+void note_order(const struct config *cfg, struct task_record *r)
+{
+    const struct message *m = &r->message;
+    if (!span_is_null(r->reject) || span_is_null(m->handler) ||
+        (m->type != MESSAGE_SUBMIT && m->type != MESSAGE_SIGNAL_OR_START))
+        return;
+    const struct config_handler *handler = config_handler(cfg, m->handler.p);
+    r->keeps_order = handler == NULL || config_keeps_order(handler);
+}
+
+static uint64_t order_mark(char kind, const struct task_record *r)
+{
+    return place_of(kind, r) ^ mark_of('h', r->message.tenant_id, r->message.handler);
+}
+
+bool shares_order(const struct task_record *a, const struct task_record *b)
+{
+    return a->keeps_order && b->keeps_order && order_mark('q', a) == order_mark('q', b);
+}
+
+/* False if an earlier record for its handler waits, or is in the round's other statement. */
+static bool stays_in_order(struct marks *set, const struct task_record *r)
+{
+    if (!r->keeps_order || r->was_aside)
+        return true;
+    bool submits = r->message.type == MESSAGE_SUBMIT;
+    (void)add_mark(set, order_mark(submits ? 'u' : 'v', r));
+    return *slot_of(set, order_mark('q', r)) == 0 &&
+           *slot_of(set, order_mark(submits ? 'v' : 'u', r)) == 0;
+}
+
+/* A repeat of an earlier record creates no run, so later records may pass it. */
+static bool is_repeat(const struct marks *set, const struct task_record *r)
+{
+    const struct message *m = &r->message;
+    return *slot_of(set, mark_of('r', m->tenant_id, m->request_key)) != 0;
+}
+
 /* What names no task may speak of any whose records share its partition. There it passes nothing,
  * and nothing passes it. */
-static void must_wait(struct marks *set, const struct task_record *r)
+static void must_wait(struct marks *set, const struct task_record *r, bool repeats)
 {
+    if (r->keeps_order && !repeats)
+        (void)add_mark(set, order_mark('q', r));
     (void)add_mark(set, place_of(names_no_task(r) ? 'a' : 'o', r));
     (void)add_mark(set, task_mark('w', r));
 }
@@ -124,12 +164,12 @@ size_t round_pick(struct task_record **records, size_t n, const struct aside *as
                   const struct fence_limits *limits, struct arena *arena)
 {
     struct marks set = {NULL, 7};
-    while (set.mask < (n + aside->n) * 12)
+    while (set.mask < (n + aside->n) * 16)
         set.mask = set.mask * 2 + 1;
     set.slots = arena_array(arena, set.mask + 1, sizeof(*set.slots));
     for (size_t i = 0; i < aside->n; i++) {
         (void)first_of_all(&set, aside->things[i]);
-        must_wait(&set, aside->things[i]);
+        must_wait(&set, aside->things[i], false);
     }
     struct task_record **rest = arena_array(arena, n + 1, sizeof(*rest));
     size_t picked = 0, rest_n = 0, bytes = 0;
@@ -138,13 +178,14 @@ size_t round_pick(struct task_record **records, size_t n, const struct aside *as
         size_t size = size_of(r);
         bool fits = picked == 0 || (picked < limits->items && bytes + size <= limits->bytes &&
                                     goes_with(records[0], r));
-        if (first_of_all(&set, r) && may_pass(&set, r) && fits) {
+        bool repeats = r->keeps_order && is_repeat(&set, r);
+        if (first_of_all(&set, r) && may_pass(&set, r) && fits && stays_in_order(&set, r)) {
             bytes += size;
             records[picked++] = r;
             if (is_task_signal(r))
                 (void)add_mark(&set, task_mark(r->message.type == MESSAGE_SIGNAL ? 's' : 'S', r));
         } else {
-            must_wait(&set, r);
+            must_wait(&set, r, repeats);
             rest[rest_n++] = r;
         }
     }

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fence/calls/flow.h"
 #include "fence/calls/followups.h"
 #include "pool/run/notices_int.h"
 
@@ -32,6 +33,26 @@ static int64_t next_pause_us(int64_t last_us, const struct fence_followups *batc
     return batch->found > 0 && backoff_us < IDLE_US ? backoff_us : IDLE_US;
 }
 
+/* Adds a round of flow control to the batch. Returns the time until the next one is due. */
+static int64_t control_flow(struct followups *state, struct pool *p, struct arena *arena,
+                            struct fence_followups *batch)
+{
+    struct fence_flow flow;
+    enum outcome o =
+        fence_flow(p->acquire_fence, p->cfg, (int32_t)p->cfg->ingest.batch, arena, &flow);
+    if (o != OUTCOME_OK && fence_is_connected(p->acquire_fence))
+        warn(state, span_of(fence_error(p->acquire_fence)));
+    if (!span_is_null(flow.unreadable))
+        warn(state, flow.unreadable);
+    batch->applied += flow.applied;
+    if (flow.due.n > batch->due.n)
+        batch->due = flow.due;
+    if (flow.wait_ms.is_null)
+        return IDLE_US;
+    batch->found += flow.wait_ms.v == 0; /* work is left, so back off if there is no progress */
+    return flow.wait_ms.v > 0 ? flow.wait_ms.v * CLOCK_MS : IDLE_US;
+}
+
 bool followups_poll(struct followups *state, struct pool *p, struct arena *arena)
 {
     if (atomic_exchange(&p->followups_announced, false))
@@ -48,11 +69,14 @@ bool followups_poll(struct followups *state, struct pool *p, struct arena *arena
         warn(state, span_of(fence_error(p->acquire_fence)));
     if (!span_is_null(batch.unreadable))
         warn(state, batch.unreadable);
-    state->idle = o == OUTCOME_OK && batch.found == 0 && batch.applied == 0;
+    int64_t flow_us = batch.flow ? control_flow(state, p, arena, &batch) : IDLE_US;
+    state->idle = o == OUTCOME_OK && !batch.flow && batch.found == 0 && batch.applied == 0;
     if (!state->idle)
         poll_release(&state->poll);
     state->pause_us = next_pause_us(state->pause_us, &batch);
-    state->next_us = clock_deadline_us(state->pause_us);
+    state->next_us = clock_deadline_us(flow_us < state->pause_us ? flow_us : state->pause_us);
+    if (batch.flow && batch.found == 0)
+        state->pause_us = 0;
     if (batch.applied > 0) {
         pool_tell_events(p);
         notices_announce(p);

@@ -151,9 +151,10 @@ const struct json_value *mask_run_value(const struct config *cfg, struct span ha
     for (size_t i = 0; i < cfg->n_handlers; i++)
         if (span_eq_text(handler, cfg->handlers[i].name))
             known = &cfg->handlers[i];
-    /* The checkpoint of an SDK run holds its state one level down. */
-    const char *const roots[] = {"", "/$state"};
-    for (size_t r = 0; r < (json_get(v, "$state") != NULL ? 2U : 1U); r++) {
+    /* The checkpoint of an SDK run holds its state one level down, and a batch its values three. */
+    const char *const roots[] = {"", "/$state", "/$batch/*/*"};
+    size_t n = json_get(v, "$batch") != NULL ? 3 : json_get(v, "$state") != NULL ? 2 : 1;
+    for (size_t r = 0; r < n; r++) {
         v = hide_all(&cfg->privacy.masks, roots[r], v, arena);
         for (size_t i = 0; i < cfg->n_handlers; i++)
             if (known == NULL || known == &cfg->handlers[i])

@@ -25,6 +25,7 @@ DECLARE
         "handler_pause": "o",
         "followups_apply": "w",
         "followups_due": "w",
+        "flow_due": "w", "flow_apply": "w",
 
         "signal_or_start": "wo", "store_events": "wo", "expire_events": "w", "admin_events": "wov",
         "admin_signals": "wov", "admin_signal_payloads": "wov", "admin_move_signals": "o", "mailbox_stats": "wov",

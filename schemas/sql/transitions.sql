@@ -20,6 +20,11 @@ INSERT INTO @schema@.run_transition (from_status, verb, to_status, authority) VA
     ('',        'followups_apply', 'pending',   'control'), -- a child task, or a schedule fires
     ('pending', 'followups_apply', 'cancelled', 'control'), -- the parent ended
     ('running', 'followups_apply', 'cancelled', 'control'),
+    ('',        'flow_apply', 'pending',   'control'), -- a batch
+    ('pending', 'flow_apply', 'running',   'control'), -- only to receive the result of another run, or to fail without a key
+    ('running', 'flow_apply', 'succeeded', 'control'),
+    ('running', 'flow_apply', 'failed',    'control'),
+    ('pending', 'flow_apply', 'cancelled', 'control'),
     ('pending', 'submit',  'cancelled', 'control'), -- on_active: cancel_previous
     ('running', 'submit',  'cancelled', 'control');
 

@@ -4,6 +4,7 @@ Those of section 2 of the acceptance stand here; those that follow from the rule
 guards_*.py, and what each scene must notice in guards_scenes.py.
 """
 from guards_continuation import CONTINUATION
+from guards_flow import FLOW
 from guards_events import EVENTS
 from guards_failover import FAILOVER
 from guards_approval import APPROVAL
@@ -134,7 +135,7 @@ LISTED = (
 )
 
 GUARDS = LISTED + EFFECTS + SAGAS + RUN + MAILBOX + LIVE + STREAMS + LEDGER + FAILOVER + POD + RETENTION + EVENTS + INTAKE + ROLLBACK + APPROVAL
-GUARDS += ATTEMPTS + CONTINUATION
+GUARDS += ATTEMPTS + CONTINUATION + FLOW
 SCENES = scenes(GUARDS)
 GUARDS += SDK
 MUTANTS = GUARDS + SCENES

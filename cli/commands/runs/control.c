@@ -63,7 +63,7 @@ static void print_answer(const struct admin_reply *r)
         printf("  %s: %.*s\n", list, SPAN_ARG(json_text(it.value)));
     if (*field_text(r->value, "warning") != '\0')
         printf("  warning: %s\n", field_text(r->value, "warning"));
-    if (r->outcome == OUTCOME_NOT_ALLOWED)
+    if (r->outcome == OUTCOME_NOT_ALLOWED && *field_text(r->value, "warning") == '\0')
         puts("  the run's input was erased; submit a new task instead");
     if (r->outcome == OUTCOME_UNSETTLED_OPERATIONS && json_get(r->value, "warning") == NULL)
         printf("  check the remote system and record the result (holdfast op resolve, or op undone), "

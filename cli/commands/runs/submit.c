@@ -124,6 +124,8 @@ int command_submit(struct invocation *inv)
     struct submission *s = admin_submit_begin(&a, dedup);
     if (s == NULL)
         return session_finish(inv, a.failure, NULL);
+    if (invocation_flag(inv, "ordered"))
+        admin_submit_in_order(s);
     bool ok = file.name != NULL ? submit_file_send(&file, s) : send_flags(inv, s);
     if (a.failure.error != NULL)
         say_error(a.failure.fix, "%s", a.failure.error);

@@ -80,6 +80,8 @@ ELSEWHERE = {
     "retention_policy": "reads", "retention_set": "no run's rows", "purge_plan": "reads", "purge_export": "reads",
     "purge_apply": "retention/test_purge.py", "retention_sweep": "locks as purge_apply", "erase_task": "retention/test_erase.py",
     "followups_due": "reads",
+    "flow_due": "reads",
+    "flow_apply": "workflow/test_flow_queues.py",
     "admin_rollback": "workflow/test_rollback.py", "admin_correct": "effects/test_correct.py",
     "admin_retry_facts": "reads", "admin_journal": "reads", "admin_live": "reads", "admin_reply_rows": "reads",
     "admin_decide_approval": "effects/test_approval.py", "admin_approvals": "reads",

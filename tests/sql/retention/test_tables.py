@@ -13,6 +13,8 @@ BOUNDED = {
     "until the event expires or the run ends": "keyed_events event_claims event_waits",
     "the deduplication window": "unclaimed_events",
     "an index of tool_operations, purged with it": "remote_ids",
+    "one row per run under flow control, purged with it": "flow_runs",
+    "one row per handler, key in use, or run that has just ended": "flow_policies flow_keys flow_endings",
     "one row": "control gauges purge_horizon failover_watch",
     "fixed by the release": "schema_version run_transition operation_transition",
     "pending work": "ready timers deadlines followups outbox_events run_notices build_waits pending_approvals",

@@ -27,7 +27,8 @@ OPERATOR = {"submit", "legacy_digests", "cancel", "retry", "signal", "converge",
             "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys", "sealed_values", "sealed_replace"}
 VIEWER = {"operation_story", "audit_runs", "audit_operations", "audit_pods", "relay_position", "gate_status", "known", "server_facts", "stats", "backlog", "handler_backlog", "story", "sealed_keys"}
 WORKER |= {"step_history", "commit_step", "run_updates", "take_notices"}
-WORKER |= {"followups_due", "followups_apply"}
+WORKER |= {"followups_due", "followups_apply", "flow_due", "flow_apply"}
+TABLES += ["flow_policies", "flow_runs", "flow_keys", "flow_endings"]
 WORKER |= {"handler_limits"}
 OPERATOR |= {"handler_pause", "handler_limits"}
 VIEWER |= {"handler_limits"}

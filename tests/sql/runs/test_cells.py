@@ -92,8 +92,22 @@ def continue_as_new(db):
     assert db.one("SELECT status FROM @schema@.agent_runs WHERE run_id = %s", successor["run_id"]) == "pending"
 
 
+def batch_member(db, outcome):
+    declare(db, flow={"batch_size": 1})
+    [member] = db.submit(task="t1")
+    apply = "SELECT @iface@.flow_apply(9, %s, %s, ARRAY['{}'::jsonb])"
+    db.sql(apply, ["key"], [member.run_id])
+    db.sql(apply, ["batch"], [db.one("SELECT run_id FROM @iface@.flow_due(9)")])
+    db.sql(apply, [outcome], [member.run_id])
+
+
 # The steps that only these cells can show are all reached: a row that no verb makes is a lie in the diagram.
 RUN_STEPS = {
+    ("", "flow_apply", "pending"): lambda db: batch_member(db, "succeeded"),
+    ("pending", "flow_apply", "running"): lambda db: batch_member(db, "succeeded"),
+    ("running", "flow_apply", "succeeded"): lambda db: batch_member(db, "succeeded"),
+    ("running", "flow_apply", "failed"): lambda db: batch_member(db, "failed"),
+    ("pending", "flow_apply", "cancelled"): lambda db: batch_member(db, "cancelled"),
     ("", "followups_apply", "pending"): child_of_failed_parent,
     ("pending", "followups_apply", "cancelled"): child_of_failed_parent,
     ("running", "followups_apply", "cancelled"): lambda db: child_of_failed_parent(db, started=True),

@@ -1,10 +1,12 @@
 -- Which runs a bulk action takes, and in what order. Internal, for admin_runs.
 
--- key_position: the place of a run in its concurrency key's queue; 0 without a key.
+-- key_position: the place of a run in the queue of its key or concurrency key; 0 without a key.
 CREATE OR REPLACE FUNCTION @schema@.key_position(p_run_id uuid) RETURNS bigint
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    RETURN coalesce((SELECT k.position FROM @schema@.keyed_runs k
+    RETURN coalesce((SELECT k.position FROM @schema@.flow_runs k
+                     WHERE k.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)),
+                    (SELECT k.position FROM @schema@.keyed_runs k
                      WHERE k.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id)), 0);
 END $$;
 
@@ -32,7 +34,8 @@ BEGIN
             UNION ALL SELECT unnest(@schema@.listed_runs(p_query))) h
      CROSS JOIN LATERAL (SELECT x.run_id, x.created_at FROM @schema@.agent_runs x
                           WHERE x.run_id = (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = h.run_id) OFFSET 0) f
-     CROSS JOIN LATERAL (SELECT coalesce((SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = f.run_id), 0) OFFSET 0) q(n)
+     CROSS JOIN LATERAL (SELECT coalesce((SELECT k.position FROM @schema@.flow_runs k WHERE k.run_id = f.run_id),
+                                         (SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = f.run_id), 0) OFFSET 0) q(n)
      WHERE (f.created_at, q.n, h.run_id) > (v_at, v_position, p_id)
      ORDER BY f.created_at, q.n, h.run_id LIMIT p_limit;
 END $$;
@@ -54,9 +57,12 @@ BEGIN
     WITH RECURSIVE queued(id) AS (
         SELECT k.run_id FROM @schema@.keyed_runs k WHERE k.state = 'waiting'
         UNION
+        SELECT f.run_id FROM @schema@.flow_runs f WHERE f.state = 'waiting'
+        UNION
         SELECT c.parent_run_id FROM queued q JOIN @schema@.child_runs c ON c.run_id = q.id)
     SELECT x.at, u.id FROM unnest(p_ids) AS u(id),
-           LATERAL (SELECT a.created_at, coalesce((SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = a.first_run_id), 0)
+           LATERAL (SELECT a.created_at, coalesce((SELECT k.position FROM @schema@.flow_runs k WHERE k.run_id = a.first_run_id),
+                                                  (SELECT k.position FROM @schema@.keyed_runs k WHERE k.run_id = a.first_run_id), 0)
                       FROM @schema@.agent_runs a WHERE a.run_id = u.id OFFSET 0) r(at, n),
            LATERAL (SELECT CASE WHEN u.id IN (SELECT q.id FROM queued q) AND (r.at + v_early, r.n, u.id) < (v_from.at, v_from_n, v_from.uuid)
                                 THEN r.at + v_early ELSE r.at END) x(at)

@@ -111,6 +111,9 @@ BEGIN
         RETURN @schema@.wait_reason(v_limit ->> 'limit', upper(left(v_limit ->> 'detail', 1)) || substr(v_limit ->> 'detail', 2) || '.',
             CASE v_limit ->> 'limit' WHEN 'paused' THEN 'Resume it with holdfast handler resume ' || r.handler
                                      WHEN 'concurrency_key' THEN 'Wait for the earlier runs with this key, or cancel them.'
+                                     WHEN 'ordered' THEN 'Wait for that task, or cancel it.'
+                                     WHEN 'merged' THEN 'Look at that task.'
+                                     WHEN 'key' THEN NULL WHEN 'debounce' THEN NULL WHEN 'batch' THEN NULL
                                      ELSE 'Wait, or raise the limit in the handler''s configuration.' END);
     ELSIF r.condition = 'parked' AND r.status = 'pending' AND r.wait_until IS NULL THEN
         RETURN @schema@.wait_reason('step', 'The run starts when the cancelled run that it retries has stopped executing.');

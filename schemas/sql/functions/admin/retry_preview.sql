@@ -25,6 +25,7 @@ BEGIN
                                                      WHERE k.tenant_id = r.tenant_id AND k.task_id = r.task_id) THEN 'run_mismatch'
                                    WHEN r.status IN ('pending', 'running') THEN 'task_active'
                                    WHEN @schema@.is_erased(r.run_id) THEN 'not_allowed'
+                                   WHEN @schema@.is_batch(r.run_id) AND NOT @schema@.batch_has_effects(r.run_id) THEN 'not_allowed'
                                    WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
                    'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
                    'warning', @schema@.child_retry_warning(r.run_id),

@@ -71,7 +71,8 @@ BEGIN
        FROM unnest(p_kind, p_names, p_declarations) i (kind, name, declaration)
       WHERE i.kind = 'tool' AND i.declaration ? 'approval' HAVING count(*) > 0;
 
-    PERFORM @schema@.keep_handler_limits(array_agg(i.name), array_agg(i.declaration))
+    PERFORM @schema@.keep_handler_limits(array_agg(i.name), array_agg(i.declaration)),
+            @schema@.keep_flow_policies(array_agg(i.name), array_agg(i.declaration))
        FROM unnest(p_kind, p_names, p_digests, p_declarations) WITH ORDINALITY i (kind, name, digest, declaration, ord)
       WHERE i.kind = 'handler' AND v_before[i.ord] IS DISTINCT FROM i.digest HAVING count(*) > 0;
 

@@ -12,13 +12,15 @@ BEGIN
 END $$;
 
 -- continuation_problems: see commit_problems.sql.
-CREATE OR REPLACE FUNCTION @schema@.continuation_problems(p_problems jsonb[], p_finish text[], p_next jsonb[], p_max_bytes integer)
+CREATE OR REPLACE FUNCTION @schema@.continuation_problems(p_problems jsonb[], p_finish text[], p_next jsonb[], p_max_bytes integer,
+    p_run_ids uuid[])
 RETURNS jsonb[] LANGUAGE plpgsql STABLE AS $$
 BEGIN
     FOR n IN 1 .. cardinality(p_finish) LOOP
         CONTINUE WHEN p_next[n] IS NULL OR p_problems[n] IS NOT NULL;
         p_problems[n] := @schema@.commit_problem('invalid', CASE
             WHEN p_finish[n] IS DISTINCT FROM 'succeeded' THEN 'only a run that succeeds can continue'
+            WHEN (SELECT f.batch_size > 0 FROM @schema@.flow_runs f WHERE f.run_id = p_run_ids[n]) THEN 'a batch cannot continue as new'
             WHEN @schema@.as_uuid(p_next[n] ->> 'run_id') IS NULL OR jsonb_typeof(p_next[n] -> 'input') IS DISTINCT FROM 'object'
                 THEN 'the next run needs an ID, and an object as its input'
             WHEN pg_column_size(p_next[n] -> 'input') > p_max_bytes THEN 'the input is larger than ' || p_max_bytes || ' bytes' END);
@@ -52,6 +54,9 @@ BEGIN
         SELECT v_next, r.run_id, coalesce(k.origin_run_id, f.run_id), coalesce(k.origin_at, f.created_at), coalesce(k.link, 1) + 1
         FROM @schema@.agent_runs f LEFT JOIN @schema@.run_links k ON k.run_id = f.run_id WHERE f.run_id = r.first_run_id;
 
+        WITH keeps_key AS (
+            INSERT INTO @schema@.flow_runs (run_id, position, at, key, state, tenant_id, handler)
+            SELECT v_next, f.position, t, f.key, 'charged', f.tenant_id, f.handler FROM @schema@.flow_runs f WHERE f.run_id = r.run_id)
         UPDATE @schema@.keyed_runs k SET run_id = v_next WHERE k.run_id = r.run_id;
         -- An operation that has, or is about to get, the result of an earlier run of this link stays with that run.
         UPDATE @schema@.child_runs c SET run_id = v_next

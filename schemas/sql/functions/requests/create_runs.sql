@@ -23,21 +23,32 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_items  integer[] := coalesce(p_items, @schema@.ordinals(cardinality(p_run_ids)));
     v_leased integer := coalesce(num_nonnulls(VARIADIC p_attempts), 0);
+    v_held   integer[]; -- the items that wait for flow control
 BEGIN
     IF cardinality(v_items) = 0 THEN
         RETURN;
     END IF;
     -- A start in the future is a wait for a time, like any other.
+    -- A new batch and the next run of continue_as_new already have their key. The retry of a batch or its member always needs it.
+    WITH i AS (
+        SELECT n, p_attempts[n] IS NOT NULL AS leased,
+               p_attempts[n] IS NULL AND (p_details[n] ?| '{batch_size,continued_from}') IS NOT TRUE
+               AND (p_handlers[n] = ANY (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled))
+                    OR (p_prev[n] IS NOT NULL AND (SELECT coalesce(f.batch_size, f.item) FROM @schema@.flow_runs f
+                                                   WHERE f.run_id = p_prev[n]) IS NOT NULL)) AS held
+        FROM unnest(v_items) n
+    ), created AS (
     INSERT INTO @schema@.agent_runs (run_id, tenant_id, task_id, handler, priority, max_attempts, deadline, first_run_id,
                                      prev_run_id, fresh, wait_mode, wait_until, created_at, updated_at, inline_created,
                                      status, revision, attempts, commit_epoch, started_at, started_by)
     SELECT p_run_ids[n], p_tenants[n], p_tasks[n], p_handlers[n], coalesce(p_priorities[n], 0),
            coalesce(p_max_attempts[n], @schema@.default_attempts(p_handlers[n])),
            p_deadlines[n], coalesce(p_first[n], p_run_ids[n]), p_prev[n], coalesce(p_fresh[n], false),
-           CASE WHEN p_not_before[n] > p_t THEN 'none' END, CASE WHEN p_not_before[n] > p_t THEN p_not_before[n] END, p_t, p_t,
+           CASE WHEN held OR p_not_before[n] > p_t THEN 'none' END, CASE WHEN NOT held AND p_not_before[n] > p_t THEN p_not_before[n] END, p_t, p_t,
            p_details[n] IS NULL, CASE WHEN leased THEN 'running' ELSE 'pending' END, leased::integer, coalesce(p_attempts[n], 0),
            CASE WHEN leased THEN 1 END, CASE WHEN leased THEN p_t END, CASE WHEN leased THEN p_owner END
-    FROM (SELECT n, p_attempts[n] IS NOT NULL AS leased FROM unnest(v_items) n) i;
+    FROM i)
+    SELECT coalesce(array_agg(i.n) FILTER (WHERE i.held), '{}') INTO v_held FROM i;
     INSERT INTO @schema@.run_data (run_id, input, labels, traceparent, tracestate, kafka_record)
     SELECT p_run_ids[n], coalesce(p_inputs[n], '{}'), p_labels[n], p_traceparents[n], p_tracestates[n], p_kafka_records[n]
     FROM unnest(v_items) n;
@@ -49,10 +60,13 @@ BEGIN
         WHERE k.tenant_id = p_tenants[n] AND k.task_id = p_tasks[n] AND k.active_run_id IS DISTINCT FROM p_run_ids[n];
     END IF;
 
-    IF v_leased < cardinality(v_items) THEN
+    IF v_held <> '{}' THEN
+        PERFORM @schema@.hold_for_flow(p_t, v_held, p_run_ids, p_tenants, p_handlers, p_not_before, p_deadlines, p_prev, p_fresh, p_inputs);
+    END IF;
+    IF v_leased + cardinality(v_held) < cardinality(v_items) THEN
         INSERT INTO @schema@.ready (run_id, tenant_id, handler, priority, since)
         SELECT p_run_ids[n], p_tenants[n], p_handlers[n], coalesce(p_priorities[n], 0), p_t
-        FROM unnest(v_items) n WHERE coalesce(p_not_before[n] <= p_t, true) AND p_attempts[n] IS NULL;
+        FROM unnest(v_items) n WHERE coalesce(p_not_before[n] <= p_t, true) AND p_attempts[n] IS NULL AND n <> ALL (v_held);
     END IF;
     IF num_nonnulls(VARIADIC p_deadlines) > 0 THEN
         INSERT INTO @schema@.deadlines (run_id, at)
@@ -60,7 +74,7 @@ BEGIN
     END IF;
     IF p_t < ANY (p_not_before) THEN
         INSERT INTO @schema@.timers (run_id, at)
-        SELECT p_run_ids[n], least(p_not_before[n], p_deadlines[n]) FROM unnest(v_items) n WHERE p_not_before[n] > p_t;
+        SELECT p_run_ids[n], least(p_not_before[n], p_deadlines[n]) FROM unnest(v_items) n WHERE p_not_before[n] > p_t AND n <> ALL (v_held);
     END IF;
     IF num_nonnulls(VARIADIC p_details) > 0 THEN
         INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, to_status, epoch, revision, detail)

@@ -20,7 +20,7 @@ LANGUAGE plpgsql VOLATILE
 SET enable_bitmapscan = off -- only a plain index scan marks the queue's dead entries
 AS $$
 DECLARE
-    v_queued text[] := @schema@.limited_handlers() || ARRAY(
+    v_queued text[] := @schema@.limited_handlers() || ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled) || ARRAY(
         SELECT h.name FROM (SELECT DISTINCT unnest(p_handler) OFFSET 0) AS h(name)
         WHERE (SELECT true FROM @schema@.ready y WHERE y.handler = h.name AND y.priority IS NOT NULL LIMIT 1));
 BEGIN

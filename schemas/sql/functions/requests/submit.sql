@@ -184,7 +184,8 @@ BEGIN
         PERFORM @schema@.keep_requests(t, 'submit', p_tenant, v_keys, p_digest, p_source, p_task, p_run_id,
                                        array_fill('created'::text, ARRAY[v_n]), NULL, p_by);
         RETURN QUERY
-        SELECT g.n, 'created', NULL, p_run_id[g.n], v_attempt[g.n] IS NULL AND coalesce(p_not_before[g.n] <= t, true),
+        SELECT g.n, 'created', NULL, p_run_id[g.n], v_attempt[g.n] IS NULL AND coalesce(p_not_before[g.n] <= t, true)
+                   AND p_handler[g.n] <> ALL (ARRAY(SELECT p.handler FROM @schema@.flow_policies p WHERE p.enabled)),
                num_nonnulls(v_attempt[g.n])::bigint, NULL::jsonb, v_attempt[g.n],
                CASE WHEN v_attempt[g.n] IS NOT NULL THEN coalesce(p_input[g.n], '{}') END
         FROM generate_series(1, v_n) AS g(n);

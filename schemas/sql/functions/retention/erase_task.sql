@@ -1,4 +1,4 @@
--- task_family: a task and the child tasks and failure hooks below it, sorted. They share their parent's tenant. Internal.
+-- task_family: a task and the child tasks, failure hooks and batches below it, sorted. They share their parent's tenant. Internal.
 CREATE OR REPLACE FUNCTION @schema@.task_family(p_tenant text, p_task text) RETURNS text[]
 LANGUAGE sql STABLE AS $$
     WITH RECURSIVE family(task_id) AS (
@@ -7,6 +7,9 @@ LANGUAGE sql STABLE AS $$
         SELECT (SELECT y.task_id FROM @schema@.agent_runs y WHERE y.run_id = c.run_id) FROM family f
          CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.agent_runs x WHERE x.tenant_id = p_tenant AND x.task_id = f.task_id OFFSET 0) r
          CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.child_runs x WHERE x.parent_run_id = r.run_id
+                             UNION ALL
+                             SELECT x.merged_into FROM @schema@.flow_runs x WHERE x.run_id = r.run_id
+                                AND (SELECT b.batch_size > 0 AND b.state <> 'forming' FROM @schema@.flow_runs b WHERE b.run_id = x.merged_into)
                              UNION ALL
                              SELECT x.active_run_id FROM @schema@.agent_tasks x
                              WHERE x.tenant_id = p_tenant AND x.task_id = @schema@.hook_task_id(r.run_id) OFFSET 0) c)
@@ -29,6 +32,10 @@ BEGIN
            failure = CASE WHEN d.failure IS NOT NULL THEN v_mark || '{"reason": "erased"}' END,
            labels = NULL, kafka_record = NULL, tracestate = NULL, erased_at = coalesce(d.erased_at, clock_timestamp())
      WHERE d.run_id = ANY (p_runs);
+    UPDATE @schema@.flow_keys k SET label = NULL
+     WHERE k.key = ANY (ARRAY(SELECT x.key FROM @schema@.flow_keys x
+                               WHERE x.key = ANY (ARRAY(SELECT f.key FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_runs)))
+                                 FOR NO KEY UPDATE SKIP LOCKED));
     DELETE FROM @schema@.run_journal j WHERE j.run_id = ANY (p_runs);
     WITH erased AS (
         UPDATE @schema@.tool_operations o SET request_body = v_mark, result = CASE WHEN o.result IS NOT NULL THEN v_mark END

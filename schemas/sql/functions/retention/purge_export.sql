@@ -18,6 +18,7 @@ BEGIN
         || jsonb_build_object(
             'archive_version', 1,
             'lease', (SELECT to_jsonb(l) FROM @schema@.worker_leases l WHERE l.run_id = r.run_id),
+            'flow', (SELECT to_jsonb(k) FROM @schema@.flow_runs k WHERE k.run_id = r.run_id),
             'concurrency', (SELECT to_jsonb(k) FROM @schema@.keyed_runs k WHERE k.run_id = r.run_id),
             'rollback', (SELECT to_jsonb(b) FROM @schema@.rollbacks b WHERE b.run_id = r.run_id),
             'link', (SELECT to_jsonb(k) FROM @schema@.run_links k WHERE k.run_id = r.run_id),

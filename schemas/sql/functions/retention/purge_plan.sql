@@ -16,6 +16,8 @@ LANGUAGE sql STABLE AS $$
                WHEN bool_or((SELECT l.owner IS NOT NULL FROM @schema@.worker_leases l WHERE l.run_id = r.run_id)) THEN 'active'
                WHEN bool_or(o.unsettled) THEN 'unsettled'
                WHEN bool_or((SELECT b.ended_at IS NULL FROM @schema@.rollbacks b WHERE b.run_id = r.run_id)) THEN 'unsettled'
+               WHEN bool_or((SELECT f.state <> 'ended' OR (SELECT b.state = 'forming' FROM @schema@.flow_runs b WHERE b.run_id = f.merged_into)
+                               FROM @schema@.flow_runs f WHERE f.run_id = r.run_id)) THEN 'active'
                WHEN bool_or(o.child_active) THEN 'active'
                WHEN bool_or(r.status = 'failed' AND r.run_id::text IN (
                    SELECT split_part(f.subject, ' ', 1) FROM @schema@.followups f WHERE f.kind = 'failure_hook')) THEN 'active'
@@ -44,6 +46,10 @@ LANGUAGE sql STABLE AS $$
            -- A retried parent that did not find its child would repeat the child's effects.
            SELECT (SELECT y.first_run_id FROM @schema@.agent_runs y WHERE y.run_id = c.parent_run_id)
              FROM @schema@.child_runs c WHERE c.run_id = r.run_id
+           UNION ALL
+           -- A retried member that did not find its batch would repeat the batch's effects.
+           SELECT (SELECT y.first_run_id FROM @schema@.agent_runs y WHERE y.run_id = m.run_id)
+             FROM @schema@.flow_runs m WHERE m.merged_into = r.run_id AND m.item IS NOT NULL
            UNION ALL
            -- The IDs of earlier links lead to the last one.
            SELECT e.id FROM @schema@.run_links k

@@ -189,7 +189,7 @@ BEGIN
         v_problem := @schema@.event_problems(v_problem, p_e_item, p_e_type, p_e_body, c.max_event_bytes);
     END IF;
     IF v_continues THEN
-        v_problem := @schema@.continuation_problems(v_problem, p_finish, p_next, c.max_output_bytes);
+        v_problem := @schema@.continuation_problems(v_problem, p_finish, p_next, c.max_output_bytes, p_run_ids);
     END IF;
     IF 'succeeded' = ANY (p_finish) AND (v_has_open OR cardinality(p_i_item) > 0) THEN
         v_problem := @schema@.open_operation_problems(v_problem, p_run_ids, p_finish, p_i_item, i.o_verdict, i.o_adopted,

@@ -97,7 +97,8 @@ BEGIN
             format('handler %s is at its max_concurrency of %s', m.handler, m.max_concurrency))
         -- Tokens accrue between two claims, so a bucket that throttles is seldom exactly empty.
         WHEN @schema@.handler_tokens(m, clock_timestamp()) < m.burst AND m.tokens < 1 THEN jsonb_build_object('limit', 'rate', 'detail',
-            format('handler %s is at its rate limit of %s steps per second', m.handler, m.rate_per_s::real)) END;
+            format('handler %s is at its rate limit of %s steps per second', m.handler, m.rate_per_s::real))
+        ELSE @schema@.flow_limit(p_run_id) END;
 END $$;
 
 -- handler_pause: stops or resumes leasing a handler's runs. Running steps finish.                     interface; operator
@@ -121,6 +122,7 @@ BEGIN
     FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler
     ON CONFLICT (handler) DO UPDATE SET paused = excluded.paused, paused_by = excluded.paused_by, pause_reason = excluded.pause_reason;
     RETURN QUERY SELECT CASE WHEN FOUND THEN 'ok' ELSE 'missing' END;
+    UPDATE @schema@.flow_policies p SET changed = true WHERE p.handler = p_handler AND NOT p_paused;
 END $$;
 
 -- handler_limits: every declared handler with its limits (NULL: none).                                interface; worker, operator, viewer

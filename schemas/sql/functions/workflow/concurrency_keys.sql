@@ -3,6 +3,7 @@
 -- So is a run whose undos are being sent: they would otherwise undo the next holder's work.
 
 -- queue_by_key: parks runs that this transaction has just created, in array order. Items without a key are ignored.
+-- A run under flow control stays out of the queue, as if ended, until admit_due_keys() admits it.
 CREATE OR REPLACE FUNCTION @schema@.queue_by_key(p_run_ids uuid[], p_keys text[], p_limits integer[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -12,8 +13,9 @@ BEGIN
         RETURN;
     END IF;
     WITH queued AS (
-        INSERT INTO @schema@.keyed_runs (run_id, tenant_id, key, max_running, not_before)
-        SELECT r.run_id, r.tenant_id, u.key, coalesce(u.max_running, 1), r.wait_until
+        INSERT INTO @schema@.keyed_runs (run_id, tenant_id, key, max_running, not_before, state)
+        SELECT r.run_id, r.tenant_id, u.key, coalesce(u.max_running, 1), r.wait_until,
+               coalesce((SELECT 'ended' FROM @schema@.flow_runs f WHERE f.run_id = r.run_id), 'waiting')
         FROM unnest(p_run_ids, p_keys, p_limits) WITH ORDINALITY AS u(run_id, key, max_running, ord)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.agent_runs x WHERE x.run_id = u.run_id OFFSET 0) r
         WHERE u.key IS NOT NULL ORDER BY u.ord

@@ -6,6 +6,7 @@ LANGUAGE sql IMMUTABLE
 RETURN 'failure:' || p_run_id::text;
 
 -- queue_failure_hooks: for locked runs that have just ended. True if it queued any. A hook starts no hook, so hooks cannot loop.
+-- A batch starts none either, because each of its members does.
 CREATE OR REPLACE FUNCTION @schema@.queue_failure_hooks(p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
@@ -14,7 +15,8 @@ BEGIN
     FROM (SELECT r.run_id, r.tenant_id,
                  (SELECT g.declaration ->> 'on_failure' FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = r.handler) AS hook
           FROM @schema@.agent_runs r
-          WHERE r.run_id = ANY (p_run_ids) AND r.status = 'failed' AND r.task_id !~ '^failure:[0-9a-f-]{36}$' OFFSET 0) d
+          WHERE r.run_id = ANY (p_run_ids) AND r.status = 'failed' AND r.task_id !~ '^failure:[0-9a-f-]{36}$'
+            AND NOT (r.task_id ^@ 'batch:' AND @schema@.is_batch(r.run_id)) OFFSET 0) d
     WHERE d.hook IS NOT NULL ORDER BY d.run_id;
     RETURN FOUND;
 END $$;

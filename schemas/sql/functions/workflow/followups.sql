@@ -9,6 +9,8 @@ RETURN (lpad(to_hex((extract(epoch FROM clock_timestamp()) * 1000)::bigint), 12,
 -- runs_ended: queues what the end of these locked runs means for parents, children and keys. True if it queued any. Internal.
 CREATE OR REPLACE FUNCTION @schema@.runs_ended(p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_queued boolean;
 BEGIN
     WITH unwaited AS (DELETE FROM @schema@.event_waits w WHERE w.run_id = ANY (p_run_ids)),
     freed AS (UPDATE @schema@.keyed_runs k
@@ -16,7 +18,10 @@ BEGIN
                                     AND (SELECT CASE WHEN r.status = 'succeeded' THEN true ELSE NOT @schema@.has_undos(r.first_run_id) END
                                          FROM @schema@.agent_runs r WHERE r.run_id = k.run_id)
                                THEN 'ended' ELSE 'stopping' END
-              WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key)
+              WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key),
+    flowing AS (INSERT INTO @schema@.flow_endings (run_id)
+                SELECT f.run_id FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids) AND f.state <> 'ended' RETURNING 1),
+    queued AS (
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
     UNION ALL
@@ -24,8 +29,10 @@ BEGIN
     UNION ALL
     SELECT 'cancel_child', c.operation_id, split_part(c.operation_id, '/', 1) FROM @schema@.child_runs c
     WHERE c.parent_run_id = ANY (p_run_ids)
-      AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id);
-    RETURN FOUND;
+      AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
+    RETURNING 1)
+    SELECT EXISTS (SELECT FROM queued) OR EXISTS (SELECT FROM flowing) INTO v_queued;
+    RETURN v_queued;
 END $$;
 
 -- next_followups: up to p_limit due follow-ups. In a backlog, each tenant's child starts and each tenant's other follow-ups get
@@ -61,6 +68,7 @@ END $$;
 -- followups_due: up to p_limit follow-ups and due schedules, and about 8 MB of payloads.              interface; worker
 -- The caller decrypts `value` for from_place, encrypts it for to_place, and passes the row to followups_apply().
 -- run_id is the ID for a run that the follow-up creates.
+-- A first row with the id 0 is no follow-up. It says that flow_apply() has work within a second.
 -- With field_places, the caller decrypts each field of `value` that it names, and encrypts the whole as the input of run_id.
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.followups_due(p_limit integer)
@@ -78,7 +86,10 @@ DECLARE
     f       record;
 BEGIN
     -- Schedules that a pod could not decrypt stay due. They take turns in a share of their own, so that they delay no others.
-    FOR f IN (SELECT s.firing_id AS id, 'schedule' AS kind, s.tenant_id || '/' || s.name AS subject, s.input
+    FOR f IN (SELECT 0 AS id, 'flow' AS kind, '' AS subject, NULL::jsonb AS input
+              WHERE (SELECT @schema@.flow_next_at(t) FROM @schema@.flow_policies LIMIT 1) < t + interval '1 second')
+             UNION ALL
+             (SELECT s.firing_id, 'schedule', s.tenant_id || '/' || s.name, s.input
               FROM @schema@.schedules s WHERE s.next_at <= t AND s.error IS NULL AND (s.next_at > s.declared_until) IS NOT TRUE
               ORDER BY s.next_at LIMIT (v_limit + 3) / 4)
              UNION ALL
@@ -88,7 +99,7 @@ BEGIN
              UNION ALL
              (SELECT x.id, x.kind, x.subject, NULL FROM unnest(@schema@.next_followups(t, v_limit)) WITH ORDINALITY AS u(id, n)
               CROSS JOIN LATERAL (SELECT * FROM @schema@.followups y WHERE y.id = u.id OFFSET 0) x ORDER BY u.n)
-             LIMIT v_limit
+             LIMIT greatest(v_limit, (SELECT 2 FROM @schema@.flow_policies LIMIT 1))
     LOOP
         SELECT f.id, @schema@.new_run_id(), 'null'::jsonb, NULL, NULL, NULL INTO id, run_id, value, from_place, to_place, field_places;
         IF f.kind = 'schedule' THEN

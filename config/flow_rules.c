@@ -1,0 +1,58 @@
+/* Validation of a handler's flow control options. */
+#include <string.h>
+
+#include "config/config_int.h"
+
+enum { KEY_BY_MAX_BYTES = 500 };
+
+bool config_keeps_order(const struct config_handler *h)
+{
+    return h->ordered || h->debounce_ms > 0;
+}
+
+bool config_has_flow_control(const struct config_handler *h)
+{
+    return config_keeps_order(h) || h->key_rate_limit > 0 || h->batch_size > 0;
+}
+
+static bool worker_takes_batches(const struct loading *l, const char *section)
+{
+    for (size_t i = 0; i < l->n_declarations; i++)
+        if (strcmp(l->declarations[i].section, section) == 0 &&
+            strcmp(l->declarations[i].name, "batch_size") == 0)
+            return true;
+    return false;
+}
+
+void config_check_flow(struct loading *l, const char *section, const struct config_handler *h)
+{
+    if (h->kind == HANDLER_WORKER && !l->workers_known)
+        return; /* the code may declare the other options */
+    bool keyed = h->key_by[0] != '\0';
+    const struct {
+        bool wrong;
+        const char *option, *problem;
+    } rules[] = {
+        {keyed && !config_is_selector(h->key_by), "key_by", CONFIG_SELECTOR_HELP},
+        {span_of(h->key_by).n > KEY_BY_MAX_BYTES, "key_by", "is longer than 500 bytes"},
+        {keyed && !config_has_flow_control(h), "key_by",
+         "has no effect without ordered, key_rate_limit, debounce_ms or batch_size"},
+        {h->key_rate_limit == 0 && h->key_rate_burst > 0, "key_rate_burst", "needs key_rate_limit"},
+        {h->key_rate_limit == 0 && h->key_rate_period_ms != 1000, "key_rate_period_ms",
+         "needs key_rate_limit"},
+        {h->debounce_ms == 0 && h->debounce_max_ms > 0, "debounce_max_ms", "needs debounce_ms"},
+        {h->debounce_max_ms > 0 && h->debounce_max_ms < h->debounce_ms, "debounce_max_ms",
+         "must not be less than debounce_ms"},
+        {h->batch_size == 0 && h->batch_wait_ms != 1000, "batch_wait_ms", "needs batch_size"},
+        {h->batch_size > 0 && h->debounce_ms > 0, "batch_size",
+         "cannot be combined with debounce_ms"},
+        {h->batch_size > 0 && h->kind == HANDLER_PLAN, "batch_size",
+         "cannot be used with kind = plan, because each input is a plan of its own"},
+        {h->batch_size > 0 && h->kind == HANDLER_WORKER && !worker_takes_batches(l, section),
+         "batch_size", "needs a task that its code registers as a batch"},
+    };
+    for (size_t i = 0; i < COUNT_OF(rules); i++)
+        if (rules[i].wrong)
+            config_error(l, config_place(l->cfg, section, rules[i].option), "%s.%s %s", section,
+                         rules[i].option, rules[i].problem);
+}

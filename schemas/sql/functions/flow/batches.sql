@@ -1,0 +1,107 @@
+-- A batch is a task of its own, whose input has copies of the inputs of its members. Internal.
+-- Except for the two predicates, the caller holds the lock of flow_apply().
+
+CREATE OR REPLACE FUNCTION @schema@.is_batch(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT f.batch_size IS NOT NULL FROM @schema@.flow_runs f WHERE f.run_id = p_run_id) IS TRUE;
+END $$;
+
+-- batch_has_effects: whether a batch may have changed something. Only such a batch is retried, and its members stay with it,
+-- because a new batch would repeat the effects. The members of any other batch join new ones. Once retried, it stays true.
+CREATE OR REPLACE FUNCTION @schema@.batch_has_effects(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN (SELECT r.prev_run_id IS NOT NULL FROM @schema@.agent_runs r WHERE r.run_id = p_run_id) IS TRUE
+        OR (SELECT bool_or(o.status IN ('dispatching', 'unknown', 'succeeded') OR (o.status = 'prepared' AND o.detached)
+                           OR (o.tool_name = 'holdfast.task' AND o.remote_id IS NOT NULL))
+            FROM @schema@.tool_operations o WHERE o.run_id = p_run_id) IS TRUE;
+END $$;
+
+-- close_batch: makes a batch of the first waiting runs of a key. Returns NULL, or when to try again.
+CREATE OR REPLACE FUNCTION @schema@.close_batch(t timestamptz, p @schema@.flow_policies, p_first @schema@.flow_runs) RETURNS timestamptz
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_max     bigint := (SELECT least(750000, c.max_body_bytes) FROM @schema@.control c); -- one tool call can take all inputs
+    v_members uuid[];
+    v_full    boolean;
+    v_batch   uuid;
+BEGIN
+    SELECT array_agg(w.run_id ORDER BY w.position) FILTER (WHERE w.fits), count(*) = p.batch_size OR NOT bool_and(w.fits)
+    INTO v_members, v_full
+    FROM (SELECT f.run_id, f.position, f.run_id = p_first.run_id OR (sum(f.bytes) OVER q <= v_max AND NOT bool_or(f.batch_size IS NOT NULL) OVER q) AS fits
+          FROM @schema@.flow_runs f WHERE f.key = p_first.key AND f.state = 'waiting'
+          WINDOW q AS (ORDER BY f.position ROWS UNBOUNDED PRECEDING) ORDER BY f.position LIMIT p.batch_size) w;
+    IF NOT v_full AND p_first.at + p.batch_wait > t THEN
+        RETURN p_first.at + p.batch_wait;
+    ELSIF NOT @schema@.lock_waiting(t, v_members) THEN
+        RETURN t + interval '50 milliseconds';
+    END IF;
+    v_batch := @schema@.new_run_id();
+    INSERT INTO @schema@.flow_runs (run_id, position, at, key, batch_size, state, tenant_id, handler)
+    VALUES (v_batch, p_first.position, t, p_first.key, cardinality(v_members), 'forming', p_first.tenant_id, p_first.handler);
+    UPDATE @schema@.flow_runs f SET state = 'merged', merged_into = v_batch, item = array_position(v_members, f.run_id) - 1, at = t
+    WHERE f.run_id = ANY (v_members);
+    RETURN NULL;
+END $$;
+
+-- start_batches: creates the runs of the batches whose inputs a pod has assembled, and returns them.
+CREATE OR REPLACE FUNCTION @schema@.start_batches(t timestamptz, p_run_ids uuid[], p_inputs jsonb[]) RETURNS uuid[]
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    n record;
+BEGIN
+    SELECT array_agg(u.run_id) AS run_ids, array_agg(f.tenant_id) AS tenants, array_agg('batch:' || u.run_id) AS tasks,
+           array_agg(f.handler) AS handlers, array_agg(m.priority) AS priorities, array_agg(m.attempts) AS attempts,
+           array_agg(u.input) AS inputs, array_agg(m.traceparent) AS traceparents, array_agg(jsonb_build_object('batch_size', f.batch_size)) AS details
+    INTO n
+    FROM unnest(p_run_ids, p_inputs) AS u(run_id, input)
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
+    CROSS JOIN LATERAL (SELECT max(r.priority) AS priority, min(r.max_attempts) AS attempts,
+                               min((SELECT d.traceparent FROM @schema@.run_data d WHERE d.run_id = x.run_id)) FILTER (WHERE x.item = 0) AS traceparent
+                        FROM @schema@.flow_runs x LEFT JOIN @schema@.agent_runs r ON r.run_id = x.run_id
+                        WHERE x.merged_into = u.run_id AND x.key IS NOT NULL) m
+    WHERE f.state = 'forming';
+    IF n.run_ids IS NULL THEN
+        RETURN '{}';
+    END IF;
+    INSERT INTO @schema@.agent_tasks (tenant_id, task_id, active_run_id) SELECT * FROM unnest(n.tenants, n.tasks, n.run_ids);
+    PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, NULL, NULL, NULL,
+                                 n.inputs, NULL, n.traceparents, NULL, n.details, p_new_tasks => true);
+    UPDATE @schema@.flow_runs f SET state = 'admitted', at = t WHERE f.run_id = ANY (n.run_ids);
+    RETURN n.run_ids;
+END $$;
+
+-- rejoin_batch: places the retry f of a run that got no result of its own from its batch. False: try again later.
+CREATE OR REPLACE FUNCTION @schema@.rejoin_batch(f @schema@.flow_runs) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_task   text := (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = f.merged_into);
+    v_batch  uuid;
+    v_status text;
+    x        record;
+BEGIN
+    SELECT k.active_run_id INTO v_batch FROM @schema@.agent_tasks k WHERE k.tenant_id = f.tenant_id AND k.task_id = v_task
+    FOR NO KEY UPDATE SKIP LOCKED;
+    IF NOT FOUND AND @schema@.is_batch(f.merged_into) THEN
+        RETURN false;
+    END IF;
+    SELECT CASE WHEN (f.inherited AND r.run_id = f.merged_into) OR @schema@.is_erased(r.run_id) THEN 'failed' ELSE r.status END
+    INTO v_status FROM @schema@.agent_runs r WHERE r.run_id = v_batch;
+    IF coalesce(v_status, 'failed') IN ('failed', 'cancelled') THEN
+        IF NOT @schema@.batch_has_effects(v_batch) THEN
+            UPDATE @schema@.flow_runs m SET state = 'new', merged_into = NULL, item = NULL, inherited = false WHERE m.run_id = f.run_id;
+            RETURN true;
+        END IF;
+        v_batch := @schema@.new_run_id();
+        SELECT r.outcome INTO x FROM @iface@.retry(ARRAY[f.tenant_id], ARRAY[v_task], ARRAY['b:' || v_batch], '{false}', '{batch}', '{batch}',
+            ARRAY['run ' || f.run_id], '{NULL}', ARRAY[v_batch], '{false}', '{false}', '{NULL}', '{NULL}', '{NULL}') r;
+        IF x.outcome <> 'created' THEN
+            RETURN @schema@.finish_unexecuted(ARRAY[f.run_id], '{batch_failed}', ARRAY[jsonb_build_object('reason', 'batch_not_retried',
+                'detail', format('task %s has effects and cannot be retried (%s); see holdfast show %1$s', v_task, x.outcome))], 'rejoining') > 0;
+        END IF;
+    END IF;
+    UPDATE @schema@.flow_runs m SET state = 'merged', merged_into = v_batch, inherited = false WHERE m.run_id = f.run_id;
+    UPDATE @schema@.flow_runs b SET state = 'sharing' WHERE b.run_id = v_batch AND b.state = 'ended';
+    RETURN true;
+END $$;

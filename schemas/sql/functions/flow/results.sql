@@ -1,0 +1,106 @@
+-- The end of a run under flow control frees its key and ends the runs that were merged into it.
+-- Internal; the caller holds the lock of flow_apply().
+
+-- take_endings: handles up to p_limit ended runs, and returns how many. A run keeps its key while its handler may still be
+-- executing or its undos are being sent. Locks: leases (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.take_endings(t timestamptz, p_limit integer) RETURNS integer
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_due  uuid[] := ARRAY(SELECT e.run_id FROM @schema@.flow_endings e WHERE e.due_at <= t ORDER BY e.due_at LIMIT p_limit);
+    v_done uuid[];
+    v_keys uuid[];
+BEGIN
+    IF v_due = '{}' THEN
+        RETURN 0;
+    END IF;
+    v_done := ARRAY(SELECT l.run_id FROM @schema@.worker_leases l
+                    WHERE l.run_id = ANY (v_due) AND (l.owner IS NULL OR l.expires_at <= t)
+                      AND (SELECT CASE WHEN r.status = 'succeeded' THEN true ELSE NOT @schema@.sending_undos(r.run_id) END
+                           FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
+                    FOR NO KEY UPDATE SKIP LOCKED);
+    v_keys := ARRAY(SELECT DISTINCT f.key FROM @schema@.flow_runs f WHERE f.run_id = ANY (v_done));
+    PERFORM @schema@.charge_starts(x.key, x.rate_interval)
+    FROM (SELECT k.key, (SELECT p.rate_interval FROM @schema@.flow_policies p WHERE p.handler = k.handler)
+          FROM @schema@.flow_keys k WHERE k.key = ANY (v_keys) OFFSET 0) x WHERE x.rate_interval IS NOT NULL;
+    UPDATE @schema@.flow_runs f
+    SET state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended')
+    WHERE f.run_id = ANY (v_done);
+    UPDATE @schema@.flow_keys k SET due_at = least(k.due_at, t) WHERE k.key = ANY (v_keys);
+    DELETE FROM @schema@.flow_endings e WHERE e.run_id = ANY (v_done);
+    IF cardinality(v_done) < cardinality(v_due) THEN
+        UPDATE @schema@.flow_endings e SET due_at = t + interval '250 milliseconds' WHERE e.run_id = ANY (v_due);
+    END IF;
+    RETURN cardinality(v_done);
+END $$;
+
+-- finish_sharing: a run stops sharing when no merged run is left. One that has continued as new passes them to its next run.
+CREATE OR REPLACE FUNCTION @schema@.finish_sharing(p_run_id uuid) RETURNS void
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_next uuid := (SELECT @schema@.current_run(r.run_id) FROM @schema@.agent_runs r WHERE r.run_id = p_run_id AND r.continued_as IS NOT NULL);
+BEGIN
+    IF v_next IS NOT NULL THEN
+        UPDATE @schema@.flow_runs m SET merged_into = v_next WHERE m.merged_into = p_run_id AND m.state = 'merged';
+        UPDATE @schema@.flow_runs f SET state = 'sharing' WHERE f.run_id = v_next AND f.state = 'ended';
+    END IF;
+    UPDATE @schema@.flow_runs f SET state = 'ended'
+    WHERE f.run_id = p_run_id AND NOT EXISTS (SELECT FROM @schema@.flow_runs m WHERE m.merged_into = p_run_id AND m.state = 'merged');
+END $$;
+
+-- finish_unexecuted: ends pending runs in the flow state p_state without invoking their handler. Returns how many.
+--   p_outcomes  succeeded, failed, cancelled, or batch_failed if the failure is that of the whole batch
+--   p_results   the output or failure, encrypted for the run
+-- Locks: runs (SKIP LOCKED).
+CREATE OR REPLACE FUNCTION @schema@.finish_unexecuted(p_run_ids uuid[], p_outcomes text[], p_results jsonb[], p_state text) RETURNS integer
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    h record;
+    t timestamptz;
+BEGIN
+    WITH locked AS MATERIALIZED (
+        SELECT u.*, r.tenant_id, r.task_id, r.revision, f.merged_into, u.outcome <> 'cancelled' AS has_result,
+               CASE u.outcome WHEN 'succeeded' THEN 'succeeded' ELSE 'failed' END AS status,
+               f.merged_into IS NOT NULL AND f.item IS NULL AS debounced,
+               f.item IS NOT NULL AND u.outcome IN ('cancelled', 'batch_failed') AS inherited
+        FROM unnest(p_run_ids, p_outcomes, p_results) AS u(run_id, outcome, result)
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
+        CROSS JOIN LATERAL (SELECT x.tenant_id, x.task_id, x.revision, x.status FROM @schema@.agent_runs x
+                            WHERE x.run_id = u.run_id AND f.state = p_state FOR NO KEY UPDATE SKIP LOCKED OFFSET 0) r
+        WHERE r.status = 'pending'
+    ), ended AS (
+        UPDATE @schema@.flow_runs f SET state = 'ended', inherited = l.inherited, item = CASE WHEN l.inherited THEN f.item END
+        FROM locked l WHERE f.run_id = l.run_id)
+    SELECT a.*, c.* INTO h
+    FROM (SELECT array_agg(l.run_id) AS run_ids, array_agg(l.tenant_id) AS tenants, array_agg(l.task_id) AS tasks,
+                 array_agg(l.status) AS statuses, array_agg('run.' || l.status) AS types, array_agg(l.revision + 2) AS revisions,
+                 array_agg(l.result) AS results,
+                 array_agg(CASE WHEN l.merged_into IS NOT NULL THEN jsonb_build_object('merged_into', l.merged_into) END) AS details,
+                 array_agg(jsonb_build_object(CASE l.status WHEN 'succeeded' THEN 'output' ELSE 'failure' END, l.result)
+                           || jsonb_strip_nulls(jsonb_build_object('merged_into', l.merged_into))) AS bodies,
+                 array_agg(l.run_id) FILTER (WHERE l.status = 'failed' AND NOT l.debounced) AS hooked
+          FROM locked l WHERE l.has_result) a,
+         (SELECT array_agg(l.run_id) AS cancelled, array_agg(format('it was merged into run %s, which was cancelled', l.merged_into)) AS reasons
+          FROM locked l WHERE NOT l.has_result) c;
+    t := clock_timestamp();
+    PERFORM @schema@.cancel_runs(t, h.cancelled, h.reasons, NULL) WHERE h.cancelled IS NOT NULL;
+    IF h.run_ids IS NOT NULL THEN
+        -- A pending run passes through running, as the state machine requires.
+        UPDATE @schema@.agent_runs r SET status = 'running', wait_mode = NULL, woke_reason = NULL WHERE r.run_id = ANY (h.run_ids);
+        UPDATE @schema@.agent_runs r SET status = u.status, revision = r.revision + 2, updated_at = t
+        FROM unnest(h.run_ids, h.statuses) AS u(run_id, status) WHERE r.run_id = u.run_id;
+        DELETE FROM @schema@.ready y WHERE y.run_id = ANY (h.run_ids);
+        DELETE FROM @schema@.timers m WHERE m.run_id = ANY (h.run_ids);
+        UPDATE @schema@.run_data d
+        SET output = CASE WHEN u.status = 'succeeded' THEN u.result END, failure = CASE WHEN u.status = 'failed' THEN u.result END
+        FROM unnest(h.run_ids, h.statuses, h.results) AS u(run_id, status, result) WHERE d.run_id = u.run_id;
+        PERFORM @schema@.queue_failure_hooks(h.hooked) WHERE h.hooked IS NOT NULL;
+        PERFORM @schema@.runs_ended(h.run_ids);
+        INSERT INTO @schema@.run_events (at, tenant_id, task_id, run_id, kind, from_status, to_status, epoch, revision, detail)
+        SELECT t, u.tenant_id, u.task_id, u.run_id, e.*
+        FROM unnest(h.run_ids, h.tenants, h.tasks, h.statuses, h.revisions, h.details) AS u(run_id, tenant_id, task_id, status, revision, detail),
+             LATERAL (VALUES ('started', 'pending', 'running', 0, u.revision - 1, NULL), (u.status, 'running', u.status, 0, u.revision, u.detail)) e;
+        PERFORM @schema@.emit(t, h.run_ids, h.tenants, h.tasks, h.types, NULL, h.revisions, h.bodies);
+        PERFORM @schema@.close_mailboxes(t, h.run_ids);
+    END IF;
+    RETURN coalesce(cardinality(h.run_ids || h.cancelled), 0);
+END $$;

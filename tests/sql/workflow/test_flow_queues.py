@@ -1,0 +1,155 @@
+"""The timing rules of flow control, with the stored times moved instead of waiting."""
+
+import retention_calls
+from psycopg.types.json import Jsonb
+from workflow_calls import commit, declare, drain, miss_three
+
+
+def apply(db, rows):
+    """Does what a pod does, for handlers without batches."""
+    items = [("key", row.run_id, {"digest": row.value.get("k")}) for row in rows if row.kind == "key"]
+    items += [(row.kind, member, row.value) for row in rows for member in row.members or ()]
+    kinds, runs, values = ([item[n] for item in items] for n in range(3))
+    return db.one("SELECT applied FROM @iface@.flow_apply(500, %s, %s, %s)", kinds, runs, list(map(Jsonb, values)))
+
+
+def claim(db, limit=100):
+    while apply(db, db.sql("SELECT * FROM @iface@.flow_due(500)")):
+        pass
+    return db.claim("pod", limit) if limit else []
+
+
+def submit(db, *tasks, **fields):
+    db.submit(*({"task": task, "input": {"k": task[0]}} | fields for task in tasks))
+
+
+def elapse(db, hours):
+    ago = f"- interval '{hours} hours'"
+    db.sql(f"UPDATE @schema@.flow_runs SET at = at {ago}")
+    db.sql(f"UPDATE @schema@.flow_endings SET due_at = due_at {ago}")
+    db.sql(f"UPDATE @schema@.flow_keys SET due_at = due_at {ago}, full_at = full_at {ago}")
+    db.sql(f"UPDATE @schema@.agent_runs SET started_at = started_at {ago}")
+
+
+def tasks(runs):
+    return sorted(run.task_id for run in runs)
+
+
+HOUR = 3_600_000
+HOURLY = {"key_rate_limit": 1, "key_rate_period_ms": HOUR, "key_rate_burst": 2}
+
+
+def test_a_steady_stream_is_executed_after_the_longest_wait(db):
+    declare(db, flow={"debounce_ms": 2 * HOUR, "debounce_max_ms": 4 * HOUR})
+    for n in range(4):
+        submit(db, f"a{n}")
+        assert claim(db) == []
+        elapse(db, 1)
+    assert tasks(claim(db)) == ["a3"]
+
+
+def test_cancelling_the_latest_input_leaves_the_one_before(db):
+    declare(db, flow={"debounce_ms": HOUR})
+    submit(db, "a0", "a1", "a2")
+    claim(db)
+    db.cancel(task="a2")
+    elapse(db, 1)
+    assert tasks(claim(db)) == ["a1"]
+
+
+def test_runs_do_not_collect_while_no_pod_takes_them(db):
+    declare(db, flow=HOURLY)
+    submit(db, *(f"a{n}" for n in range(6)))
+    for _ in range(5):
+        claim(db, 0)
+        elapse(db, 1)
+    assert tasks(claim(db)) == ["a0", "a1"]
+    assert claim(db) == []
+    elapse(db, 1)
+    assert tasks(claim(db)) == ["a2"]
+
+
+def test_an_idle_key_remembers_its_rate_until_it_has_recovered(db):
+    declare(db, flow=HOURLY)
+    submit(db, "a0", "a1")
+    for run in claim(db):
+        commit(db, run, finish="succeeded")
+    claim(db)
+    submit(db, "a2")
+    submit(db, "a3", tenant="other")
+    assert tasks(claim(db)) == ["a3"]
+    db.cancel(task="a2")
+    elapse(db, 2)
+    claim(db)
+    assert db.one("SELECT array_agg(tenant_id) FROM @schema@.flow_keys") == ["other"]
+
+
+def test_removing_the_options_releases_a_rate_limit_and_keeps_order(db):
+    declare(db, flow=HOURLY | {"key_rate_burst": 1, "ordered": True})
+    submit(db, "a0", "a1", "a2")
+    commit(db, *claim(db), finish="succeeded")
+    assert claim(db) == []
+    declare(db)
+    assert tasks(claim(db)) == ["a1"]
+
+
+def test_a_cancelled_run_keeps_its_key_until_its_handler_has_stopped(db):
+    declare(db, flow={"ordered": True})
+    submit(db, "a0", "a1")
+    [run] = claim(db)
+    db.cancel(task="a0")
+    assert claim(db) == []
+    db.expire(run.run_id)
+    elapse(db, 1)
+    assert tasks(claim(db)) == ["a1"]
+
+
+def test_a_locked_run_is_neither_waited_for_nor_overtaken(db):
+    declare(db, flow={"ordered": True})
+    submit(db, "a0", "a1", "b0")
+    other = db.another()
+    other.begin()
+    other.cancel(task="a0")
+    apply(db, db.sql("SELECT * FROM @iface@.flow_due(500)"))
+    assert tasks(db.claim("pod")) == ["b0"]
+    other.end("ROLLBACK")
+    elapse(db, 1)
+    other.begin()
+    assert apply(other, []) > 0 and apply(db, []) == 0
+    other.end()
+    other.close()
+    assert tasks(claim(db)) == ["a0"]
+
+
+def test_a_paused_handler_keeps_collecting(db):
+    declare(db, flow={"debounce_ms": HOUR})
+    db.sql("SELECT @iface@.handler_pause('plan', true, 'me', NULL)")
+    for n in range(3):
+        submit(db, f"a{n}")
+        claim(db)
+        elapse(db, 1)
+        claim(db)
+    db.sql("SELECT @iface@.handler_pause('plan', false, 'me', NULL)")
+    assert tasks(claim(db)) == ["a2"]
+
+
+def test_scheduled_runs_are_queued(db):
+    miss_three(db, missed="all", overlap="allow")
+    declare(db, flow={"ordered": True})
+    drain(db)
+    assert len(claim(db)) == 1 and db.one("SELECT count(*) FROM @schema@.flow_runs") == 3
+
+
+def test_a_result_is_shared_once_and_before_its_run_is_purged(db):
+    declare(db, flow={"debounce_ms": HOUR})
+    submit(db, "a0", "a1")
+    claim(db)
+    elapse(db, 1)
+    commit(db, *claim(db), finish="succeeded", output={"n": 1})
+    apply(db, [])
+    retention_calls.purge(db)
+    rows = db.sql("SELECT * FROM @iface@.flow_due(500)")
+    assert (apply(db, rows), apply(db, rows)) == (1, 0)
+    assert db.one("""SELECT count(*) FROM @schema@.run_data WHERE output = '{"n": 1}'""") == 2
+    retention_calls.purge(db)
+    assert db.one("SELECT count(*) FROM @schema@.flow_runs") == 0
