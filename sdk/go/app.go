@@ -88,13 +88,19 @@ func (a *App) around(ctx context.Context, invocation *Invocation, fn func(contex
 }
 
 // Task refers to a task with its input and output types. Pass it to [Child], or to a client or test runner.
-type Task[In, Out any] struct{ name string }
+type Task[In, Out any] struct {
+	name    string
+	ordered bool
+}
+
+// Ordered reports whether this program has registered the task as ordered or debounced.
+func (t *Task[In, Out]) Ordered() bool { return t.ordered }
 
 // Name returns the task's handler name.
 func (t *Task[In, Out]) Name() string { return t.name }
 
 // TaskNamed refers to a task that is registered elsewhere, in any language.
-func TaskNamed[In, Out any](name string) *Task[In, Out] { return &Task[In, Out]{name} }
+func TaskNamed[In, Out any](name string) *Task[In, Out] { return &Task[In, Out]{name: name} }
 
 // Values of [TaskOpts.RollbackOn].
 const (
@@ -130,6 +136,19 @@ type TaskOpts struct {
 	// ScheduleMissed is "latest" (default), "all" or "skip". ScheduleOverlap is "allow" (default), "skip" or "queue".
 	ScheduleMissed  string `option:"schedule_missed"`
 	ScheduleOverlap string `option:"schedule_overlap"`
+	// KeyBy selects the key for Ordered, KeyRateLimit, Debounce and batches, such as "/customer_id".
+	KeyBy string `option:"key_by"`
+	// Ordered executes the runs of a key one at a time, in the order of their submission.
+	Ordered bool `option:"ordered"`
+	// KeyRateLimit is the number of runs of one key that may start per KeyRatePeriod, in all pods.
+	KeyRateLimit  int           `option:"key_rate_limit"`
+	KeyRatePeriod time.Duration `option:"key_rate_period_ms"`
+	KeyRateBurst  int           `option:"key_rate_burst"`
+	// Debounce executes only the latest input of a key, once none has arrived for this long, or after DebounceMax.
+	Debounce    time.Duration `option:"debounce_ms"`
+	DebounceMax time.Duration `option:"debounce_max_ms"`
+	// BatchWait is the longest wait for a batch of [NewBatch] to fill. Default: 1 second.
+	BatchWait time.Duration `option:"batch_wait_ms"`
 	// RollbackOn says when the run's calls are compensated: [OnCancel], [OnFailure] or [OnCancelOrFailure].
 	RollbackOn string `option:"rollback_on"`
 	// OnDiverged is "fail" or "wait": what a run does when no live build can replay it.
@@ -171,7 +190,13 @@ func NewTask[In, Out any](app *App, name string, fn func(*Context, In) (Out, err
 		}
 		chosen.ScheduleInput = string(text)
 	}
+	if chosen.Options["batch_size"] != nil {
+		panic(fmt.Sprintf("holdfast: task %s has the option batch_size; pass the size to NewBatch", name))
+	}
 	execute := func(ctx context.Context, r *run, text json.RawMessage) (json.RawMessage, error) {
+		if err := refuseBatch(r, text); err != nil {
+			return nil, err
+		}
 		input, err := jsonvalue.Accept[In](text)
 		if err != nil {
 			return nil, &FailError{Reason: reasonInvalidInput, Err: err, incompatible: true}
@@ -190,7 +215,8 @@ func NewTask[In, Out any](app *App, name string, fn func(*Context, In) (Out, err
 		return text, nil
 	}
 	register(app.tasks, name, &taskHandler{declare(chosen, chosen.Options), fn, execute})
-	return &Task[In, Out]{name}
+	options := app.tasks[name].options
+	return &Task[In, Out]{name, options["ordered"] == true || options["debounce_ms"] != nil}
 }
 
 func canBeObject(t reflect.Type) bool {

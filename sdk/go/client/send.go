@@ -38,6 +38,7 @@ type record struct {
 	Reason           string            `json:"reason,omitempty"`
 	Fresh            bool              `json:"fresh,omitempty"`
 	Traceparent      string            `json:"-"`
+	Ordered          bool              `json:"-"`
 }
 
 func (c *Client) send(ctx context.Context, r record) error {
@@ -49,6 +50,9 @@ func (c *Client) send(ctx context.Context, r record) error {
 	message := &kgo.Record{Topic: c.config.ControlTopic, Key: []byte(r.TaskID), Value: value}
 	if r.Type == "" { // submissions that share a concurrency key keep their order only within one partition
 		message.Topic, message.Key = c.config.TasksTopic, []byte(cmp.Or(r.ConcurrencyKey, r.TaskID))
+	}
+	if r.Ordered {
+		message.Key = []byte(r.Handler)
 	}
 	if r.Traceparent != "" {
 		message.Headers = []kgo.RecordHeader{{Key: "traceparent", Value: []byte(r.Traceparent)}}
@@ -84,6 +88,8 @@ type SubmitOpts struct {
 	ConcurrencyLimit int
 	Labels           map[string]string
 	Traceparent      string // W3C trace context
+	// Ordered sends the handler's tasks through one partition. It is implied by [holdfast.Task.Ordered].
+	Ordered bool
 }
 
 func startRecord[In any](handler string, input In, o SubmitOpts) (record, error) {
@@ -103,6 +109,7 @@ func Submit[In, Out any](ctx context.Context, c *Client, task *holdfast.Task[In,
 	}
 	r.RequestID, r.Dedup = names.UUID(), "task_id"
 	r.TaskID = cmp.Or(r.TaskID, r.RequestID)
+	r.Ordered = task.Ordered() || only(opts).Ordered
 	if r.OnActive != "" {
 		r.Dedup = "none"
 	}

@@ -1,4 +1,5 @@
 // Registration of tasks and tools.
+import { type BatchFunction, batched } from "./batch.js";
 import type { Context } from "./context.js";
 import type { ClientOf, Pool } from "./database/connection.js";
 import { declare, type TransactionalToolOptions } from "./database/tool.js";
@@ -48,6 +49,15 @@ export interface TaskOptions<In> {
   rateLimit?: number;
   ratePeriodMs?: number;
   rateBurst?: number;
+  /** Selects the key for `ordered`, `keyRateLimit`, `debounceMs` and batches, such as "/customerId". */
+  keyBy?: string;
+  ordered?: boolean;
+  keyRateLimit?: number;
+  keyRatePeriodMs?: number;
+  keyRateBurst?: number;
+  debounceMs?: number;
+  debounceMaxMs?: number;
+  batchWaitMs?: number;
   retryMs?: number;
   retryMaxMs?: number;
   /** Default 3. A submission may set its own. */
@@ -196,6 +206,7 @@ export class App<Preserve extends boolean = boolean> {
     const [{ input, timeout, ...options }, run] = args.length === 2 ? args : [{}, args[0]];
     if (typeof options.onFailure === "object") options.onFailure = options.onFailure.name;
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
+    if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);
     const { preserveTypes } = this;
     return add(this.tasks, { name, run, input, preserveTypes, middleware: this.wrappers, options: declared });
   }
@@ -219,6 +230,23 @@ export class App<Preserve extends boolean = boolean> {
   transactionalTool(name: string, pool: Pool, ...args: unknown[]): unknown {
     const run = args.pop() as TransactionalFunction<Pool, never, unknown>;
     return this.tool(name, ...declare(name, pool, args[0] ?? {}, run));
+  }
+
+  /**
+   * Registers a task that is submitted with one input, and whose function receives up to `batchSize` of them.
+   * An input that the option `input` refuses fails alone and is not passed to the function.
+   */
+  batch<In, Out = null>(
+    name: string,
+    options: TaskOptions<In> & { batchSize: number },
+    run: BatchFunction<In, Out, Preserve>,
+  ): Task<In, Exclude<Out, Error>, Preserve> {
+    const { input, batchSize, ...others } = options;
+    if (!(batchSize >= 1)) throw new RangeError(`the batchSize of task ${name} must be positive`);
+    const execute = batched(run, input, () => this.tasks.get(name));
+    const task = this.task<unknown, unknown>(name, others, execute) as Task<unknown, unknown, Preserve>;
+    task.options.batch_size = batchSize;
+    return task as Task<In, Exclude<Out, Error>, Preserve>;
   }
 
   /** Registers a side effect. Its request arrives as JSON, unless the option `input` converts it. */

@@ -59,6 +59,8 @@ export interface SubmitOptions {
   deadline?: Date;
   concurrencyKey?: string;
   concurrencyLimit?: number;
+  /** Sends the handler's tasks through one partition. The default for a Task that is ordered or debounced. */
+  ordered?: boolean;
   /** Starts a new run even if the task has had one. If a run is active, it is cancelled or the submission is rejected. */
   onActive?: "reject" | "cancel_previous";
   labels?: Record<string, string>;
@@ -157,6 +159,7 @@ export class Client {
       input: plainInput(task, input),
       dedup: options.onActive ? "none" : "task_id",
       ...snakeCase(fields),
+      ordered: options.ordered ?? (typeof task !== "string" && Boolean(task.options?.ordered || task.options?.debounce_ms)),
     });
   }
 
@@ -350,11 +353,11 @@ export class Client {
     throw new HoldfastError('this method needs the HTTP API: pass "api", or run "holdfast up APP" here');
   }
 
-  private record(taskId: string, { traceparent, ...fields }: Record<string, unknown>): OutgoingRecord {
+  private record(taskId: string, { traceparent, ordered, ...fields }: Record<string, unknown>): OutgoingRecord {
     return {
       topic: fields.type ? this.controlTopic : this.tasksTopic,
       // Submissions that share a concurrency key keep their order only within one partition.
-      key: fields.type ? taskId : String(fields.concurrency_key ?? taskId),
+      key: fields.type ? taskId : String(ordered ? fields.handler : (fields.concurrency_key ?? taskId)),
       value: encode("the record", { tenant_id: this.tenantId, task_id: taskId, ...fields }),
       traceparent: traceparent ? String(traceparent) : undefined,
     };

@@ -1,6 +1,7 @@
 // The worker's side of the protocol (docs/internals/worker-protocol.md).
 import type { App, Task, Tool } from "./app.js";
 import { buildId } from "./build.js";
+import { isBatch } from "./batch.js";
 import { Context } from "./context.js";
 import { continuable } from "./continuation.js";
 import { Fail } from "./errors.js";
@@ -28,6 +29,8 @@ export function runTask(task: Task, run: Run): unknown {
   const given = revive(run.journal.ordered(run.context.input));
   let input = given;
   try {
+    if (!task.options.batch_size && isBatch(given) && run.context.task_id.startsWith("batch:"))
+      throw new TypeError("the input is a batch; register the task with app.batch()");
     if (task.input) input = task.input.parse(input);
   } catch (error) {
     run.inputRejected = true;

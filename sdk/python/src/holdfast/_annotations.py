@@ -98,6 +98,28 @@ def _annotations(function: Any) -> dict[str, Any]:
 
 
 _resolved: dict[tuple[object, str], tuple[Any, Declared | None]] = {}
+_batch_functions: list[Callable[..., Any]] = []
+
+
+def mark_batch(function: Callable[..., Any]) -> None:
+    """Make of() return the types of one input and one output of this function."""
+    while isinstance(function, functools.partial):
+        function = function.func
+    _batch_functions.append(function)
+
+
+def _alternatives(hint: Any) -> tuple[Any, ...]:
+    hint = getattr(hint, "__value__", hint)  # an alias made by the type statement
+    return typing.get_args(hint) if typing.get_origin(hint) in (typing.Union, types.UnionType) else (hint,)
+
+
+def _element(hint: Any) -> Any:
+    """Return T for list[T], and for list[T | Exception]."""
+    found: list[Any] = []
+    for outer in _alternatives(hint):
+        found += [outer] if outer is type(None) else _alternatives(next(iter(typing.get_args(outer)), Any))
+    kept = tuple(one for one in found if not (isinstance(one, type) and issubclass(one, BaseException)))
+    return typing.Union[kept] if kept else Any  # noqa: UP007
 
 
 def of(function: Callable[..., Any] | None, parameter: str) -> Declared | None:
@@ -116,7 +138,8 @@ def of(function: Callable[..., Any] | None, parameter: str) -> Declared | None:
     if cached and (cached[0] is annotation or cached[0] == annotation):
         return cached[1]
     try:
-        declared = of_type(_resolve(target, annotation))
+        hint = _resolve(target, annotation)
+        declared = of_type(_element(hint) if function in _batch_functions else hint)
     except Exception as error:
         declared, name = None, getattr(target, "__qualname__", target)
         reason = str(error).partition("\n")[0]

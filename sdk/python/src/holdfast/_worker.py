@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Any
 
-from . import _continuation, _inputs, _jobs, _logs, _replay_check, _result_schema, _tools
+from . import _batch, _continuation, _inputs, _jobs, _logs, _replay_check, _result_schema, _tools
 from ._build import build_id
 from ._replay import Run, current_run
 from ._values import Object, Receiver, plain_output
@@ -28,17 +28,24 @@ async def run_task(task: Task[Any, Any], run: Run) -> Any:
     current_run.set(run)
     _logs.enter_task(run.context, run.is_repeating)
     run.preserve_types = task.hooks.preserve_types
-    args = _inputs.arguments(task, run)
     is_async = inspect.iscoroutinefunction(task.function) or inspect.iscoroutinefunction(inspect.unwrap(task.function))
-    enter = functools.partial(_jobs.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)
-    output = await around_task(task.hooks, task.name, run.context, lambda: _continuation.call(task, run, enter))
-    if run.next_input is not None:
-        return None
-    try:
-        receiver = Receiver(f"the output of {task.name}", run.preserve_types, published=True)
-        return plain_output(task.function, output, exclude_unset=task.exclude_unset, receiver=receiver)
-    except ValueError as error:  # another attempt would repeat a plain job for nothing
-        raise Fail(str(error), reason="invalid_result") from None
+
+    async def call(*args: Any) -> Any:
+        enter = functools.partial(_jobs.invoke, task.function, Context(run) if is_async else SyncContext(run), *args)
+        return await around_task(task.hooks, task.name, run.context, lambda: _continuation.call(task, run, enter))
+
+    def encode(output: Any) -> Any:
+        try:
+            receiver = Receiver(f"the output of {task.name}", run.preserve_types, published=True)
+            return plain_output(task.function, output, exclude_unset=task.exclude_unset, receiver=receiver)
+        except ValueError as error:  # another attempt would repeat a plain job for nothing
+            raise Fail(str(error), reason="invalid_result") from None
+
+    if task.is_batch:
+        return await _batch.execute(task, run, call, encode)
+    _batch.refuse(run)
+    output = await call(*_inputs.arguments(task, run))
+    return None if run.next_input is not None else encode(output)
 
 
 def hello(app: App) -> Object:

@@ -3,10 +3,11 @@
 import inspect
 import os
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypeVar, Unpack, overload
 
+from . import _annotations
 from ._database.tool import Transactions
 from ._slots import Slots
 from ._values import Duration, Object, dumps, milliseconds, plain_input, without_none
@@ -65,6 +66,7 @@ class Task(_Registered, Generic[In, Out]):
     """A registered task. Pass it to Client.submit(), ctx.child() or Runner.start()."""
 
     exclude_unset = False
+    is_batch = False
 
 
 class Tool(_Registered, Generic[P, Out]):
@@ -108,6 +110,19 @@ class _TaskDecorator(Protocol):
     def __call__(self, function: Callable[[SyncContext, In], Out], /) -> Task[In, Out]: ...
     @overload
     def __call__(self, function: Callable[[SyncContext], Out], /) -> Task[None, Out]: ...
+
+
+class _BatchDecorator(Protocol):
+    @overload
+    def __call__(self, function: Callable[[Context, list[In]], Awaitable[None]], /) -> Task[In, None]: ...
+    @overload
+    def __call__(
+        self, function: Callable[[Context, list[In]], Awaitable[Sequence[Out | Exception]]], /
+    ) -> Task[In, Out]: ...
+    @overload
+    def __call__(self, function: Callable[[SyncContext, list[In]], None], /) -> Task[In, None]: ...
+    @overload
+    def __call__(self, function: Callable[[SyncContext, list[In]], Sequence[Out | Exception]], /) -> Task[In, Out]: ...
 
 
 class _ToolDecorator(Protocol):
@@ -270,6 +285,8 @@ class App:
             )
             if isinstance(hook := task.options.get("on_failure"), Task):
                 task.options["on_failure"] = hook.name
+            if "batch_size" in task.options:
+                raise TypeError(f"task {task.name} has a batch_size; register it with @app.batch")
             task.exclude_unset = bool(task.options.pop("exclude_unset", False))
             if len(task.signature.parameters) > 1:
                 raise TypeError(
@@ -280,6 +297,33 @@ class App:
             return self._add(self.tasks, task)
 
         return register(name) if callable(name) else register
+
+    def batch(
+        self,
+        /,
+        name: str | None = None,
+        *,
+        batch_size: int,
+        timeout: Duration | None = None,
+        **options: Unpack[TaskOptions],
+    ) -> _BatchDecorator:
+        """Register `function(ctx, inputs)` as a task that is submitted with one input and receives up to `batch_size`.
+
+        It returns None, or a list with one result for each input, in which an exception fails that input's task.
+        An input that does not match the annotation fails alone and is not passed to the function.
+        """
+        if batch_size < 1:
+            raise ValueError("batch_size must be positive")
+
+        def register(function: Callable[..., Any]) -> Any:
+            task = self.task(name, timeout=timeout, **options)(function)
+            if not task.signature.parameters:
+                raise TypeError(f"batch task {task.name} must take (ctx, inputs)")
+            task.is_batch, task.options["batch_size"] = True, batch_size
+            _annotations.mark_batch(function)
+            return task
+
+        return register
 
     @overload
     def tool(self, function: Callable[Concatenate[Operation, P], Awaitable[Out]], /) -> Tool[P, Out]: ...

@@ -56,6 +56,8 @@ class SubmitOptions(TypedDict, total=False):
     deadline: datetime
     concurrency_key: str
     concurrency_limit: int
+    ordered: bool
+    """Sends the handler's tasks through one partition. The default for a Task that is ordered or debounced."""
     on_active: Literal["reject", "cancel_previous"]
     """Starts a new run even if the task has had one. If a run is active, it is cancelled or the submission rejected."""
     labels: dict[str, str]
@@ -202,6 +204,8 @@ class Client:
         headers = without_none(traceparent=record.pop("traceparent", None))
         # Submissions that share a concurrency key keep their order only within one partition.
         key = record["task_id"] if "type" in record else record.get("concurrency_key", record["task_id"])
+        if record.pop("ordered", False):
+            key = record["handler"]
         reports: builtins.list[KafkaError | None] = []
         value = encode("the record", {"tenant_id": self.tenant_id, **record})
         producer = self._connection().producer()
@@ -234,6 +238,7 @@ class Client:
             "input": plain_input(task, input),
             "dedup": "none" if replaces else "task_id",
             "request_id": request_id,
+            "ordered": not isinstance(task, str) and any(map(task.options.get, ("ordered", "debounce_ms"))),
             **options,
         }
         start = self._connection().end_offsets(_POSITION_SECONDS)

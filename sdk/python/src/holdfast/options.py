@@ -22,6 +22,15 @@ class TaskOptions(TypedDict, total=False):
     rate_limit: int
     rate_period_ms: int
     rate_burst: int
+    key_by: str
+    """Selects the key for `ordered`, `key_rate_limit`, `debounce_ms` and batches, such as "/customer_id"."""
+    ordered: bool
+    key_rate_limit: int
+    key_rate_period_ms: int
+    key_rate_burst: int
+    debounce_ms: int
+    debounce_max_ms: int
+    batch_wait_ms: int
     timeout_ms: int
     retry_ms: int
     retry_max_ms: int

@@ -7,6 +7,7 @@ import holdfast.internal.TransactionalCalls;
 import holdfast.internal.Values;
 import java.nio.file.Path;
 import java.sql.Connection;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -24,6 +25,12 @@ public final class App {
     @FunctionalInterface
     public interface TaskFunction<I, O> {
         O run(Context ctx, I input) throws Exception;
+    }
+
+    /** The function of a batch task. It returns one result for each input, in order, or null if all succeed with null. */
+    @FunctionalInterface
+    public interface BatchFunction<I, O> {
+        List<BatchResult<O>> run(Context ctx, List<I> inputs) throws Exception;
     }
 
     /**
@@ -95,6 +102,12 @@ public final class App {
     /** Registers the function of a task. */
     public <I, O> App task(Task<I, O> task, TaskFunction<I, O> function) {
         registry.add(new Registry.TaskEntry<>(task, Objects.requireNonNull(function, "function")));
+        return this;
+    }
+
+    /** Registers the function of a task with {@link Task#batch}. An input of another type fails alone and is not passed. */
+    public <I, O> App batch(Task<I, O> task, BatchFunction<I, O> function) {
+        registry.add(new Registry.TaskEntry<>(task, null, Objects.requireNonNull(function, "function")));
         return this;
     }
 

@@ -60,6 +60,31 @@ public final class Task<I, O> extends Definition<Task<I, O>> {
         return with("max_concurrency", runs);
     }
 
+    /** Selects the key for order, the rate limit by key, debounce and batches, such as "/customerId". */
+    public Task<I, O> keyBy(String selector) {
+        return with("key_by", selector);
+    }
+
+    /** Executes the runs of a key one at a time, in the order of their submission. */
+    public Task<I, O> ordered() {
+        return with("ordered", true);
+    }
+
+    /** Limits the runs of one key that start per period on all pods. */
+    public Task<I, O> keyRateLimit(int runs, Duration period) {
+        return with("key_rate_limit", runs).with("key_rate_period_ms", Names.millis(period));
+    }
+
+    /** Executes only the latest input of a key, once none has arrived for {@code quiet}, or after {@code maxWait}. */
+    public Task<I, O> debounce(Duration quiet, Duration maxWait) {
+        return with("debounce_ms", Names.millis(quiet)).with("debounce_max_ms", Names.millis(maxWait));
+    }
+
+    /** Executes up to {@code size} inputs in one run. Register the function with {@link App#batch}. */
+    public Task<I, O> batch(int size, Duration maxWait) {
+        return with("batch_size", size, 1, 1000).with("batch_wait_ms", Names.millis(maxWait));
+    }
+
     /** Applies to runs whose submission has no limit of its own. Default: 3. */
     public Task<I, O> maxAttempts(int attempts) {
         return with("max_attempts", attempts);

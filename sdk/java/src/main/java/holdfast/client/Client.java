@@ -192,6 +192,9 @@ public final class Client implements AutoCloseable {
         ObjectNode record = start(task, input, options)
                 .put("dedup", replaces ? "none" : "task_id")
                 .put("request_id", requestId);
+        if (Boolean.TRUE.equals(task.options().get("ordered")) || task.options().containsKey("debounce_ms")) {
+            record.put("ordered", true);
+        }
         record.putIfAbsent("task_id", Json.node(requestId));
         Map<TopicPartition, Long> position = kafka.endOffsets(POSITION_AGE);
         for (int i = replaces ? 2 : 1; i > 0; i--) { // see Wait.replaces
@@ -344,6 +347,9 @@ public final class Client implements AutoCloseable {
         boolean control = record.has("type");
         // Submissions that share a concurrency key keep their order only within one partition.
         String key = control ? taskId : record.path("concurrency_key").asText(taskId);
+        if (record.remove("ordered") != null) {
+            key = record.path("handler").asText();
+        }
         byte[] value = Json.bytes(record.put("tenant_id", tenantId));
         Names.inRange("the size of the record", value.length, 0, 900_000);
         var message = new ProducerRecord<>(control ? controlTopic : tasksTopic, key.getBytes(UTF_8), value);

@@ -35,7 +35,7 @@ final class BuildId {
         try {
             // A manifest or another class loader may have added the code of the functions.
             Stream.concat(
-                            registry.tasks.values().stream().map(Registry.TaskEntry::function),
+                            registry.tasks.values().stream().map(Registry.TaskEntry::code),
                             registry.tools.values().stream()
                                     .map(entry ->
                                             entry.function == null ? entry.transactional.function : entry.function))

@@ -26,8 +26,16 @@ public final class Registry {
     public final List<App.Work> stopHooks = new ArrayList<>();
     public final List<App.Middleware> middleware = new ArrayList<>();
 
-    /** A task and its function. */
-    public record TaskEntry<I, O>(Task<I, O> task, App.TaskFunction<I, O> function) {}
+    /** A task and its function, which is one of the two kinds. */
+    public record TaskEntry<I, O>(Task<I, O> task, App.TaskFunction<I, O> function, App.BatchFunction<I, O> batch) {
+        public TaskEntry(Task<I, O> task, App.TaskFunction<I, O> function) {
+            this(task, function, null);
+        }
+
+        Object code() {
+            return batch == null ? function : batch;
+        }
+    }
 
     /** A tool and its functions. */
     public static final class ToolEntry<I, O> {
@@ -93,6 +101,10 @@ public final class Registry {
         if (scalar || input.isArray() || Collection.class.isAssignableFrom(input)) {
             throw new IllegalArgumentException("the input of task " + entry.task + " must be a JSON object; wrap the "
                     + input.getSimpleName() + " in a record");
+        }
+        if (entry.task.options().containsKey("batch_size") != (entry.batch != null)) {
+            throw new IllegalArgumentException(
+                    "task " + entry.task + " needs both Task.batch and App.batch, or neither");
         }
         put(tasks, entry.task.name(), entry);
     }

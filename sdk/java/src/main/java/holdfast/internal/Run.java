@@ -102,8 +102,17 @@ public final class Run {
 
     private <I, O> JsonNode enter(Registry.TaskEntry<I, O> entry, JsonNode json) throws Exception {
         Task<I, O> task = entry.task();
+        if (entry.batch() != null) {
+            return (JsonNode) around(
+                    Invocation.Kind.TASK,
+                    task.name(),
+                    () -> Batches.execute(task, entry.batch(), new TaskContext(this), Json.stored(json)));
+        }
         I input;
         try {
+            if (json.has(Batches.FIELD) && taskId().startsWith("batch:")) {
+                throw new IllegalArgumentException("the input is a batch; register the task with App.batch");
+            }
             input = Values.decode(Json.stored(json), task.inputType());
         } catch (IllegalArgumentException e) {
             asBranch(branch -> replay.inputRejected = true);

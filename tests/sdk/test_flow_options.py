@@ -1,0 +1,104 @@
+"""Flow control as each SDK declares it, and batch functions."""
+
+import json
+import re
+import uuid
+
+import pydantic
+import pytest
+
+import holdfast
+from holdfast.testing import NotModelled, Runner
+from tests.sdk import languages
+from tests.sdk.apps import flow
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster
+
+
+@pytest.fixture(scope="module", params=languages.LANGUAGES)
+def site(request, build, postgres, kafka, tmp_path_factory):
+    made = Cluster(
+        build, postgres, kafka, tmp_path_factory.mktemp("flow"), languages.worker(request, request.param, "flow")
+    )
+    made.start().await_events("worker.started", PATIENCE)
+    made.until("count(*) = 4 FROM @schema@.flow_policies")
+    yield made
+    made.finish()
+
+
+def results(site, handler, *prices):
+    inputs = [json.dumps({"id": "p", "cents": cents}) for cents in prices]
+    runs = site.db.one("SELECT array_agg(@iface@.enqueue(%s, i::jsonb)) FROM unnest(%s::text[]) i", handler, inputs)
+    site.until("count(*) = 0 FROM @schema@.agent_runs WHERE status IN ('pending', 'running')")
+    query = "SELECT coalesce(output, failure -> 'reason') FROM @schema@.run_data WHERE run_id = %s"
+    return [site.db.one(query, run) for run in runs]
+
+
+def test_the_options_reach_the_database(site):
+    assert site.db.one(
+        "SELECT jsonb_object_agg(handler, concat_ws(' ', key_by, ordered, rate_interval, debounce, debounce_max, "
+        "batch_size || ' ' || batch_wait)) FROM @schema@.flow_policies"
+    ) == {
+        "update": "/id t",
+        "announce": "/id f 00:00:02",
+        "reindex": "/id f 00:00:02 00:01:00",
+        "load": "f 100 00:00:00.5",
+    }
+    assert results(site, "update", 1, 2) + results(site, "announce", 3) == [1, 2, 3]
+    assert results(site, "reindex", 1, 2, 3) == [3, 3, 3]
+
+
+def test_bad_inputs_of_a_batch_fail_alone(site):
+    assert results(site, "load", "many", 5, 0, 7) == ["invalid_input", "p", "failed", "p"]
+    assert results(site, "load", "many") == ["invalid_input"]
+    assert site.db.one("SELECT jsonb_agg(result) FROM @schema@.tool_operations WHERE tool_name = 'save_all'") == [2]
+
+
+@pytest.mark.parametrize("site", ["python"], indirect=True)
+def test_the_client_keeps_the_order_of_an_ordered_task(site):
+    for n in range(0, 12, 2):
+        site.client.submit(flow.update, flow.Product("q", n), task_id=f"q{n}")
+        last = site.client.submit("update", flow.Product("q", n + 1), task_id=f"q{n + 1}", ordered=True)
+    assert last.result(PATIENCE) == 11
+    started = site.db.one("SELECT array_agg(task_id ORDER BY started_at) FROM @schema@.agent_runs WHERE task_id ^@ 'q'")
+    assert started == [f"q{n}" for n in range(12)]
+    assert {record.key() for record in site.read("tasks", 12, settle=True) if b'"q"' in record.value()} == {b"update"}
+
+
+def test_an_ordinary_task_refuses_a_batch(site):
+    value = {"id": "p", "cents": 1, "$batch": []}
+    with pytest.raises(holdfast.TaskFailed, match="the input is a batch"):
+        site.client.submit("update", value, task_id="batch:1").result(PATIENCE)
+
+
+def test_the_runner_makes_batches_of_one_and_refuses_keys():
+    assert Runner(flow.app).start(flow.load, flow.Product("p", 1)).result() == "p"
+    with pytest.raises(holdfast.TaskFailed, match="no price"):
+        Runner(flow.app).start(flow.load, flow.Product("p", 0)).result()
+    with pytest.raises(NotModelled, match="key_by"):
+        Runner(flow.app).start(flow.update, flow.Product("p", 1))
+
+
+class Click(pydantic.BaseModel):
+    id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+
+
+def test_a_batch_keeps_generated_defaults_and_returns_typed_outputs():
+    app, seen = holdfast.App(), set()
+
+    @app.batch(batch_size=5)
+    def clicks(ctx: holdfast.SyncContext, inputs: list[Click]) -> list[Click | holdfast.Fail]:
+        seen.add(inputs[0].id)
+        ctx.sleep("1h")
+        return list(inputs)
+
+    assert {Runner(app).start(clicks, {}).result().id} == seen
+
+
+@pytest.mark.parametrize("guide", ["ordering", "debounce", "batches"])
+def test_the_guides_show_these_applications(guide):
+    sources = ["apps/flow.py", "apps/flow.mjs", "go/flow/main.go", "java/apps/Flow.java"]
+    text = "".join("".join((ROOT / "tests/sdk" / name).read_text().split()) for name in sources)
+    examples = re.findall(
+        r"```(?:python|ts|go|java)\n(.*?)```", (ROOT / f"docs/guides/{guide}.md").read_text(), re.DOTALL
+    )
+    assert len(examples) >= 4 and all("".join(example.split()) in text for example in examples)
