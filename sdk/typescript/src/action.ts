@@ -38,6 +38,10 @@ export class Action<T = unknown> implements Handle<T> {
   detached = false;
   /** The pod was asked to cancel it if it waits for approval. */
   withdrawn = false;
+  /** It is treated as the work of a losing branch, even while it is awaited. */
+  givenUp = false;
+  /** A step's attempt is aborted once nothing wants its result. */
+  abortable = false;
   /** It lost a race. */
   abandoned = false;
   /** Set if it is a signal wait that lost a race. A handler alone then does not consume a signal. */

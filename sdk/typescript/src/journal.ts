@@ -26,7 +26,7 @@ function inherit(entries: Entry[]): Entry[] {
   const last = entries.at(-1);
   const reset = new Set(last?.type === "reset" ? last.names : []);
   const kept = entries
-    .filter((e) => e.type === "start" || e.type === "done" || e.type === "lost" || e.type === "fired")
+    .filter((e) => e.type === "start" || e.type === "done" || e.type === "lost" || e.type === "fired" || e.type === "memo")
     .filter((entry) => !reset.has(entry.name));
   const done = new Set(kept.filter((entry) => entry.type === "done").map((entry) => entry.name));
   return kept.map((entry) => ({ ...entry, inherited: true, finished: done.has(entry.name) }));
@@ -47,6 +47,7 @@ export class Journal {
   readonly listening = new Set<string>();
   /** The deadlines of foreign timers. */
   readonly timers = new Map<string, number>();
+  readonly memos = new Map<string, string>();
   /** The parts of each item are committed together. */
   unsaved: Batch[] = [];
   /** Digests of what earlier runs published, also after the point from which this retry starts. */
@@ -98,6 +99,7 @@ export class Journal {
       if (entry.type === "start") this.starts.set(entry.name, entry);
       else if (entry.type === "attempt") this.attempts.set(entry.name, entry);
       else if (entry.type === "listen") this.listening.add(entry.name);
+      else if (entry.type === "memo") this.memos.set(entry.key, entry.value);
       else if (entry.type === "timer") this.timers.set(entry.name, entry.until);
       else if (entry.type === "lost" && !entry.late) this.lost.add(entry.name);
       else if (entry.type === "done" || entry.type === "lost" || entry.type === "fired") this.results.push(entry);

@@ -274,6 +274,15 @@ export class Run {
       throw new Fail("ctx cannot be used inside a step; move this to the task function", { reason: "invalid_use" });
     if ((kind === "event" || kind === "value") && this.callerLost())
       throw new Fail("a branch that lost ctx.race() cannot use ctx any more", { reason: "invalid_use" });
+    for (const call of scope.getStore()?.memos ?? []) call.noteAction();
+  }
+
+  get hasEnded(): boolean {
+    return this.ending !== undefined;
+  }
+
+  wasCancelled(action: Action): boolean {
+    return this.operations.get(action.name)?.status === "cancelled";
   }
 
   setState(value: unknown): void {
@@ -441,6 +450,7 @@ export class Run {
 
   /** False for the work of a losing branch, unless something awaits it again. */
   private isWanted(action: Action): boolean {
+    if (action.givenUp) return false;
     return action.waiters.size ? this.isAwaited(action) : !action.abandoned && !isLost(action.owner);
   }
 
@@ -823,6 +833,7 @@ export class Run {
     this.register();
     this.events.register();
     const { steps } = this;
+    for (const step of steps.running.keys()) if (step.action.abortable && !this.isWanted(step.action)) steps.requeue(step);
     const now = this.nowMs();
     const waits = [...this.waits].filter((action) => this.isAwaited(action));
     const queued = [...steps.queued.values()].filter(({ action }) => this.isWanted(action));
@@ -967,7 +978,7 @@ export class Run {
     // The function may await a losing handle again, until it returns or rolls back.
     const leaving = this.ending ? this.ending.decision !== "fail" : this.rollbacks.at(-1)?.done === false;
     const lost = isLost(action.owner) || (leaving && (action.abandoned || action.waiters.size > 0));
-    return action.intent !== undefined && !action.detached && lost && !this.isAwaited(action);
+    return action.intent !== undefined && !action.detached && (action.givenUp || (lost && !this.isAwaited(action)));
   }
 
   /** Returns the calls of losing branches that the pod has not been told about. */

@@ -11,6 +11,8 @@ export interface Scope {
   foreign?: Foreign;
   strands?: Strands;
   origin?: Origin;
+  /** The enclosing calls of functions that an agent adapter records. */
+  memos?: { noteAction(): void }[];
   writeChunk?: (value: unknown) => void;
 }
 

@@ -131,6 +131,15 @@ export class Steps {
     for (const step of this.running.keys()) this.abort(step, linger);
   }
 
+  /** Aborts an attempt without counting a failure. The step starts again if something awaits it. */
+  requeue(step: Step): void {
+    this.abort(step, false);
+    const { name } = step.action;
+    const error = stringify({ reason: "aborted", detail: "the task no longer waits for the result" });
+    this.run.journal.add({ type: "attempt", name, failures: this.failures(step), until: 0, ms: this.measured(step).ms, error });
+    this.queued.set(name, step);
+  }
+
   private abort(step: Step, linger: boolean, reason?: Error): void {
     this.stop(step).abort(reason);
     if (linger && step.attempt) this.run.lingering.add(step.attempt);

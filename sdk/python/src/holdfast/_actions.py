@@ -55,6 +55,8 @@ class Action:
     detached: bool = False
     abandoned: bool = False  # the function has stopped waiting for it
     withdrawn: bool = False  # the pod was asked to cancel it if it waits for approval
+    given_up: bool = False  # a call is withdrawn as if it had lost a race, even while it is awaited
+    abortable: bool = False  # a step's attempt is cancelled once nothing wants its result
     observed: bool = False  # the function has received the result
     done: bool = False
     value: Any = None
@@ -69,7 +71,7 @@ class Action:
         Once the function is `leaving`, by its return or a rollback, a handle that it stopped waiting for counts too.
         """
         lost = (self.branch and self.branch.lost) or (leaving and self.abandoned)
-        return bool(self.intent and lost and not self.waiters and not self.detached)
+        return bool(self.intent and (self.given_up or (lost and not self.waiters)) and not self.detached)
 
     @property
     def wanted(self) -> bool:

@@ -18,7 +18,7 @@ _SMALL_ITEM_BYTES = 200
 def _inherit(entries: list[Object]) -> list[Object]:
     """Return the entries of an ended run that its retry keeps."""
     reset = set(entries[-1].get("names", ())) if entries else set()
-    kept = [e for e in entries if e["type"] in ("start", "done", "lost", "fired") and e["name"] not in reset]
+    kept = [e for e in entries if e["type"] in ("start", "done", "lost", "fired", "memo") and e["name"] not in reset]
     done = {entry["name"] for entry in kept if entry["type"] == "done"}
     return [{**entry, "inherited": True, "finished": entry["name"] in done} for entry in kept]
 
@@ -33,6 +33,7 @@ class Journal:
         self.lost: set[str] = set()  # races whose losing branches were stopped at once
         self.listening: set[str] = set()  # event waits that the pod has been told about in this run
         self.timers: dict[str, int] = {}  # the deadlines of foreign timers
+        self.memos: dict[str, str] = {}
         self.unsaved: deque[tuple[int, Object]] = deque()
         self._published = Counter(  # by earlier runs, also after the point from which this retry starts
             entry["value"]
@@ -79,6 +80,8 @@ class Journal:
                 self.attempts[entry["name"]] = entry
             elif kind == "listen":
                 self.listening.add(entry["name"])
+            elif kind == "memo":
+                self.memos[entry["key"]] = entry["value"]
             elif kind == "timer":
                 self.timers[entry["name"]] = entry["until"]
             elif kind == "lost" and not entry.get("late"):

@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Generator
 from datetime import datetime
 from typing import Any, Generic, Self, TypeVar, cast
 
-from . import _arguments, _inputs, _jobs, _json, _lingering, _loop, _sentry, errors
+from . import _arguments, _inputs, _jobs, _json, _lingering, _loop, _memo, _sentry, errors
 from ._actions import Action, Retry, Step
 from ._event_waits import EventWaits
 from ._foreign import awaits_external
@@ -91,6 +91,7 @@ class Run:
         )
         self.actions: dict[str, Action] = {}
         self.races = 0
+        self.memos = _memo.Calls()
         self.undoable: list[Action] = []  # steps with an undo
         self.rollbacks: list[Action] = []
         self._unanswered = False  # the function has received a failure, and started no step since
@@ -214,7 +215,12 @@ class Run:
         scope = branch.get()
         if scope and scope.lost:
             raise asyncio.CancelledError
+        _memo.note_action()
         return scope
+
+    @property
+    def has_ended(self) -> bool:
+        return self._ending is not None
 
     def next_name(self, base: str) -> str:
         """Return the name that the next step or value called `base` will get."""
@@ -678,6 +684,7 @@ class Run:
         self._register()
         self._events.register(self._waits.values())
         now, steps = self.now_ms(), self._steps
+        steps.abort_unwanted()
         waits = [action for action in self._waits.values() if action.waiters]
         queued = [step for step in steps.queued.values() if step.action.wanted]
         due = [step for step in queued if steps.due_ms(step) <= now]

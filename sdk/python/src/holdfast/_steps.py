@@ -57,6 +57,15 @@ class Steps:
         for step in list(self.running):
             self._cancel(step, linger=linger)
 
+    def abort_unwanted(self) -> None:
+        """The attempt does not count as a failure. The step starts again if something awaits it."""
+        for step in [step for step in self.running if step.action.abortable and not step.action.wanted]:
+            self._cancel(step, linger=False)
+            name, error = step.action.name, {"reason": "aborted", "detail": "the task no longer waits for the result"}
+            entry = {"type": "attempt", "name": name, "failures": self._failures(step), "until": 0}
+            self._run.journal.add(journal=entry | {"ms": self._measured(step)["ms"], "error": dumps(error)})
+            self.queued[name] = step
+
     def _cancel(self, step: Step, *, linger: bool = True) -> None:
         task = self._stop(step)
         task.cancel()
