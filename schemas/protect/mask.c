@@ -162,6 +162,9 @@ const struct json_value *mask_run_value(const struct config *cfg, struct span ha
     }
     if (json_get(v, "failure") != NULL && json_get(v, "run_id") != NULL)
         v = hide_hook_input(cfg, v, arena);
+    /* The input of a chat holds the tool calls of its earlier turns. */
+    if (json_get(v, "$chat") != NULL && mask_is_on(cfg, NULL))
+        v = mask_agent_value(cfg, v, arena);
     if (known != NULL && known->kind != HANDLER_PLAN)
         return v;
     v = hide_tools(cfg, NULL, "/steps/*/result", v, arena);

@@ -24,7 +24,9 @@ static const struct place {
     {"kind", "tool_content_result", "result", RESULT},
     {"kind", "tool_return_with_raw_content", "result", RESULT},
     {"part_kind", "tool-return", "content", RESULT},
-    // The Vercel AI SDK
+    // The OpenAI Agents SDK
+    {"type", "function_call", "arguments", ARGUMENTS},
+    // The Vercel AI SDK, and the events of chats
     {"type", "tool-call", "input", ARGUMENTS},
     {"type", "tool-result", "input", ARGUMENTS},
     {"type", "tool-error", "input", ARGUMENTS},
