@@ -1,3 +1,4 @@
+import os
 import shutil
 
 import pytest
@@ -7,6 +8,9 @@ from tests.agents.model_server import ModelServer, serving
 from tests.lib.fixtures import build  # noqa: F401
 from tests.sdk.cluster import NODE_MODULES, ROOT, run
 from tests.sdk.conftest import node_project, python_site  # noqa: F401
+
+# Workers inherit these.
+os.environ |= {"OPENAI_AGENTS_DISABLE_TRACING": "1", "LANGSMITH_TRACING": "false", "LANGCHAIN_TRACING_V2": "false"}
 
 
 @pytest.fixture(scope="session")

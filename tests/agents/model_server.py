@@ -1,18 +1,20 @@
 """An OpenAI-compatible chat endpoint that follows scripts.
 
-`PUT /scripts/PROMPT` stores the turns for conversations whose first user message is PROMPT, and `GET /scripts/PROMPT`
-returns the numbers of the turns that were requested. A turn may have:
+`PUT /scripts/PROMPT` stores the turns for conversations with the user message PROMPT; the latest such message counts.
+`GET /scripts/PROMPT` returns the numbers of the turns that were requested, and `GET /requests/PROMPT` the messages of the
+last request. /responses and /messages stream text in the formats of OpenAI's and Anthropic's APIs. A turn may have:
 
   text    the answer; by default, in a turn without calls, the tool results so far as a JSON list
   calls   [id, name, arguments] for each tool call
   faults  what happens to its first requests: an HTTP status, "cut" (the connection breaks in mid-stream) or
           "truncated" (the stream ends early but cleanly)
-  hold    each stream stops halfway until release() is called
+  hold    each stream stops halfway until release() is called or the client hangs up
 """
 
 import contextlib
 import json
 import re
+import select
 import threading
 from collections import defaultdict
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -20,6 +22,41 @@ from urllib.parse import unquote
 
 USAGE = {"prompt_tokens": 10, "completion_tokens": 3, "total_tokens": 13}
 RETRY_AFTER_S = 120  # more than the client libraries wait by themselves
+
+
+def text_of(message):
+    content = message["content"]
+    return content if isinstance(content, str) else next((part["text"] for part in content if "text" in part), "")
+
+
+def responses_events(words):
+    head = {"id": "r", "object": "response", "created_at": 1, "model": "m", "output": []}
+    item = {"type": "message", "id": "m", "role": "assistant", "status": "completed", "content": []}
+    whole = item | {"content": [{"type": "output_text", "text": "".join(words), "annotations": []}]}
+    at = {"output_index": 0, "item_id": "m", "content_index": 0}
+    usage = {"input_tokens": 1, "output_tokens": 1, "total_tokens": 2}
+    return [
+        {"type": "response.created", "response": head | {"status": "in_progress"}},
+        {"type": "response.output_item.added", "item": item} | at,
+        *({"type": "response.output_text.delta", "delta": word} | at for word in words),
+        {"type": "response.output_item.done", "item": whole} | at,
+        {"type": "response.completed", "response": head | {"status": "completed", "output": [whole], "usage": usage}},
+    ]
+
+
+def anthropic_events(words):
+    usage = {"input_tokens": 1, "output_tokens": 1}
+    return [
+        {
+            "type": "message_start",
+            "message": {"id": "m", "role": "assistant", "model": "m", "content": [], "usage": usage},
+        },
+        {"type": "content_block_start", "index": 0, "content_block": {"type": "text", "text": ""}},
+        *({"type": "content_block_delta", "index": 0, "delta": {"type": "text_delta", "text": word}} for word in words),
+        {"type": "content_block_stop", "index": 0},
+        {"type": "message_delta", "delta": {"stop_reason": "end_turn"}, "usage": usage},
+        {"type": "message_stop"},
+    ]
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -45,12 +82,15 @@ class Handler(BaseHTTPRequestHandler):
         self.reply(200, {})
 
     def do_GET(self):
-        self.reply(200, self.server.asked[unquote(self.path.removeprefix("/scripts/"))])
+        _, kind, prompt = unquote(self.path).split("/", 2)
+        self.reply(200, (self.server.asked if kind == "scripts" else self.server.requests)[prompt])
 
     def do_POST(self):
         request = self.body()
-        messages = request["messages"]
-        prompt = next(message["content"] for message in messages if message["role"] == "user")
+        messages = request.get("messages") or request["input"]
+        prompts = [text_of(message) if message["role"] == "user" else None for message in messages]
+        prompt = self.prompt = next(text for text in reversed(prompts) if text in self.server.scripts)
+        self.server.requests[prompt], messages = messages, messages[prompts.index(prompt) :]
         number = sum(message["role"] == "assistant" for message in messages)
         turn = [*self.server.scripts[prompt], {}][number]
         asked, faults = self.server.asked[prompt], turn.get("faults", [])
@@ -58,7 +98,13 @@ class Handler(BaseHTTPRequestHandler):
         asked.append(number)
         if isinstance(fault, int):
             headers = {"Retry_After": RETRY_AFTER_S} if fault == 429 else {}
-            self.reply(fault, {"error": {"message": f"scripted {fault}"}}, X_Should_Retry="false", **headers)
+            self.reply(fault, {"error": {"message": f"scripted {fault}"}}, **headers)
+            return
+        if other := {"responses": responses_events, "messages": anthropic_events}.get(
+            re.search(r"(\w+)(\?|$)", self.path)[1]
+        ):
+            events = other(re.findall(r"\S+\s*", turn["text"]))
+            self.stream([f"{json.dumps(event)}\nevent: {event['type']}" for event in events], fault, False)
             return
         calls = [
             {"index": index, "id": id, "type": "function", "function": {"name": name, "arguments": json.dumps(values)}}
@@ -90,8 +136,10 @@ class Handler(BaseHTTPRequestHandler):
             if number == (len(events) - 2) // 2:
                 if fault:
                     break
-                if hold:
-                    self.server.released.wait()
+                while hold and not self.server.released.wait(0.05):
+                    if select.select([self.connection], [], [], 0)[0]:
+                        self.server.aborted.append(self.prompt)
+                        raise ConnectionError
             data = f"data: {event}\n\n".encode()
             self.wfile.write(b"%x\r\n%s\r\n" % (len(data), data))
         if fault == "cut":
@@ -107,6 +155,7 @@ class ModelServer(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.scripts, self.asked = {}, defaultdict(list)
+        self.requests, self.aborted = {}, []
         self.released = threading.Event()
 
     def script(self, prompt, *turns):

@@ -678,7 +678,9 @@ def test_transient_provider_errors_are_retried(app, make, model):
     assert asked == [0]
     assert run.result() == "one two three four"
     assert asked == [0] * 4
-    assert run.chunks == [("bot:model", {"type": "text", "text": word}) for word in ("one ", "two ", "three ", "four")]
+    assert run.chunks == [
+        ("bot:model", {"type": "text", "text": word, "agent": "bot"}) for word in ("one ", "two ", "three ", "four")
+    ]
 
 
 @pytest.mark.parametrize(("status", "requests"), [(400, 1), (401, 1), (500, 2)])

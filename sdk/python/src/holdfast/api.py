@@ -101,8 +101,9 @@ class Api:
     ) -> Iterator[http.client.HTTPResponse]:
         """Yield a successful response. Raises ApiError, also if reading it fails."""
         target = "/".join([self._url.path.rstrip("/"), "api/v1", *(quote(part, safe="") for part in path)])
-        if path != ("session",):
-            target += "?" + urlencode({"tenant": self._tenant_id, **(query or {})}, doseq=True)
+        takes_tenant = path != ("session",) and not (path[0] == "runs" and path[1:])
+        if parameters := ({"tenant": self._tenant_id} if takes_tenant else {}) | (query or {}):
+            target += "?" + urlencode(parameters, doseq=True)
         headers = {"Authorization": f"Bearer {self._token}"} if self._token else {}
         data = None if body is None else encode("the request", body).encode()
         if data:

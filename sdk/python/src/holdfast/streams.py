@@ -71,12 +71,14 @@ class _Retries:
         time.sleep(_RETRY_SECONDS)
 
 
-def follow(api: Api, task_id: str, after: str | None, logs: bool) -> Generator[list[StreamEvent], None, None]:
-    """Yield the events in batches, and an empty one every few seconds while there are none."""
+def follow(
+    api: Api, task_id: str, after: str | None, logs: bool, of: str = "tasks"
+) -> Generator[list[StreamEvent], None, None]:
+    """Yield the events in batches, and an empty one every few seconds while there are none. `of` may be "runs"."""
     retries = _Retries()
     while True:
         try:
-            with api.open("tasks", task_id, "stream", query=without_none(after=after, logs=json.dumps(logs))) as body:
+            with api.open(of, task_id, "stream", query=without_none(after=after, logs=json.dumps(logs))) as body:
                 if body.status == HTTPStatus.NO_CONTENT:
                     return
                 rest = b""

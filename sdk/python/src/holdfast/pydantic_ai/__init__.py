@@ -5,8 +5,9 @@ try:
 except ImportError as error:
     raise ImportError("holdfast.pydantic_ai needs Pydantic AI; install holdfast-sdk[pydantic-ai]") from error
 
+from .._agents.task import current_operation
 from ._capability import HoldfastDurability
-from ._ledger import current_operation
+from ._chat import respond
 from ._settings import ToolSettings
 
-__all__ = ["HoldfastDurability", "ToolSettings", "current_operation"]
+__all__ = ["HoldfastDurability", "ToolSettings", "current_operation", "respond"]

@@ -3,7 +3,7 @@
 import dataclasses
 import functools
 import logging
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Literal
 
@@ -31,20 +31,20 @@ from pydantic_ai.tools import AgentDepsT
 
 from .. import _foreign
 from .._actions import Retry
-from .._live import write_chunk
+from .._agents import transcript
+from .._agents.task import MODEL_RETRY, task_run, unrecorded, write_text
 from .._replay import current_run
 from .._values import Duration
 from ..app import App
 from ..context import Context
 from ..errors import Fail
-from . import _records, _removed
+from . import _functions, _records, _removed
 from ._ledger import Ledger, model_call
+from ._models import Attempt
 from ._settings import AGENT_TOOLSET, Route, Routes, ToolSettings
-from ._steps import separate_call_ids, step, task_run, tool_step
+from ._steps import separate_call_ids, step, tool_step
 
 log = logging.getLogger("holdfast")
-_MODEL_RETRY = Retry(attempts=6, delay="2s")
-_CHUNK_CHARACTERS = 20_000  # fits the limit of a chunk even if every character is escaped
 _REFUSED = "$refused"  # marks recorded arguments that this build does not accept
 _Operation = durable.DurableOperation[Any, Any, Any]
 
@@ -52,7 +52,7 @@ _Operation = durable.DurableOperation[Any, Any, Any]
 _foreign.self_contained |= {"pydantic_ai": True, "pydantic_graph": True, "pydantic_ai.concurrency": False}
 
 
-def _write(event: AgentStreamEvent) -> None:
+def _write(agent: str, event: AgentStreamEvent) -> None:
     match event:
         case PartStartEvent(part=TextPart(content=text)) | PartDeltaEvent(delta=TextPartDelta(content_delta=text)):
             kind = "text"
@@ -62,8 +62,7 @@ def _write(event: AgentStreamEvent) -> None:
             kind = "reasoning"
         case _:
             return
-    for start in range(0, len(text), _CHUNK_CHARACTERS):
-        write_chunk({"type": kind, "text": text[start : start + _CHUNK_CHARACTERS]})
+    write_text(agent, kind, text)
 
 
 def _own_name(tool: Any, name: str) -> str:
@@ -158,7 +157,9 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
             return await self.ledger.call(route, name, params)
         entry = entry or {"step": f"{self._agent}:{name}"}
         _records.record(ctx, "run", entry)
-        return self.ledger.load(await tool_step(entry["step"], ctx, execute, route.settings.get("timeout")))
+        return self.ledger.load(
+            await tool_step(entry["step"], self.ledger.shown(ctx), ctx, execute, route.settings.get("timeout"))
+        )
 
     async def _dispatch(self, operation: _Operation, params: Any) -> Any:
         id = operation.operation_id
@@ -185,10 +186,15 @@ class _Backend(durable.DurableOperationBackend[dict[str, Any]]):
         if isinstance(id, durable.ToolsetValidateToolArgumentsId):
             _records.record(params.ctx, "check", {"step": name})
         numbered = task_run().next_name(name)
-        result = operation.result_codec.load(await step(name, body, self._retry, self._timeout))
-        if isinstance(id, durable.ModelRequestId):
+        is_request = isinstance(id, durable.ModelRequestId)
+        stored = await step(name, body, self._retry, self._timeout, abortable=is_request)
+        if isinstance(id, durable.ModelRequestId) and not id.streaming:
+            stored = stored.get("response", stored)  # an earlier build may have streamed it
+        result = operation.result_codec.load(stored)
+        if is_request:
             response: Any = getattr(result, "response", result)
             _records.note_response(params.run_context, numbered, response)
+            await transcript.responded(self._agent, numbered, response.text or "", response.thinking or "")
         return result
 
     def _warn_of_names(self, toolset_id: str, tools: Mapping[str, object]) -> None:
@@ -213,7 +219,8 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
     application is imported, and await it in an `async def` task. Anywhere else it raises Fail.
 
     `tools` has settings by tool name, by toolset ID, or by "TOOLSET.TOOL". `stream` makes agent.run() stream its model
-    requests too. `retry` and `timeout` apply to each model request. The other arguments are Pydantic AI's.
+    requests too. `retry` and `timeout` apply to each model request. `pure` names the hooks that may be called again on
+    replay. Turn `require_finish_reason` off for a provider whose streams never have one. The others are Pydantic AI's.
     """
 
     engine_spec = durable.DurabilityEngineSpec(
@@ -231,8 +238,10 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         *,
         tools: Mapping[str, ToolSettings] | None = None,
         stream: bool = False,
-        retry: Retry = _MODEL_RETRY,
+        retry: Retry = MODEL_RETRY,
         timeout: Duration | None = None,
+        pure: Collection[str] = (),
+        require_finish_reason: bool = True,
         name: str | None = None,
         models: Mapping[str, Model] | None = None,
         event_stream_handler: EventStreamHandler[AgentDepsT] | None = None,
@@ -243,6 +252,8 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         super().__init__(models=models, event_stream_handler=handler, name=name)
         self._app, self._settings, self._retry, self._timeout = app, dict(tools or {}), retry, timeout
         self._stream, self._has_handler = stream, event_stream_handler is not None
+        self._pure, self._require_finish_reason = set(pure), require_finish_reason
+        self._warned: set[str] = set()
 
     # Registration.
 
@@ -258,7 +269,10 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         super()._bind_to_agent(agent)
         backend = self._backend
         backend.routes = Routes(self.name, [t.wrapped for t in self._toolsets_by_id.values()], self._settings)
-        backend.ledger = Ledger(agent, self.name, self.engine_spec, backend.recorder, backend.routes)
+        backend.ledger = Ledger(
+            agent, self.name, self.engine_spec, backend.recorder, backend.routes, self._unwrap_tool_result
+        )
+        _functions.record_prompts(self.name, agent)
         backend.toolset_ids = set(self._toolsets_by_id)
         for route in backend.routes:
             if route.function is None or route.mode(None) == "call":
@@ -311,8 +325,29 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
             )
         if any(route.needs_context and route.mode(None) == "call" for route in self._backend.routes):
             self._backend.ledger.deps.dump(ctx.deps)  # fails now, not when the model first picks such a tool
+        self._check_functions(ctx)
         with durable.replay_scope(is_replaying=run.is_repeating):
             return await super().wrap_run(ctx, handler=handler)
+
+    def _check_functions(self, ctx: RunContext[AgentDepsT]) -> None:
+        tools = [route.function for route in self._backend.routes if route.function]
+        others = [getattr(ctx.agent, "model_settings", None), *(tool.prepare for tool in tools)]
+        others += [tool.function for tool in tools if tool.durable is False]
+        names = _functions.unrecorded(ctx, others) - self._pure
+        if names and transcript.current.get():
+            raise Fail(unrecorded(self.name, names), reason="invalid_use")
+        if names - self._warned:  # release 0.3.0 accepted them
+            self._warned |= names
+            log.warning(unrecorded(self.name, names))
+
+    def get_wrapper_model(self, model: Model) -> Model | None:
+        return Attempt(model, self._require_finish_reason) if self.in_durable_unit else None
+
+    async def wrap_output_validate(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **_: Any) -> Any:
+        return await _functions.output("validate", ctx, output, handler)
+
+    async def wrap_output_process(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **_: Any) -> Any:
+        return await _functions.output("process", ctx, output, handler)
 
     async def before_node_run(self, ctx: RunContext[AgentDepsT], *, node: Any) -> Any:
         if isinstance(node, CallToolsNode) and ctx.tool_manager:
@@ -338,7 +373,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
 
     @property
     def has_wrap_run_event_stream(self) -> bool:
-        return self._stream or self._has_handler
+        return self._stream or self._has_handler or transcript.current.get() is not None
 
     def wrap_run_event_stream(
         self, ctx: RunContext[AgentDepsT], *, stream: AsyncIterable[AgentStreamEvent]
@@ -350,9 +385,11 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
     async def _handle_events(
         handler: EventStreamHandler[Any] | None, ctx: RunContext[Any], events: AsyncIterable[AgentStreamEvent]
     ) -> None:
+        durability = HoldfastDurability.from_run_context(ctx)
+
         async def written() -> AsyncIterator[AgentStreamEvent]:
             async for event in events:
-                _write(event)
+                _write(durability.name if durability else "", event)
                 yield event
 
         stream = written()

@@ -44,17 +44,18 @@ from pydantic_ai.toolsets import DynamicToolset
 
 from .. import _json, _key_order
 from .._actions import Retry
-from .._replay import Run
-from .._requests import operation_name
+from .._agents.deps import Deps
+from .._agents.task import call_name, operation, refusal, task_run
+from .._agents.transcript import ToolCall, watched
+from .._agents.transport import never_sent
 from .._values import Object, dumps
 from ..app import App, Operation
 from ..context import Context
 from ..errors import CallFailed, Fail, NotSent, Rejected
 from . import _arguments, _records
-from ._deps import Deps
 from ._outcome import doubt_behind, is_refusal
 from ._settings import ADAPTER_SETTINGS, Route, Routes, reads_messages
-from ._steps import add_usage, added_usage, step, task_run, tool_step
+from ._steps import add_usage, added_usage, shown_call, shown_result, step, tool_step
 
 log = logging.getLogger("holdfast")
 GONE = "The call was not executed, because the tool was changed or removed."
@@ -75,32 +76,14 @@ _PROMPT = str | list[UserContent] | None
 _STAND_IN = FunctionToolset[Any]()
 _STAND_IN.add_function(lambda: None, name="stand_in")
 
-_operation: contextvars.ContextVar[Operation] = contextvars.ContextVar("holdfast_operation")
 model_call: contextvars.ContextVar[ToolCallPart] = contextvars.ContextVar("holdfast_model_call")
 """The call that is executing, as the model sent it."""
-
-
-def current_operation() -> Operation:
-    """Return the ledger call that is executing this tool, whose `key` is an idempotency key. Raises LookupError."""
-    if operation := _operation.get(None):
-        return operation
-    raise LookupError("current_operation() works only in an agent's tool that runs as a ledger call")
 
 
 class ToolContext(DurableRunContext[Any]):
     def unavailable_field_message(self, name: str) -> str:
         fix = '; give the tool the setting "messages": True' if name in ("messages", "prompt") else ""
         return f"ctx.{name} is not available in a tool that runs as a ledger call{fix}"
-
-
-def _call_name(run: Run, call_id: str | None) -> str:
-    """Some providers number the calls of each response from the start."""
-    name = base = (call_id or "call")[: _records.MAX_CALL_ID]
-    count = 1
-    while operation_name("a tool call ID", name) in run.actions:
-        count += 1
-        name = f"{base}:{count}"
-    return name
 
 
 def _as_sent() -> Object:
@@ -130,13 +113,9 @@ def _plain_record(value: Any) -> Object:
     return {"result": {"kind": "tool_return", "result": value} | no_files}
 
 
-def _refusal(failure: Any) -> ToolFailed:
-    fields = failure if isinstance(failure, dict) else {}
-    if fields.get("reason") == "approval_denied":
-        return ToolFailed(f"The call was denied and not executed: {fields.get('detail')}")
-    if fields.get("reason") == "approval_timeout":
-        return ToolFailed("The call was not approved in time and not executed.")
-    return ToolFailed(str(fields.get("detail") or json.dumps(failure)))
+def _record_of(result: Any) -> Object:
+    is_record = isinstance(result, dict) and result.keys() == {_RECORD} and isinstance(result[_RECORD], dict)
+    return result[_RECORD] if is_record else _plain_record(result)
 
 
 class Ledger:
@@ -149,7 +128,9 @@ class Ledger:
         spec: DurabilityEngineSpec,
         recorder: DurableOperation[Any, Any, Any],
         routes: Routes,
+        unwrap: Callable[[Any], Any],
     ) -> None:
+        self.unwrap = unwrap  # returns the value of a CallToolResult, or raises its exception
         self._agent, self._name, self._spec, self._recorder, self._routes = agent, name, spec, recorder, routes
         self.deps = Deps(name, agent.deps_type)
 
@@ -179,6 +160,9 @@ class Ledger:
     def load(self, result: Any) -> Any:
         """Return the CallToolResult that has this JSON form."""
         return self._recorder.result_codec.load(result)
+
+    def shown(self, ctx: RunContext[Any]) -> ToolCall:
+        return shown_call(self._name, ctx, _as_sent())
 
     async def call(self, route: Route, tool: str, params: Any) -> Any:
         """Return the CallToolResult of a tool call. Waits while its outcome is unknown."""
@@ -220,7 +204,7 @@ class Ledger:
         if "call" in entry:
             return await self._record_and_send(ctx, entry)
         _records.record(ctx, "run", entry)
-        return self.load(await tool_step(entry["step"], ctx, gone))
+        return self.load(await tool_step(entry["step"], self.shown(ctx), ctx, gone))
 
     @staticmethod
     def _validate(params: Any, sent: Object) -> Object:
@@ -275,17 +259,21 @@ class Ledger:
             with contextlib.suppress(Fail):  # the deps of a later build may have no JSON form
                 deps = self.deps.dump(ctx.deps)
         try:
-            handle = Context(run).call(_call_name(run, ctx.tool_call_id), ledger_name, request)
+            handle = Context(run).call(call_name(run, ctx.tool_call_id), ledger_name, request)
         except ValueError as error:  # the model chose arguments that the ledger cannot store
             raise ToolFailed(f"The call was not executed: {error}") from None
+        shown = dataclasses.replace(
+            shown_call(self._name, ctx, request["arguments"]),
+            output=lambda result: shown_result(_record_of(_key_order.unmarked(result))),
+            needs_approval=any(route.needs_approval for route in self._routes if route.ledger_name == ledger_name),
+        )
         try:
-            result = _key_order.unmarked(await handle)
+            result = _key_order.unmarked(await watched(handle, shown))
         except CallFailed as failed:
             result = failed.failure.get("data") if isinstance(failed.failure, dict) else None
             if not (isinstance(result, dict) and isinstance(result.get(_RECORD), dict)):
-                raise _refusal(failed.failure) from None
-        is_record = isinstance(result, dict) and result.keys() == {_RECORD} and isinstance(result[_RECORD], dict)
-        record: Object = result[_RECORD] if is_record else _plain_record(result)
+                raise ToolFailed(refusal(failed.failure)) from None
+        record = _record_of(result)
         add_usage(ctx, record)
         if "deps" in record:
             self.deps.apply(ctx.deps, deps, json.loads(record["deps"]), request["tool"])
@@ -325,7 +313,7 @@ class Ledger:
         return ToolContext.restore(fields, deps=deps, agent=self._agent, engine_spec=self._spec)
 
     async def _execute(self, route: Route, op: Operation, name: str, arguments: Object, context: Object) -> Any:
-        _operation.set(op)
+        operation.set(op)
         try:
             ctx = self._restore(context)
             usage, deps = copy.deepcopy(ctx.usage), self.deps.dump(ctx.deps)
@@ -343,6 +331,8 @@ class Ledger:
                 return await call()
             except Exception as error:
                 failure = error
+                if route.settings.get("single_request") and never_sent(error):
+                    raise NotSent(f"the tool could not connect: {error}") from error
                 raise
             finally:
                 try:

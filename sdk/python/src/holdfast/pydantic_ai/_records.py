@@ -11,13 +11,13 @@ from typing import Any, Literal
 
 from pydantic_ai import ModelResponse, RunContext
 
+from .._agents.task import MAX_CALL_ID, task_run
 from .._replay import Run
 from .._requests import operation_name
 from .._values import Object
-from ._steps import task_run
+from ..errors import Fail
 
 Role = Literal["check", "arguments", "run"]
-MAX_CALL_ID = 900
 UNNAMED = "$agent"
 """The entry of a ledger call that is not in the model's last response, such as a deferred one."""
 
@@ -39,6 +39,18 @@ def note_response(ctx: RunContext[Any], step: str, response: ModelResponse) -> N
 
 def _last_response(ctx: RunContext[Any]) -> _Response:
     return _responses.get(task_run(), {}).get(ctx.run_id) or _Response("", set())
+
+
+def last_step(ctx: RunContext[Any]) -> str:
+    return _last_response(ctx).step
+
+
+def in_task() -> bool:
+    try:
+        task_run()
+    except Fail:
+        return False
+    return True
 
 
 def was_accepted(ctx: RunContext[Any], call_id: str) -> bool:

@@ -6,15 +6,15 @@ from dataclasses import dataclass
 from typing import Any
 
 from pydantic_ai import RunContext, ToolCallPart, ToolDefinition, ToolFailed, ToolsetTool, WrapperToolset
-from pydantic_ai.durable_exec._toolset import unwrap_tool_call_result
 from pydantic_ai.tool_manager import ToolManager
 from pydantic_ai.toolsets.external import TOOL_SCHEMA_VALIDATOR
 
 from .._actions import Retry
+from .._agents.task import task_run
 from ..context import Context
 from . import _records
 from ._ledger import GONE, Ledger
-from ._steps import step, task_run
+from ._steps import step
 
 
 async def _nothing() -> None:
@@ -44,7 +44,7 @@ class _Replaying(WrapperToolset[Any]):
             return await super().call_tool(name, tool_args, ctx, tool)
         if (result := await self.ledger.replay(ctx)) is None:
             raise ToolFailed(GONE)
-        return unwrap_tool_call_result(result)
+        return self.ledger.unwrap(result)
 
 
 def add_stand_in(ledger: Ledger, manager: ToolManager[Any], ctx: RunContext[Any], call: ToolCallPart) -> None:
@@ -61,7 +61,7 @@ def add_stand_in(ledger: Ledger, manager: ToolManager[Any], ctx: RunContext[Any]
         if recorded := _records.find(ctx, ctx.tool_call_id, "check"):
             _records.record(ctx, "check", recorded)
             if result := await step(recorded["step"], _nothing, Retry()):
-                unwrap_tool_call_result(ledger.load(result))
+                ledger.unwrap(ledger.load(result))
 
     manager.tools[call.tool_name] = ToolsetTool(
         toolset=manager.toolset,

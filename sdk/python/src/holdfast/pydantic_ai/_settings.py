@@ -1,7 +1,6 @@
 """Decides how each tool of an agent is executed, and under which name the ledger knows it."""
 
 import contextlib
-import hashlib
 import inspect
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -14,18 +13,18 @@ from pydantic_ai.durable_exec import BaseDurabilityCapability
 from pydantic_ai.toolsets import DynamicToolset
 
 from .. import app
+from .._agents.task import ledger_name
 from .._values import Duration
 from ..options import ToolOptions
 
 AGENT_TOOLSET = "<agent>"
 """The ID of the toolset that holds the agent's own functions."""
-_MAX_NAME = 40
 
 Mode = Literal["call", "step", "inline"]
 
 
 class ToolSettings(ToolOptions, total=False):
-    """How to execute a tool. Besides the first five, these are the arguments of @app.tool."""
+    """How to execute a tool. Besides the first six, these are the arguments of @app.tool."""
 
     read_only: bool
     """Execute it as a step. The default is the tool's own annotation."""
@@ -35,6 +34,8 @@ class ToolSettings(ToolOptions, total=False):
     """Store ctx.messages and ctx.prompt with each call. The default is whether the tool's source mentions them."""
     errors_are_refusals: bool
     """An MCP result with isError means that the tool did nothing. By default its outcome is unknown."""
+    single_request: bool
+    """The tool's only effect is one request without retries. If it cannot connect, the call is sent again."""
     lookup: Callable[..., Any]
     """`function(op, arguments)`; see Tool.lookup()."""
     capability: app.Capability
@@ -44,7 +45,7 @@ class ToolSettings(ToolOptions, total=False):
     compensate: app.Tool[..., Any]
 
 
-ADAPTER_SETTINGS = frozenset({"read_only", "delegates", "messages", "errors_are_refusals", "lookup"})
+ADAPTER_SETTINGS = frozenset({"read_only", "delegates", "messages", "errors_are_refusals", "single_request", "lookup"})
 
 
 @dataclass(frozen=True)
@@ -99,14 +100,6 @@ def _durable_agent_in(function: Callable[..., Any]) -> str | None:
     return None
 
 
-def _ledger_name(agent: str, key: str) -> str:
-    name = f"{agent}-{key.replace('.', '-')}"
-    valid = re.sub(r"[^A-Za-z0-9_-]", "_", name)
-    if valid == name and len(name) <= _MAX_NAME:
-        return name
-    return f"{valid[: _MAX_NAME - 9]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
-
-
 class Routes:
     """The routes of one agent. Raises ValueError for settings that name no tool or contradict each other."""
 
@@ -133,7 +126,7 @@ class Routes:
     def _add(self, toolset: AbstractToolset[Any], name: str | None, key: str, tool: Tool[Any] | None = None) -> None:
         id = cast(str, toolset.id)
         settings = self._settings.get(id, ToolSettings()) | self._settings.get(key, ToolSettings())
-        route = self._routes[id, name] = Route(key, _ledger_name(self._agent, key), toolset, settings, tool)
+        route = self._routes[id, name] = Route(key, ledger_name(self._agent, key), toolset, settings, tool)
         what = f'tool "{key}" of agent {self._agent}'
         if unknown := sorted(settings.keys() - ToolSettings.__annotations__.keys()):
             raise ValueError(f'{what} has the unknown setting "{unknown[0]}"')

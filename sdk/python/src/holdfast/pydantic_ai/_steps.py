@@ -3,7 +3,6 @@
 import copy
 import dataclasses
 import json
-import threading
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from typing import Any
@@ -17,9 +16,9 @@ from pydantic_ai.durable_exec import (
     model_error_retry_after,
 )
 
-from .. import _loop
 from .._actions import Retry
-from .._replay import Run, current_run
+from .._agents.task import task_run
+from .._agents.transcript import ToolCall, ToolError, watched
 from .._values import MAX_PAYLOAD_BYTES, Duration, Object
 from ..context import Context
 from ..errors import Fail, RetryAfter, StepFailed
@@ -27,18 +26,6 @@ from ..errors import Fail, RetryAfter, StepFailed
 _MAX_RETRY_AFTER_S = 3600
 _MAX_ERROR_CHARACTERS = 20_000
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
-
-
-def task_run() -> Run:
-    """Return the run whose task function is calling. Raises Fail anywhere else."""
-    run = current_run.get()
-    if run is None or _loop.current.get() is not run.activity or run.activity.thread != threading.get_ident():
-        raise Fail(
-            "a durable agent must be awaited in the function of an `async def` task, not outside a task or in a step"
-            ' or tool; for a tool that runs another durable agent, set "delegates"',
-            reason="invalid_use",
-        )
-    return run
 
 
 def _is_final(error: Exception) -> bool:
@@ -77,7 +64,15 @@ def _restored(failed: StepFailed) -> Exception:
     return error
 
 
-async def step(name: str, body: Callable[[], Awaitable[Any]], retry: Retry, timeout: Duration | None = None) -> Any:
+async def step(
+    name: str,
+    body: Callable[[], Awaitable[Any]],
+    retry: Retry,
+    timeout: Duration | None = None,
+    *,
+    abortable: bool = False,
+    shown: ToolCall | None = None,
+) -> Any:
     """Record the JSON result of `body`. Only errors that may pass are retried."""
     run = task_run()
 
@@ -97,8 +92,9 @@ async def step(name: str, body: Callable[[], Awaitable[Any]], retry: Retry, time
             raise
 
     handle = Context(run).step(name, attempt, retry=retry, timeout=timeout)
+    handle._action.abortable = abortable
     try:
-        return await handle
+        return await watched(handle, shown)
     except StepFailed as failed:
         raise _restored(failed) from None
 
@@ -130,8 +126,23 @@ def add_usage(ctx: RunContext[Any], record: Object) -> None:
         ctx.usage.incr(JSON_CODEC.load(RunUsage, record["usage"]))
 
 
+def shown_result(record: Object) -> Any:
+    """Return what a chat shows of a tool's record: without the metadata of a ToolReturn."""
+    if "result" not in record["result"]:
+        raise ToolError
+    value = record["result"]["result"]
+    return value.get("return_value") if isinstance(value, dict) and value.get("kind") == "tool-return" else value
+
+
+def shown_call(agent: str, ctx: RunContext[Any], arguments: Any) -> ToolCall:
+    tool = ctx.tool_manager.get_tool_def(ctx.tool_name or "") if ctx.tool_manager else None
+    is_public = tool is not None and tool.ui_visibility in (None, "public")
+    return ToolCall(agent, ctx.tool_name or "", arguments, shown_result, is_public=is_public)
+
+
 async def tool_step(
     name: str,
+    shown: ToolCall,
     ctx: RunContext[Any],
     execute: Callable[[RunContext[Any]], Awaitable[Any]],
     timeout: Duration | None = None,
@@ -144,7 +155,7 @@ async def tool_step(
         return {"result": await execute(own)} | added_usage(before, own.usage)
 
     try:
-        record = await step(name, body, Retry(), timeout)
+        record = await step(name, body, Retry(), timeout, shown=shown)
     except StepFailed as failed:
         if failed.failure.get("reason") == "invalid_result" and "the result exceeds" in str(failed):
             raise exceptions.ToolFailed(f"The result exceeds {MAX_PAYLOAD_BYTES} bytes. Ask for less.") from None

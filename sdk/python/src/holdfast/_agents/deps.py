@@ -54,7 +54,8 @@ def _assigned(live: Any, new: Any) -> Any:
 class Deps:
     """Converts the values of one agent's `deps_type`."""
 
-    def __init__(self, agent: str, deps_type: Any) -> None:
+    def __init__(self, agent: str, deps_type: Any, option: str = "deps_type") -> None:
+        self._option = option
         self._agent, self._type = agent, Any if deps_type is type(None) else deps_type
 
     def dump(self, deps: Any) -> Any:
@@ -65,7 +66,7 @@ class Deps:
             declared = _annotations.of_type(self._type)
             _, value = choose(deps, declared, _FORMS)
             if declared is None and type(self.load(value)) is not type(deps):
-                raise TypeError(f"the agent needs deps_type={type(deps).__name__}")
+                raise TypeError(f"the agent needs {self._option}={type(deps).__name__}")
         except (TypeError, ValueError, pydantic.PydanticUserError) as error:
             problem = str(error).partition("\n")[0].partition(". ")[0]
             raise Fail(

@@ -1,0 +1,87 @@
+"""Stores an agent's output so that a later build gets the same object, even if its validators would refuse it."""
+
+import dataclasses
+import datetime
+import decimal
+import enum
+import functools
+import sys
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+import pydantic
+
+_SCALARS: dict[str, type] = {
+    cls.__name__: cls
+    for cls in (datetime.datetime, datetime.date, datetime.time, datetime.timedelta, decimal.Decimal, uuid.UUID)
+} | {cls.__name__: cls for cls in (pydantic.AnyUrl, pydantic.HttpUrl)}
+_COLLECTIONS: dict[str, type] = {cls.__name__: cls for cls in (list, tuple, set, frozenset, dict)}
+
+
+def _name(cls: type) -> str:
+    return f"{cls.__module__}:{cls.__qualname__}"
+
+
+def dump(value: Any) -> Any:
+    """Raises TypeError for a value that load() could not rebuild."""
+    cls = type(value)
+    if value is None or cls in (str, int, float, bool):
+        return value
+    if cls in _COLLECTIONS.values():
+        return [cls.__name__, [dump(item) for item in (value.items() if cls is dict else value)]]
+    if cls in _SCALARS.values():
+        return [cls.__name__, pydantic.TypeAdapter(cls).dump_python(value, mode="json")]
+    if isinstance(value, enum.Enum):
+        return [_name(cls), dump(value.value)]
+    if isinstance(value, pydantic.BaseModel) and not value.__pydantic_private__:
+        return [_name(cls), {key: dump(item) for key, item in value}, sorted(value.model_fields_set)]
+    if dataclasses.is_dataclass(value):
+        names = [field.name for field in dataclasses.fields(value)] + list(getattr(value, "__dict__", ()))
+        return [_name(cls), {name: dump(getattr(value, name)) for name in names}]
+    raise TypeError(f"{cls.__name__} cannot be recorded")
+
+
+def _models(base: type[pydantic.BaseModel]) -> Iterator[type]:
+    for cls in reversed(base.__subclasses__()):
+        yield cls
+        yield from _models(cls)
+
+
+def _find(name: str) -> Any:
+    module, _, path = name.partition(":")
+    found = functools.reduce(lambda owner, part: getattr(owner, part, None), path.split("."), sys.modules.get(module))
+    return found or next((cls for cls in _models(pydantic.BaseModel) if _name(cls) == name), None)
+
+
+def load(stored: Any) -> Any:
+    """A field that was added since gets its default, or else None. Raises ValueError if a class is gone."""
+    if not isinstance(stored, list):
+        return stored
+    name, content, *rest = stored
+    if name in _COLLECTIONS:
+        return _COLLECTIONS[name](map(load, content))
+    if name in _SCALARS:
+        return pydantic.TypeAdapter(_SCALARS[name]).validate_python(content)
+    cls: Any = _find(name)
+    if isinstance(cls, enum.EnumType):
+        return cls(load(content))
+    if not isinstance(cls, type) or not isinstance(content, dict):
+        raise ValueError(f"the class {name} no longer exists")
+    fields = {key: load(item) for key, item in content.items()}
+    if issubclass(cls, pydantic.BaseModel):
+        required = {key: None for key, info in cls.model_fields.items() if info.is_required()}
+        return cls.model_construct(set(*rest), **required | fields)
+    if not dataclasses.is_dataclass(cls):
+        raise ValueError(f"{name} is no longer a model or dataclass")
+    value = object.__new__(cls)
+    for key, item in ({field.name: _default(field) for field in dataclasses.fields(cls)} | fields).items():
+        if hasattr(value, "__dict__") or hasattr(cls, key):
+            object.__setattr__(value, key, item)
+    return value
+
+
+def _default(field: dataclasses.Field[Any]) -> Any:
+    if field.default_factory is not dataclasses.MISSING:
+        return field.default_factory()
+    return None if field.default is dataclasses.MISSING else field.default

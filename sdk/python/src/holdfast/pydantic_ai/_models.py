@@ -1,0 +1,63 @@
+"""Prepares a model for one attempt of a step: no retries of its own, and no truncated stream as an answer."""
+
+import contextlib
+import copy
+import functools
+from collections.abc import AsyncIterator
+from typing import Any
+
+from pydantic_ai import ModelAPIError
+from pydantic_ai.models import Model, StreamedResponse
+from pydantic_ai.models.fallback import FallbackModel
+from pydantic_ai.models.wrapper import WrapperModel
+
+
+@functools.cache
+def _with_own_client(cls: type) -> type:
+    return type(cls.__name__, (cls,), {"client": None, "__module__": cls.__module__})  # hides the property
+
+
+def without_retries(model: Model) -> Model:
+    """Return a copy, because the application may use the model or its client elsewhere."""
+    own: Any = copy.copy(model)
+    client: Any = getattr(model, "client", None)
+    if isinstance(model, FallbackModel):
+        own.models = [without_retries(one) for one in model.models]
+    elif isinstance(model, WrapperModel):
+        own.wrapped = without_retries(model.wrapped)
+    elif getattr(client, "max_retries", 0) and hasattr(client, "with_options"):
+        own.__class__ = _with_own_client(own.__class__)
+        own.client = client.with_options(max_retries=0)
+    else:
+        return model
+    return own  # type: ignore[no-any-return]
+
+
+def _is_truncated(stream: StreamedResponse) -> bool:
+    response, classes = stream.get(), {cls.__name__ for cls in type(stream).__mro__}
+    if response.state == "suspended" or "finish_reason" in (response.provider_details or {}):
+        return False
+    if "OpenAIStreamedResponse" in classes:  # which reports a missing reason as "stop"
+        return response.finish_reason in ("stop", None)
+    always_has_reason = classes & {"OpenAIResponsesStreamedResponse", "AnthropicStreamedResponse"}
+    return response.finish_reason is None and (response.state == "incomplete" or bool(always_has_reason))
+
+
+class Attempt(WrapperModel):
+    def __init__(self, model: Model, require_finish_reason: bool) -> None:
+        super().__init__(without_retries(model))
+        self._require_finish_reason = require_finish_reason
+
+    async def __aenter__(self) -> "Attempt":
+        return self  # the model's owner opens and closes it
+
+    async def __aexit__(self, *_: object) -> None:
+        return None
+
+    @contextlib.asynccontextmanager
+    async def request_stream(self, *args: Any, **kwargs: Any) -> AsyncIterator[StreamedResponse]:
+        async with super().request_stream(*args, **kwargs) as stream:
+            yield stream
+        if self._require_finish_reason and _is_truncated(stream):
+            advice = "if this provider never sends one, set require_finish_reason=False"
+            raise ModelAPIError(self.model_name, f"the model's stream ended without a finish reason; {advice}")
