@@ -1,4 +1,4 @@
-"""Runs apps/vercel.test.mjs, and compiles and loads a program with the packed SDK."""
+"""Runs the test files of apps/, and compiles and loads a program with the packed SDK."""
 
 import json
 import sys
@@ -17,6 +17,11 @@ def test_the_adapter_under_the_test_runner(ai_project, model, tmp_path):
     history = Path(__file__).with_name("first_format.json")
     environment = {"MODEL_URL": model.url, "MCP_COMMAND": json.dumps(server), "FIRST_FORMAT": str(history)}
     node_tests(ai_project, "", environment, file="vercel.test.mjs")
+
+
+@pytest.mark.parametrize("names", ["(?!a crash)", pytest.param("a crash", marks=pytest.mark.full)])
+def test_chats_and_replays_under_the_test_runner(ai_project, model, names):
+    node_tests(ai_project, names, {"MODEL_URL": model.url}, file="chat.test.mjs")
 
 
 @pytest.mark.full

@@ -133,7 +133,8 @@ export class Api {
 
   /** A request that `waits` has its own connection, so that it delays no other. */
   private create(path: string[], query: Query | undefined, data: string | undefined, waits: boolean) {
-    const pairs = Object.entries(path[0] === "session" ? {} : { tenant: this.tenantId, ...query });
+    const takesTenant = path[0] !== "session" && !(path[0] === "runs" && path.length > 1);
+    const pairs = Object.entries({ tenant: takesTenant ? this.tenantId : undefined, ...query });
     const search = pairs.flatMap(([name, value]) =>
       [value ?? []].flat().map((item) => `${name}=${encodeURIComponent(item)}`),
     );

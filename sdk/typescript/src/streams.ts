@@ -68,7 +68,7 @@ class Retries {
   }
 }
 
-export async function* follow(api: Api, taskId: string, options: StreamOptions): AsyncGenerator<StreamEvent> {
+export async function* follow(api: Api, id: string, options: StreamOptions, of: "tasks" | "runs" = "tasks"): AsyncGenerator<StreamEvent> {
   const retries = new Retries();
   const signal = options.signal ? AbortSignal.any([options.signal, api.closed]) : api.closed;
   let { after } = options;
@@ -76,7 +76,7 @@ export async function* follow(api: Api, taskId: string, options: StreamOptions):
     try {
       let rest = "";
       const query = { after, logs: String(options.logs ?? false) };
-      for await (const received of api.stream(["tasks", taskId, "stream"], query, signal)) {
+      for await (const received of api.stream([of, id, "stream"], query, signal)) {
         retries.succeeded();
         const blocks = (rest + received).split("\n\n");
         rest = blocks.pop()!;

@@ -212,7 +212,7 @@ test("transient provider errors are retried", async () => {
   assert.deepEqual(await asked(), [0]);
   assert.equal(await run.result(), "one two three four");
   assert.equal((await asked()).length, 5);
-  assert.deepEqual(run.chunks, ["one ", "two ", "three ", "four"].map((text) => ({ step: "bot:model", data: { type: "text", text } })));
+  assert.deepEqual(run.chunks, ["one ", "two ", "three ", "four"].map((text) => ({ step: "bot:model", data: { type: "text", text, agent: "bot" } })));
 });
 
 test("a final provider error keeps its type", async () => {

@@ -1,12 +1,16 @@
 // Runs agents of the Vercel AI SDK inside tasks. It needs the package "ai"; docs/guides/agents.md is the manual.
+import { createDownload } from "ai";
 import type { App } from "../app.js";
 import type { StepOptions } from "../context.js";
 import { scope } from "../scope.js";
-import { durableModel } from "./model.js";
+import { checkPure, unrecorded, withRecorded } from "./functions.js";
+import { durableModel, isDurableModel } from "./model.js";
 import { acceptingRecorded, removedTools, withStandIns } from "./removed.js";
-import { abort, currentTask, misuse, timeoutMisuse } from "./task.js";
+import { abort, currentTask, misuse, stableId, timeoutMisuse } from "./task.js";
 import { type AgentTool, type ContextConverter, durableTool, isDurable, type ToolSettings } from "./tools.js";
 
+export { recorded } from "./functions.js";
+export { respond } from "./respond.js";
 export { currentOperation } from "./tools.js";
 export type { ContextConverter, ToolRequest, ToolSettings } from "./tools.js";
 
@@ -14,6 +18,10 @@ export type { ContextConverter, ToolRequest, ToolSettings } from "./tools.js";
 export interface DurableOptions<ToolName extends PropertyKey = string> extends StepOptions {
   tools?: Partial<Record<ToolName, ToolSettings>>;
   context?: ContextConverter;
+  /** Names the functions that cannot be recorded and may be called again on replay, such as "prepareStep". */
+  pure?: string[];
+  /** Turn it off for a provider whose streams never have one. */
+  requireFinishReason?: boolean;
 }
 
 type Prepare = (options: never) => Settings | undefined | PromiseLike<Settings | undefined>;
@@ -26,7 +34,11 @@ interface Settings {
   abortSignal?: unknown;
   prepareCall?: Prepare;
   prepareStep?: Prepare;
+  experimental_download?: (requests: unknown[]) => PromiseLike<unknown[]>;
+  _internal?: object;
 }
+
+type Agent = Record<"generate" | "stream", (call: object) => Promise<unknown>>;
 
 type ToolNames<T> = T extends { tools?: infer Tools } ? keyof NonNullable<Tools> : never;
 
@@ -46,14 +58,29 @@ export function durable<T extends { model: unknown } | { settings: { model: unkn
 ): T {
   if (typeof name !== "string" || !name) throw new TypeError('name the agent, as in durable(app, "support", agent)');
   if (scope.getStore()) throw misuse("call durable() when the application is loaded, not in a task");
-  if (!("settings" in agent)) return durableSettings(app, name, agent, options) as T;
-  // The agent copies its settings now, so only prepareCall can add the stand-ins of a run to activeTools.
-  const { prepareCall = (call: Settings) => call } = agent.settings as Settings;
-  const settings = durableSettings(app, name, { ...agent.settings, prepareCall: async (call) => (await prepareCall(call)) ?? call }, options);
-  return new (agent.constructor as new (settings: Settings) => T)(settings);
+  if (!("settings" in agent)) return durableSettings(app, name, agent, options, false) as T;
+  const copy = new (agent.constructor as new (settings: Settings) => Agent)(durableSettings(app, name, agent.settings, options, true));
+  for (const method of ["generate", "stream"] as const) {
+    const own = copy[method].bind(copy);
+    copy[method] = async (call) => {
+      // A callback for one call may set a variable of the task function, so it cannot simply be skipped on replay.
+      checkPure(name, unrecorded(call), options.pure);
+      return await own(call);
+    };
+  }
+  return copy as unknown as T;
 }
 
-function durableSettings(app: App, agent: string, original: Settings, options: DurableOptions<never>): Settings {
+/** The AI SDK downloads the files of a prompt before each request. A recorded request needs none, and links expire. */
+function unlessRecorded(agent: string, download: NonNullable<Settings["experimental_download"]>) {
+  return async (requests: unknown[]) => {
+    const run = scope.getStore()?.run;
+    const step = run?.nextName(`${agent}:model`);
+    return run?.journal.results.some(({ name }) => name === step) ? requests.map(() => null) : await download(requests);
+  };
+}
+
+function durableSettings(app: App, agent: string, original: Settings, options: DurableOptions<never>, isAgent: boolean): Settings {
   const given = original.tools ?? {};
   const settings: Record<string, ToolSettings | undefined> = options.tools ?? {};
   const misspelled = Object.keys(settings).find((name) => !Object.hasOwn(given, name));
@@ -69,19 +96,19 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
     const own = Object.hasOwn(settings, name) ? settings[name] : undefined;
     const copy = durableTool({ app, agent, name, tool, settings: own ?? {}, converter: options.context });
     if (copy !== tool) copy.inputSchema = acceptingRecorded(app, agent, name, tool.inputSchema);
-    copies.set(tool, copy);
+    copies.set(tool, withRecorded(`${agent}:${name}`, copy));
     known.add(name);
-    return [name, copy];
+    return [name, copies.get(tool)!];
   });
-  const { retry, timeout } = options;
+  const { retry, timeout, requireFinishReason } = options;
   const removed = () => removedTools(agent, given);
-  const model = (chosen: unknown) => durableModel(chosen, { app, agent, retry, timeout, removed, knows: (tool) => known.has(tool) });
+  const model = (chosen: unknown) =>
+    durableModel(chosen, { app, agent, retry, timeout, requireFinishReason, removed, knows: (tool) => known.has(tool) });
 
   /** These hooks may choose another model, or other tools, for one call or step. */
   const guarded = (prepare: Prepare) => async (call: never) => {
     const chosen = { ...(await prepare(call)) };
     if (chosen.model) chosen.model = model(chosen.model);
-    if (chosen.prepareStep) chosen.prepareStep = guarded(chosen.prepareStep);
     if (chosen.activeTools) chosen.activeTools = [...chosen.activeTools, ...removed()];
     if (chosen.tools) chosen.tools = { ...chosen.tools };
     for (const [name, tool] of Object.entries(chosen.tools ?? {})) {
@@ -93,12 +120,36 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
     return Object.keys(chosen).length ? chosen : undefined;
   };
 
+  const ownTools = entries.map(([, tool]) => tool).filter((tool) => !tool.metadata?.toolName);
+  const repeated = [withRecorded(agent, original), ...ownTools].flatMap(unrecorded);
+
+  /** Only this hook sees a model that replaces the durable one in `{ ...settings, model }`. */
+  const beforeStep = (prepare?: Prepare) =>
+    guarded(async (call) => {
+      checkPure(agent, repeated, options.pure);
+      const chosen = await prepare?.(call);
+      const used = (call as Settings).model;
+      // Release 0.3.0 did not record such a request, so its journals have no step for it.
+      const isReplaced = !chosen?.model && !isDurableModel(used) && scope.getStore()?.run?.patched("$agent-model");
+      return isReplaced ? { ...chosen, model: used } : chosen;
+    });
+  const completed = (chosen: Settings): Settings => ({
+    ...withRecorded(agent, chosen),
+    prepareStep: beforeStep(chosen.prepareStep),
+    experimental_download: unlessRecorded(agent, chosen.experimental_download ?? createDownload()),
+    _internal: { generateId: stableId, ...chosen._internal }, // there is no public option for the IDs of approvals
+  });
+  // An agent copies its settings now, so only prepareCall can add the stand-ins of a run to activeTools.
+  const beforeCall = guarded(async (call) => {
+    checkPure(agent, repeated, options.pure);
+    return completed((await original.prepareCall?.(call)) ?? call);
+  });
+
   const result = {
-    ...original,
+    ...(isAgent ? withRecorded(agent, original) : completed(original)),
     model: model(original.model),
     tools: withStandIns(app, agent, Object.fromEntries(entries), removed),
-    ...(original.prepareCall && { prepareCall: guarded(original.prepareCall) }),
-    ...(original.prepareStep && { prepareStep: guarded(original.prepareStep) }),
+    ...((isAgent || original.prepareCall) && { prepareCall: beforeCall }),
   };
   const { activeTools } = original;
   return activeTools ? Object.defineProperty(result, "activeTools", { get: () => [...activeTools, ...removed()] }) : result;

@@ -1,12 +1,14 @@
 // Model requests as steps.
 import { APICallError, gateway, wrapLanguageModel } from "ai";
+import type { Action } from "../action.js";
 import type { App } from "../app.js";
+import { transcripts } from "../chat/transcript.js";
 import type { StepOptions } from "../context.js";
 import { Fail, RetryAfter, StepFailed } from "../errors.js";
 import { writeChunk } from "../live.js";
 import { isObject } from "../values.js";
 import { entryName } from "./records.js";
-import { append, expanded, fromJson, type Part, separateCallIds, toJson } from "./response.js";
+import { append, asGenerated, asStreamed, expanded, fromJson, type Part, type Response, separateCallIds, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse, timeoutMisuse } from "./task.js";
 
 interface Params {
@@ -15,22 +17,17 @@ interface Params {
   toolChoice?: unknown;
 }
 
-interface Response {
-  content: Part[];
-  request?: unknown;
-  response?: { body?: unknown };
-}
-
 interface Model {
   doGenerate(params: Params): PromiseLike<Response>;
   doStream(params: Params): PromiseLike<{ stream: ReadableStream<Part>; response?: object }>;
 }
 
-type Request = (model: Model, params: Params) => Promise<Response>;
+type Request = (model: Model, params: Params, settings: ModelSettings) => Promise<Response>;
 
 export interface ModelSettings extends StepOptions {
   app: App;
   agent: string;
+  requireFinishReason?: boolean;
   /** Returns whether the adapter has seen a tool of this name. */
   knows: (tool: string) => boolean;
   /** Returns the names of the current run's stand-ins for removed tools. */
@@ -50,16 +47,24 @@ const generate: Request = async (model, params) => {
   return { ...result, request: undefined, response: { ...result.response, body: undefined } };
 };
 
-const stream: Request = async (model, params) => {
+/** A provider ends every stream with a finish part. If the server sent no reason, that has a placeholder. */
+function hasReason({ finishReason }: Part): boolean {
+  const { unified, raw } = Object(finishReason);
+  return raw != null || ["stop", "length", "content-filter", "tool-calls"].includes(unified);
+}
+
+const stream: Request = async (model, params, { agent, requireFinishReason = true }) => {
   const { stream, response } = await model.doStream(params);
   const content: Part[] = [];
   for await (const part of stream) {
     if (part.type === "error") throw part.error;
     const type = CHUNK_TYPES[part.type];
-    if (type) for (const text of part.delta?.match(CHUNK) ?? []) writeChunk({ type, text });
+    if (type) for (const text of part.delta?.match(CHUNK) ?? []) writeChunk({ type, text, agent });
     append(content, part);
   }
-  if (!content.some(({ type }) => type === "finish")) throw new Error("the model's stream ended before its response");
+  const finish = content.find(({ type }) => type === "finish");
+  if (!finish || (requireFinishReason && !hasReason(finish)))
+    throw new Error("the model's stream ended without a finish reason; if this provider never sends one, set requireFinishReason: false");
   return { content, response };
 };
 
@@ -106,7 +111,7 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
   const retry = { ...RETRY, ...settings.retry };
   const attempt = async (abortSignal: AbortSignal) => {
     try {
-      const response = await request(model, { ...params, abortSignal });
+      const response = await request(model, { ...params, abortSignal }, settings);
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {
@@ -115,7 +120,9 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
     }
   };
   const handle = task.ctx.step(`${settings.agent}:model`, attempt, { retry, timeout: settings.timeout });
-  const { name } = handle as unknown as { name: string };
+  const step = handle as Action;
+  const { name } = step;
+  step.abortable = true;
   try {
     const response = fromJson<Response>(await awaitAction(task, handle));
     for (const part of response.content) {
@@ -124,28 +131,38 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
       const id = part.toolCallId!;
       task.pending.push({ entry: entryName(name, id), agent: settings.agent, id, tool: part.toolName!, input: part.input! });
     }
+    const transcript = transcripts.get(task.run);
+    if (transcript) {
+      const { content } = asGenerated(response);
+      const all = (kind: string) => content.map(({ type, text }) => (type === kind ? text : "")).join("");
+      await awaitAction(task, transcript.responded(settings.agent, name, all("text"), all("reasoning")));
+    }
     return response;
   } catch (error) {
     throw restored(error);
+  } finally {
+    task.last = { step, ids: 0 };
   }
 }
 
+export const isDurableModel = (model: unknown): model is object => isObject(model) && durableModels.has(model);
+
 /** `model` is a language model or the ID of one. */
 export function durableModel(model: unknown, settings: ModelSettings): object {
-  if (isObject(model) && durableModels.has(model)) return model;
+  if (isDurableModel(model)) return model;
   const provider = (globalThis as { AI_SDK_DEFAULT_PROVIDER?: typeof gateway }).AI_SDK_DEFAULT_PROVIDER ?? gateway;
   const wrapped = wrapLanguageModel({
     model: typeof model === "string" ? provider.languageModel(model) : model,
     middleware: {
-      wrapGenerate: (call: { model: Model; params: Params }) =>
-        recorded(currentTask(settings.app), settings, generate, call.model, call.params),
+      wrapGenerate: async (call: { model: Model; params: Params }) =>
+        asGenerated(await recorded(currentTask(settings.app), settings, generate, call.model, call.params)),
       async wrapStream(call: { model: Model; params: Params }) {
-        const { content, response } = await recorded(currentTask(settings.app), settings, stream, call.model, call.params);
+        const result = await recorded(currentTask(settings.app), settings, stream, call.model, call.params);
         const start = (controller: ReadableStreamDefaultController<Part>) => {
-          for (const part of expanded(content)) controller.enqueue(part);
+          for (const part of expanded(asStreamed(result))) controller.enqueue(part);
           controller.close();
         };
-        return { stream: new ReadableStream({ start }), response };
+        return { stream: new ReadableStream({ start }), response: result.response };
       },
     },
   });

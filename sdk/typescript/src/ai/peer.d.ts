@@ -6,6 +6,7 @@ declare module "ai" {
     validate?: (value: unknown) => Validation | PromiseLike<Validation>;
   };
   export function jsonSchema(schema: unknown, options?: { validate: (value: unknown) => PromiseLike<Validation> }): object;
+  export function createDownload(): (requests: unknown[]) => Promise<unknown[]>;
   export function wrapLanguageModel(options: { model: unknown; middleware: object }): object;
   export class APICallError extends Error {
     constructor(fields: object);

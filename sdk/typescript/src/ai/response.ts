@@ -70,3 +70,44 @@ export function expanded(parts: Part[]): Part[] {
     ];
   });
 }
+
+export interface Response {
+  content: Part[];
+  finishReason?: unknown;
+  request?: unknown;
+  response?: { body?: unknown };
+  [field: string]: unknown;
+}
+
+/** Returns the response in the form of doGenerate(). An earlier build may have streamed it. */
+export function asGenerated(recorded: Response): Response {
+  if (recorded.finishReason) return recorded;
+  const result: Response = { warnings: [], ...recorded, content: [] };
+  const open = new Map<string, Part>();
+  for (const { type, ...fields } of recorded.content) {
+    const [, kind, phase] = /^(text|reasoning)-(start|delta|end)$/.exec(type) ?? [];
+    if (kind) {
+      const key = `${kind}:${fields.id}`;
+      if (phase === "start" || !open.has(key)) result.content.push(open.set(key, { type: kind, text: "" }).get(key)!);
+      const part = open.get(key)!;
+      part.text += fields.delta ?? "";
+      part.providerMetadata = fields.providerMetadata ?? part.providerMetadata;
+    } else if (type === "finish" || type === "stream-start") Object.assign(result, fields);
+    else if (type === "response-metadata") result.response = { ...result.response, ...(fields as object) };
+    else result.content.push({ type, ...fields });
+  }
+  return result;
+}
+
+/** Returns the parts of doStream(). An earlier build may have generated the response. */
+export function asStreamed({ content, finishReason, usage, providerMetadata, warnings, response }: Response): Part[] {
+  if (!finishReason) return content;
+  const parts = content.flatMap((part, index): Part[] => {
+    const { type, text, providerMetadata } = part;
+    if (type !== "text" && type !== "reasoning") return [part];
+    const id = String(index);
+    return [{ type: `${type}-start`, id, providerMetadata }, { type: `${type}-delta`, id, delta: String(text) }, { type: `${type}-end`, id }];
+  });
+  const head = [{ type: "stream-start", warnings }, { type: "response-metadata", ...response }];
+  return [...head, ...parts, { type: "finish", finishReason, usage, providerMetadata }];
+}

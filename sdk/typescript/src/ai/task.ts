@@ -1,4 +1,7 @@
 // Finds the task that an agent runs in. The AI SDK has no argument that could carry the context.
+import { createHash, randomUUID } from "node:crypto";
+import type { Action } from "../action.js";
+import { transcripts } from "../chat/transcript.js";
 import { Context } from "../context.js";
 import { Fail } from "../errors.js";
 import { stepMiddleware } from "../hooks.js";
@@ -8,10 +11,13 @@ import { scope } from "../scope.js";
 import type { ModelCall } from "./records.js";
 
 export interface AgentTask {
+  app: App;
   run: Run;
   ctx: Context;
   /** The tool calls that have yet to be executed, the latest last. */
   pending: ModelCall[];
+  /** The model request whose outcome the task received last, and how many IDs have been generated since. */
+  last?: { step: Action; ids: number };
 }
 
 const tasks = new WeakMap<Run, AgentTask>();
@@ -37,20 +43,33 @@ export function currentTask(app: App): AgentTask {
     );
   let task = tasks.get(run);
   if (!task) {
-    tasks.set(run, (task = { run, ctx: new Context(run), pending: [] }));
+    tasks.set(run, (task = { app, run, ctx: new Context(run), pending: [] }));
     const middleware = app.tasks.get(run.context.handler)?.middleware;
     if (middleware?.length) stepMiddleware.set(task.ctx, middleware);
   }
   return task;
 }
 
+export const lastModelStep = (run: Run): Action | undefined => tasks.get(run)?.last?.step;
+
+/** Returns an ID that is the same on replay, such as that of a request for the AI SDK's own approval. */
+export function stableId(): string {
+  const run = scope.getStore()?.run;
+  const last = run && tasks.get(run)?.last;
+  if (!last) return randomUUID();
+  const seed = [run.context.task_id, last.step.name, last.step.order[0], last.ids++];
+  return `id-${createHash("sha256").update(JSON.stringify(seed)).digest("hex").slice(0, 24)}`;
+}
+
 export async function awaitAction<T>({ run }: AgentTask, handle: PromiseLike<T>): Promise<T> {
   run.agentWaits++;
   try {
-    return await handle;
+    const result = await handle;
+    if (transcripts.get(run)?.interrupted) await new Promise(() => {});
+    return result;
   } catch (error) {
     // A run that leaves memory rejects its steps. The agent must not take that for a failure, and continue.
-    if (run.closed) await new Promise(() => {});
+    if (run.closed || transcripts.get(run)?.interrupted) await new Promise(() => {});
     throw error;
   } finally {
     run.agentWaits--;

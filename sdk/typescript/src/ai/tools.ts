@@ -5,8 +5,10 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createHash } from "node:crypto";
 import { jsonSchema } from "ai";
+import type { Action } from "../action.js";
 import type { App, Operation, ToolOptions } from "../app.js";
-import { CallFailed, Fail, Rejected, StepFailed } from "../errors.js";
+import { type ToolCall, transcripts } from "../chat/transcript.js";
+import { CallFailed, Fail, NotSent, Rejected, StepFailed } from "../errors.js";
 import { stringify } from "../json.js";
 import { inOrder, marked, orderOf, unmarked } from "../key-order.js";
 import { operationName } from "../requests.js";
@@ -16,6 +18,7 @@ import { difference, type Difference, parsed, patched, restoredInput, storable, 
 import { type CallRecord, findRecord, MAX_CALL_ID, type ModelCall, record, takeCall, UNNAMED } from "./records.js";
 import { fromJson, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse, timeoutMisuse } from "./task.js";
+import { neverSent } from "./transport.js";
 
 /** The request of a ledger call, as `lookup` and `compensate` receive it. */
 export interface ToolRequest {
@@ -25,7 +28,7 @@ export interface ToolRequest {
   deps?: unknown;
 }
 
-/** How to execute a tool. Besides the first five, these are the options of app.tool(). */
+/** How to execute a tool. Besides the first six, these are the options of app.tool(). */
 export interface ToolSettings extends ToolOptions<ToolRequest> {
   /** Execute it as a step. The default is `metadata.annotations.readOnlyHint`, which MCP servers set. */
   readOnly?: boolean;
@@ -35,6 +38,8 @@ export interface ToolSettings extends ToolOptions<ToolRequest> {
   messages?: boolean;
   /** An MCP result with isError means that the tool did nothing. By default its outcome is unknown. */
   errorsAreRefusals?: boolean;
+  /** Its only effect is one request without retries. If it cannot connect, the call is sent again. True for MCP tools. */
+  singleRequest?: boolean;
   /** Returns whether a thrown error means that the tool did nothing. The model then sees it. */
   rejected?: (error: unknown) => boolean;
 }
@@ -60,6 +65,8 @@ export interface AgentTool {
 }
 
 type Execute = (input: unknown, options: CallOptions) => unknown;
+
+type Shown = Omit<ToolCall, "output">;
 
 interface Stored {
   toolCallId: string;
@@ -125,7 +132,9 @@ function refusal({ failure }: CallFailed | StepFailed): string {
 }
 
 /** The AI SDK gives the message of a thrown error to the model. */
-async function outcome(task: AgentTask, handle: PromiseLike<unknown>, restore = (result: unknown) => result): Promise<unknown> {
+async function outcome(task: AgentTask, handle: PromiseLike<unknown>, shown?: Shown, restore = (result: unknown) => result): Promise<unknown> {
+  const watching = shown && transcripts.get(task.run)?.watch(handle as Action, { ...shown, output: restore });
+  if (watching) await awaitAction(task, watching);
   try {
     return fromJson(restore(await awaitAction(task, handle)));
   } catch (error) {
@@ -138,17 +147,20 @@ async function outcome(task: AgentTask, handle: PromiseLike<unknown>, restore = 
 /** Starts the step or the call that an entry describes, and records the entry if it is new. */
 function perform(task: AgentTask, call: ModelCall | undefined, id: string, entry: CallRecord, step?: Step): Promise<unknown> {
   if (call || entry.call) record(task, call?.entry ?? UNNAMED, entry);
+  const shown = { agent: entry.agent, tool: entry.tool, input: parsed(call?.input) };
   if (entry.step) {
     const gone = () => Promise.reject(new Fail(GONE, { reason: "exception" }));
-    return outcome(task, task.ctx.step(entry.step, step?.attempt ?? gone, { timeout: step?.timeout }));
+    return outcome(task, task.ctx.step(entry.step, step?.attempt ?? gone, { timeout: step?.timeout }), shown);
   }
   // In a masked history it is a string.
   const { changes = {}, rest } = (isObject(entry.$agent) ? entry.$agent : {}) as { changes?: Difference; rest?: object };
-  return send(task, id, entry.call!, { arguments: patched(parsed(call?.input), changes), ...rest });
+  const input = patched(shown.input, changes);
+  const needsApproval = task.app.tools.get(entry.call!)?.options.approval === "required";
+  return send(task, id, entry.call!, { arguments: input, ...rest }, { ...shown, input, needsApproval });
 }
 
-function send(task: AgentTask, id: string, ledgerTool: string, request: FullRequest): Promise<unknown> {
-  return outcome(task, task.ctx.call(callName(task, id), ledgerTool, request), unmarked);
+function send(task: AgentTask, id: string, ledgerTool: string, request: FullRequest, shown?: Shown): Promise<unknown> {
+  return outcome(task, task.ctx.call(callName(task, id), ledgerTool, request), shown, unmarked);
 }
 
 interface Step {
@@ -221,7 +233,7 @@ function withKeyOrder(settings: ToolSettings, result: unknown): unknown {
 }
 
 function declare({ app, agent, name, tool, settings, converter }: Declaration, execute: Execute): string {
-  const { rejected, errorsAreRefusals, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
+  const { rejected, errorsAreRefusals, singleRequest, ...options } = { ...settings, readOnly: undefined, delegates: undefined, messages: undefined };
   const defaults = { maxResponseBytes: 900_000, ...(!("timeoutMs" in options) && { timeout: "1m" }) };
   const run = async (op: Operation, request: ToolRequest) => {
     const { input, ...stored } = await restored(tool, request);
@@ -242,6 +254,8 @@ function declare({ app, agent, name, tool, settings, converter }: Declaration, e
       if (tool.metadata?.toolName && isObject(result) && result.isError === true)
         throw new (errorsAreRefusals ? Rejected : Error)(`the tool failed: ${JSON.stringify(result.content)}`);
     } catch (error) {
+      if ((singleRequest ?? tool.metadata?.toolName) && neverSent(error) && !rejected?.(error))
+        throw new NotSent(`the tool could not connect: ${(error as Error).cause ?? error}`);
       throw rejected?.(error) ? new Rejected(error instanceof Error ? error.message : String(error)) : error;
     }
     return withKeyOrder(settings, result);

@@ -1,0 +1,104 @@
+// The task of a chat. Each run answers one message, and passes the history to the next run.
+import type { App, Task, TaskOptions } from "../app.js";
+import type { Context } from "../context.js";
+import { Fail, warn } from "../errors.js";
+import { sizeOf } from "../journal.js";
+import type { Request } from "../live.js";
+import type { Run } from "../replay.js";
+import { scope } from "../scope.js";
+import { MAX_PAYLOAD_BYTES } from "../values.js";
+import { type Status, Transcript, transcripts } from "./transcript.js";
+import { checkedMessage, dump, isId, load, type Message, type StoredTurn, Turn } from "./turn.js";
+
+type Answer<TurnContext> = (ctx: Context, turn: Turn<TurnContext>) => unknown;
+
+/** Left free when a message is accepted. */
+const ANSWER_BYTES = 50_000;
+const SLACK_BYTES = 5000;
+const MAX_EARLY_STOPS = 20;
+const FULL = `the chat has reached its size limit of ${MAX_PAYLOAD_BYTES} bytes; start a new chat`;
+const TOO_LARGE = `with this message the chat would exceed ${MAX_PAYLOAD_BYTES} bytes; send a smaller one or start a new chat`;
+
+const fits = (value: unknown, reserve: number) => sizeOf(value) + reserve <= MAX_PAYLOAD_BYTES;
+
+function refuse(ctx: Context, request: Request<unknown>, code: string, error: string): undefined {
+  warn(`chat ${ctx.taskId} refused a message: ${error}`);
+  request.reply({ error, code });
+}
+
+function accept(ctx: Context, request: Request<unknown>, turns: StoredTurn[]): Turn | undefined {
+  const { payload } = request;
+  const sent = typeof payload === "string" ? { message: { id: ctx.uuid(), role: "user", parts: [{ type: "text", text: payload }] } } : Object(payload);
+  let message: Message;
+  try {
+    message = checkedMessage(sent.message);
+  } catch (error) {
+    return refuse(ctx, request, "invalid", (error as Error).message);
+  }
+  if (turns.some((turn) => turn.message.id === message.id))
+    return refuse(ctx, request, "invalid", `the message ${message.id} has been answered already`);
+  if (!fits([turns, message], ANSWER_BYTES)) return refuse(ctx, request, "too_large", TOO_LARGE);
+  request.reply({ turn: message.id, run_id: ctx.runId });
+  return Object.assign(new Turn(message, sent.context ?? null), { history: turns.map(load) });
+}
+
+async function takeTurn(run: Run, ctx: Context, answer: Answer<unknown>, turn: Turn, stops: string[]): Promise<void> {
+  const { id } = turn.message;
+  const record = new Transcript(run, ctx, id);
+  transcripts.set(run, record);
+  turn.events = record.events;
+  ctx.setState = () => {
+    throw new Fail("the readers of a chat need its state; use turn.show() in place of setState()", { reason: "invalid_use" });
+  };
+
+  const answering = async (): Promise<Status> => {
+    try {
+      await answer(ctx, turn);
+      return "done";
+    } catch (error) {
+      if (run.closed) throw error;
+      warn(`turn ${id} of chat ${ctx.taskId} failed:`, error);
+      return "failed";
+    }
+  };
+  const stopping = async (): Promise<Status> => {
+    for (;;) {
+      const named = await ctx.signal("stop");
+      if (named === id) return "stopped";
+      if (isId(named)) stops.push(named); // its message may still be in the mailbox
+    }
+  };
+
+  record.add({ type: "turn-start", turn: id, message: turn.message });
+  await record.publish("start");
+  turn.status = stops.includes(id) ? "stopped" : (await ctx.race({ stopping, answering })).value;
+  if (turn.status !== "done") turn.note = await record.settle();
+  record.add({ type: "turn-end", turn: id, status: turn.status });
+  await record.publish("end", [], turn.status);
+}
+
+/**
+ * Registers a chat. `answer` is called for each message, as a task function. An error fails only that turn. The
+ * options are those of app.task(), but `onDiverged` defaults to "wait".
+ */
+export function chatTask<TurnContext = unknown>(
+  app: App,
+  name: string,
+  answer: Answer<TurnContext>,
+  options: TaskOptions<never> = {},
+): Task<unknown, never> {
+  if (typeof answer !== "function") throw new TypeError('write chatTask(app, "NAME", (ctx, turn) => ..., options)');
+  return app.task<unknown, never>(name, { onDiverged: "wait", ...options }, async (ctx, input) => {
+    const run = scope.getStore()!.run!;
+    const chat = { $chat: 1, turns: [] as StoredTurn[], stops: [] as string[], ...(input as object) };
+    const turn = accept(ctx, await ctx.request("message"), chat.turns);
+    if (turn) {
+      await takeTurn(run, ctx, answer as Answer<unknown>, turn, chat.stops);
+      chat.turns = [...turn.history, turn].map(dump);
+      // The last answer is only in this run's journal, so the run stays open. A later limit must not change that.
+      while (!run.start(run.create("value", "$fits"), fits(chat.turns, SLACK_BYTES)))
+        refuse(ctx, await ctx.request("message"), "too_large", FULL);
+    }
+    return ctx.continueAsNew({ ...chat, stops: chat.stops.slice(-MAX_EARLY_STOPS) });
+  });
+}

@@ -1,0 +1,147 @@
+// The events of a chat's turn. Steps publish them, so each is both a chunk and a recorded result.
+//
+// docs/reference/chat.md lists them. The server's masks know "tool-call" and "tool-result".
+import type { Action } from "../action.js";
+import type { Context } from "../context.js";
+import { ActionFailed, StepFailed } from "../errors.js";
+import { stringify } from "../json.js";
+import { writeChunk } from "../live.js";
+import type { Run } from "../replay.js";
+import { isObject, plain } from "../values.js";
+import type { Message } from "./turn.js";
+
+export type ToolErrorReason = "denied" | "expired" | "withdrawn" | "failed";
+export type Status = "running" | "done" | "stopped" | "failed";
+
+type Content =
+  | { type: "turn-start"; turn: string; message: Message }
+  | { type: "response"; agent: string; step: string; text: string; reasoning: string }
+  | { type: "tool-call"; agent: string; id: string; tool: string; input: unknown }
+  | { type: "tool-result"; agent: string; id: string; output: unknown }
+  | { type: "tool-error"; agent: string; id: string; reason: ToolErrorReason }
+  | { type: "data"; name: string; data: unknown }
+  | { type: "turn-end"; turn: string; status: Status };
+
+export type ChatEvent = Content & { index: number };
+
+export interface ToolCall {
+  agent: string;
+  tool: string;
+  input: unknown;
+  needsApproval?: boolean;
+  /** Makes the value to show from the recorded result. */
+  output: (result: unknown) => unknown;
+}
+
+export const STEP = "$chat:";
+const MAX_SHOWN = 20_000;
+const MAX_NOTED = 2000;
+const NOT_SHOWN = "[not shown]";
+const REASONS: Record<string, ToolErrorReason> = { approval_denied: "denied", approval_timeout: "expired" };
+
+/** Has the runs that are answering a message. */
+export const transcripts = new WeakMap<Run, Transcript>();
+
+export const storable = (text: string): string => text.replace(/[\0\p{Surrogate}]/gu, "\ufffd");
+
+function shown(value: unknown): unknown {
+  try {
+    const json = plain("the value", value ?? null);
+    return stringify(json).length <= MAX_SHOWN ? json : NOT_SHOWN;
+  } catch {
+    return NOT_SHOWN;
+  }
+}
+
+export class Transcript {
+  readonly events: ChatEvent[] = [];
+  /** Whatever is left of an agent must not go on. */
+  interrupted = false;
+  private published = 0;
+  private readonly open = new Map<Action, ToolCall>();
+  private readonly effects: string[] = [];
+
+  constructor(
+    private readonly run: Run,
+    private readonly ctx: Context,
+    private readonly turn: string,
+  ) {}
+
+  add(content: Content): void {
+    this.events.push({ ...content, index: this.events.length });
+  }
+
+  /** A step that a Stop prevents leaves its events to the next one. */
+  async publish(name: string, chunks: object[] = [], status: Status = "running"): Promise<void> {
+    const [events, count] = [this.events.slice(this.published), this.events.length];
+    const write = () => {
+      for (const event of [...events, ...chunks]) {
+        try {
+          writeChunk(event);
+        } catch (error) {
+          if (!(error instanceof RangeError)) throw error; // readers take a large event from the result
+        }
+      }
+      return events;
+    };
+    try {
+      await this.ctx.step(STEP + name, write);
+    } catch (error) {
+      if (!(error instanceof StepFailed)) throw error;
+    }
+    if (count < this.published) return;
+    this.published = count;
+    this.run.setState({ turn: this.turn, status, events: count });
+  }
+
+  async responded(agent: string, step: string, text: string, reasoning: string): Promise<void> {
+    if (!text && !reasoning) return;
+    this.add({ type: "response", agent, step, text: storable(text), reasoning: storable(reasoning) });
+    await this.publish(step);
+  }
+
+  /** Publishes the start and the outcome of a tool's step or ledger call. */
+  async watch(action: Action, call: ToolCall): Promise<void> {
+    const fields = { agent: call.agent, id: action.name, tool: call.tool };
+    this.open.set(action, call);
+    this.add({ type: "tool-call", ...fields, input: shown(call.input) });
+    await this.publish(`call:${action.name}`, call.needsApproval ? [{ type: "approval-request", ...fields }] : []);
+    await this.finish(action, call);
+    if (!this.interrupted) await this.publish(`result:${action.name}`);
+  }
+
+  private async finish(action: Action, call: ToolCall): Promise<void> {
+    const fields = { agent: call.agent, id: action.name };
+    let event: Content, outcome: string;
+    try {
+      const output = call.output(await action);
+      outcome = `returned ${stringify(output ?? null)}`;
+      event = { type: "tool-result", ...fields, output: shown(output) };
+    } catch (error) {
+      if (!(error instanceof ActionFailed)) throw error;
+      const failure = isObject(error.failure) ? error.failure : {};
+      const reason = this.run.wasCancelled(action) ? "withdrawn" : (REASONS[String(failure.reason)] ?? "failed");
+      outcome = reason === "failed" ? `failed: ${failure.detail ?? stringify(failure)}` : `The call was ${reason} and not executed.`;
+      event = { type: "tool-error", ...fields, reason };
+    }
+    if (!this.open.delete(action)) return;
+    this.add(event);
+    if (action.kind === "call")
+      this.effects.push(storable(`${call.tool}(${stringify(call.input ?? null).slice(0, MAX_NOTED)}): ${outcome.slice(0, MAX_NOTED)}`));
+  }
+
+  /** Withdraws the unapproved calls of an interrupted turn and waits for the others. Returns a note for the model. */
+  async settle(): Promise<string> {
+    this.interrupted = true;
+    for (const action of this.run.actions.values()) action.givenUp = true;
+    await this.publish("interrupted");
+    for (const [action, call] of this.open) {
+      if (action.kind === "call") await this.finish(action, call);
+      else this.add({ type: "tool-error", agent: call.agent, id: action.name, reason: "withdrawn" });
+      this.open.delete(action);
+    }
+    const said = this.events.flatMap((event) => (event.type === "response" && event.text) || []);
+    const effects = this.effects.length ? ["Its tool calls ended as follows.", ...this.effects] : [];
+    return [...said, "[This answer was interrupted.]", ...effects].join("\n");
+  }
+}

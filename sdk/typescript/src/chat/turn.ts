@@ -1,0 +1,113 @@
+// A user's message with its answer, and the form in which the next run receives them.
+import { Fail } from "../errors.js";
+import { parse, stringify } from "../json.js";
+import { scope } from "../scope.js";
+import { plain } from "../values.js";
+import { type ChatEvent, type Status, storable, type Transcript, transcripts } from "./transcript.js";
+
+type MessagePart = { type: "text"; text: string } | { type: "file"; mediaType: string; url: string; filename?: string };
+
+export interface Message {
+  id: string;
+  role: "user";
+  parts: MessagePart[];
+}
+
+export interface StoredTurn {
+  message: Message;
+  status: Status;
+  events: ChatEvent[];
+  /** JSON text, which keeps the order of keys and every character. Masks hide this field as a whole. */
+  $agent: string;
+}
+
+/** A file that the user has sent. Its name and type are the browser's claims. */
+export interface Attachment {
+  name?: string;
+  mediaType: string;
+  data: Uint8Array;
+}
+
+export const ID = /^[A-Za-z0-9_.-]{1,100}$/;
+const DATA_URL = /^data:[^,]{0,200};base64,([A-Za-z0-9+/]*={0,2})$/;
+const MAX_PARTS = 100;
+
+export const isId = (value: unknown): value is string => typeof value === "string" && ID.test(value);
+
+function checkedPart(part: unknown): MessagePart {
+  const { type, text, mediaType, url, filename } = Object(part);
+  if (type === "text" && typeof text === "string") return { type, text };
+  if (type !== "file" || typeof mediaType !== "string" || typeof url !== "string")
+    throw new TypeError("a message may have only text and file parts");
+  // A link would let any user make the worker fetch an address, and may expire before the chat ends.
+  const data = DATA_URL.exec(url)?.[1];
+  if (data === undefined || data.length % 4) throw new TypeError("an attachment must be a data: URL in base64");
+  return { type, mediaType: mediaType || "application/octet-stream", url, ...(typeof filename === "string" && { filename }) };
+}
+
+/** Returns the known fields of a user's UIMessage. Throws a TypeError. */
+export function checkedMessage(message: unknown): Message {
+  const { id, role, parts: given } = Object(message);
+  if (!isId(id) || role !== "user" || !Array.isArray(given) || given.length > MAX_PARTS)
+    throw new TypeError(`a message needs the role "user", up to ${MAX_PARTS} parts and an id that matches ${ID.source}`);
+  const parts = given.map(checkedPart).filter((part) => part.type === "file" || part.text.trim());
+  if (!parts.length) throw new TypeError("the message is empty");
+  return { id, role, parts };
+}
+
+/** One message of the user, and the answer to it. */
+export class Turn<Context = unknown> {
+  /** The earlier turns, oldest first. A turn that is deleted from this list is forgotten. */
+  history: Turn[] = [];
+  /** The answer as JSON, in the framework's own format, for the model requests of later turns. */
+  items: unknown[] = [];
+  status: Status = "running";
+  /** What the model is told besides `items`: the text of say(), or what an interrupted turn did. */
+  note = "";
+  events: ChatEvent[] = [];
+
+  constructor(
+    /** The user's UIMessage. */
+    readonly message: Message,
+    /** What the server passed to Chats.send(). Only the current turn has it. */
+    readonly context: Context,
+  ) {}
+
+  /** The text of the user's message. */
+  get text(): string {
+    return this.message.parts.flatMap((part) => (part.type === "text" ? part.text : [])).join("\n");
+  }
+
+  /** Empty for a failed turn, because a file that the model refuses would fail every later turn too. */
+  get attachments(): Attachment[] {
+    const files = this.status === "failed" ? [] : this.message.parts.filter((part) => part.type === "file");
+    return files.map(({ filename, mediaType, url }) => ({ name: filename, mediaType, data: Buffer.from(url.split(",")[1]!, "base64") }));
+  }
+
+  /** Adds text to the answer that no durable agent has written. */
+  say(text: string): void {
+    this.transcript().add({ type: "response", agent: "", step: "", text: storable(text), reasoning: "" });
+    this.note += this.note ? `\n${text}` : text;
+  }
+
+  /** Adds the part `data-NAME` to the answer. The model does not see it. */
+  show(name: string, value: unknown): void {
+    this.transcript().add({ type: "data", name, data: plain("the value", value ?? null) });
+  }
+
+  private transcript(): Transcript {
+    const run = scope.getStore()?.run;
+    const current = run && transcripts.get(run);
+    if (current?.events === this.events) return current;
+    throw new Fail("only the function of the current turn can add to its answer", { reason: "invalid_use" });
+  }
+}
+
+export function dump({ message, status, events, items, note }: Turn): StoredTurn {
+  return { message, status, events: events.slice(1), $agent: stringify({ items, note }) };
+}
+
+export function load({ message, status, events, $agent }: StoredTurn): Turn {
+  const start = { type: "turn-start", index: 0, turn: message.id, message };
+  return Object.assign(new Turn(message, null), { status, events: [start, ...events] }, $agent === "[masked]" ? {} : parse($agent));
+}

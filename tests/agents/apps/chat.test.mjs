@@ -1,0 +1,211 @@
+// Chats and replays of the Vercel AI SDK adapter under the test runner. MODEL_URL is tests/agents/model_server.py.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
+import { createAnthropic } from "@ai-sdk/anthropic";
+import { createOpenAI } from "@ai-sdk/openai";
+import { generateText, tool, ToolLoopAgent } from "ai";
+import { App } from "holdfast-sdk";
+import { durable, recorded, respond } from "holdfast-sdk/ai";
+import { chatTask } from "holdfast-sdk/chat";
+import { eachCrash, replay, Runner } from "holdfast-sdk/testing";
+import { z } from "zod";
+
+const { MODEL_URL } = process.env;
+const local = { baseURL: MODEL_URL, apiKey: "none" };
+const model = createOpenAI(local).chat("scripted");
+const PAY = { calls: [["c1", "pay", { cents: 5 }]] };
+const APPROVAL = { tools: { pay: { approval: "required" } } };
+
+const script = (prompt, ...turns) => fetch(`${MODEL_URL}/scripts/${prompt}`, { method: "PUT", body: JSON.stringify(turns) });
+const asked = async (prompt) => (await fetch(`${MODEL_URL}/scripts/${prompt}`)).json();
+const sent = async (prompt) => (await fetch(`${MODEL_URL}/requests/${prompt}`)).text();
+const say = (run, text, ...parts) => run.request("message", { message: { id: text, role: "user", parts: [{ type: "text", text }, ...parts] } });
+
+function make({ pay: more, ...settings } = {}, options = {}, answer = respond) {
+  const [app, payments] = [new App(), []];
+  const pay = tool({ inputSchema: z.object({ cents: z.number() }), execute: ({ cents }) => `receipt ${payments.push(cents)}`, ...more });
+  const agent = durable(app, "bot", new ToolLoopAgent({ model, tools: { pay }, ...settings }), options);
+  chatTask(app, "chat", (_ctx, turn) => answer(agent, turn));
+  return { app, agent, payments, start: (runner = new Runner(app)) => runner.start("chat") };
+}
+
+/** The runner replays the task after its sleep. */
+function replayed(app, work) {
+  app.task("ask", async (ctx) => {
+    const result = await work(ctx);
+    await ctx.sleep("1h");
+    return result;
+  });
+  return new Runner(app).start("ask");
+}
+
+test("a crash at each point leaves the same history", async () => {
+  const { app, start } = make({ pay: { execute: () => "paid" } }, { tools: { pay: { capability: "safe_to_repeat" } } });
+  await script("one", PAY, { text: "first" });
+  await script("two", { text: "second" });
+  for (const runner of eachCrash(app)) {
+    const run = await start(runner);
+    await say(run, "one");
+    await say(run, "two");
+    await runner.advance("1h");
+    assert.deepEqual(JSON.parse(await sent("two")).map(({ content }) => content || ""), ["one", "", "paid", "first", "two"]);
+    assert.deepEqual([run.state.turn, run.state.status], ["two", "done"]);
+    assert.doesNotMatch(JSON.stringify(run.history().journal), /bot:model/);
+  }
+});
+
+test("Stop withdraws an unapproved call, and waits for one that was sent", async () => {
+  const { app, start, payments } = make({}, APPROVAL);
+  for (const prompt of ["one", "two"]) await script(prompt, PAY);
+  await script("three", { text: "ok" });
+  const runner = new Runner(app);
+  const run = await start(runner);
+  await say(run, "one");
+  const first = run.calls.get("c1");
+  assert.deepEqual(run.chunks.map(({ data }) => data.type), ["turn-start", "tool-call", "approval-request"]);
+  await run.signal("stop", "one");
+  await run.signal("stop", "one");
+  await say(run, "two");
+  runner.injectUnknown("c1");
+  await run.approve("c1");
+  await run.signal("stop", "two");
+  assert.equal(run.state.status, "running");
+  await run.resolve("c1", "receipt 1");
+  await say(run, "three");
+  assert.deepEqual([first.approval, payments, await asked("two")], ["withdrawn", [5], [0]]);
+  assert.match(await sent("three"), /withdrawn and not executed.*returned \\"receipt 1/);
+});
+
+test("a failed turn keeps its effects and does not end the chat", async () => {
+  await script("one", PAY, { faults: [400] });
+  await script("two", { text: "ok" });
+  const run = await make().start();
+  await say(run, "one", { type: "file", mediaType: "image/png", url: "data:image/png;base64,QUJD" });
+  assert.equal(run.state.status, "failed");
+  await say(run, "two");
+  assert.match(await sent("one"), /QUJD/);
+  assert.match(await sent("two"), /^(?!.*QUJD).*receipt 1/);
+});
+
+test("bad messages and a full chat are refused without loss", async () => {
+  const run = await make({}, {}, (_, turn) => turn.say("x".repeat(250_000))).start();
+  for (const payload of [null, 7, " ", { message: { id: "a", role: "system", parts: [] } }])
+    assert.equal((await run.request("message", payload)).code, "invalid");
+  assert.match((await say(run, "link", { type: "file", mediaType: "image/png", url: MODEL_URL })).error, /data: URL/);
+  await say(run, "one");
+  assert.equal((await say(run, "long", { type: "text", text: "x".repeat(300_000) })).code, "too_large");
+  await say(run, "two");
+  assert.match((await say(run, "three")).error, /reached its size limit/);
+  assert.deepEqual([run.status, run.state.turn, run.state.status, run.history().input.turns.length], ["running", "two", "done", 1]);
+});
+
+test("a chat refuses functions that it cannot record", async () => {
+  const withCall = (call) => (agent, turn) => respond(agent, turn, call);
+  for (const [status, ...args] of [
+    ["failed", { prepareStep() {} }],
+    ["failed", { pay: { needsApproval: true } }],
+    ["failed", {}, {}, withCall({ onFinish() {} })],
+    ["done", {}, {}, withCall({ onFinish: recorded("bill", () => {}) })],
+    ["done", { prepareStep() {} }, { pure: ["prepareStep"] }],
+  ]) {
+    await script("one", PAY);
+    const { start, payments } = make(...args);
+    const run = await start();
+    await say(run, "one");
+    assert.deepEqual([run.state.status, payments.length], [status, Number(status === "done")]);
+  }
+});
+
+for (const [method, other] of [["generate", "stream"], ["stream", "generate"]]) {
+  test(`a replay calls no callback again, and ${method} may become ${other}`, async () => {
+    const calls = [];
+    const hooks = (...names) => Object.fromEntries(names.map((name) => [name, () => !calls.push(name)]));
+    const settings = { ...hooks("onStart", "onToolExecutionEnd", "stopWhen", "onFinish"), pay: hooks("onInputAvailable", "needsApproval") };
+    const { app, agent } = make(settings);
+    await script("go", PAY, { text: "all paid" });
+    const run = await replayed(app, async () => (await agent[method]({ prompt: "go" })).text);
+    assert.equal(await run.result(), "all paid");
+    await replay(app, run.history());
+    assert.deepEqual(calls.sort(), ["needsApproval", "onFinish", "onInputAvailable", "onStart", "onToolExecutionEnd", "stopWhen"]);
+
+    const next = make();
+    next.app.task("ask", async (ctx) => {
+      assert.equal(await (await next.agent[other]({ prompt: "go" })).text, "all paid");
+      await ctx.sleep("1h");
+    });
+    await replay(next.app, run.history());
+  });
+
+  test(`the AI SDK's approvals keep their IDs (${method})`, async () => {
+    const { app, agent } = make({ pay: { needsApproval: true } });
+    await script("go", { calls: [...PAY.calls, ["c2", "pay", { cents: 6 }]] });
+    const ids = [];
+    const run = await replayed(app, async () => {
+      ids.push((await (await agent[method]({ prompt: "go" })).content).flatMap((part) => part.approvalId ?? []));
+    });
+    await run.result();
+    assert.deepEqual([ids.length > 1, new Set(ids.flat()).size], [true, 2]);
+  });
+}
+
+test("a slow callback does not swap the answers of parallel runs", async () => {
+  const { app, agent } = make({ onStart: ({ messages }) => delay(messages[0].content === "slow" ? 200 : 0) });
+  const prompts = ["slow", "fast"];
+  for (const text of prompts) await script(text, { text });
+  const run = await replayed(app, () => Promise.all(prompts.map(async (prompt) => (await agent.generate({ prompt })).text)));
+  assert.deepEqual(await run.result(), prompts);
+});
+
+test("a callback that uses ctx is part of the task function", async () => {
+  let current;
+  let bills = 0;
+  const { app, agent } = make({ onFinish: () => current.step("bill", () => ++bills) });
+  await script("go", { text: "hello" });
+  const run = await replayed(app, async (ctx) => ((current = ctx), (await agent.generate({ prompt: "go" })).text));
+  assert.deepEqual([await run.result(), bills], ["hello", 1]);
+});
+
+test("a replay repeats neither a download nor the request of another model", async () => {
+  const app = new App();
+  let downloads = 0;
+  const download = async (files) => files.map(() => ({ data: Buffer.from([++downloads]), mediaType: "image/png" }));
+  const settings = durable(app, "bot", { model, experimental_download: download });
+  const content = [{ type: "text", text: "go" }, { type: "file", mediaType: "image/png", data: new URL(MODEL_URL) }];
+  await script("go", { text: "hello" });
+  const run = await replayed(app, async () => (await generateText({ ...settings, model, messages: [{ role: "user", content }] })).text);
+  assert.deepEqual([await run.result(), await asked("go"), downloads], ["hello", [0], 1]);
+});
+
+test("a stream that ends early is requested again", async () => {
+  const text = "only if you return the item by Friday";
+  for (const one of [model, createOpenAI(local)("scripted"), createAnthropic(local)("claude-sonnet-4-5")]) {
+    const { app, agent } = make({ model: one });
+    await script("go", { text, faults: ["truncated"] });
+    const run = await replayed(app, async () => (await agent.stream({ prompt: "go" })).text);
+    assert.deepEqual([await run.result(), await asked("go")], [text, [0, 0]]);
+  }
+});
+
+test("only a single request that could not connect is sent again", async (t) => {
+  const [closed, rude] = [createServer(), createServer((request) => request.socket.destroy())];
+  const urls = [];
+  for (const server of [closed, rude]) {
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    urls.push(`http://127.0.0.1:${server.address().port}`);
+  }
+  closed.close();
+  t.after(() => rude.close());
+  for (const [url, singleRequest, status] of [[urls[0], true, "succeeded"], [urls[0], undefined, "unknown"], [urls[1], true, "unknown"]]) {
+    let attempts = 0;
+    const { app, start } = make({ pay: { execute: () => (attempts++ ? "paid" : fetch(url)) } }, { tools: { pay: { singleRequest } } });
+    await script("one", PAY);
+    const runner = new Runner(app);
+    const run = await start(runner);
+    await say(run, "one");
+    await runner.advance("10m");
+    assert.deepEqual([run.state.status, attempts], status === "unknown" ? ["running", 1] : ["done", 2]);
+  }
+});
