@@ -1,0 +1,130 @@
+"""Model requests as steps."""
+
+import contextlib
+import contextvars
+import copy
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any, NoReturn
+
+import openai
+from agents import (
+    Model,
+    ModelProvider,
+    ModelResponse,
+    OpenAIChatCompletionsModel,
+    OpenAIResponsesModel,
+    Usage,
+    UserError,
+)
+from openai.types.responses import Response
+
+from .._actions import Retry
+from .._agents import transcript
+from .._agents.task import task_run, write_text
+from .._values import Duration, Object
+from ..context import Context
+from ..errors import Fail, RetryAfter
+
+_TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
+_MAX_RETRY_AFTER_S = 3600
+_DELTAS = {"response.output_text.delta": "text", "response.reasoning_summary_text.delta": "reasoning"}
+_TRUNCATED = "the model's stream ended without a finish reason"
+
+
+@dataclass
+class Progress:
+    """Of one call of DurableAgent.run()."""
+
+    id: str
+    provider: ModelProvider
+    last_step: str = "$memo"
+
+
+progress: contextvars.ContextVar[Progress] = contextvars.ContextVar("holdfast_openai_run")
+
+
+def _requiring_finish_reason(model: OpenAIChatCompletionsModel) -> Model:
+    """The SDK makes this check only for OpenAI's own address, and has no public way to see the chunks."""
+
+    async def checked(stream: Any) -> AsyncIterator[Any]:
+        finished = False
+        async with stream:
+            async for chunk in stream:
+                finished |= any(choice.finish_reason for choice in chunk.choices)
+                yield chunk
+        if not finished:
+            raise ConnectionError(_TRUNCATED)
+
+    async def fetch(*args: Any, **kwargs: Any) -> Any:
+        response, stream = await model._fetch_response(*args, **kwargs)
+        return response, checked(stream)
+
+    own = copy.copy(model)
+    vars(own)["_fetch_response"] = fetch
+    return own
+
+
+def _classified(error: openai.APIStatusError) -> Exception:
+    if error.status_code < HTTPStatus.INTERNAL_SERVER_ERROR and error.status_code not in _TRANSIENT:
+        return Fail(str(error), reason="exception", data={"status_code": error.status_code})
+    seconds = error.response.headers.get("retry-after", "")
+    return RetryAfter(min(int(seconds), _MAX_RETRY_AFTER_S), str(error)) if seconds.isdecimal() else error
+
+
+def _record(id: str | None, output: list[Any], usage: Any) -> Object:
+    counts = {name: getattr(usage, name, 0) for name in ("input_tokens", "output_tokens", "total_tokens")}
+    for name in ("input_tokens_details", "output_tokens_details"):
+        if details := getattr(usage, name, None):
+            counts[name] = details.model_dump(mode="json")
+    items = [item.model_dump(mode="json", exclude_unset=True, by_alias=True) for item in output]
+    return {"id": id, "output": items, "usage": counts}
+
+
+def _text(record: Object, kind: str, field: str) -> str:
+    parts = [part for item in record["output"] if item["type"] == kind for part in item.get(field) or ()]
+    return "".join(part.get("text") or part.get("refusal") or "" for part in parts)
+
+
+class DurableModel(Model):
+    def __init__(
+        self, agent: str, model: Model | str | None, stream: bool, retry: Retry, timeout: Duration | None
+    ) -> None:
+        self._agent, self._model, self._stream, self._retry, self._timeout = agent, model, stream, retry, timeout
+
+    async def _request(self, *args: Any, **kwargs: Any) -> Object:
+        model = self._model if isinstance(self._model, Model) else progress.get().provider.get_model(self._model)
+        # With other classes, a truncated stream could not be told from a whole one.
+        if not self._stream or not isinstance(model, OpenAIResponsesModel | OpenAIChatCompletionsModel):
+            whole = await model.get_response(*args, **kwargs)
+            return _record(whole.response_id, whole.output, whole.usage)
+        streaming: Any = _requiring_finish_reason(model) if isinstance(model, OpenAIChatCompletionsModel) else model
+        async with contextlib.aclosing(streaming.stream_response(*args, **kwargs)) as events:
+            async for event in events:
+                if event.type in _DELTAS:
+                    write_text(self._agent, _DELTAS[event.type], event.delta)
+                elif event.type == "response.completed":
+                    return _record(event.response.id, event.response.output, event.response.usage)
+        raise ConnectionError(_TRUNCATED)
+
+    async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
+        async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
+            try:
+                return await self._request(*args, **kwargs)
+            except openai.APIStatusError as error:
+                raise _classified(error) from None
+            except UserError as error:
+                raise Fail(str(error), reason="invalid_use") from error
+
+        handle = Context(task_run()).step(f"{self._agent}:model", attempt, retry=self._retry, timeout=self._timeout)
+        handle._action.abortable = True
+        record = await handle
+        step = progress.get().last_step = handle._action.name
+        text, reasoning = _text(record, "message", "content"), _text(record, "reasoning", "summary")
+        await transcript.responded(self._agent, step, text, reasoning)
+        response = Response.construct(**record)
+        return ModelResponse(response.output, Usage(requests=1, **dict(response.usage or ())), record["id"])
+
+    def stream_response(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise Fail("use DurableAgent.run(), which writes the model's text to the run's stream", reason="invalid_use")
