@@ -1,4 +1,4 @@
-"""A Pydantic AI agent that pays invoices. Only the capability and the task at the end concern holdfast."""
+"""A Pydantic AI agent that pays invoices. Each message of the customer is one turn of a chat."""
 
 import os
 from dataclasses import dataclass
@@ -8,7 +8,8 @@ from pydantic_ai import Agent, RunContext, ToolAnnotations, ToolFailed
 from pydantic_ai.models.openai import OpenAIChatModel
 
 import holdfast
-from holdfast.pydantic_ai import HoldfastDurability
+from holdfast.chat import Turn, chat_task
+from holdfast.pydantic_ai import HoldfastDurability, current_operation, respond
 
 BANK_URL = os.environ.get("BANK_URL", "http://127.0.0.1:8702")
 app = holdfast.App()
@@ -19,15 +20,8 @@ class Customer:
     account: str
 
 
-@dataclass
-class Question:
-    account: str
-    text: str
-
-
 durability = HoldfastDurability[Customer](
     app,
-    stream=True,
     tools={
         "pay_invoice": {
             "capability": "idempotency_key",
@@ -58,7 +52,7 @@ async def list_invoices(ctx: RunContext[Customer]) -> object:
 async def pay_invoice(ctx: RunContext[Customer], invoice: int, cents: int) -> object:
     """Pay one invoice in full from the customer's account."""
     payment = {"account": ctx.deps.account, "invoice": invoice, "cents": cents}
-    key = f"{ctx.run_id}-{invoice}-{cents}"
+    key = current_operation().key
     async with httpx2.AsyncClient(base_url=BANK_URL) as bank:
         response = await bank.post("/payments", json=payment, headers={"Idempotency-Key": key})
     if response.is_client_error:
@@ -66,7 +60,6 @@ async def pay_invoice(ctx: RunContext[Customer], invoice: int, cents: int) -> ob
     return response.raise_for_status().json()
 
 
-@app.task(on_diverged="wait")
-async def chat(ctx: holdfast.Context, question: Question) -> str:
-    result = await agent.run(question.text, deps=Customer(question.account))
-    return result.output
+@chat_task(app)
+async def support(ctx: holdfast.Context, turn: Turn) -> None:
+    await respond(agent, turn, deps=Customer(turn.context["account"]))

@@ -18,6 +18,7 @@ from tests.sdk.cluster import NODE_MODULES, PATIENCE
 
 # A stall of the machine must not fail a command.
 SETTINGS = ["api.listen=127.0.0.1:0", "postgres.connect_timeout_ms=60000", "postgres.call_timeout_ms=60000"]
+SETTINGS += ["worker.app.start_timeout_ms=300000"]
 
 
 def add_ai_sdk(project):

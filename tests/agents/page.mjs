@@ -12,44 +12,56 @@ const problems = [];
 const browser = await launch();
 try {
   const page = await newPage(browser, origin, problems);
-  const transcript = page.getByRole("log");
-  const paragraphs = async () => (await transcript.locator("p").allTextContents()).filter(Boolean);
+  const answer = page.locator(".assistant").last();
+  const paragraphs = () => answer.locator("p").allTextContents();
+  const press = (name) => page.getByRole("button", { name, exact: true }).click();
+  const asking = () => page.getByText("Waiting for you").waitFor();
   const ask = async (text) => {
-    await page.getByLabel("Question").fill(text);
-    await page.getByRole("button", { name: "Ask" }).click();
-    await page.getByText("Pay 42.00 for invoice 17?").waitFor();
+    await page.getByText("Ready").waitFor();
+    await page.getByLabel("Message").fill(text);
+    await press("Send");
+    await asking();
   };
   await page.goto(origin);
 
+  await page.getByLabel("Attachment").setInputFiles({ name: "<mark>.png", mimeType: "image/png", buffer: Buffer.from("ABC") });
   await ask("deny");
-  await page.getByRole("button", { name: "Deny" }).click();
-  await page.getByText("Done").waitFor();
-  assert.match((await paragraphs()).at(-1), /denied and not executed: the customer declined/);
+  await press("Deny");
+  await answer.getByText("denied and not executed: declined by the user").waitFor();
 
   await ask("pay");
-  await inspect(page, "agent");
   await reached("approval");
-  await page.getByRole("button", { name: "Approve" }).click();
-  await transcript.getByText("Paid <mark>17</mark>").waitFor();
-  const start = ["Let me look.", "I will pay it."];
-  await transcript.getByText(/in\s*$/).waitFor();
-  assert.deepEqual(await paragraphs(), [...start, "Paid <mark>17</mark> in "]);
+  await page.reload();
+  await asking();
+  await page.getByText("Attached: <mark>.png").waitFor();
+  await page.getByText("Pay 42.00 for invoice 17?").waitFor();
+  await inspect(page, "agent");
+  await press("Approve");
+  const start = ["Let me look.", "list_invoices: done", "I will pay it.", "pay_invoice: done"];
+  const halfway = async () => {
+    await answer.getByText(/ in\s*$/).waitFor();
+    assert.deepEqual(await paragraphs(), [...start, "Paid <mark>17</mark> in "]);
+  };
+  await halfway();
+  await page.reload();
+  await halfway();
 
   // The next attempt is held too, so that what the page shows comes from the stream and not from the final answer.
-  await transcript.evaluate((log) => {
-    const removed = (records) => records.some((record) => record.removedNodes.length) && (window.wasReset = true);
-    new MutationObserver(removed).observe(log, { childList: true, subtree: true });
+  await answer.evaluate((element) => {
+    new MutationObserver(() => (window.wasReset = true)).observe(element, { childList: true, characterData: true, subtree: true });
   });
   await reached("stalled");
-  await page.waitForFunction(() => window.wasReset && /in\s*$/.test(document.querySelector("[role=log]").textContent));
-  assert.deepEqual(await paragraphs(), [...start, "Paid <mark>17</mark> in "]);
+  await page.waitForFunction(() => window.wasReset);
+  await halfway();
   await reached("repeated");
+  await page.getByText("Ready").waitFor();
+  assert.deepEqual(await paragraphs(), [...start, "Paid <mark>17</mark> in full, thank you."]);
+  await reached("paid");
 
-  for (const reload of [false, true]) {
-    if (reload) await page.reload();
-    await page.getByText("Done").waitFor();
-    assert.deepEqual(await paragraphs(), [...start, "Paid <mark>17</mark> in full, thank you."]);
-  }
+  await ask("again");
+  await press("Stop");
+  await answer.getByText("The call was withdrawn.").waitFor();
+  assert.equal(await page.locator(".assistant").count(), 3);
   assert.deepEqual(problems, []);
 } finally {
   input.close();

@@ -1,7 +1,11 @@
-"""examples/agent and its Vercel twin on real pods: an approval, a lost payment response and a kill in mid-stream."""
+"""examples/agent and its Vercel twin on real pods: approvals, Stop, a lost payment response, a deploy and a kill."""
 
+import contextlib
 import itertools
+import json
+import os
 import runpy
+import shutil
 import subprocess
 import sys
 from http.server import ThreadingHTTPServer
@@ -9,11 +13,13 @@ from pathlib import Path
 
 import pytest
 
+from holdfast import streams
+from holdfast.chat import ChatError, Chats
 from tests.agents.local_stack import local_stack
 from tests.agents.model_server import serving
 from tests.lib.pod import Pod
 from tests.lib.stack import free_port, wait_until
-from tests.sdk.cluster import PATIENCE, ROOT
+from tests.sdk.cluster import NODE_MODULES, PATIENCE, ROOT, run
 
 pytestmark = pytest.mark.timeout(1200)
 EXAMPLE = ROOT / "examples/agent"
@@ -43,9 +49,9 @@ def bank():
         yield Forgetful
 
 
-def billing(build, app, model, bank, **environment):
+def billing(build, app, model, bank, settings=SHORT_TIMES, pods=2, **environment):
     environment |= {"BANK_URL": bank.url, "OPENAI_BASE_URL": model.url, "OPENAI_MODEL": "m", "OPENAI_API_KEY": "none"}
-    return local_stack(f"{build}/cli/holdfast", app, *SHORT_TIMES, pods=2, **environment)
+    return local_stack(f"{build}/cli/holdfast", app, *settings, pods=pods, **environment)
 
 
 def script(model):
@@ -62,39 +68,119 @@ def check_one_payment(stack, bank, asked):
     assert stack.one("SELECT result->>'receipt' FROM holdfast.tool_operations WHERE status = 'succeeded'") == "R-1"
 
 
-@pytest.mark.full
-def test_the_example_in_chromium(build, python_site, model, bank):
-    asked, port = script(model), free_port()
-    with billing(build, EXAMPLE / "app.py", model, bank, PYTHONPATH=python_site) as stack:
-        serve = [
-            sys.executable,
-            "-m",
-            "uvicorn",
-            "web:web",
-            f"--app-dir={EXAMPLE}",
-            "--host=127.0.0.1",
-            f"--port={port}",
-        ]
-        web = Pod("web", f"{stack.folder}/web.log").launch(serve, {"PYTHONPATH": str(python_site)}, cwd=stack.folder)
+@contextlib.contextmanager
+def web_server(stack, folder, python_site, language="python"):
+    port = free_port()
+    uvicorn = [sys.executable, "-m", "uvicorn", "web:web", f"--app-dir={folder}", "--host=127.0.0.1", f"--port={port}"]
+    command = uvicorn if language == "python" else ["node", str(folder / "chat-server.mjs"), str(port)]
+    web = Pod("web", f"{stack.folder}/web.log").launch(command, {"PYTHONPATH": str(python_site)}, cwd=stack.folder)
+    try:
+        wait_until(lambda: "running" in web.tail() or not web.alive(), 2 * PATIENCE, "the web server")
+        yield f"http://127.0.0.1:{port}"
+    finally:
+        print(web.tail(), stack.logs())
+        web.kill()
+
+
+def drive(program, origin, **actions):
+    """The program prints the name of each action in turn, and continues on a line of input."""
+    with subprocess.Popen(["node", program, origin], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as user:
         try:
-            wait_until(lambda: "Uvicorn running" in web.tail(), PATIENCE, "the web server")
-            command = ["node", Path(__file__).with_name("page.mjs"), f"http://127.0.0.1:{port}"]
-            with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as page:
-                try:
-                    for point, fault in (
-                        ("approval", lambda: before_approval(stack, bank)),
-                        ("stalled", stack.kill_owner),
-                        ("repeated", model.release),
-                    ):
-                        assert page.stdout.readline() == f"{point}\n", web.tail()
-                        fault()
-                        print(file=page.stdin, flush=True)
-                    assert page.wait(4 * PATIENCE) == 0, web.tail()
-                finally:
-                    page.terminate()
+            for name, action in actions.items():
+                assert user.stdout.readline() == f"{name}\n"
+                action()
+                print(file=user.stdin, flush=True)
+            assert user.wait(4 * PATIENCE) == 0
         finally:
-            web.kill()
-        check_one_payment(stack, bank, asked)
+            user.terminate()
+
+
+@pytest.mark.full_cases("typescript")
+@pytest.mark.parametrize("language", ["python", "typescript"])
+def test_use_chat(build, python_site, ai_project, model, bank, language, monkeypatch):
+    for prompt in ("stop", "overtaken", "deny", "pay"):
+        model.script(prompt, *TURNS, {"text": ANSWER, "faults": ["truncated"]})
+    model.script("slow", {"text": ANSWER, "hold": True})
+    model.script("broken", {"faults": [400]})
+    model.script("last", *TURNS[1:])
+    model.aborted.clear()
+    app = EXAMPLE / "app.py" if language == "python" else ai_project / "billing.mjs"
+    settings = ["tool.billing-pay_invoice.kind=worker", "tool.billing-pay_invoice.mask=/receipt"]
+    settings += ["lease.ttl_ms=120000", "lease.heartbeat_timeout_ms=50000"]
+    with (
+        billing(build, app, model, bank, settings, pods=1, PYTHONPATH=python_site) as stack,
+        web_server(stack, app.parent, python_site, language) as origin,
+    ):
+        drive(
+            ai_project / "use-chat.mjs",
+            origin,
+            aborted=lambda: wait_until(lambda: "slow" in model.aborted, PATIENCE, "the end of the request"),
+            restart=lambda: before_approval(stack, bank),
+        )
+        statuses = stack.db.execute("SELECT status FROM holdfast.tool_operations ORDER BY created_at").fetchall()
+        assert [status for (status,) in statuses] == ["cancelled", "cancelled", "failed_final", "succeeded", "prepared"]
+        assert len(bank.payments) == 1 and "R-1" in json.dumps(model.requests["last"])
+        run_id = stack.client.status("support:c").run_id
+        assert "R-1" not in json.dumps(stack.client._api.request("runs", run_id))
+
+        # Without user_approves, a browser's decision is ignored.
+        chats, [call] = Chats(stack.client, "support"), stack.client.approvals(task_id="support:c")
+        metadata = {"turn": chats.messages("c")[-1]["id"], "events": 0}
+        parts = [{"approval": {"id": call.operation_id, "approved": True}}]
+        stream = chats.send("c", {"messages": [{"role": "assistant", "metadata": metadata, "parts": parts}]})
+        stack.client.deny(call.operation_id, call.request_digest, reason="by staff")
+        assert b"The call was denied." in b"".join(stream)
+        check_limits_and_losses(stack, chats, model, monkeypatch)
+
+
+def check_limits_and_losses(stack, chats, model, monkeypatch):
+    """A chat near the size limit, whose reader gets no chunks, and whose task is cancelled and retried."""
+    follow = streams.follow
+    monkeypatch.setattr(streams, "follow", lambda *args: ([e for e in b if e.type != "chunk"] for b in follow(*args)))
+    photo = {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64," + "QUJD" * 180_000}
+
+    def send(id, *parts):
+        message = {"id": id, "role": "user", "parts": [{"type": "text", "text": id}, *parts]}
+        return b"".join(chats.send("big", {"messages": [message]}, context={"account": "demo"}))
+
+    asked = model.script("photo", {"text": "a fine photo"})
+    assert b"a fine photo" in send("photo", photo) and b"a fine photo" in send("photo", photo) and asked == [0]
+    with pytest.raises(ChatError, match="would exceed"):
+        send("another", photo)
+    stack.client._api.request("tasks", "support:big", "cancel", body={"reason": "test"})
+    with pytest.raises(ChatError, match="closed"):
+        send("later")
+    stack.client._api.request("tasks", "support:big", "retry", body={"reason": "test"})
+    assert chats.messages("big")[0]["parts"][1] == photo
+    model.script("later", {"text": "still here"})
+    assert b"still here" in send("later")
+
+
+@pytest.mark.full
+def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
+    asked, example = script(model), tmp_path / "agent"
+    model.script("again", TURNS[1])
+    shutil.copytree(EXAMPLE, example, ignore=shutil.ignore_patterns("node_modules"))
+    bundle = json.loads((example / "package.json").read_text())["scripts"]["build"].split()
+    modules = {"NODE_PATH": str(NODE_MODULES.parents[1] / "agents/node_modules")}
+    run(NODE_MODULES / ".bin" / bundle[0], *bundle[1:], cwd=example, env=os.environ | modules)
+    app = example / "app.py"
+    with (
+        billing(build, app, model, bank, PYTHONPATH=python_site) as stack,
+        web_server(stack, example, python_site) as origin,
+    ):
+
+        def deploy():
+            app.write_text(app.read_text().replace("You help a customer", "You assist a customer"))
+            wait_until(lambda: "reloaded" in Path(stack.folder, "up.log").read_text(), 4 * PATIENCE, "the reload")
+
+        actions = {"approval": deploy, "stalled": stack.kill_owner, "repeated": model.release}
+        drive(
+            Path(__file__).with_name("page.mjs"), origin, **actions, paid=lambda: check_one_payment(stack, bank, asked)
+        )
+        last = json.dumps(model.requests["again"])
+        assert "You assist" in last and "data:image/png;base64,QUJD" in last and ANSWER in last
+        assert stack.client.approvals() == [] and len(bank.payments) == 1
 
 
 def before_approval(stack, bank):

@@ -2,7 +2,8 @@
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { tool, ToolLoopAgent } from "ai";
 import { App } from "holdfast-sdk";
-import { currentOperation, durable } from "holdfast-sdk/ai";
+import { currentOperation, durable, respond } from "holdfast-sdk/ai";
+import { chatTask } from "holdfast-sdk/chat";
 import { z } from "zod";
 
 const { BANK_URL, OPENAI_BASE_URL } = process.env;
@@ -28,4 +29,5 @@ const agent = durable(app, "billing", billing, {
   },
 });
 app.task("chat", async (_ctx, { text }) => (await agent.stream({ prompt: text })).text);
+chatTask(app, "support", (_ctx, turn) => respond(agent, turn));
 app.serve();
