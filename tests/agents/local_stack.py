@@ -53,7 +53,9 @@ class LocalStack:
         query = "SELECT owner FROM holdfast.worker_leases WHERE owner IS NOT NULL"
         owner = wait_until(lambda: self.one(query), PATIENCE, "a lease")
         [pod] = [pod for pod in self.facts["pods"] if owner.startswith(pod["name"])]
-        os.kill(pod["pid"], signal.SIGKILL)
+        lines = Path(self.folder, pod["log"]).read_text(errors="replace").splitlines()
+        started = [json.loads(line) for line in lines if '"pod.starting"' in line]  # a reload starts the pod again
+        os.kill(started[-1]["pid"], signal.SIGKILL)
         self.facts["pods"].remove(pod)
 
 
