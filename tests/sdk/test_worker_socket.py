@@ -71,6 +71,15 @@ def test_a_paused_process_keeps_its_work_and_a_call_that_it_had_not_entered_is_s
             assert notes(cluster, "late") == ["waiting", "sent by attempt 2"]
 
 
+def test_a_python_process_that_exits_drains_while_executors_still_work(cluster, words):
+    with cluster.application([word for word in words if word not in ("-m", "holdfast")]) as app:
+        work = begin(cluster, "pooled", "pooled")
+        app.process.stdin.close()
+        unblock(cluster, "pooled")
+        assert work.result(PATIENCE) == app.pid
+        assert app.wait(PATIENCE) == 0
+
+
 def test_an_option_that_needs_a_kill_is_refused_by_name(cluster, words):
     with cluster.application(words, until=None, NEEDS_KILL="1") as app:
         assert app.wait(PATIENCE) == 2

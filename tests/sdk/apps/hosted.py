@@ -3,10 +3,12 @@
 import asyncio
 import os
 import socket
+import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from attempts import app, note
+from attempts import app, block, note
 
 if "LISTEN" in os.environ:
     server = socket.create_server(("127.0.0.1", int(os.environ["LISTEN"])))
@@ -52,3 +54,17 @@ async def delay_tools(invocation, proceed):
 def flush():
     time.sleep(2)
     note("hook", "flushed")
+
+
+@app.task(max_attempts=1)
+def pooled(ctx):
+    block(ctx.task_id, "started")
+    while worker.connected:
+        time.sleep(0.02)
+    with ThreadPoolExecutor() as executor:
+        return executor.submit(os.getpid).result()
+
+
+if __name__ == "__main__":
+    worker = app.connect()
+    sys.stdin.read()

@@ -3,6 +3,7 @@
 import asyncio
 import atexit
 import functools
+import importlib
 import logging
 import os
 import signal
@@ -59,7 +60,7 @@ class Worker:
         return self.problem is None
 
     def stop(self, timeout: Duration | None = None) -> None:
-        """Take no more work, wait for running steps and tools, and run the stop hooks. Also called when Python exits.
+        """Take no more work, wait for running steps and tools, and run the stop hooks. The main thread calls it on exit.
 
         Steps are cancelled after `timeout`, by default the pod's `pool.grace_ms`. A run whose code goes on stays with
         this process until that code or the process has ended.
@@ -207,12 +208,19 @@ def serve(app: App, socket: str | os.PathLike[str] | None) -> None:
         sys.exit(2)
 
 
+def _stop_at_exit(worker: Worker) -> None:
+    """Drain while executors still accept work. They shut down in threading's hooks, which precede those of atexit."""
+    for module in ("thread", "process"):  # hooks run in reverse order, so theirs must be registered first
+        importlib.import_module(f"concurrent.futures.{module}")
+    getattr(threading, "_register_atexit", atexit.register)(worker.stop)
+
+
 def connect(app: App, socket: str | os.PathLike[str] | None) -> Worker:
     worker = _new_worker(app, socket)
     threading.Thread(target=worker._run_in_background, name="holdfast-worker", daemon=True).start()
     worker._started.wait()
     if worker._error:
         raise worker._error
-    atexit.register(worker.stop)
+    _stop_at_exit(worker)
     worker._answered.wait(_WELCOME_SECONDS)  # from then on, the pod knows the names of the tasks
     return worker
