@@ -83,6 +83,7 @@ def test_after_the_death_of_its_pod_a_process_reconnects_once_its_code_has_stopp
         assert work.result(PATIENCE) == app.pid
 
 
+@pytest.mark.full_except("python")
 def test_a_refused_process_says_why_and_exits(cluster, words):
     cluster.pods[-1].signal(signal.SIGTERM)
     assert cluster.pods[-1].wait(PATIENCE) == 0
