@@ -128,4 +128,4 @@ def test_a_default_may_be_added_or_removed_but_an_amount_may_not_change():
 
 
 def test_typescript(node_project):
-    assert "# pass 6" in run("node", "--test-reporter=tap", "replay.test.mjs", cwd=node_project)
+    assert "# pass 7" in run("node", "--test-reporter=tap", "replay.test.mjs", cwd=node_project)
