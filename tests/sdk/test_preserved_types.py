@@ -18,7 +18,7 @@ from holdfast.testing import Runner, TypeChangeWarning, replay
 from tests.sdk.cluster import APPS, PATIENCE, ROOT, Cluster, python_worker
 
 LEAVES = [
-    *(Decimal("12.50"), Decimal("1E+30"), uuid.UUID(int=7), b"text", b"\0\xff", 7, "12", None, 1.5, (1, "a")),
+    *(Decimal("12.50"), Decimal("1E+30"), uuid.UUID(int=7), b"text", b"\0\xff", 7, "12", None, 1.5, 1e22, (1, "a")),
     *(date(2026, 1, 2), time(3, 4), timedelta(-1, 2, 3), datetime(2026, 1, 2, tzinfo=UTC)),
     *(
         datetime.fromisoformat("2026-01-02T03:04"),
@@ -123,8 +123,11 @@ def test_types_survive_a_pod(build, postgres, kafka, tmp_path):
     value = {"id": uuid.UUID(int=7), "all": dict(enumerate(LEAVES))}
     try:
         cluster.start()
-        task = cluster.client.submit(runpy.run_path(APPS / "preserved.py")["relay"], value)
+        relay = runpy.run_path(APPS / "preserved.py")["relay"]
+        task = cluster.client.submit(relay, value)
         assert repr(task.result(PATIENCE)) == repr(value)
         assert cluster.db.one("SELECT remote_id FROM @schema@.tool_operations") == str(value["id"])
+        floats = {"all": [1e23, -1.5e16, 1e15]}
+        assert repr(cluster.client.submit(relay, floats).result(PATIENCE)) == repr(floats)
     finally:
         cluster.finish()

@@ -74,6 +74,7 @@ export class TypeChanges {
 function untagged(tag: unknown, value: unknown): unknown {
   if (typeof value === "string") {
     if (tag === "$datetime") return /(Z|[-+]\d\d:\d\d)(\[.*])?$/.test(value) ? new Date(value.replace(/\[.*/, "")) : value;
+    if (tag === "$float") return Number(value);
     if (tag === "$bytes") return Buffer.from(value, "base64");
     if (tag === "$bytearray") return new Uint8Array(Buffer.from(value, "base64"));
     if (tag === "$bigint" && /^-?\d{1,400}$/.test(value)) return BigInt(value);

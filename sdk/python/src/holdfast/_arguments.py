@@ -16,7 +16,18 @@ import pydantic_core
 from . import _annotations, _forms, _json
 from ._annotations import Declared
 from ._forms import Form
-from ._values import FOREIGN, PRIVATE, Object, Receiver, choose_for, dumps, input_receiver, input_type, limited
+from ._values import (
+    FOREIGN,
+    PRIVATE,
+    Object,
+    Receiver,
+    choose_for,
+    dumps,
+    input_receiver,
+    input_type,
+    is_plain_for,
+    limited,
+)
 
 _EXPLICIT = Form("validation", "omit")
 _sorted_json = json.JSONEncoder(sort_keys=True).encode
@@ -79,7 +90,7 @@ def _request(
     recorded: Object | None,
     receiver: Receiver | None = None,
 ) -> Request:
-    if _json.is_plain(value):
+    if is_plain_for(receiver, value):
         body = target | {field: json.loads(limited(what, value))}
         return Request(body, _digest(body))
     value = _forms.without_iterators(value)

@@ -85,6 +85,21 @@ def is_plain(value: Any, depth: int = 0) -> bool:
     return value is None or kind is bool or (kind in (float, LongFloat) and value - value == 0)
 
 
+def has_whole_float(value: Any) -> bool:
+    if isinstance(value, dict | list):
+        return any(map(has_whole_float, value.values() if isinstance(value, dict) else value))
+    return type(value) is float and 1e16 <= abs(value) < float("inf")
+
+
+def with_stored_floats(value: Any) -> Any:
+    """Python writes a float from 1e16 with an exponent, and jsonb turns that into an integer."""
+    if isinstance(value, dict):
+        return {key: with_stored_floats(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [with_stored_floats(item) for item in value]
+    return int(Decimal(repr(value))) if has_whole_float(value) else value
+
+
 def check_storable(value: Any, path: Path = (), *, any_text: bool = False) -> None:
     """Raise Unstorable for a JSON value that PostgreSQL would refuse."""
     if isinstance(value, str):

@@ -8,6 +8,8 @@ from typing import Any
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+from ._json import has_whole_float
+
 
 def _write_datetime(value: datetime) -> str:
     """The zone's name follows as in RFC 9557, because arithmetic across a change of the offset depends on it."""
@@ -43,7 +45,7 @@ _FORMS: list[tuple[type, Callable[[Any], Any], Callable[[Any], Any]]] = [
 ]
 TYPES = tuple(cls for cls, _, _ in _FORMS)
 DECODERS: dict[str, Callable[[Any], Any]] = {f"${cls.__name__.lower()}": read for cls, _, read in _FORMS}
-DECODERS |= {"$dict": dict, "$bigint": int}  # TypeScript writes the second
+DECODERS |= {"$dict": dict, "$float": float, "$bigint": int}  # TypeScript writes the last
 
 
 def _order(item: object) -> str:
@@ -53,6 +55,8 @@ def _order(item: object) -> str:
 
 def tagged(value: object) -> tuple[str, Any] | None:
     """Return the tag and the content, whose parts are not encoded yet. None if the value needs no tag or has none."""
+    if isinstance(value, float) and has_whole_float(value):
+        return "$float", repr(value)
     if isinstance(value, Mapping):
         return None if all(isinstance(key, str) for key in value) else ("$dict", list(map(list, value.items())))
     return next(((f"${c.__name__.lower()}", write(value)) for c, write, _ in _FORMS if isinstance(value, c)), None)

@@ -9,7 +9,7 @@ import warnings
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from . import _forms, _standard_types
+from . import _forms, _json, _standard_types
 
 log = logging.getLogger("holdfast")
 _MAX_SUBJECTS, _MAX_FIELDS = 1000, 20  # names and keys may come from data
@@ -34,6 +34,8 @@ def find(sent: Any, arrived: Any, field: str = "") -> Iterator[Change]:
         named = isinstance(sent, enum.Enum | tuple)
         if named or not isinstance(sent, Mapping if kind is dict else kind):
             yield Change(field or "the value", type(sent), kind)
+    elif kind is int and _json.has_whole_float(sent):
+        yield Change(field or "the value", float, int)
     before, after = _forms.parts(sent), _forms.parts(arrived)
     if before is None or after is None:
         return

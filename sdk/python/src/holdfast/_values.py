@@ -138,6 +138,11 @@ class Receiver(NamedTuple):
     """Other programs read the value too, so a tuple alone is no reason for tags."""
 
 
+def is_plain_for(receiver: Receiver | None, value: object) -> bool:
+    """Return whether the value can be stored as it is."""
+    return _json.is_plain(value) and not (receiver and receiver.preserve and _json.has_whole_float(value))
+
+
 def choose_for(
     receiver: Receiver | None, value: Any, declared: Declared | None, forms: tuple[Form, ...], path: _json.Path = ()
 ) -> tuple[Form, Any]:
@@ -149,11 +154,12 @@ def choose_for(
             raise
         form = dataclasses.replace(forms[-1], typed=True)  # it also holds keys that have no distinct JSON name
         encoded = form(value, path)
-    if receiver is None or _json.is_plain(value):
+    if receiver is None or is_plain_for(receiver, value):
         return form, encoded
 
     def changes(candidate: Any) -> list[_type_changes.Change]:
-        arrived = decode(declared, candidate, own_type=form.unset == "mark")
+        stored = _json.with_stored_floats(candidate) if receiver.preserve else candidate
+        arrived = decode(declared, stored, own_type=form.unset == "mark")
         found = _type_changes.find(value, arrived, ".".join(map(str, path)))
         return [change for change in found if not (receiver.published and change.sent is tuple)]
 
@@ -190,7 +196,7 @@ def encode(
     receiver: Receiver | None = None,
 ) -> str:
     """Return JSON text that PostgreSQL can store, or raise a ValueError that names `what` and the field."""
-    if not _json.is_plain(value):
+    if not is_plain_for(receiver, value):
         try:
             _, value = choose_for(receiver, _forms.without_iterators(value), declared, forms)
             _json.check_storable(value)
@@ -266,10 +272,11 @@ def plain_reply(
     salvage: bool = True,
 ) -> Any:
     """Return a tool's result. The effect has happened, so with `salvage` only a value that is too large is refused."""
-    if not _json.is_plain(value):
+    receiver = Receiver(what, preserve)
+    if not is_plain_for(receiver, value):
         try:
             value = _forms.without_iterators(value)
-            _, encoded = choose_for(Receiver(what, preserve), value, _annotations.of(function, "return"), _RESULT)
+            _, encoded = choose_for(receiver, value, _annotations.of(function, "return"), _RESULT)
             _json.check_storable(encoded, any_text=True)
         except Exception as error:  # a validator may raise anything
             try:
