@@ -153,3 +153,14 @@ def test_a_result_is_shared_once_and_before_its_run_is_purged(db):
     assert db.one("""SELECT count(*) FROM @schema@.run_data WHERE output = '{"n": 1}'""") == 2
     retention_calls.purge(db)
     assert db.one("SELECT count(*) FROM @schema@.flow_runs") == 0
+
+
+def test_the_queues_show_waiting_runs_by_key(db):
+    declare(db, flow={"ordered": True})
+    submit(db, "a0", "a1", "a2", "b0", "b1")
+    claim(db)
+    queues = retention_calls.call(db, "admin_queues")["items"]
+    assert [(queue["waits_for"], queue["task_id"][0], queue["waiting"]) for queue in queues] == [
+        ("key", "a", 2),
+        ("key", "b", 1),
+    ]

@@ -22,6 +22,8 @@ BEGIN
         SELECT 'handler', r.handler, k.tenant_id, 'concurrency_key', k.key, r.created_at, k.run_id, NULL
         FROM @schema@.keyed_runs k JOIN @schema@.agent_runs r ON r.run_id = k.run_id WHERE k.state = 'waiting' AND r.status = 'pending'
         UNION ALL
+        SELECT 'handler', f.handler, f.tenant_id, 'key', f.key::text, f.at, f.run_id, NULL FROM @schema@.flow_runs f WHERE f.state = 'waiting'
+        UNION ALL
         SELECT 'tool', o.tool_name, split_part(o.operation_id, '/', 1), CASE WHEN o.declaration ? 'rate_key' THEN 'key' ELSE 'capacity' END,
                o.declaration ->> 'rate_key', o.created_at, o.run_id, o.operation_id
         FROM @schema@.tool_operations o
@@ -33,7 +35,8 @@ BEGIN
         GROUP BY 1, 2, 3, 4, 5 ORDER BY count(*) DESC, min(w.since) LIMIT least(coalesce((p_query ->> 'limit')::integer, 50), 500))
     SELECT jsonb_build_object('items', ARRAY(
         SELECT to_jsonb(q) || jsonb_build_object(
-                   'key', CASE WHEN q.waits_for = 'concurrency_key' THEN q.key END,
+                   'key', CASE WHEN q.waits_for = 'concurrency_key' THEN q.key
+                               WHEN q.kind = 'handler' AND v_values THEN (SELECT k.label FROM @schema@.flow_keys k WHERE k.key = q.key::uuid) END,
                    'task_id', (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = q.run_id),
                    'tenant_paused', q.tenant_id = ANY (@schema@.paused_tenants()),
                    'call', (SELECT jsonb_build_object('operation_id', o.operation_id, 'tool_name', o.tool_name, 'compensates', o.compensates,
