@@ -22,8 +22,10 @@ END $$;
 
 -- kept_rollback: the last rollback request that a retry replays instead of repeating the work that it undid.
 -- below_retry: the run is a child, at any depth, of a retry.
+-- changed_children: the retry has given a child of an earlier run another request.
 ALTER TABLE @schema@.agent_runs
     ADD COLUMN kept_rollback text,
+    ADD COLUMN changed_children boolean,
     ADD COLUMN below_retry   boolean;
 
 -- since: effects that are older are not undone. NULL: all are.

@@ -1,6 +1,7 @@
 """Across the runs of a task, every effect is adopted, compensated or reported as left over."""
 
 import random
+import uuid
 
 import pytest
 from database import intent, item
@@ -447,3 +448,45 @@ def test_a_child_that_is_adopted_holds_only_the_same_call(db):
     run = retry(db, first)
     commit(db, run, intents=[intent(run, "child", **CHILD)])
     assert [is_held(db, one) for one in plan(db, run, "tip", "charge")] == [False, True]
+
+
+def chunk(db, parent, step, items):
+    plan(db, parent, step, **CHILD, digest=f"sha256:{items}")
+    return claim(db)[0]
+
+
+@pytest.mark.parametrize("drops_first", [False, True])
+def test_a_call_that_moves_between_children_of_one_handler_is_held(db, drops_first):
+    declare(db)
+    first = start(db)
+    left, right = chunk(db, first, "left", "ab"), chunk(db, first, "right", "c")
+    _, paid = effects(db, left, "a", "b")
+    for run in (left, right):
+        end(db, run)
+    parent = retry(db, first)
+    if drops_first:
+        plan(db, chunk(db, parent, "left", "a"), "a")
+    right = chunk(db, parent, "right", "bc")
+    [moved] = plan(db, right, "b")
+    assert is_held(db, moved) and adopt(db, moved, paid) == "ok"
+    if not drops_first:
+        plan(db, chunk(db, parent, "left", "a"), "a")
+    effects(db, right, "c")
+
+
+def test_a_call_that_moves_into_a_later_link_of_a_child_is_held(db):
+    first = start(db)
+    effects(db, first, "charge")
+    _, link = descend(db, retry(db, first), "a")
+    db.commit(item(link, "pod", finish="succeeded", next={"run_id": str(uuid.uuid4()), "input": {}}), dispatcher="pod")
+    assert is_held(db, plan(db, claim(db)[0], "charge")[0])
+
+
+def test_a_handler_without_a_journal_does_not_repeat_the_work_that_it_replaced(db):
+    first = start(db)
+    effects(db, first, "flight", **UNDOABLE)
+    plan(db, first, "undo", tool="holdfast.rollback")
+    assert undo_all(db) == ["flight"]
+    [train] = effects(db, first, "train", tool="rail")
+    [again] = plan(db, retry(db, first), "flight")
+    assert is_held(db, again) and adopt(db, again, train) != "ok"

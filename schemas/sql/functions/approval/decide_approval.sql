@@ -41,7 +41,7 @@ BEGIN
     SELECT p.expires_at, p.held INTO v_expires, v_held FROM @schema@.pending_approvals p WHERE p.operation_id = v_id;
     SELECT e.detail ->> 'from' INTO v_adopted FROM @schema@.operation_evidence e WHERE e.operation_id = v_id AND e.kind = 'adopted';
     IF v_held AND v_decision = 'adopted' THEN
-        SELECT * INTO v_earlier FROM @schema@.rivals_of(o, NULL) x WHERE x.operation_id = p_query ->> 'from';
+        SELECT * INTO v_earlier FROM @schema@.rivals_of(o, NULL) x WHERE x.operation_id = p_query ->> 'from' AND x.tool_name = o.tool_name;
     END IF;
     v_answer := CASE
         WHEN o.operation_id IS NULL THEN ARRAY['missing', format('there is no operation %s', left(v_id, 200))]

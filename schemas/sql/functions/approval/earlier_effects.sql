@@ -121,12 +121,31 @@ BEGIN
     END LOOP;
 END $$;
 
--- rivals_of: rival_effects() and moved_effects() of a registered call. A NULL limit returns all.
+-- fallback_effects: for a call that an earlier run rolled back itself, the effects that the run then had instead. A handler
+-- without a journal starts over, and would have both.
+CREATE OR REPLACE FUNCTION @schema@.fallback_effects(p_run_id uuid, p_step text) RETURNS SETOF @schema@.tool_operations
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN QUERY
+    SELECT x.* FROM (SELECT o.run_id, r.first_run_id FROM @schema@.agent_runs r, @schema@.operations_of_chain(r.first_run_id, p_step) o
+                     WHERE r.run_id = p_run_id AND o.run_id <> p_run_id AND o.tool_name NOT IN ('holdfast.undo', 'holdfast.rollback')
+                       AND CASE WHEN @schema@.precedes_rollback(o)
+                                THEN NOT @schema@.has_journal(r.first_run_id) AND o.created_at >= @schema@.fresh_since(r.first_run_id) END
+                     OFFSET 0) undone
+    CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y WHERE y.run_id = undone.run_id OFFSET 0) x
+    WHERE NOT @schema@.precedes_rollback(x) AND x.adopted_from IS NULL AND x.compensates IS NULL AND x.capability <> 'safe_to_repeat'
+      AND @schema@.is_unadopted(x, p_run_id, undone.first_run_id)
+      AND NOT EXISTS (SELECT FROM @schema@.operation_evidence e WHERE e.operation_id = x.operation_id AND e.kind = 'left_over' OFFSET 0);
+END $$;
+
+-- rivals_of: rival_effects(), fallback_effects() and moved_effects() of a registered call. A NULL limit returns all.
 CREATE OR REPLACE FUNCTION @schema@.rivals_of(o @schema@.tool_operations, p_limit integer) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN QUERY SELECT * FROM @schema@.rival_effects(o.run_id, @schema@.call_target(o.tool_name, o.declaration), o.step_id,
                                                       o.request_digest, '{}', p_limit)
+                 UNION ALL
+                 SELECT * FROM @schema@.fallback_effects(o.run_id, o.step_id) x WHERE x.tool_name <> o.tool_name
                  UNION ALL
                  SELECT * FROM @schema@.moved_effects(o.run_id, o.tool_name, o.step_id, o.request_digest, '{}') LIMIT p_limit;
 END $$;

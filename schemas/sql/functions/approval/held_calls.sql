@@ -23,7 +23,8 @@ BEGIN
         v_planned := ARRAY(SELECT p_step[n] FROM unnest(array_positions(p_item, g.item)) n);
         PERFORM @schema@.skip_empty_searches(g.run_id, g.target);
         v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (
-            SELECT FROM @schema@.moved_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned)));
+            SELECT FROM @schema@.moved_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned))
+            OR EXISTS (SELECT FROM @schema@.fallback_effects(g.run_id, p_step[n]) x WHERE x.tool_name <> p_tool[n]));
         CONTINUE WHEN g.accounted;
         IF EXISTS (SELECT FROM @schema@.rival_effects(g.run_id, g.target, NULL, NULL, v_planned, 1)) THEN
             v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (

@@ -50,6 +50,9 @@ BEGIN
         IF p_next[n] ? 'checkpoint' THEN
             UPDATE @schema@.agent_runs x SET checkpoint = p_next[n] -> 'checkpoint' WHERE x.run_id = v_next;
         END IF;
+        IF r.below_retry THEN
+            UPDATE @schema@.agent_runs x SET below_retry = true WHERE x.run_id = v_next;
+        END IF;
         INSERT INTO @schema@.run_links (run_id, continued_from, origin_run_id, origin_at, link)
         SELECT v_next, r.run_id, coalesce(k.origin_run_id, f.run_id), coalesce(k.origin_at, f.created_at), coalesce(k.link, 1) + 1
         FROM @schema@.agent_runs f LEFT JOIN @schema@.run_links k ON k.run_id = f.run_id WHERE f.run_id = r.first_run_id;

@@ -151,6 +151,7 @@ BEGIN
     PERFORM @schema@.queue_by_key(n.run_ids, n.keys, n.limits);
     PERFORM @schema@.delay_retries(n.run_ids) WHERE v_actions && '{retry,resume}';
     UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.below_retry);
+    PERFORM @schema@.note_changed_child(q.operation_id) FROM @schema@.child_requests(v_started) q WHERE 'retry' = ANY (v_actions);
     PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     o_runs := n.run_ids || @schema@.link_children(t, v_started,
         ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action IN ('reject', 'refuse')),
