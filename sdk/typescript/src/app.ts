@@ -6,7 +6,7 @@ import { declare, type TransactionalToolOptions } from "./database/tool.js";
 import type { Middleware } from "./hooks.js";
 import type { Known, Receiving } from "./json.js";
 import { connect, type ConnectOptions, serve, type Worker } from "./serving.js";
-import { type Duration, optionalMs, snakeCase } from "./values.js";
+import { type Duration, optionalMs, plainInput, snakeCase } from "./values.js";
 
 /** The first argument of a tool function. */
 export interface Operation {
@@ -208,7 +208,9 @@ export class App<Preserve extends boolean = boolean> {
     const declared = snakeCase({ timeoutMs: optionalMs(timeout), ...options });
     if (declared.batch_size) throw new TypeError(`task ${name} has a batchSize; register it with app.batch()`);
     const { preserveTypes } = this;
-    return add(this.tasks, { name, run, input, preserveTypes, middleware: this.wrappers, options: declared });
+    const task = { name, run, input, preserveTypes, middleware: this.wrappers, options: declared };
+    if (declared.schedule_input !== undefined) declared.schedule_input = plainInput(task, declared.schedule_input);
+    return add(this.tasks, task);
   }
 
   /**

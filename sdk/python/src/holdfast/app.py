@@ -292,9 +292,10 @@ class App:
                 raise TypeError(
                     f"task {task.name} must take (ctx) or (ctx, input); group several values in a dataclass or dict"
                 )
+            self._add(self.tasks, task)
             if "schedule_input" in task.options:
                 task.options["schedule_input"] = plain_input(task, task.options["schedule_input"])
-            return self._add(self.tasks, task)
+            return task
 
         return register(name) if callable(name) else register
 
