@@ -104,6 +104,8 @@ void config_check_schedule(struct loading *l, const char *section, const struct 
     if (h->schedule_input[0] != '{' || strlen(h->schedule_input) > MAX_INPUT_BYTES)
         config_error(l, section, "schedule_input must be a JSON object of at most %d bytes",
                      MAX_INPUT_BYTES);
+    if (h->key_by[0] != '\0' && (h->key_by[0] != '/' || strcmp(h->schedule_input, "{}") == 0))
+        config_error(l, section, "with a schedule, key_by must point to a field of schedule_input");
     size_t n = strspn(h->schedule_tenant,
                       "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_.:-");
     if (n == 0 || n > MAX_TENANT || h->schedule_tenant[n] != '\0')

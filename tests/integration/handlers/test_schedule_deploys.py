@@ -59,6 +59,7 @@ def test_no_firing_is_lost_or_doubled(pods):
         ("schedule = 0 9 * * monday", "invalid weekday"),
         ("schedule = daily", "five fields"),
         ("schedule = @daily\nschedule_time_zone = CET", "Europe/Berlin"),
+        ("schedule = @daily\nordered = true\nkey_by = /id", "a field of schedule_input"),
         ("schedule_missed = all", "needs schedule"),
     ],
 )
