@@ -24,7 +24,7 @@ func DB(pool *pgxpool.Pool, opts ...pgx.TxOptions) holdfast.Database[pgx.Tx] {
 }
 
 // Enqueue submits a task that starts if and only if tx commits. holdfast's schema must be in the same database, and tx
-// must be READ COMMITTED. It fails in a task function, where a replay would repeat it.
+// must be READ COMMITTED. Without a TaskID it fails in a task function, where a replay would repeat it.
 func Enqueue[In, Out any](ctx context.Context, tx pgx.Tx, task *holdfast.Task[In, Out], input In, opts ...holdfast.EnqueueOpts) (holdfast.Enqueued, error) {
 	taskID, runID, err := appdb.Enqueue(ctx, session(tx), task.Name(), input, appdb.Options(appdb.Only(opts)))
 	return holdfast.Enqueued{TaskID: taskID, RunID: runID}, err

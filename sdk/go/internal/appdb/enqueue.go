@@ -36,7 +36,7 @@ var schemaName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
 // Enqueue submits a task in the session's transaction.
 func Enqueue[In any](ctx context.Context, s Session, handler string, input In, o Options) (taskID, runID string, err error) {
 	schema := cmp.Or(o.Schema, "holdfast_v1")
-	if InTaskFunction(ctx) {
+	if o.TaskID == "" && InTaskFunction(ctx) {
 		return "", "", errors.New("a replay would repeat Enqueue in a task function; use holdfast.Spawn, or enqueue in a transactional tool")
 	}
 	if !schemaName.MatchString(schema) {

@@ -41,11 +41,11 @@ public record Enqueuer(String tenantId, String schema) {
      * second submission with the same task ID joins the first.
      *
      * @throws IllegalArgumentException if the input cannot be stored, or for the options onActive and signalId
-     * @throws IllegalStateException in a task function, where a replay would repeat it
+     * @throws IllegalStateException without a task ID in a task function, where a replay would repeat it
      */
     public <I> Enqueued enqueue(Connection connection, Task<I, ?> task, I input, SubmitOptions options)
             throws SQLException {
-        if (Logs.inTaskFunction()) {
+        if (Logs.inTaskFunction() && !options.options().containsKey("task_id")) {
             throw new IllegalStateException(
                     "a replay would repeat enqueue in a task function; use ctx.spawn, or enqueue in a transactional"
                             + " tool");
