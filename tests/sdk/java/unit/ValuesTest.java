@@ -60,6 +60,8 @@ class ValuesTest {
 
     record Box<T>(T value) {}
 
+    record Coarse(@JsonFormat(pattern = "yyyy-MM-dd") java.sql.Timestamp value) {}
+
     @JsonTypeInfo(use = JsonTypeInfo.Id.SIMPLE_NAME)
     @JsonSubTypes({@JsonSubTypes.Type(Circle.class)})
     sealed interface Shape {}
@@ -166,8 +168,7 @@ class ValuesTest {
         assertRefused(new TypeReference<Object>() {}, List.of(Float.NaN), "0: NaN");
         assertRefused(new TypeReference<List<Animal>>() {}, List.of(new Dog()), "0 is a unit.ValuesTest$Dog");
         assertRefused(new TypeReference<Hidden>() {}, hidden, "secret would arrive changed");
-        assertRefused(
-                new TypeReference<Box<java.sql.Timestamp>>() {}, new Box<>(precise), "value would arrive changed");
+        assertRefused(new TypeReference<Coarse>() {}, new Coarse(precise), "value would arrive changed");
         assertRefused(new TypeReference<Object>() {}, cycle, "cannot be stored");
         assertRefused(new TypeReference<String>() {}, "\"".repeat(300_000), "exceeds 800000 bytes");
     }

@@ -38,6 +38,8 @@ import com.fasterxml.jackson.datatype.jdk8.Jdk8Module;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import java.io.IOException;
 import java.math.BigDecimal;
+import java.sql.Time;
+import java.sql.Timestamp;
 import java.time.temporal.Temporal;
 import java.time.temporal.TemporalAmount;
 import java.util.ArrayList;
@@ -63,6 +65,8 @@ final class StrictJackson {
     static ObjectMapper mapper() {
         var module = new SimpleModule("holdfast")
                 .addAbstractTypeMapping(Set.class, LinkedHashSet.class) // the same order on every replay
+                .addSerializer(Timestamp.class, new SqlTimes.TimestampWriter())
+                .addSerializer(Time.class, new SqlTimes.TimeWriter())
                 .setSerializerModifier(new SetOrder())
                 .setDeserializerModifier(new TimesAsText());
         return JsonMapper.builder(Json.factory())
@@ -221,7 +225,11 @@ final class StrictJackson {
                 throw JsonMappingException.from(
                         parser, "a time must be an ISO 8601 string; declare a long to receive a number");
             }
-            return super.deserialize(parser, context);
+            Object value = super.deserialize(parser, context);
+            if (standard && value instanceof Timestamp timestamp) {
+                SqlTimes.restoreNanos(timestamp, parser.getText());
+            }
+            return value;
         }
     }
 

@@ -1,0 +1,50 @@
+package holdfast.internal;
+
+import com.fasterxml.jackson.core.JsonGenerator;
+import com.fasterxml.jackson.databind.SerializerProvider;
+import com.fasterxml.jackson.databind.ser.std.DateSerializer;
+import com.fasterxml.jackson.databind.ser.std.SqlTimeSerializer;
+import java.io.IOException;
+import java.sql.Time;
+import java.sql.Timestamp;
+import java.util.Date;
+import java.util.regex.Pattern;
+
+/** Keeps the fractions of a second that Jackson drops from JDBC's times. Other values keep Jackson's form. */
+final class SqlTimes {
+    private static final Pattern FRACTION = Pattern.compile("T\\d\\d:\\d\\d:\\d\\d\\.(\\d{4,})");
+
+    private SqlTimes() {}
+
+    /** Completes a value that Jackson has read from {@code text}. */
+    static void restoreNanos(Timestamp value, String text) {
+        var fraction = FRACTION.matcher(text);
+        if (fraction.find()) {
+            value.setNanos(Integer.parseInt((fraction.group(1) + "00000").substring(0, 9)));
+        }
+    }
+
+    static final class TimestampWriter extends DateSerializer {
+        private static final long serialVersionUID = 1L;
+
+        @Override
+        public void serialize(Date value, JsonGenerator generator, SerializerProvider provider) throws IOException {
+            if (value.toInstant().getNano() % 1_000_000 == 0) {
+                super.serialize(value, generator, provider);
+            } else {
+                generator.writeString(value.toInstant().toString().replace("Z", "+00:00"));
+            }
+        }
+    }
+
+    static final class TimeWriter extends SqlTimeSerializer {
+        private static final long serialVersionUID = 1L;
+
+        @Override
+        public void serialize(Time value, JsonGenerator generator, SerializerProvider provider) throws IOException {
+            int nanos = Math.floorMod(value.getTime(), 1000) * 1_000_000;
+            Object exact = nanos == 0 ? value : value.toLocalTime().withNano(nanos);
+            generator.writeString(exact.toString());
+        }
+    }
+}
