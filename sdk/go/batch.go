@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"holdfast.local/holdfast/internal/jsonvalue"
+	"holdfast.local/holdfast/internal/wire"
 )
 
 // BatchResult is the outcome of one input of a batch. If Err is set, that input's task fails without further attempts.
@@ -18,8 +19,19 @@ type BatchResult[Out any] struct {
 	Err    error
 }
 
+// Records returns, in a batch task, the [Context.Record] of each input, in the same order.
+// It may be called from any goroutine.
+func (c *Context) Records() []*KafkaRecord {
+	records := make([]*KafkaRecord, len(c.run.batch))
+	for i, record := range c.run.batch {
+		records[i] = kafkaRecord(record)
+	}
+	return records
+}
+
 type batchEntry struct {
 	Input   json.RawMessage `json:"input,omitempty"`
+	Record  *wire.Record    `json:"record,omitempty"`
 	Output  json.RawMessage `json:"output,omitempty"`
 	Failure *Failure        `json:"failure,omitempty"`
 }
@@ -65,9 +77,9 @@ func NewBatch[In, Out any](app *App, name string, size int, fn func(*Context, []
 	handler.execute = func(ctx context.Context, r *run, text json.RawMessage) (json.RawMessage, error) {
 		batch, isBatch := readBatch(text)
 		if !isBatch { // as in the test runner
-			batch.Entries = []batchEntry{{Input: text}}
+			batch.Entries = []batchEntry{{Input: text, Record: r.kafkaRecord}}
 		}
-		err := executeBatch(batch.Entries, func(inputs []In) (results []BatchResult[Out], err error) {
+		err := executeBatch(r, batch.Entries, func(inputs []In) (results []BatchResult[Out], err error) {
 			err = app.around(ctx, &r.invocation, func(ctx context.Context) (err error) {
 				results, err = fn(&Context{ctx, r}, inputs)
 				return r.noteContinuation(err)
@@ -89,13 +101,14 @@ func NewBatch[In, Out any](app *App, name string, size int, fn func(*Context, []
 }
 
 // executeBatch replaces the input of each entry with its result.
-func executeBatch[In, Out any](entries []batchEntry, call func([]In) ([]BatchResult[Out], error)) error {
+func executeBatch[In, Out any](r *run, entries []batchEntry, call func([]In) ([]BatchResult[Out], error)) error {
 	var inputs []In
 	var valid []*batchEntry
 	for i := range entries {
 		if input, err := jsonvalue.Accept[In](entries[i].Input); err != nil {
 			entries[i].fail(&FailError{Reason: reasonInvalidInput, Err: err})
 		} else {
+			r.batch = append(r.batch, entries[i].Record)
 			entries[i] = batchEntry{Output: json.RawMessage("null")}
 			inputs, valid = append(inputs, input), append(valid, &entries[i])
 		}

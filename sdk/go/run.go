@@ -21,6 +21,7 @@ type run struct {
 	app         *App
 	invocation  Invocation
 	kafkaRecord *wire.Record
+	batch       []*wire.Record  // the records of a batch's inputs; set before the function starts
 	ctx         context.Context // cancelled when the run closes
 	cancel      context.CancelFunc
 	gone        chan struct{} // closed once the function's goroutines have ended

@@ -19,8 +19,14 @@ def site(request, build, postgres, kafka, tmp_path_factory):
     made = Cluster(
         build, postgres, kafka, tmp_path_factory.mktemp("flow"), languages.worker(request, request.param, "flow")
     )
+    made.create_topics("products", partitions=1)
+    made.settings |= {
+        "source.p.topic": made.topic("products"),
+        "source.p.handler": "offsets",
+        "source.p.task_id": "/id",
+    }
     made.start().await_events("worker.started", PATIENCE)
-    made.until("count(*) = 4 FROM @schema@.flow_policies")
+    made.until("count(*) = 5 FROM @schema@.flow_policies")
     yield made
     made.finish()
 
@@ -42,6 +48,7 @@ def test_the_options_reach_the_database(site):
         "announce": "/id f 00:00:02",
         "reindex": "/id f 00:00:02 00:01:00",
         "load": "f 100 00:00:00.5",
+        "offsets": "f 3 00:10:00",
     }
     assert results(site, "update", 1, 2) + results(site, "announce", 3) == [1, 2, 3]
     assert results(site, "reindex", 1, 2, 3) == [3, 3, 3]
@@ -62,6 +69,12 @@ def test_the_client_keeps_the_order_of_an_ordered_task(site):
     started = site.db.one("SELECT array_agg(task_id ORDER BY started_at) FROM @schema@.agent_runs WHERE task_id ^@ 'q'")
     assert started == [f"q{n}" for n in range(12)]
     assert {record.key() for record in site.read("tasks", 12, settle=True) if b'"q"' in record.value()} == {b"update"}
+
+
+def test_a_batch_has_the_records_of_its_valid_inputs(site):
+    for n, cents in enumerate([1, "many", 3]):
+        site.produce("products", "key", {"id": f"r{n}", "cents": cents})
+    assert [site.client.task(task).result(PATIENCE) for task in ("r0", "r2")] == [0, 2]
 
 
 def test_an_ordinary_task_refuses_a_batch(site):
@@ -92,6 +105,18 @@ def test_a_batch_keeps_generated_defaults_and_returns_typed_outputs():
         return list(inputs)
 
     assert {Runner(app).start(clicks, {}).result().id} == seen
+
+
+def test_a_batch_does_not_take_base64_for_the_bytes_of_an_event():
+    app, row = holdfast.App(), pydantic.create_model("Row", blob=(bytes, ...))
+
+    @app.batch(batch_size=5)
+    async def rows(ctx, inputs: list[row]):
+        pass
+
+    given = {"$batch": [{"input": {"blob": "AP8="}, "record": {"base64_bytes": True}}]}
+    [result] = Runner(app).start("rows", given).result()["$batch"]
+    assert "Base64Bytes" in result["failure"]["detail"]
 
 
 @pytest.mark.parametrize("guide", ["ordering", "debounce", "batches"])

@@ -3,6 +3,7 @@ import type { Schema, Task } from "./app.js";
 import type { Context } from "./context.js";
 import { Fail, describe } from "./errors.js";
 import { plainOutput } from "./output.js";
+import { type WireRecord, kafkaRecord } from "./records.js";
 import { noteDefaults } from "./requests.js";
 import { isObject } from "./values.js";
 
@@ -14,7 +15,7 @@ export type BatchFunction<In, Out, Preserve extends boolean = false> = (
   inputs: In[],
 ) => BatchResults<Out> | PromiseLike<BatchResults<Out>>;
 
-export function isBatch(input: unknown): input is { $batch: { input: unknown }[] } {
+export function isBatch(input: unknown): input is { $batch: { input: unknown; record?: WireRecord }[] } {
   return isObject(input) && Array.isArray(input.$batch);
 }
 
@@ -48,6 +49,8 @@ export function batched<In, Out, Preserve extends boolean>(
   const execute = async (ctx: Context<Preserve>, given: unknown): Promise<unknown> => {
     const inputs = (isBatch(given) ? given.$batch : [{ input: given }]).map((entry) => parse(schema, entry.input));
     const valid = inputs.filter((input) => !(input instanceof Fail)) as In[];
+    const records = isBatch(given) ? given.$batch.map(({ record }) => record && kafkaRecord(record)) : [ctx.record];
+    ctx.records.push(...records.filter((_, index) => !(inputs[index] instanceof Fail)));
     const returned: unknown = (valid.length ? await run(ctx, [...valid]) : undefined) ?? valid.map(() => null);
     if (!Array.isArray(returned) || returned.length !== valid.length)
       throw new Fail(`a batch task must return nothing, or an array with one result for each of its ${valid.length} inputs`, {

@@ -61,6 +61,8 @@ export class Context<Preserve extends boolean = boolean> {
   readonly traceparent?: string;
   /** The Kafka record whose value is the input. Undefined unless a source started the run. */
   readonly record?: KafkaRecord;
+  /** In a batch task, the `record` of each input, in the same order. */
+  readonly records: (KafkaRecord | undefined)[] = [];
 
   constructor(private readonly run: Run) {
     this.tenantId = run.context.tenant_id;

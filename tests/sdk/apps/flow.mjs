@@ -26,4 +26,6 @@ app.batch("load", { input: Product, batchSize: 100, batchWaitMs: 500 }, async (c
   return products.map((p) => (p.cents > 0 ? p.id : new Fail("no price")));
 });
 
+app.batch("offsets", { input: Product, batchSize: 3, batchWaitMs: 600_000 }, (ctx) => ctx.records.map((r) => r.offset));
+
 app.serve();

@@ -42,3 +42,8 @@ async def reindex(ctx: holdfast.Context, product: Product) -> int:
 async def load(ctx: holdfast.Context, products: list[Product]) -> list[str | Exception]:
     await ctx.call("save", save_all, [p for p in products if p.cents > 0])
     return [p.id if p.cents > 0 else holdfast.Fail("no price") for p in products]
+
+
+@app.batch(batch_size=3, batch_wait_ms=600_000)
+async def offsets(ctx: holdfast.Context, products: list[Product]) -> list[int]:
+    return [record.offset for record in ctx.records]

@@ -5,7 +5,7 @@ import json
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from . import _json, errors
+from . import _json, _source_types, errors
 from ._values import Object, decode, dumps, generated_defaults, input_type, problems
 
 if TYPE_CHECKING:
@@ -23,9 +23,9 @@ def refuse(run: "Run") -> None:
         raise errors.Fail("the input is a batch; register the task with @app.batch", reason="invalid_input")
 
 
-def _decoded(task: "Task[Any, Any]", run: "Run", values: list[Any]) -> list[Any]:
+def _decoded(task: "Task[Any, Any]", run: "Run", entries: list[Object]) -> list[Any]:
     """Return each input, or the Fail that rejects it."""
-    declared = input_type(task)
+    declared, values = input_type(task), [entry["input"] for entry in entries]
     defaults: Object = {}
     if _DEFAULTS in run.journal.starts:
         defaults = json.loads(run.start(run.create("value", _DEFAULTS)))
@@ -39,7 +39,10 @@ def _decoded(task: "Task[Any, Any]", run: "Run", values: list[Any]) -> list[Any]
     inputs = []
     for index, value in enumerate(values):
         try:
-            inputs.append(decode(declared, _json.merged(value, defaults.get(str(index), {}))))
+            completed = _json.merged(value, defaults.get(str(index), {}))
+            decoded = decode(declared, completed)
+            _source_types.check(entries[index].get("record"), completed, decoded)
+            inputs.append(decoded)
         except Exception as error:  # a validator may raise anything
             inputs.append(errors.Fail(problems(error), reason="invalid_input"))
     return inputs
@@ -61,8 +64,10 @@ async def execute(
 ) -> Any:
     """Return the run's output. A run that is no batch, as in the test runner, is treated as a batch of one."""
     given = run.journal.ordered(run.context["input"])
-    outcomes = _decoded(task, run, [entry["input"] for entry in given[_FIELD]] if _FIELD in given else [given])
+    entries = given.get(_FIELD, [{"input": given, "record": run.context.get("record")}])
+    outcomes = _decoded(task, run, entries)
     valid = [index for index, value in enumerate(outcomes) if not isinstance(value, errors.Fail)]
+    run.batch_records = tuple(entries[index].get("record") for index in valid)
     returned = await call([outcomes[index] for index in valid]) if valid else None
     if returned is None:
         returned = [None] * len(valid)

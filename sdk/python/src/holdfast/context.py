@@ -72,6 +72,11 @@ class _Common:
         self.record: KafkaRecord | None = from_json(run.context.get("record"))
         """The Kafka record whose value is the input. None unless a source started the run."""
 
+    @functools.cached_property
+    def records(self) -> list[KafkaRecord | None]:
+        """In a batch task, the `record` of each input, in the same order."""
+        return [from_json(record) for record in self._run.batch_records]
+
     @property
     def replaying(self) -> bool:
         """True while recorded work is being replayed. Use it only to suppress repeated log lines."""

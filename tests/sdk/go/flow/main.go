@@ -54,4 +54,11 @@ var Load = holdfast.NewBatch(app, "load", 100, func(ctx *holdfast.Context, produ
 	return results, err
 }, holdfast.TaskOpts{BatchWait: 500 * time.Millisecond})
 
+var Offsets = holdfast.NewBatch(app, "offsets", 3, func(ctx *holdfast.Context, _ []Product) (all []holdfast.BatchResult[int64], _ error) {
+	for _, record := range ctx.Records() {
+		all = append(all, holdfast.BatchResult[int64]{Output: record.Offset})
+	}
+	return all, nil
+}, holdfast.TaskOpts{BatchWait: 10 * time.Minute})
+
 func main() { app.Serve() }

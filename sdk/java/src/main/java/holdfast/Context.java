@@ -31,6 +31,11 @@ public interface Context {
     /** Returns the task's W3C trace context, or null. */
     String traceparent();
 
+    /** Returns, in a batch task, the {@link #record} of each input, in the same order. Any thread. */
+    default List<KafkaRecord> records() {
+        return List.of();
+    }
+
     /** Returns a copy of the Kafka record whose value is the input, or null unless a source started the run. Any thread. */
     default KafkaRecord record() {
         return null;

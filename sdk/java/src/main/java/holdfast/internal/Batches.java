@@ -5,7 +5,6 @@ import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import holdfast.App;
 import holdfast.BatchResult;
-import holdfast.Context;
 import holdfast.FailException;
 import holdfast.Task;
 import java.util.ArrayList;
@@ -18,7 +17,7 @@ final class Batches {
     private Batches() {}
 
     /** Returns the run's output. A run that is no batch, as in the test runner, is treated as a batch of one. */
-    static <I, O> JsonNode execute(Task<I, O> task, App.BatchFunction<I, O> function, Context ctx, JsonNode given)
+    static <I, O> JsonNode execute(Task<I, O> task, App.BatchFunction<I, O> function, Run run, JsonNode given)
             throws Exception {
         ObjectNode output = Json.object();
         ArrayNode results = output.putArray(FIELD);
@@ -29,13 +28,14 @@ final class Batches {
             ObjectNode result = results.addObject();
             try {
                 inputs.add(Values.decode(entry.path("input"), task.inputType()));
+                run.batchRecords.add(given.has(FIELD) ? entry.path("record") : run.kafkaRecord);
                 valid.add(result.putNull("output"));
             } catch (IllegalArgumentException e) {
                 fail(result, Failures.refused("invalid_input", e));
             }
         }
         try {
-            store(task, valid.isEmpty() ? null : function.run(ctx, inputs), valid);
+            store(task, valid.isEmpty() ? null : function.run(new TaskContext(run), inputs), valid);
         } catch (Continuation next) {
             throw Failures.invalidUse("a batch cannot continue as new");
         }

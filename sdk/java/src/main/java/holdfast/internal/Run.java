@@ -60,6 +60,7 @@ public final class Run {
     final ObjectNode identity;
     final Map<String, Action<?>> actions = new LinkedHashMap<>();
     final JsonNode kafkaRecord;
+    final List<JsonNode> batchRecords = new ArrayList<>(); // filled before the function starts
     final Journal journal;
     final Replay replay;
     final Branches branches = new Branches(this);
@@ -106,7 +107,7 @@ public final class Run {
             return (JsonNode) around(
                     Invocation.Kind.TASK,
                     task.name(),
-                    () -> Batches.execute(task, entry.batch(), new TaskContext(this), Json.stored(json)));
+                    () -> Batches.execute(task, entry.batch(), this, Json.stored(json)));
         }
         I input;
         try {

@@ -50,6 +50,11 @@ final class TaskContext implements Context {
     }
 
     @Override
+    public List<KafkaRecord> records() {
+        return run.batchRecords.stream().map(KafkaRecords::read).toList();
+    }
+
+    @Override
     public KafkaRecord record() {
         return KafkaRecords.read(run.kafkaRecord);
     }
