@@ -57,6 +57,25 @@ def test_cancelling_the_latest_input_leaves_the_one_before(db):
     assert tasks(claim(db)) == ["a1"]
 
 
+def test_a_retried_older_input_receives_the_result_of_the_newer_one(db):
+    def execute(finish):
+        claim(db)
+        elapse(db, 1)
+        [run] = claim(db)
+        commit(db, run, finish=finish, output={"by": run.task_id})
+        assert claim(db) == []
+
+    declare(db, flow={"debounce_ms": HOUR})
+    submit(db, "a0", "a1", "a2")
+    execute("failed")
+    db.retry({"task": "a2"}, {"task": "a1"})
+    submit(db, "a3")
+    execute("succeeded")
+    db.retry(task="a0")
+    assert claim(db) == []
+    assert db.one("SELECT count(*) FROM @schema@.run_data WHERE output ->> 'by' = 'a3'") == 4
+
+
 def test_runs_do_not_collect_while_no_pod_takes_them(db):
     declare(db, flow=HOURLY)
     submit(db, *(f"a{n}" for n in range(6)))

@@ -1,7 +1,8 @@
 -- How a run enters the queue of its key. It is created parked, because only a pod can read the key from an encrypted input. Internal.
 
 -- hold_for_flow: registers parked runs that this transaction has just created, in array order. A retry keeps the position of its
--- submission. Unless it is fresh or has another input, it also remembers a batch from which it got no result of its own.
+-- submission. Unless it is fresh or has another input, it also remembers the run that it was merged into, but not a batch
+-- from which it got a result of its own.
 CREATE OR REPLACE FUNCTION @schema@.hold_for_flow(t timestamptz, p_items integer[], p_run_ids uuid[], p_tenants text[], p_handlers text[],
     p_not_before timestamptz[], p_deadlines timestamptz[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
@@ -12,13 +13,33 @@ BEGIN
            e.batch_size, (e.rejoins AND e.inherited) IS TRUE,
            CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining' ELSE 'new' END, p_tenants[n], p_handlers[n]
     FROM unnest(p_items) n
-    LEFT JOIN LATERAL (SELECT x.*, x.item IS NOT NULL AND p_fresh[n] IS NOT TRUE AND @schema@.same_value(p_inputs[n],
+    LEFT JOIN LATERAL (SELECT x.*, x.merged_into IS NOT NULL AND (x.item IS NOT NULL OR NOT @schema@.is_batch(x.merged_into))
+                              AND p_fresh[n] IS NOT TRUE AND @schema@.same_value(p_inputs[n],
                                   (SELECT d.input FROM @schema@.run_data d WHERE d.run_id = x.run_id)) AS rejoins
                        FROM @schema@.flow_runs x WHERE x.run_id = p_prev[n] OFFSET 0) e ON true
     ORDER BY n;
     IF num_nonnulls(VARIADIC p_deadlines) > 0 THEN
         INSERT INTO @schema@.timers (run_id, at) SELECT p_run_ids[n], p_deadlines[n] FROM unnest(p_items) n WHERE p_deadlines[n] IS NOT NULL;
     END IF;
+END $$;
+
+-- rejoin_debounced: the retry f of a replaced run must not execute its older input after the newer one. It does so only if the
+-- newer one has not succeeded and is not being retried. Always true.
+CREATE OR REPLACE FUNCTION @schema@.rejoin_debounced(f @schema@.flow_runs) RETURNS boolean
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    v_task  text := (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = f.merged_into);
+    v_newer uuid := (SELECT k.active_run_id FROM @schema@.agent_tasks k WHERE k.tenant_id = f.tenant_id AND k.task_id = v_task);
+BEGIN
+    IF (SELECT r.status NOT IN ('failed', 'cancelled') FROM @schema@.agent_runs r WHERE r.run_id = v_newer)
+       AND (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = v_newer)
+           = (SELECT x.position FROM @schema@.flow_runs x WHERE x.run_id = f.merged_into) THEN
+        UPDATE @schema@.flow_runs m SET state = 'merged', merged_into = v_newer WHERE m.run_id = f.run_id;
+        UPDATE @schema@.flow_runs x SET state = 'sharing' WHERE x.run_id = v_newer AND x.state = 'ended';
+    ELSE
+        UPDATE @schema@.flow_runs m SET state = 'new', merged_into = NULL WHERE m.run_id = f.run_id;
+    END IF;
+    RETURN true;
 END $$;
 
 -- release_delayed: runs whose not_before has come arrive now. Returns their number.

@@ -68,7 +68,8 @@ BEGIN
                             WHERE x.run_id = u.run_id AND f.state = p_state FOR NO KEY UPDATE SKIP LOCKED OFFSET 0) r
         WHERE r.status = 'pending'
     ), ended AS (
-        UPDATE @schema@.flow_runs f SET state = 'ended', inherited = l.inherited, item = CASE WHEN l.inherited THEN f.item END
+        UPDATE @schema@.flow_runs f SET inherited = l.inherited, item = CASE WHEN l.inherited THEN f.item END,
+            state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended')
         FROM locked l WHERE f.run_id = l.run_id)
     SELECT a.*, c.* INTO h
     FROM (SELECT array_agg(l.run_id) AS run_ids, array_agg(l.tenant_id) AS tenants, array_agg(l.task_id) AS tasks,

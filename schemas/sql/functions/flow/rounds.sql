@@ -139,8 +139,8 @@ BEGIN
         END IF;
     END LOOP;
     PERFORM @schema@.finish_sharing(f.run_id) FROM @schema@.flow_policies p, @schema@.flow_work(p.handler, 'sharing', v_limit) f;
-    SELECT applied + count(*) FILTER (WHERE @schema@.rejoin_batch(f)) + (SELECT count(*) FROM (
-               SELECT FROM @schema@.flow_keys k WHERE k.due_at <= t LIMIT 1) x) INTO applied
+    SELECT applied + count(*) FILTER (WHERE CASE WHEN f.item IS NULL THEN @schema@.rejoin_debounced(f) ELSE @schema@.rejoin_batch(f) END)
+           + (SELECT count(*) FROM (SELECT FROM @schema@.flow_keys k WHERE k.due_at <= t LIMIT 1) x) INTO applied
     FROM @schema@.flow_policies p, @schema@.flow_work(p.handler, 'rejoining', v_limit) f;
     due := due || @schema@.admit_due_keys(t, v_limit);
     applied := applied + cardinality(due);

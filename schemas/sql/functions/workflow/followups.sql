@@ -20,7 +20,7 @@ BEGIN
                                THEN 'ended' ELSE 'stopping' END
               WHERE k.run_id = ANY (p_run_ids) RETURNING k.tenant_id, k.key),
     flowing AS (INSERT INTO @schema@.flow_endings (run_id)
-                SELECT f.run_id FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids) AND f.state <> 'ended' RETURNING 1),
+                SELECT f.run_id FROM @schema@.flow_runs f WHERE f.run_id = ANY (p_run_ids) AND f.state NOT IN ('sharing', 'ended') RETURNING 1),
     queued AS (
     INSERT INTO @schema@.followups (kind, subject, tenant_id)
     SELECT DISTINCT 'admit_key', k.key, k.tenant_id FROM freed k
