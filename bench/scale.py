@@ -8,6 +8,7 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
+import flow_control
 import mailbox_depth
 import report
 import seed
@@ -15,7 +16,7 @@ import stack as servers
 import systems
 import usage
 
-WORKLOADS = ("leases", "sleeping", "once", "mailbox", "history")
+WORKLOADS = ("leases", "sleeping", "once", "mailbox", "keys", "hot_key", "batches", "history")
 WORKER = {"worker.app.command": "exec " + shlex.join([sys.executable, "-S", str(systems.DRIVERS / "lease_worker.py")])}
 HEARTBEAT_S = 5
 IDLE_S = 30
@@ -117,6 +118,43 @@ class Workloads:
         result = f"{many:.1f} ms, {many / few:.2f} of that with 100 ({few:.1f} ms)"
         self.add(f"PostgreSQL CPU time of one signal with {depths[1]:,} waiting", result, "≤ 1.5", 1.5 * few / many)
         return {"few_ms": few, "many_ms": many}
+
+    def keys(self) -> dict[str, float]:
+        few, many, costs = self.scaled(1000), self.scaled(100_000), []
+        with flow_control.start(self.stack, dict(self.options.set)) as load:
+            for keys in range(few), range(few, many):
+                load.queue("waiting", keys)
+                rounds = [load.burst("ordered", self.scaled(3000)) for _ in range(self.options.repetitions)]
+                costs.append(statistics.median(1000 * used.cpu["PostgreSQL"] / used.count for used in rounds))
+        ratio = costs[1] / costs[0]
+        result = f"{costs[1]:.2f} ms, {ratio:.2f} of that with {few:,} ({costs[0]:.2f} ms)"
+        self.add(f"PostgreSQL CPU time of an ordered run with {many:,} keys waiting", result, "≤ 1", 1 / ratio)
+        return {"few_ms": costs[0], "many_ms": costs[1]}
+
+    def hot_key(self) -> dict[str, float]:
+        backlog = self.scaled(20_000)
+        with flow_control.start(self.stack, dict(self.options.set)) as load:
+            alone = load.latency_ms(self.scaled(100))
+            load.queue("ordered", ["hot"] * backlog)
+            beside = load.latency_ms(self.scaled(100))
+            if not load.system.number("SELECT count(*) FROM holdfast.flow_runs WHERE state = 'waiting'"):
+                raise RuntimeError("the hot key ran out of work during the measurement")
+        result = f"{beside:.0f} ms, {beside / alone:.2f} of that on an idle pod ({alone:.0f} ms)"
+        self.add(f"Latency of other keys while one works off {backlog:,} runs", result, "≤ 1", alone / beside)
+        return {"alone_ms": alone, "beside_ms": beside}
+
+    def batches(self) -> dict[str, float]:
+        rates: dict[str, list[float]] = {name: [] for name in ("call_each", "call_batch", "noop_each", "noop_batch")}
+        with flow_control.start(self.stack, dict(self.options.set)) as load:
+            for _ in range(self.options.repetitions):
+                for name, values in rates.items():
+                    values.append(load.burst(name, self.scaled(5000)).rate)
+        medians = {name: statistics.median(values) for name, values in rates.items()}
+        for kind, work in ("call", "one tool call"), ("noop", "no work"):
+            each, batch = medians[f"{kind}_each"], medians[f"{kind}_batch"]
+            result = f"{batch:,.0f}/s, {batch / each:.1f} times one run for each ({each:,.0f}/s)"
+            self.add(f"Events in batches of 100, with {work} in a run", result, "≥ 5", batch / each / 5)
+        return medians
 
     def history(self) -> dict[str, float]:
         settings, count = dict(self.options.set), self.scaled(20_000)
