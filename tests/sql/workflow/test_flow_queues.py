@@ -123,6 +123,19 @@ def test_a_cancelled_run_keeps_its_key_until_its_handler_has_stopped(db):
     assert tasks(claim(db)) == ["a1"]
 
 
+def test_a_retry_waits_for_its_cancelled_run_without_order_too(db):
+    declare(db, flow=HOURLY)
+    submit(db, "a0")
+    [run] = claim(db)
+    db.cancel(task="a0")
+    db.retry(task="a0", stop=False)
+    apply(db, db.sql("SELECT * FROM @iface@.flow_due(500)"))
+    assert db.claim("pod") == []
+    db.expire(run.run_id)
+    elapse(db, 1)
+    assert tasks(claim(db)) == ["a0"]
+
+
 def test_a_locked_run_is_neither_waited_for_nor_overtaken(db):
     declare(db, flow={"ordered": True})
     submit(db, "a0", "a1", "b0")

@@ -29,13 +29,15 @@ BEGIN
     END IF;
 END $$;
 
--- lock_waiting: false if one of the runs is locked elsewhere, has ended, or is about to fail at its deadline.
+-- lock_waiting: false if one of the runs is locked elsewhere, has ended, is about to fail at its deadline, or retries a run that
+-- is still executing.
 CREATE OR REPLACE FUNCTION @schema@.lock_waiting(t timestamptz, p_run_ids uuid[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    RETURN cardinality(p_run_ids) = (SELECT count(*) FILTER (WHERE r.status = 'pending' AND (r.deadline <= t) IS NOT TRUE)
-                                     FROM (SELECT x.status, x.deadline FROM @schema@.agent_runs x WHERE x.run_id = ANY (p_run_ids)
-                                           FOR NO KEY UPDATE SKIP LOCKED) r);
+    RETURN cardinality(p_run_ids) = (SELECT count(*) FILTER (WHERE r.status = 'pending' AND (r.deadline <= t) IS NOT TRUE
+                                                               AND (r.prev_run_id IS NULL OR NOT @schema@.follows_executing_run(r.run_id)))
+                                     FROM (SELECT x.run_id, x.prev_run_id, x.status, x.deadline FROM @schema@.agent_runs x
+                                           WHERE x.run_id = ANY (p_run_ids) FOR NO KEY UPDATE SKIP LOCKED) r);
 END $$;
 
 -- admit_next: admits one run or batch of the key whose first waiting run is p_first. o_run: the run, unless it is a new batch.
