@@ -7,7 +7,7 @@ import pytest
 from database import LEASE_ITEM, arrays, intent, item, lease
 from psycopg.types.json import Jsonb
 from retention_calls import call, publish
-from workflow_calls import apply, claim, commit, declare, define, drain, due, miss_three
+from workflow_calls import apply, claim, commit, declare, define, drain, due, miss_three, spawn
 
 
 def keep(db, run):
@@ -237,3 +237,17 @@ def test_the_calls_and_children_of_a_paused_handler_wait_for_the_resume(db):
     drain(db)
     assert [row.operation_id for row in db.dispatch("pod")] == [held["operation_id"]]
     assert (statuses(db)["child"], db.one("SELECT count(*) FROM @schema@.paused_calls")) == ("dispatching", 0)
+
+
+def test_a_child_that_is_retried_under_another_key_waits_for_its_cancelled_run(db):
+    declare(db)
+    db.submit(task="parent")
+    spawn(db, claim(db)[0], "child", concurrency_key="old")
+    [first] = claim(db)
+    db.cancel(task="parent")
+    drain(db)
+    db.retry(task="parent", stop=False)
+    spawn(db, claim(db)[0], "child", concurrency_key="new")
+    assert claim(db) == []
+    db.release(lease(first, "pod"))
+    assert [run.prev_run_id for run in claim(db)] == [first.run_id]
