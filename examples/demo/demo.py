@@ -123,6 +123,7 @@ class Stack:
         with open(f"/proc/{self.pods['p1']['pid']}/cmdline", encoding="utf-8") as cmdline:
             arguments = cmdline.read().split("\0")[1:-1]
         arguments[arguments.index("--name") + 1] = name
+        arguments = [argument.replace("/p1.sock", f"/{name}.sock") for argument in arguments]
         self.added.append(Process([self.binary, *arguments, "--set", "admin.listen="], os.path.join(self.dir, f"{name}.log")))
 
     def command(self, *arguments, text=None):
