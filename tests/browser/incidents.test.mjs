@@ -193,6 +193,7 @@ describe("incidents", () => {
   });
 
   it("shares the token with a new tab, and limits a reader to its tenants", async () => {
+    await open("/", "Overview");
     const tab = await page.context().newPage();
     await tab.goto(`${stack.url}/#/audit`);
     await tab.getByRole("heading", { name: "Audit log" }).waitFor();
