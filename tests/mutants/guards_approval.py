@@ -46,7 +46,7 @@ APPROVAL = (
     guard("resend", "a failover lets a queued call be resent without approval", FAILOVER,
           "history_in_doubt", "PERFORM @schema@.request_approvals(p_t, p_operation_ids);"),
     guard("polling", "every poll reads the calls that wait", POLLING,
-          "call_turns", "o.priority <= v_priority::bigint", "coalesce(o.priority, 0) <= v_priority::bigint"),
+          "call_turns", "o.priority <= v_priority::bigint", "o.priority + 0 <= v_priority::bigint"),
     guard("alert", "the wait for approval counts as time in the queue", POLLING,
           "stats", "coalesce(x.approved_at, x.created_at)", "x.created_at"),
 )  # fmt: skip
