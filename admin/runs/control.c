@@ -116,12 +116,26 @@ static struct span as_record(const struct json_value *request, struct arena *are
     return json_build(b, record);
 }
 
+// Empty if the preview fails, since a retry needs no encryption keys. A bulk retry reads many
+// journals, so each gets its own arena.
+static struct span preview_warning(struct admin *a, const struct json_value *request)
+{
+    struct arena *outer = a->arena, *scratch CLEANUP(arena_drop) = arena_new();
+    a->arena = scratch;
+    struct span warning = value_text(admin_retry_preview(a, request).value, "warning");
+    a->arena = outer;
+    a->failure = (struct admin_reply){0};
+    return span_of(arena_printf(outer, "%.*s", SPAN_ARG(warning)));
+}
+
 static struct admin_reply apply_record(struct admin *a, const struct json_value *request,
                                        const char *via, const char *by)
 {
     struct span record = as_record(request, a->arena), from = value_text(request, "from");
     if (!span_is_null(from) && admin_retry_preview(a, request).error != NULL) // checks the name
         return a->failure;
+    bool is_retry = span_eq_text(value_text(request, "type"), "retry");
+    struct span warning = is_retry ? preview_warning(a, request) : SPAN_NULL;
     char position[UUID_TEXT_SIZE]; // identifies a record that has no request or signal ID
     uuid_format(uuid_v7(), position);
     struct raw_record raw = {.cluster = span_of(via), .topic = span_of(position), .value = record};
@@ -145,6 +159,8 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
         outcome = m.type == MESSAGE_CANCEL  ? cancel(a->lane, &m, a->arena, &answer)
                   : m.type == MESSAGE_RETRY ? retry(a->lane, &m, from, a->arena, &answer)
                                             : signal_run(a->lane, &m, a->arena, &answer);
+    if (outcome == OUTCOME_OK && answer.outcome == OUTCOME_CREATED && warning.n > 0)
+        answer.warning = warning;
     if (outcome == OUTCOME_OK)
         return reply_of(&answer, a->arena);
     const char *fix =

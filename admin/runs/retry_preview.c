@@ -11,7 +11,7 @@
 // One step, call, child, sleep, signal wait or event.
 struct action {
     struct span name, kind;
-    size_t position;
+    size_t position, failed_at;    // of its first journal entry, and of the one with its error
     const struct json_value *call; // its state in the ledger
     bool recorded;                 // the retry inherits its result or error from the journal
     bool failed;
@@ -44,6 +44,7 @@ static struct action from_entry(const struct journal_entry *entry, size_t positi
     return (struct action){.name = entry->name,
                            .kind = span_is_null(kind) ? SPAN_LIT("step") : kind, // an attempt
                            .position = position,
+                           .failed_at = position,
                            .forgotten_undo = !entry->kept && span_eq_text(kind, "undo"),
                            .recorded = entry->kept && (done || span_eq_text(kind, "event")),
                            .failed = done && json_get(entry->value, "error") != NULL};
@@ -77,6 +78,7 @@ static struct actions list_actions(const struct json_value *rows, const struct j
         struct action *last = &v[joined.n - 1];
         last->recorded |= v[i].recorded;
         last->failed |= v[i].failed;
+        last->failed_at = v[i].failed ? v[i].failed_at : last->failed_at;
         last->call = v[i].call != NULL ? v[i].call : last->call;
     }
     qsort(v, joined.n, sizeof(*v), by_position);
@@ -151,6 +153,30 @@ static void put_actions(struct json_builder *b, struct json_node *preview, struc
     json_put_node(b, preview, "repeated", repeated);
 }
 
+// The ledger cannot tell what a step or message did. If the retry forgets one that followed a
+// failure, and builds on earlier work, only the operator knows whether that work was undone.
+static struct span with_cleanup_warning(struct span warning, struct actions actions,
+                                        struct arena *arena)
+{
+    const struct action *kept = NULL, *failed = NULL;
+    for (const struct action *x = actions.v; x < actions.v + actions.n; x++) {
+        bool is_work = x->call != NULL || span_eq_text(x->kind, "step") ||
+                       span_starts_with(x->name, SPAN_LIT("$publish:"));
+        if (x->failed)
+            failed = x->recorded || kept == NULL ? failed : x;
+        else if (is_work && failed == NULL && fate_of(x, false, false).reused)
+            kept = x;
+        else if (is_work && failed != NULL && !x->recorded && x->position > failed->failed_at)
+            return span_of(arena_printf(
+                arena,
+                "%.*s%s\"%s\" followed the failure of \"%s\", and the retry may skip it; if it "
+                "undid earlier work such as \"%s\", that work is not repeated without --fresh",
+                SPAN_ARG(warning), warning.n > 0 ? ". " : "", x->name.p, failed->name.p,
+                kept->name.p));
+    }
+    return warning;
+}
+
 static bool knows_step(struct admin *a, struct actions actions, struct span from)
 {
     struct span *names = arena_array(a->arena, actions.n + 1, sizeof(*names));
@@ -191,6 +217,8 @@ static struct span refusal_of(const struct json_value *facts, const struct json_
                    json_bool(json_get(request, "allow_unsettled"));
     if (json_bool(json_get(facts, "rolling_back")))
         return SPAN_LIT("a rollback is in progress; retry when it has ended");
+    if (json_bool(json_get(request, "resume")) && json_bool(json_get(facts, "checkpoint_undone")))
+        return SPAN_LIT("the checkpoint describes work that was undone; retry without resume");
     enum outcome code;
     if (allowed || span_eq_text(outcome, "created") || !outcome_from_word(outcome, &code))
         return SPAN_NULL;
@@ -234,7 +262,9 @@ struct admin_reply admin_retry_preview(struct admin *a, const struct json_value 
     json_put_copy(b, preview, "resumes", resume ? json_get(facts, "resumes") : NULL);
     json_put_text(b, preview, "refusal", refusal_of(facts, request));
     json_put_copy(b, preview, "unsettled", json_get(facts, "unsettled"));
-    json_put_copy(b, preview, "warning", json_get(facts, "warning"));
+    struct span warning = value_text(facts, "warning");
+    json_put_text(b, preview, "warning",
+                  fresh ? warning : with_cleanup_warning(warning, actions, a->arena));
     put_actions(b, preview, actions, fresh, resume);
     return admin_reply(OUTCOME_OK, b, preview, SPAN_NULL);
 }

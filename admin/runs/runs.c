@@ -180,6 +180,8 @@ struct admin_reply admin_bulk(struct admin *a, struct admin_actor who, bool retr
         }
         struct json_node *item = json_new_copy(b, it.value);
         json_put_text(b, item, "outcome", value_text(reply.value, "outcome"));
+        if (json_get(reply.value, "warning") != NULL)
+            json_put_copy(b, item, "warning", json_get(reply.value, "warning"));
         json_push(b, items, item);
     }
     json_put_bool(b, result, "dry_run", dry_run);

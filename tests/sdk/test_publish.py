@@ -51,6 +51,7 @@ def test_messages_are_published_once_through_a_retry(language, request, build, p
         with pytest.raises(holdfast.TaskFailed, match="broken"):
             submission.result(PATIENCE)
         (tmp_path / "fixed").touch()
+        assert holdfast_json("retry", submission.task_id, "--dry-run")["warning"].startswith(f'"$publish:{topic}')
         cluster.client.retry(submission.task_id).result(PATIENCE)
 
         records = cluster.read("orders", 4, settle=True)

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lib.stack import wait_until
 from tests.sdk import languages
-from tests.sdk.cluster import PATIENCE, ROOT, Cluster
+from tests.sdk.cluster import PATIENCE, ROOT, Cluster, run
 
 DONE = ["reserve", "charge", "ship"]
 UNDONE = ["reserve", "charge", "refund", "release"]
@@ -105,6 +105,14 @@ def test_a_retry_does_not_forget_a_step_that_responded_to_the_failure(shop):
         shop.until(task, f"r.status = '{status}'")
         assert shop.retry(task) == "failed"
         assert "ship" not in shop.effects(task)
+
+
+@pytest.mark.parametrize("shop", ["python"], indirect=True)
+def test_a_retry_from_a_step_warns_of_the_response_that_it_forgets(shop):
+    shop.begin("warned", "manual", "refuse-ship")
+    shop.until("warned", "r.status = 'failed'")
+    assert "warning" not in run(*shop.command("retry", "warned", "--from", "reserve", "--dry-run"))
+    assert '"release" followed the failure of "ship"' in run(*shop.command("retry", "warned", "--from", "ship"))
 
 
 def test_a_divergence_names_cleanup_code(shop):

@@ -40,7 +40,9 @@ static void print_run(const struct invocation *inv, const struct json_value *run
         printf("  (%s)", strcmp(rollback, "ended") == 0   ? "rolled back"
                          : strcmp(rollback, "child") == 0 ? "a child was rolled back"
                                                           : "being rolled back");
-    print_field("  refused: ", run, "outcome");
+    if (!span_eq_text(value_text(run, "outcome"), "created"))
+        print_field("  refused: ", run, "outcome");
+    print_field("  warning: ", run, "warning");
     if (json_is(json_get(run, "error"), JSON_OBJECT)) {
         (void)fputs("  ", stdout);
         print_error(json_get(run, "error"));
@@ -170,7 +172,7 @@ static struct admin_reply apply_to_selection(struct bulk *b)
         if (page.error != NULL)
             return page;
         for (struct json_iter it = json_iter(json_get(page.value, "items")); json_next(&it);)
-            if (invocation_flag(b->inv, "json") ||
+            if (invocation_flag(b->inv, "json") || json_get(it.value, "warning") != NULL ||
                 !span_eq_text(value_text(it.value, "outcome"), b->retry ? "created" : "cancelled"))
                 print_run(b->inv, it.value, printed++);
         from = to;
