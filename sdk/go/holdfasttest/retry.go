@@ -188,7 +188,7 @@ func (t *task) hasRival(call *Call) bool {
 	if t.runner.option(call, "capability") == "safe_to_repeat" {
 		return false
 	}
-	return t.hasMoved(call, t, call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
+	return t.hasMoved(call, t, call) || t.skipsCleanup(call) || len(t.earlierCalls) > 0 && slices.ContainsFunc(t.effects, func(old *Call) bool {
 		if t.named[old.Name] != nil || old.Tool != call.Tool || old.intent.Handler != call.intent.Handler {
 			return false
 		}
@@ -198,6 +198,26 @@ func (t *task) hasRival(call *Call) bool {
 		})
 		return !distinct && !replaced && old.hasEffects()
 	})
+}
+
+// skipsCleanup reports whether the retry has passed over a call that may have undone an effect that it has adopted.
+func (t *task) skipsCleanup(call *Call) (skips bool) {
+	for _, calls := range t.earlierCalls {
+		var kept, failed bool
+		for _, old := range calls {
+			if old.Name == call.Name && old.Status == "succeeded" {
+				return false
+			}
+			failed = failed || old.undone() || old.Name == call.Name && old.Status == "failed_final"
+			if !old.remains() || old.Tool == undoTool || old.Tool == rollbackTool || t.runner.option(old, "capability") == "safe_to_repeat" {
+				continue
+			}
+			reached := t.named[old.Name] != nil
+			skips = skips || kept && failed && !reached
+			kept = kept || reached && (old.Tool != call.Tool || old.intent.Handler != call.intent.Handler)
+		}
+	}
+	return skips
 }
 
 // beside returns the call as made by each earlier run that also made old, and did not then request a rollback.

@@ -483,6 +483,7 @@ export class TestRun<Out = unknown> {
     if (this.runner.optionsOf(call).capability === "safe_to_repeat") return false;
     if (this.hasMoved(effect, this, effect)) return true;
     if (!this.earlierCalls.length) return false;
+    if (this.skipsCleanup(effect)) return true;
     return this.effects.some((old) => {
       const { name } = old.call;
       if (this.calls.has(name) || old.call.tool !== call.tool || old.intent.handler !== intent.handler) return false;
@@ -491,6 +492,22 @@ export class TestRun<Out = unknown> {
       const distinct = beside.some((other) => !answers(old, intent) || isDeepStrictEqual(other.request, call.request));
       const newer = this.effects.filter((other) => other.call.name === name && other.version > old.version);
       return [old, ...below].some(remains) && !distinct && !newer.some((other) => other.call.status === "succeeded");
+    });
+  }
+
+  /** Returns whether the retry has passed over a call that may have undone an effect that it has adopted. */
+  private skipsCleanup({ call, intent }: Effect): boolean {
+    if (this.earlierCalls.some((calls) => calls.get(call.name)?.status === "succeeded")) return false;
+    return this.earlierCalls.some((calls) => {
+      let [kept, failed] = [false, false];
+      for (const old of this.effects.filter((effect) => calls.get(effect.call.name) === effect.call)) {
+        const { name, tool, status } = old.call;
+        failed ||= isUndone(old) || (name === call.name && status === "failed_final");
+        if (!remains(old) || tool === UNDO || this.runner.optionsOf(old.call).capability === "safe_to_repeat") continue;
+        if (kept && failed && !this.calls.has(name)) return true;
+        kept ||= this.calls.has(name) && (tool !== call.tool || old.intent.handler !== intent.handler);
+      }
+      return false;
     });
   }
 

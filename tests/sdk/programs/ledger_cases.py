@@ -20,6 +20,7 @@ class Turn:
 
 PAY, BOOK, MAIL, QUOTE, PACK = call("pay"), call("book"), call("mail"), step("quote"), step("pack")
 RESERVE, CHARGE = step("reserve", 7, undo=True), call("charge", "pay", 8, undo=True)
+REFUND = call("refund", "book")
 NO_MAIL, FIXED = {"mail": "rejected"}, {}
 FAILED, UNDONE, CANCELLED_UNDONE = "failed gave_up", "failed gave_up, rolled back", "cancelled, rolled back"
 
@@ -192,6 +193,25 @@ CASES = {
         Turn("start plain", "failed child_failed", "quote pay", [QUOTE, child("a", PAY, FAIL)]),
         Turn("retry quote", "running", "quote", [QUOTE, child("b", PAY)]),
         Turn("approve b", "succeeded", "pay"),
+    ],
+    "a retry that skips a hand-written refund is held": [
+        Turn("start plain", FAILED, "quote pay mail! refund", [QUOTE, PAY, attempt(MAIL, REFUND, FAIL)], NO_MAIL),
+        Turn("retry quote", "running", "quote", faults=FIXED),
+        Turn("approve mail", "succeeded", "mail"),
+    ],
+    "a retry after a rollback that skips a hand-written refund is held": [
+        Turn(
+            "start plain",
+            UNDONE,
+            "reserve mail other reserve.undo.compensate",
+            [RESERVE, MAIL, call("other", "mail", 2), FAIL],
+        ),
+        Turn("retry", "running", "reserve", [RESERVE, MAIL, BOOK]),
+        Turn("approve book", "succeeded", "book"),
+    ],
+    "a retry that adopts nothing may skip a response": [
+        Turn("start plain", FAILED, "quote mail! pay book", [QUOTE, attempt(MAIL, PAY, BOOK, FAIL)], NO_MAIL),
+        Turn("retry quote", "succeeded", "quote mail", faults=FIXED),
     ],
     "a call that moves into a child is held": [
         Turn("start plain", FAILED, "quote pay", [QUOTE, PAY, FAIL]),

@@ -490,3 +490,97 @@ def test_a_handler_without_a_journal_does_not_repeat_the_work_that_it_replaced(d
     [train] = effects(db, first, "train", tool="rail")
     [again] = plan(db, retry(db, first), "flight")
     assert is_held(db, again) and adopt(db, again, train) != "ok"
+
+
+def deploy(db, *tools):
+    n = len(tools)
+    db.sql("SELECT @iface@.register(%s, %s, %s, %s::jsonb[], 'pod')", ["tool"] * n, list(tools), ["d"] * n, ["{}"] * n)
+
+
+@pytest.mark.parametrize(
+    ("builds", "digest", "held"),
+    [
+        (["old", "new"], "other", True),
+        (["new", "old", "new"], "other", True),  # the renaming was rolled back
+        (["old", "old new"], "old", True),
+        (["old", "old new"], "other", False),
+        (["old new"], "old", False),
+        (["new", "old new", "new"], "old", False),  # a build that added a call was rolled back
+    ],
+)
+def test_a_call_of_a_renamed_tool_is_held(db, builds, digest, held):
+    for build in builds:
+        deploy(db, "mail", *build.split())
+    first = start(db)
+    effects(db, first, "old", tool="old")
+    run = retry(db, first)
+    effects(db, run, "mail", tool="mail")
+    assert is_held(db, plan(db, run, "new", tool="new", digest=f"sha256:{digest}")[0]) == held
+
+
+@pytest.mark.parametrize("path", ["", "a"])
+def test_the_effect_of_a_renamed_tool_is_adopted_and_undone_once(db, path):
+    deploy(db, "old")
+    deploy(db, "new")
+    first = start(db)
+    [charge] = effects(db, first, "old", tool="old", **UNDOABLE)
+    runs = descend(db, retry(db, first), path)
+    assert adopt(db, plan(db, runs[-1], "new", tool="new", **UNDOABLE)[0], charge) == "ok"
+    for run in runs[::-1]:
+        end(db, run, "succeeded")
+    assert left_over(db, runs[0]) == []
+    rollback(db)
+    assert undo_all(db) == ["old"]
+    db.retry(task="t")
+    effects(db, descend(db, claim(db)[0], path)[-1], "new", tool="new")
+
+
+@pytest.mark.parametrize("moves", [False, True])
+def test_a_call_that_moves_between_unchanged_children_is_held(db, moves):
+    declare(db)
+    first = start(db)
+    left, right = chunk(db, first, "left", 0), chunk(db, first, "right", 1)
+    [paid] = effects(db, left, "b")
+    for run in (left, right):
+        end(db, run)
+    parent = retry(db, first)
+    right = chunk(db, parent, "right", 1)
+    effects(db, right, "c")
+    [again] = plan(db, right, "b")
+    left = chunk(db, parent, "left", 0)
+    db.sweep()
+    assert is_held(db, again)
+    if moves:
+        assert adopt(db, again, paid) == "ok"
+    else:
+        plan(db, left, "b")
+        db.sweep()
+        send(db, again)
+
+
+@pytest.mark.parametrize("response", ["refund", "mail"])
+def test_a_handler_without_a_journal_does_not_ship_what_it_has_refunded(db, response):
+    first = start(db)
+    effects(db, first, "charge", **UNDOABLE)
+    send(db, plan(db, first, "ship", tool="ship")[0], "failed_final")
+    [refund] = effects(db, first, "response", tool=response)
+    run = retry(db, first)
+    plan(db, run, "charge")
+    [ship] = plan(db, run, "ship", tool="ship")
+    assert is_held(db, ship) == (response == "refund") and adopt(db, ship, refund) != "ok"
+
+
+def test_a_checkpoint_of_undone_work_is_not_resumed(db):
+    first = start(db)
+    plan(db, first, "reserve.undo", tool="holdfast.undo", **UNDOABLE)
+    commit(db, first, checkpoint={"reserved": True})
+    end(db, first)
+    assert undo_all(db) == ["reserve.undo"]
+    [refused] = db.retry(task="t", resume=True)
+    assert refused.outcome == "not_allowed" and "without resume" in refused.warning
+    assert db.retry(task="t")[0].outcome == "created"
+    second = claim(db)[0]
+    commit(db, second, checkpoint={"checked": True})
+    end(db, second)
+    undo_all(db)
+    assert db.retry(task="t", resume=True)[0].outcome == "created"

@@ -29,6 +29,7 @@ BEGIN
                                    WHEN d.rolling_back OR d.doubt IS NOT NULL THEN 'unsettled_operations' ELSE 'created' END,
                    'rolling_back', d.rolling_back, 'unsettled', coalesce(d.doubt, '{}'),
                    'warning', @schema@.child_retry_warning(r.run_id),
+                   'checkpoint_undone', @schema@.checkpoint_is_undone(r.run_id),
                    'resumes', (SELECT s.run_id FROM @schema@.agent_runs s
                                WHERE s.run_id = @schema@.resume_source(r.run_id) AND s.checkpoint <> '{}'),
                    'calls', (SELECT coalesce(jsonb_agg(jsonb_build_object('name', o.step_id, 'tool_name', o.tool_name,

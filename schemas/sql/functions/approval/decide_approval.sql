@@ -41,7 +41,10 @@ BEGIN
     SELECT p.expires_at, p.held INTO v_expires, v_held FROM @schema@.pending_approvals p WHERE p.operation_id = v_id;
     SELECT e.detail ->> 'from' INTO v_adopted FROM @schema@.operation_evidence e WHERE e.operation_id = v_id AND e.kind = 'adopted';
     IF v_held AND v_decision = 'adopted' THEN
-        SELECT * INTO v_earlier FROM @schema@.rivals_of(o, NULL) x WHERE x.operation_id = p_query ->> 'from' AND x.tool_name = o.tool_name;
+        SELECT * INTO v_earlier FROM @schema@.rivals_of(o, NULL) x
+        WHERE x.operation_id = p_query ->> 'from'
+          AND @schema@.call_target(x.tool_name, x.declaration)
+              = ANY (@schema@.call_target(o.tool_name, o.declaration) || @schema@.replaced_tools(o.tool_name, x.request_digest = o.request_digest));
     END IF;
     v_answer := CASE
         WHEN o.operation_id IS NULL THEN ARRAY['missing', format('there is no operation %s', left(v_id, 200))]
@@ -60,7 +63,7 @@ BEGIN
         WHEN v_decision <> 'approved' AND (o.attempts <> o.attempts_not_sent OR @schema@.history_in_doubt())
             THEN ARRAY['not_allowed', 'the call may have been approved and sent before a failover; use holdfast op resolve once the gate is open']
         WHEN v_decision = 'adopted' AND (v_earlier.operation_id IS NULL OR o.status <> 'prepared')
-            THEN ARRAY['not_allowed', 'the call is not held for that operation; holdfast approval list names the effects that it can adopt']
+            THEN ARRAY['not_allowed', 'the call is not held for that operation, or that operation has an unrelated tool; see holdfast approval list']
         WHEN v_decision = 'approved' AND v_held AND NOT (p_query @> '{"anyway": true}' OR p_query @> '{"leave_earlier": true}')
             THEN ARRAY['not_allowed', 'the call may repeat an effect of an earlier run; adopt that effect, or approve with the option anyway']
         END;
@@ -80,7 +83,7 @@ BEGIN
                 PERFORM @schema@.adopt_effect(t, o, v_earlier, p_query ->> 'by');
             ELSE
                 INSERT INTO @schema@.operation_evidence (at, operation_id, kind, detail)
-                SELECT t, x.operation_id, 'left_over', jsonb_build_object('who', p_query ->> 'by', 'login', session_user)
+                SELECT DISTINCT t, x.operation_id, 'left_over', jsonb_build_object('who', p_query ->> 'by', 'login', session_user)
                 FROM @schema@.rivals_of(o, NULL) x WHERE v_held AND p_query @> '{"leave_earlier": true}';
                 PERFORM @schema@.emit_operations(t, ARRAY[v_id], '{operation.approved}', ARRAY[jsonb_build_object('approved_by', p_query ->> 'by')]),
                         @schema@.queue_child(o);

@@ -1,6 +1,6 @@
 -- The effects of earlier runs that a retry has not adopted. Internal; these functions write nothing.
 
--- call_target: the tool of a call, or the handler of a child. Only calls with the same target can repeat each other.
+-- call_target: the tool of a call, or the handler of a child. Calls with the same target can repeat each other.
 CREATE OR REPLACE FUNCTION @schema@.call_target(p_tool text, p_declaration jsonb) RETURNS text
 LANGUAGE sql IMMUTABLE
 RETURN CASE p_tool WHEN 'holdfast.task' THEN p_tool || '/' || coalesce(p_declaration ->> 'handler', '') ELSE p_tool END;
@@ -36,7 +36,8 @@ BEGIN
     END IF;
     IF EXISTS (SELECT FROM unnest(@schema@.effect_steps(o.operation_id)) AS s(step),
                            @schema@.operations_of_chain(p_first_run_id, s.step) x
-               WHERE x.tool_name = o.tool_name AND (x.run_id = p_run_id OR (x.adopted_from IS NULL AND x.created_at > o.created_at))
+               WHERE (x.tool_name = o.tool_name OR x.adopted_from = o.operation_id)
+                 AND (x.run_id = p_run_id OR (x.adopted_from IS NULL AND x.created_at > o.created_at))
                  AND CASE WHEN v_child THEN x.remote_id = o.remote_id AND x.status <> 'cancelled'
                           ELSE x.status = 'succeeded' AND @schema@.remote_key(x) = o.external_key END)
        OR @schema@.has_moved(o.operation_id) THEN
@@ -95,6 +96,8 @@ DECLARE
     v_first uuid := (SELECT r.first_run_id FROM @schema@.agent_runs r WHERE r.run_id = p_run_id);
     v_knew  uuid[]; -- the earlier runs that have the step, and did not roll it back themselves
     v_same  uuid[]; -- those in which it has this request
+    v_like  text[] := p_target || @schema@.replaced_tools(p_target, false);
+    v_older text[] := @schema@.replaced_tools(p_target, true);
     o       @schema@.tool_operations;
 BEGIN
     SELECT coalesce(array_agg(x.run_id), '{}'), coalesce(array_agg(x.run_id) FILTER (WHERE x.request_digest = p_digest), '{}')
@@ -104,7 +107,9 @@ BEGIN
         SELECT x.* FROM (SELECT @schema@.chain_of(v_first) EXCEPT SELECT unnest(@schema@.superseded_runs(v_first))) AS e(run_id)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.tool_operations y WHERE y.run_id = e.run_id OFFSET 0) x
         WHERE e.run_id <> p_run_id AND e.run_id <> ALL (v_same) AND (e.run_id <> ALL (v_knew) OR x.request_digest = p_digest)
-          AND @schema@.call_target(x.tool_name, x.declaration) = p_target AND x.adopted_from IS NULL AND x.compensates IS NULL
+          AND (@schema@.call_target(x.tool_name, x.declaration) = ANY (v_like)
+               OR (x.tool_name = ANY (v_older) AND coalesce(x.request_digest = p_digest, true)))
+          AND x.adopted_from IS NULL AND x.compensates IS NULL
           AND x.capability <> 'safe_to_repeat' AND x.step_id <> ALL (p_planned)
           AND NOT EXISTS (SELECT FROM @schema@.tool_operations n WHERE n.run_id = p_run_id AND n.step_id = x.step_id OFFSET 0)
         ORDER BY x.request_digest = p_digest DESC, x.created_at, x.operation_id
@@ -138,7 +143,7 @@ BEGIN
       AND NOT EXISTS (SELECT FROM @schema@.operation_evidence e WHERE e.operation_id = x.operation_id AND e.kind = 'left_over' OFFSET 0);
 END $$;
 
--- rivals_of: rival_effects(), fallback_effects() and moved_effects() of a registered call. A NULL limit returns all.
+-- rivals_of: rival_effects(), fallback_effects(), skipped_cleanup() and moved_effects() of a registered call. A NULL limit returns all.
 CREATE OR REPLACE FUNCTION @schema@.rivals_of(o @schema@.tool_operations, p_limit integer) RETURNS SETOF @schema@.tool_operations
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -146,6 +151,8 @@ BEGIN
                                                       o.request_digest, '{}', p_limit)
                  UNION ALL
                  SELECT * FROM @schema@.fallback_effects(o.run_id, o.step_id) x WHERE x.tool_name <> o.tool_name
+                 UNION ALL
+                 SELECT * FROM @schema@.skipped_cleanup(o.run_id, @schema@.call_target(o.tool_name, o.declaration), o.step_id, '{}')
                  UNION ALL
                  SELECT * FROM @schema@.moved_effects(o.run_id, o.tool_name, o.step_id, o.request_digest, '{}') LIMIT p_limit;
 END $$;
@@ -157,6 +164,10 @@ BEGIN
     IF NOT EXISTS (SELECT FROM @schema@.pending_approvals p WHERE p.operation_id = p_operation_id AND p.held) THEN
         RETURN NULL;
     END IF;
-    RETURN (SELECT coalesce(jsonb_agg(@schema@.effect_summary(x) || jsonb_build_object('same_request', x.request_digest = o.request_digest)), '[]')
-            FROM @schema@.tool_operations o, @schema@.rivals_of(o, 20) x WHERE o.operation_id = p_operation_id);
+    RETURN (SELECT coalesce(jsonb_agg(s.effect ORDER BY s.n), '[]')
+            FROM (SELECT r.effect, min(r.n) AS n -- several rules can find one effect
+                  FROM (SELECT @schema@.effect_summary(x) || jsonb_build_object('same_request', x.request_digest = o.request_digest) AS effect,
+                               row_number() OVER () AS n
+                        FROM @schema@.tool_operations o, @schema@.rivals_of(o, 20) x WHERE o.operation_id = p_operation_id) r
+                  GROUP BY r.effect) s);
 END $$;

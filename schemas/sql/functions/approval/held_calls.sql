@@ -21,9 +21,10 @@ BEGIN
              WHERE (r.prev_run_id IS NOT NULL OR r.below_retry) AND NOT r.fresh
     LOOP
         v_planned := ARRAY(SELECT p_step[n] FROM unnest(array_positions(p_item, g.item)) n);
-        PERFORM @schema@.skip_empty_searches(g.run_id, g.target);
+        PERFORM @schema@.skip_empty_searches(g.run_id, g.target), @schema@.end_cleanup_search(g.run_id, v_planned);
         v_held := v_held || ARRAY(SELECT n FROM unnest(g.intents) n WHERE EXISTS (
             SELECT FROM @schema@.moved_effects(g.run_id, g.target, p_step[n], p_digest[n], v_planned))
+            OR EXISTS (SELECT FROM @schema@.skipped_cleanup(g.run_id, g.target, p_step[n], v_planned))
             OR EXISTS (SELECT FROM @schema@.fallback_effects(g.run_id, p_step[n]) x WHERE x.tool_name <> p_tool[n]));
         CONTINUE WHEN g.accounted;
         IF EXISTS (SELECT FROM @schema@.rival_effects(g.run_id, g.target, NULL, NULL, v_planned, 1)) THEN

@@ -67,6 +67,7 @@ RETURNS TABLE (step text, sibling boolean, effect @schema@.tool_operations)
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
     v_since timestamptz := @schema@.fresh_since(r.first_run_id);
+    v_tools text[] := p_tool || @schema@.replaced_tools(p_tool, false);
 BEGIN
     RETURN QUERY
     SELECT x.step_id, @schema@.call_target(x.tool_name, x.declaration) = p_via, b.e FROM @schema@.operations_of_chain(r.first_run_id) x
@@ -74,9 +75,9 @@ BEGIN
                         UNION ALL
                         SELECT y FROM (SELECT k.run_id FROM @schema@.child_runs k WHERE k.operation_id = x.operation_id OFFSET 0) c,
                                       unnest(@schema@.chain_family(c.run_id)) AS f(chain), @schema@.operations_of_chain(f.chain) y OFFSET 0) AS b(e)
-    WHERE x.run_id <> r.run_id AND x.tool_name IN (p_tool, 'holdfast.task')
+    WHERE x.run_id <> r.run_id AND (x.tool_name = ANY (v_tools) OR x.tool_name = 'holdfast.task')
       AND (r.changed_children OR @schema@.call_target(x.tool_name, x.declaration) <> p_via)
-      AND (b.e).tool_name = p_tool AND (b.e).adopted_from IS NULL AND (b.e).compensates IS NULL AND (b.e).capability <> 'safe_to_repeat'
+      AND (b.e).tool_name = ANY (v_tools) AND (b.e).adopted_from IS NULL AND (b.e).compensates IS NULL AND (b.e).capability <> 'safe_to_repeat'
       AND (b.e).status NOT IN ('cancelled', 'failed_final') AND (b.e).created_at BETWEEN v_since AND r.created_at;
 END $$;
 
@@ -152,4 +153,5 @@ BEGIN
                    OR EXISTS (SELECT FROM @schema@.operation_evidence v WHERE v.operation_id = e.operation_id AND v.kind = 'left_over');
         RETURN NEXT e;
     END LOOP;
+    RETURN QUERY SELECT * FROM @schema@.dropped_by_siblings(p_run_id, p_tool, p_digest) WHERE v_new;
 END $$;

@@ -22,6 +22,16 @@ BEGIN
     RETURN v_source;
 END $$;
 
+-- checkpoint_is_undone: whether resuming this run would skip work whose undo has been sent. An SDK task rewinds its journal instead.
+CREATE OR REPLACE FUNCTION @schema@.checkpoint_is_undone(p_run_id uuid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    RETURN EXISTS (SELECT FROM @schema@.agent_runs s, @schema@.operations_of_chain(s.first_run_id) o
+                   CROSS JOIN LATERAL (SELECT x.created_at FROM @schema@.tool_operations x WHERE x.compensates = o.operation_id OFFSET 0) u
+                   WHERE s.run_id = (SELECT @schema@.resume_source(p_run_id)) AND s.checkpoint <> '{}' AND o.tool_name = 'holdfast.undo'
+                     AND u.created_at > s.created_at AND NOT @schema@.has_journal(s.first_run_id));
+END $$;
+
 -- resume_runs(p_t, p_run_ids, p_sources): gives each new run the checkpoint of its source and adopts the source's remaining
 -- effects, because a checkpoint refers to their results. The caller holds the task locks, which exclude compensate().
 -- Tables: agent_runs, tool_operations.

@@ -82,7 +82,9 @@ BEGIN
                    'again', CASE WHEN p_fresh[d.n] THEN to_jsonb(d.again) END))
                WHEN 'unsettled_operations' THEN jsonb_strip_nulls(jsonb_build_object('operations', coalesce(d.doubt, '{}'),
                    'warning', CASE WHEN d.rolling_back THEN 'a rollback is in progress; retry when it has ended' END))
-               WHEN 'not_allowed' THEN CASE WHEN NOT @schema@.is_erased(d.run_id) THEN jsonb_build_object('warning',
+               WHEN 'not_allowed' THEN CASE WHEN p_resume[d.n] AND @schema@.checkpoint_is_undone(d.run_id) THEN jsonb_build_object('warning',
+                   'the checkpoint describes work that was undone; retry without resume')
+                   WHEN NOT @schema@.is_erased(d.run_id) THEN jsonb_build_object('warning',
                    'this batch had no effects; retry its tasks, which then join new batches') END
                WHEN 'duplicate' THEN d.known_detail END)
     INTO v_outcome, v_first, v_run, v_prev, v_new, v_detail
@@ -99,6 +101,7 @@ BEGIN
               WHEN @schema@.is_erased(b.run_id) THEN 'not_allowed'
               WHEN b.task_id ^@ 'batch:' AND @schema@.is_batch(b.run_id) AND NOT @schema@.batch_has_effects(b.run_id) THEN 'not_allowed'
               WHEN b.rolling_back THEN 'unsettled_operations'
+              WHEN p_resume[b.n] AND @schema@.checkpoint_is_undone(b.run_id) THEN 'not_allowed'
               WHEN b.doubt IS NOT NULL AND NOT coalesce(p_allow_unsettled[b.n], false) THEN 'unsettled_operations'
               ELSE 'created' END AS outcome
           FROM (SELECT g.n, q.outcome AS first_outcome, q.digest = p_digest[g.n] AND q.verb = 'retry' AS same,

@@ -218,7 +218,7 @@ BEGIN
     SELECT x.* FROM @schema@.agent_runs r
      CROSS JOIN unnest(@schema@.effect_steps(coalesce(o.adopted_from, o.operation_id))) AS s(step)
      CROSS JOIN LATERAL @schema@.operations_of_chain(r.first_run_id, s.step) x
-     WHERE r.run_id = o.run_id AND x.tool_name = o.tool_name AND @schema@.remote_key(x) = @schema@.remote_key(o);
+     WHERE r.run_id = o.run_id AND (x.tool_name = o.tool_name OR x.adopted_from = o.operation_id) AND @schema@.remote_key(x) = @schema@.remote_key(o);
 END $$;
 
 -- remote_key(o) → the key by which the remote knows its effect. What was adopted was not sent: that of the operation that was.

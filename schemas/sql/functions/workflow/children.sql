@@ -93,7 +93,7 @@ BEGIN
                 WHEN c.status IN ('pending', 'running') OR @schema@.in_doubt_before(p_last_run_id) IS NOT NULL THEN NULL
                 WHEN c.continued AND p.fresh THEN 'restart'
                 WHEN c.continued AND p.same IS NOT TRUE THEN 'refuse'
-                WHEN p.same AND p.resumed THEN 'resume'
+                WHEN p.same AND p.resumed AND NOT @schema@.checkpoint_is_undone(p_last_run_id) THEN 'resume'
                 ELSE 'retry' END;
 END $$;
 
@@ -152,6 +152,9 @@ BEGIN
     PERFORM @schema@.delay_retries(n.run_ids) WHERE v_actions && '{retry,resume}';
     UPDATE @schema@.agent_runs r SET below_retry = true WHERE r.run_id = ANY (n.below_retry);
     PERFORM @schema@.note_changed_child(q.operation_id) FROM @schema@.child_requests(v_started) q WHERE 'retry' = ANY (v_actions);
+    IF n.below_retry IS NOT NULL THEN
+        PERFORM @schema@.index_sibling_effects(array_agg(q.parent_run_id)) FROM @schema@.child_requests(v_started) q;
+    END IF;
     PERFORM @schema@.apply_waiting(t, n.tenants, n.tasks, n.run_ids);
     o_runs := n.run_ids || @schema@.link_children(t, v_started,
         ARRAY(SELECT u.id FROM unnest(o_done, v_actions) AS u(id, action) WHERE u.action IN ('reject', 'refuse')),

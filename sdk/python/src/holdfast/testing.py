@@ -438,7 +438,7 @@ class Run(Generic[Out]):
         """Return whether the call may repeat an effect of an earlier run under another name."""
         if self._runner._options(call).get("capability") == "safe_to_repeat":
             return False
-        if self._has_moved(call, self, call):
+        if self._has_moved(call, self, call) or self._skips_cleanup(call):
             return True
         for old in self._effects if self._earlier_calls else ():
             if old.name in self.calls or old._target() != call._target():
@@ -449,6 +449,21 @@ class Run(Generic[Out]):
             replaced = any(other.status == "succeeded" for other in newer)
             if old._stands() and not distinct and not replaced:
                 return True
+        return False
+
+    def _skips_cleanup(self, call: Call) -> bool:
+        """Return whether the retry has passed over a call that may have undone an effect that it has adopted."""
+        if any(calls[call.name].status == "succeeded" for calls in self._earlier_calls if call.name in calls):
+            return False
+        for calls in self._earlier_calls:
+            kept = failed = False
+            for old in calls.values():
+                failed |= old._is_undone() or (old.name == call.name and old.status == "failed_final")
+                if old.tool in (_UNDO, _ROLLBACK) or self._runner._options(old).get("capability") == "safe_to_repeat":
+                    continue
+                if kept and failed and old._remains() and old.name not in self.calls:
+                    return True
+                kept |= old._remains() and old.name in self.calls and old._target() != call._target()
         return False
 
     def _beside(self, old: Call, call: Call) -> list[Call]:

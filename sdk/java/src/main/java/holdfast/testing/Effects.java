@@ -73,6 +73,7 @@ final class Effects {
             return false;
         }
         return hasMoved(call, call)
+                || skipsCleanup(call)
                 || !earlierCalls.isEmpty()
                         && all.stream().anyMatch(old -> !run.calls().containsKey(old.name) && isRival(old, call));
     }
@@ -97,6 +98,29 @@ final class Effects {
             }
         }
         return startedBy != null && startedBy.owner.effects.hasMoved(call, startedBy);
+    }
+
+    /** Returns whether the retry has passed over a call that may have undone an effect that it has adopted. */
+    private boolean skipsCleanup(Call call) {
+        boolean skips = false;
+        for (Map<String, Call> calls : earlierCalls) {
+            boolean kept = false;
+            boolean failed = false;
+            for (Call old : calls.values()) {
+                if (old.name.equals(call.name) && old.status.equals("succeeded")) {
+                    return false;
+                }
+                failed |= old.isUndone() || old.name.equals(call.name) && old.status.equals("failed_final");
+                if (old.remains()
+                        && !List.of(Call.UNDO, Call.ROLLBACK).contains(old.tool)
+                        && !runner.dispatcher.option(old, "capability").equals("safe_to_repeat")) {
+                    boolean reached = run.calls().containsKey(old.name);
+                    skips |= kept && failed && !reached;
+                    kept |= reached && !sameTarget(old, call);
+                }
+            }
+        }
+        return skips;
     }
 
     /** Returns the call as made by each earlier run that also made the old one, and did not then request a rollback. */
