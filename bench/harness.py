@@ -210,6 +210,15 @@ class Conversation:
         return conversation.measure(HOLDFAST, repetitions)
 
 
+class Chat:
+    """Time of a chat's answer after a restart with one earlier turn, against the time with 100."""
+
+    @staticmethod
+    def measure(repetitions):
+        import chat
+        return chat.measure(HOLDFAST, repetitions)
+
+
 class SdkSteps:
     """Runs of three recorded steps in the Python and TypeScript SDKs, against DBOS in the same language."""
 
@@ -284,7 +293,7 @@ class Cost:
 
 BENCHES = {"cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
-           "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation}
+           "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation}
 
 
 def table(rows):

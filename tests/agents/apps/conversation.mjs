@@ -2,7 +2,8 @@
 import { randomBytes } from "node:crypto";
 import { stepCountIs, tool, ToolLoopAgent } from "ai";
 import { App } from "holdfast-sdk";
-import { durable } from "holdfast-sdk/ai";
+import { durable, respond as answerTurn } from "holdfast-sdk/ai";
+import { chatTask } from "holdfast-sdk/chat";
 import { z } from "zod";
 
 const app = new App();
@@ -56,4 +57,13 @@ app.task("agent", async (ctx, { turns, wait }) => {
   return result;
 });
 app.task("framework", (ctx, { turns }) => ctx.step("all", () => converse(plain, turns)));
+
+async function doStream() {
+  const text = ["start", "delta", "end"].map((phase) => ({ type: `text-${phase}`, id: "0" }));
+  text[1].delta = randomBytes(250).toString("hex");
+  const usage = { inputTokens: { total: 1 }, outputTokens: { total: 1 } };
+  return { stream: ReadableStream.from([...text, { type: "finish", finishReason: { unified: "stop" }, usage }]) };
+}
+const brief = durable(app, "brief", new ToolLoopAgent({ model: { ...plain.settings.model, doStream } }));
+chatTask(app, "chat", (_ctx, turn) => answerTurn(brief, turn));
 app.serve();

@@ -11,6 +11,7 @@ from pydantic_ai import Agent, ModelResponse, RequestUsage, TextPart, ToolCallPa
 from pydantic_ai.models.function import FunctionModel
 
 import holdfast
+from holdfast.chat import chat_task
 from holdfast.pydantic_ai import HoldfastDurability
 
 app = holdfast.App()
@@ -74,3 +75,15 @@ async def agent(ctx, input):
 @app.task
 async def framework(ctx, input):
     return await ctx.step("all", converse, Agent(FunctionModel(respond), tools=[write]), input["turns"])
+
+
+async def short_answer(*_):
+    yield os.urandom(250).hex()
+
+
+brief = Agent(FunctionModel(stream_function=short_answer), name="brief", capabilities=[HoldfastDurability(app)])
+
+
+@chat_task(app)
+async def chat(ctx, turn):
+    await holdfast.pydantic_ai.respond(brief, turn)
