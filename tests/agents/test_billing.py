@@ -156,7 +156,6 @@ def check_limits_and_losses(stack, chats, model, monkeypatch):
     assert b"still here" in send("later")
 
 
-@pytest.mark.full
 def test_the_example_in_chromium(build, python_site, model, bank, tmp_path):
     asked, example = script(model), tmp_path / "agent"
     model.script("again", TURNS[1])

@@ -97,13 +97,22 @@ export class Chats {
     });
   }
 
-  /** Stops the turn that answers this message of the user. It does nothing if that turn has ended. */
+  /** Stops the turn that answers this message of the user. It responds once no call of that turn can be approved any more. */
   stop(chatId: string, messageId: string): Promise<Response> {
     return orRefusal(async () => {
       if (!isId(messageId)) throw new Refusal(400, "name the ID of the user's message");
-      await this.stopTurn(this.taskId(chatId), messageId);
+      const task = this.taskId(chatId);
+      await this.stopTurn(task, messageId);
+      for (const deadline = performance.now() + ACCEPT_MS; await this.awaitsApproval(task, messageId); await delay(200))
+        if (performance.now() > deadline) throw new Refusal(504, "the turn has yet to stop; reload the chat later");
       return new Response(null, { status: 204 });
     });
+  }
+
+  private async awaitsApproval(task: string, turn: string): Promise<boolean> {
+    const { state } = await this.state(task);
+    if (state?.turn !== turn || state.status !== "running") return false;
+    return (await this.api.approvals({ taskId: task, limit: MAX_APPROVALS })).some(({ taskId }) => taskId === task);
   }
 
   private async stopTurn(task: string, turn: string): Promise<void> {

@@ -119,10 +119,24 @@ class Chats:
         return ChatStream(self._follow(task, turns[-1])) if turns else None
 
     def stop(self, chat_id: str, message_id: str) -> None:
-        """Stop the turn that answers this message of the user. It does nothing if that turn has ended."""
+        """Stop the turn that answers this message of the user. It does nothing if that turn has ended.
+
+        It returns once no call of the turn can be approved any more.
+        """
         if not isinstance(message_id, str) or not ID.fullmatch(message_id):
             raise ChatError(HTTPStatus.BAD_REQUEST, "name the ID of the user's message")
-        self._stop(self.task_id(chat_id), message_id)
+        self._stop(task := self.task_id(chat_id), message_id)
+        deadline = time.monotonic() + _ACCEPT_SECONDS
+        while self._awaits_approval(task, message_id):
+            if time.monotonic() > deadline:
+                raise ChatError(HTTPStatus.GATEWAY_TIMEOUT, "the turn has yet to stop; reload the chat later")
+            time.sleep(0.2)
+
+    def _awaits_approval(self, task: str, turn: str) -> bool:
+        match self._state(task):
+            case {"state": {"turn": current, "status": "running"}} if current == turn:
+                return any(one.task_id == task for one in self._api.approvals({"task": task}))
+        return False
 
     def _stop(self, task: str, turn: str) -> None:
         with _unless_conflict():
