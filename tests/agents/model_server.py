@@ -6,8 +6,9 @@ last request. /responses and /messages stream text in the formats of OpenAI's an
 
   text    the answer; by default, in a turn without calls, the tool results so far as a JSON list
   calls   [id, name, arguments] for each tool call
-  faults  what happens to its first requests: an HTTP status, "cut" (the connection breaks in mid-stream) or
-          "truncated" (the stream ends early but cleanly)
+  faults  what happens to its first requests: an HTTP status, "cut" (the connection breaks in mid-stream),
+          "truncated" (the stream ends early but cleanly) or "done" (it ends early with [DONE])
+  omit    what a chat completion's stream lacks: any of "reason", "usage" and "done"
   hold    each stream stops halfway until release() is called or the client hangs up
 """
 
@@ -123,9 +124,13 @@ class Handler(BaseHTTPRequestHandler):
         deltas += [{"tool_calls": [call]} for call in calls]
         head["object"] = "chat.completion.chunk"
         events = [head | {"choices": [{"index": 0, "delta": delta}]} for delta in deltas]
-        events.append(head | {"choices": [finish | {"delta": {}}], "usage": USAGE})
+        omit = turn.get("omit", ())
+        finish |= {"delta": {}} | ({"finish_reason": None} if "reason" in omit else {})
+        events.append(head | {"choices": [finish], "usage": None if "usage" in omit else USAGE})
+        if fault == "done":
+            events, fault = events[:1], None
         with contextlib.suppress(ConnectionError):
-            self.stream([*map(json.dumps, events), "[DONE]"], fault, turn.get("hold"))
+            self.stream([*map(json.dumps, events), *([] if "done" in omit else ["[DONE]"])], fault, turn.get("hold"))
 
     def stream(self, events, fault, hold):
         self.send_response(200)

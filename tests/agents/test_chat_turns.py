@@ -1,31 +1,23 @@
-"""Chats and replays of the Pydantic AI adapter under the test runner."""
+"""Chats and failed requests of the Pydantic AI adapter under the test runner."""
 
-import asyncio
 import json
-import random
 import socket
 import urllib.request
-from dataclasses import dataclass
-from datetime import date
-from decimal import Decimal
+from pathlib import Path
 
 import httpx2
 import pytest
 import requests
-from pydantic import BaseModel, create_model
-from pydantic_ai import Agent, ModelRetry, RunContext, ToolReturn
-from pydantic_ai.capabilities import AbstractCapability, Hooks, ProcessHistory
 from pydantic_ai.models.anthropic import AnthropicModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.anthropic import AnthropicProvider
 from pydantic_ai.providers.openai import OpenAIProvider
 
 import holdfast
-from holdfast._agents import snapshot
 from holdfast._agents.transport import never_sent
 from holdfast.chat import chat_task
-from holdfast.pydantic_ai import HoldfastDurability, respond
-from holdfast.testing import Runner, each_crash, replay
+from holdfast.testing import Runner, each_crash
+from tests.agents.shop import Shop, say
 
 pytestmark = pytest.mark.timeout(600)
 PAY = {"calls": [["c1", "pay", {"cents": 5}]]}
@@ -34,36 +26,6 @@ PAY = {"calls": [["c1", "pay", {"cents": 5}]]}
 @pytest.fixture(scope="module")
 def llm(model):
     return OpenAIChatModel("scripted", provider=OpenAIProvider(base_url=model.url, api_key="none"))
-
-
-class Shop:
-    """The task "ask" runs the agent once, and is replayed after its sleep."""
-
-    def __init__(self, llm, durability=None, capabilities=(), **options):
-        self.app, self.payments, self.outputs = holdfast.App(), [], []
-        capabilities = [*capabilities, HoldfastDurability(self.app, **durability or {})]
-        self.agent = agent = Agent(llm, name="bot", capabilities=capabilities, **options)
-
-        @agent.tool_plain
-        def pay(cents: int):
-            self.payments.append(cents)
-            return ToolReturn("receipt", metadata="internal")
-
-        @chat_task(self.app)
-        async def chat(ctx, turn):
-            await respond(agent, turn)
-
-        @self.app.task
-        async def ask(ctx):
-            deps = []
-            self.outputs.append((await agent.run("go", deps=deps)).output)
-            await ctx.sleep("1h")
-            return deps
-
-
-def say(run, text, *parts):
-    message = {"id": text, "role": "user", "parts": [{"type": "text", "text": text}, *parts]}
-    return run.request("message", {"message": message})
 
 
 @pytest.mark.full
@@ -152,118 +114,17 @@ def test_bad_messages_and_a_full_chat_are_refused_without_loss(model):
     assert len(run.history()["input"]["turns"]) == 1
 
 
-class Audit(AbstractCapability):
-    async def before_run(self, ctx):
-        pass
+ENDINGS = json.loads((Path(__file__).parent / "apps/endings.json").read_text())
 
 
-async def bill(ctx, *, result):
-    return result
-
-
-def shorten(messages):
-    return messages
-
-
-@pytest.mark.parametrize(
-    ("name", "capability"),
-    [("Audit.before_run", Audit()), ("bill", Hooks(after_run=bill)), ("shorten", ProcessHistory(shorten))],
-)
-def test_a_chat_refuses_hooks_that_it_cannot_record(llm, model, caplog, name, capability):
-    for pure, status in (([], "failed"), ([name], "done")):
-        asked = model.script("one", {"text": "ok"})
-        run = Runner(Shop(llm, {"pure": pure}, [capability]).app).start("chat")
-        say(run, "one")
-        assert (run.state["status"], len(asked)) == (status, len(pure))
-    caplog.clear()
-    model.script("go", {"text": "ok"})
-    Runner(Shop(llm, {}, [capability]).app).start("ask").result()
-    assert caplog.text.count(f"calls {name} again on every replay") == 1
-
-
-def test_a_replay_calls_no_prompt_function_or_validator_again(llm, model):
-    shop, calls = Shop(llm), []
-    shop.agent.instructions(lambda: calls.append("instructions") or "Be kind. " * 50)
-
-    @shop.agent.system_prompt
-    async def remember(ctx: RunContext):
-        ctx.deps.append("changed")  # the task depends on this call
-        return "Be brief."
-
-    @shop.agent.output_validator
-    def check(output: str):
-        calls.append(output)
-        if output == "bad":
-            raise ModelRetry("again")
-        return output.upper()
-
-    model.script("go", {"text": "bad"}, {"text": "good"})
-    run = Runner(shop.app).start("ask")
-    assert run.result() == ["changed"]
-    without = Shop(llm, {"stream": True})
-    for app in (shop.app, without.app):
-        replay(app, run.history())
-    assert calls == ["instructions", "bad", "instructions", "good"]
-    assert set(shop.outputs) == set(without.outputs) == {"GOOD"}
-    assert json.dumps(run.history()).count("Be kind.") == 50
-
-
-def test_slow_instructions_do_not_swap_the_answers_of_parallel_runs(llm, model):
-    shop, prompts = Shop(llm), ["slow", "fast"]
-
-    @shop.agent.instructions
-    async def look_up(ctx: RunContext):
-        await asyncio.sleep(0.5 if ctx.prompt == "slow" else 0)
-
-    @shop.app.task
-    async def both(ctx):
-        results = await asyncio.gather(*map(shop.agent.run, prompts))
-        await ctx.sleep("1h")
-        return [result.output for result in results]
-
-    for text in prompts:
-        model.script(text, {"text": text})
-    assert Runner(shop.app).start(both).result() == prompts
-
-
-def test_a_retry_gets_the_new_instructions(llm, model):
-    shop, texts = Shop(llm), ["new", "old"]
-    shop.agent.instructions(lambda: texts.pop(-1))
-    model.script("go", {"text": "ok", "faults": [400]})
-    run = Runner(shop.app).start("ask")
-    run.retry()
-    assert model.requests["go"][0]["content"] == "new"
-
-
-def test_an_accepted_output_stands_when_its_type_changes(llm, model):
-    model.script("go", *({"calls": [["c", "final_result", {"day": day}]]} for day in ("never", "2026-01-02")))
-    run = Runner(Shop(llm, {"stream": True}, output_type=create_model("Answer", day=date)).app).start("ask")
-    later = Shop(llm, output_type=create_model("Answer", day=date, urgent=bool))
-    replay(later.app, run.history())
-    assert dict(later.outputs[0]) == {"day": date(2026, 1, 2), "urgent": None}
-
-
-@dataclass(frozen=True, slots=True)
-class Pair:
-    left: object
-    right: object
-
-
-class Box(BaseModel):
-    content: object
-
-
-def test_outputs_come_back_unchanged():
-    rng = random.Random(42)
-
-    def value(depth):
-        if not depth:
-            return rng.choice([None, True, 2**70, 1.5, "\0é", date.min, Decimal("1.10"), socket.AF_INET, {1}])
-        a, b = value(depth - 1), value(rng.randrange(depth))
-        return rng.choice([[a, b], (a, b), {"z": a, 1: b}, Pair(a, b), Box(content=a)])
-
-    for one in (value(4) for _ in range(100)):
-        assert repr(snapshot.load(json.loads(json.dumps(snapshot.dump(one))))) == repr(one)
+@pytest.mark.parametrize("name", ENDINGS)
+def test_streams_without_a_finish_reason(model, name):
+    llm, text = OpenAIChatModel(name, provider=OpenAIProvider(base_url=model.url, api_key="none")), "a b c d e f"
+    for turn in ENDINGS[name]:
+        shop = Shop(llm, {"stream": True, "require_finish_reason": turn.get("required")})
+        asked = model.script("go", turn | {"text": text})
+        Runner(shop.app).start("ask").result()
+        assert (set(shop.outputs), len(asked)) == ({text}, turn["requests"])
 
 
 @pytest.mark.parametrize(

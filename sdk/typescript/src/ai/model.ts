@@ -7,6 +7,7 @@ import type { StepOptions } from "../context.js";
 import { Fail, RetryAfter, StepFailed } from "../errors.js";
 import { writeChunk } from "../live.js";
 import { isObject } from "../values.js";
+import { type Attempt, type ProviderModel, Watch } from "./endings.js";
 import { entryName } from "./records.js";
 import { append, asGenerated, asStreamed, expanded, fromJson, type Part, type Response, separateCallIds, toJson } from "./response.js";
 import { abort, type AgentTask, awaitAction, currentTask, misuse, timeoutMisuse } from "./task.js";
@@ -17,12 +18,12 @@ interface Params {
   toolChoice?: unknown;
 }
 
-interface Model {
+interface Model extends ProviderModel {
   doGenerate(params: Params): PromiseLike<Response>;
   doStream(params: Params): PromiseLike<{ stream: ReadableStream<Part>; response?: object }>;
 }
 
-type Request = (model: Model, params: Params, settings: ModelSettings) => Promise<Response>;
+type Request = (model: Model, params: Params, settings: ModelSettings, attempt: Attempt) => Promise<Response>;
 
 export interface ModelSettings extends StepOptions {
   app: App;
@@ -47,14 +48,9 @@ const generate: Request = async (model, params) => {
   return { ...result, request: undefined, response: { ...result.response, body: undefined } };
 };
 
-/** A provider ends every stream with a finish part. If the server sent no reason, that has a placeholder. */
-function hasReason({ finishReason }: Part): boolean {
-  const { unified, raw } = Object(finishReason);
-  return raw != null || ["stop", "length", "content-filter", "tool-calls"].includes(unified);
-}
-
-const stream: Request = async (model, params, { agent, requireFinishReason = true }) => {
-  const { stream, response } = await model.doStream(params);
+const stream: Request = async (model, params, { agent, requireFinishReason }, attempt) => {
+  const watch = new Watch(model);
+  const { stream, response } = await watch.model.doStream(params);
   const content: Part[] = [];
   for await (const part of stream) {
     if (part.type === "error") throw part.error;
@@ -62,8 +58,7 @@ const stream: Request = async (model, params, { agent, requireFinishReason = tru
     if (type) for (const text of part.delta?.match(CHUNK) ?? []) writeChunk({ type, text, agent });
     append(content, part);
   }
-  const finish = content.find(({ type }) => type === "finish");
-  if (!finish || (requireFinishReason && !hasReason(finish)))
+  if (!watch.isWhole(content, requireFinishReason, attempt))
     throw new Error("the model's stream ended without a finish reason; if this provider never sends one, set requireFinishReason: false");
   return { content, response };
 };
@@ -109,14 +104,15 @@ async function recorded(task: AgentTask, settings: ModelSettings, request: Reque
   const unknown = params.tools?.find(({ type, name }) => type === "function" && !settings.knows(name));
   if (unknown) return abort(task, misuse(`tool ${unknown.name} would not be durable; pass it to durable()`));
   const retry = { ...RETRY, ...settings.retry };
+  const requireFinishReason = settings.requireFinishReason ?? (transcripts.has(task.run) || undefined);
   const attempt = async (abortSignal: AbortSignal) => {
+    const number = (task.run.journal.attempts.get(name)?.failures ?? 0) + 1;
     try {
-      const response = await request(model, { ...params, abortSignal }, settings);
+      const response = await request(model, { ...params, abortSignal }, { ...settings, requireFinishReason }, { number, last: retry.attempts });
       separateCallIds(response.content);
       return toJson(response);
     } catch (error) {
-      const failures = task.run.journal.attempts.get(name)?.failures ?? 0;
-      throw classified(error, failures + 1 >= retry.attempts);
+      throw classified(error, number >= retry.attempts);
     }
   };
   const handle = task.ctx.step(`${settings.agent}:model`, attempt, { retry, timeout: settings.timeout });

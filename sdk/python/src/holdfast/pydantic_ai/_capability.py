@@ -220,7 +220,8 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
 
     `tools` has settings by tool name, by toolset ID, or by "TOOLSET.TOOL". `stream` makes agent.run() stream its model
     requests too. `retry` and `timeout` apply to each model request. `pure` names the hooks that may be called again on
-    replay. Turn `require_finish_reason` off for a provider whose streams never have one. The others are Pydantic AI's.
+    replay. `require_finish_reason` decides whether a stream without one is requested again; by default it is in a chat,
+    and elsewhere if it appears to be cut short. The others are Pydantic AI's.
     """
 
     engine_spec = durable.DurabilityEngineSpec(
@@ -241,7 +242,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         retry: Retry = MODEL_RETRY,
         timeout: Duration | None = None,
         pure: Collection[str] = (),
-        require_finish_reason: bool = True,
+        require_finish_reason: bool | None = None,
         name: str | None = None,
         models: Mapping[str, Model] | None = None,
         event_stream_handler: EventStreamHandler[AgentDepsT] | None = None,
@@ -341,7 +342,10 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
             log.warning(unrecorded(self.name, names))
 
     def get_wrapper_model(self, model: Model) -> Model | None:
-        return Attempt(model, self._require_finish_reason) if self.in_durable_unit else None
+        required = self._require_finish_reason
+        if required is None and transcript.current.get():
+            required = True
+        return Attempt(model, required) if self.in_durable_unit else None
 
     async def wrap_output_validate(self, ctx: RunContext[AgentDepsT], *, output: Any, handler: Any, **_: Any) -> Any:
         return await _functions.output("validate", ctx, output, handler)

@@ -11,6 +11,8 @@ from pydantic_ai.models import Model, StreamedResponse
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.wrapper import WrapperModel
 
+from ._endings import Watch
+
 
 @functools.cache
 def _with_own_client(cls: type) -> type:
@@ -33,18 +35,8 @@ def without_retries(model: Model) -> Model:
     return own  # type: ignore[no-any-return]
 
 
-def _is_truncated(stream: StreamedResponse) -> bool:
-    response, classes = stream.get(), {cls.__name__ for cls in type(stream).__mro__}
-    if response.state == "suspended" or "finish_reason" in (response.provider_details or {}):
-        return False
-    if "OpenAIStreamedResponse" in classes:  # which reports a missing reason as "stop"
-        return response.finish_reason in ("stop", None)
-    always_has_reason = classes & {"OpenAIResponsesStreamedResponse", "AnthropicStreamedResponse"}
-    return response.finish_reason is None and (response.state == "incomplete" or bool(always_has_reason))
-
-
 class Attempt(WrapperModel):
-    def __init__(self, model: Model, require_finish_reason: bool) -> None:
+    def __init__(self, model: Model, require_finish_reason: bool | None) -> None:
         super().__init__(without_retries(model))
         self._require_finish_reason = require_finish_reason
 
@@ -57,7 +49,8 @@ class Attempt(WrapperModel):
     @contextlib.asynccontextmanager
     async def request_stream(self, *args: Any, **kwargs: Any) -> AsyncIterator[StreamedResponse]:
         async with super().request_stream(*args, **kwargs) as stream:
+            watch = Watch(stream)
             yield stream
-        if self._require_finish_reason and _is_truncated(stream):
+        if self._require_finish_reason is not False and not watch.is_whole(strict=bool(self._require_finish_reason)):
             advice = "if this provider never sends one, set require_finish_reason=False"
             raise ModelAPIError(self.model_name, f"the model's stream ended without a finish reason; {advice}")

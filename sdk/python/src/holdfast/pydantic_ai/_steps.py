@@ -22,6 +22,7 @@ from .._agents.transcript import ToolCall, ToolError, watched
 from .._values import MAX_PAYLOAD_BYTES, Duration, Object
 from ..context import Context
 from ..errors import Fail, RetryAfter, StepFailed
+from . import _endings
 
 _MAX_RETRY_AFTER_S = 3600
 _MAX_ERROR_CHARACTERS = 20_000
@@ -77,13 +78,14 @@ async def step(
     run = task_run()
 
     async def attempt():  # type: ignore[no-untyped-def]  # an annotation would convert the result
+        failures = run.journal.attempts.get(handle._action.name, {}).get("failures", 0)
+        _endings.attempt.set((failures + 1, retry.attempts))
         try:
             with durable_unit_scope():
                 return await body()
         except (Fail, RetryAfter):
             raise
         except Exception as error:
-            failures = run.journal.attempts.get(handle._action.name, {}).get("failures", 0)
             detail = f"{type(error).__name__}: {error}"
             if _is_final(error) or failures + 1 >= retry.attempts:
                 raise Fail(detail, reason="exception", data=_stored(error)) from error
