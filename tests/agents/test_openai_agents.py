@@ -6,6 +6,7 @@ from pathlib import Path
 
 import agents
 import openai
+import pydantic
 import pytest
 from agents import Agent, RunConfig, RunContextWrapper, function_tool
 
@@ -120,6 +121,22 @@ def test_a_replay_calls_no_function_again_across_a_handoff(bot, model):
     replay(app, run.history())
     assert (calls, asked) == (["guardrail", "instructions", "handoff", "end"], [0, 1, 2])
     assert [chunk["agent"] for _, chunk in run.chunks] == ["front", "bot"]
+
+
+@pytest.mark.filterwarnings("ignore:the output of ask changes type")
+def test_an_accepted_output_is_not_validated_again(bot, model):
+    calls = []
+
+    class Answer(pydantic.BaseModel):
+        text: str
+
+        def model_post_init(self, _):
+            calls.append(self.text)
+
+    model.script("go", {"text": '{"text": "ok"}'})
+    run = Runner(make(bot.clone(output_type=Answer))).start("ask")
+    replay(make(bot.clone(output_type=pydantic.create_model("Answer", text=str, urgent=bool))), run.history())
+    assert (run.result()[0], calls) == ({"text": "ok"}, ["ok"])
 
 
 def test_a_chat_with_stop_and_approval(bot, model):

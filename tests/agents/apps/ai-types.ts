@@ -1,7 +1,7 @@
 // Compiled, not executed: durable() keeps the AI SDK's types.
-import { generateText, tool, ToolLoopAgent } from "ai";
+import { tool, ToolLoopAgent } from "ai";
 import { App } from "holdfast-sdk";
-import { durable, recorded, respond } from "holdfast-sdk/ai";
+import { durable, generateText, recorded, respond } from "holdfast-sdk/ai";
 import { chatTask } from "holdfast-sdk/chat";
 import { z } from "zod";
 

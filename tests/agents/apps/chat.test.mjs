@@ -1,14 +1,15 @@
 // Chats and replays of the Vercel AI SDK adapter under the test runner. MODEL_URL is tests/agents/model_server.py.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { createOpenAI } from "@ai-sdk/openai";
-import { generateText, tool, ToolLoopAgent } from "ai";
+import { generateText, Output, registerTelemetry, tool, ToolLoopAgent } from "ai";
 import { App } from "holdfast-sdk";
-import { durable, recorded, respond } from "holdfast-sdk/ai";
+import { durable, generateText as generate, recorded, respond, streamText as stream } from "holdfast-sdk/ai";
 import { chatTask } from "holdfast-sdk/chat";
 import { eachCrash, replay, Runner } from "holdfast-sdk/testing";
 import { z } from "zod";
@@ -106,6 +107,10 @@ test("a chat refuses functions that it cannot record", async () => {
   const withCall = (call) => (agent, turn) => respond(agent, turn, call);
   for (const [status, ...args] of [
     ["failed", { prepareStep() {} }],
+    ["failed", { addedLater: { hook() {} } }],
+    ["failed", { callOptionsSchema: z.object({ user: z.string().refine(Boolean) }) }],
+    ["done", { callOptionsSchema: z.object({ user: z.email().trim() }) }],
+    ["failed", { prepareCall: (call) => ({ ...call, prepareStep() {} }) }, { pure: ["prepareCall"] }],
     ["failed", { pay: { needsApproval: true } }],
     ["failed", {}, {}, withCall({ onFinish() {} })],
     ["done", {}, {}, withCall({ onFinish: recorded("bill", () => {}) })],
@@ -118,6 +123,57 @@ test("a chat refuses functions that it cannot record", async () => {
     assert.deepEqual([run.state.status, payments.length], [status, Number(status === "done")]);
   }
 });
+
+test("a chat refuses functions beside the settings, and registered telemetry", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  t.after(() => delete globalThis.AI_SDK_TELEMETRY_INTEGRATIONS);
+  async function turn(call, more) {
+    const app = new App();
+    const settings = durable(app, "bot", { model });
+    chatTask(app, "chat", async () => (await call({ ...settings, prompt: "one", ...more })).text);
+    await script("one", { text: "ok" });
+    const run = await new Runner(app).start("chat");
+    await say(run, "one");
+    return `${run.state.status} ${(await asked("one")).length} ${warn.mock.calls.at(-1)?.arguments}`;
+  }
+  for (const call of [generate, stream]) {
+    assert.match(await turn(call, { model, onFinish: recorded("bill", () => {}) }), /^done 1/);
+    assert.match(await turn(call, { onFinish() {} }), /^failed 0.*calls onFinish again/);
+  }
+  for (const more of [{}, { model, prepareStep() {} }]) assert.match(await turn(generateText, more), /^failed 0.*import generateText/);
+  registerTelemetry({ onEnd() {} });
+  assert.match(await turn(generate), /^failed 0.*calls telemetry again/);
+});
+
+for (const method of ["generate", "stream"])
+  test(`the verdicts of schemas stand (${method})`, async () => {
+    let calls = 0;
+    const cents = z.number().refine((n) => ++calls && n > 0).transform((n) => 2 * n);
+    const ask = async (agent) => (await agent[method]({ prompt: "go" })).output;
+    const { app, agent, payments } = make({ pay: { inputSchema: z.object({ cents }) }, output: Output.object({ schema: z.object({ cents }) }) });
+    await script("go", { calls: [["c0", "pay", { cents: -1 }]] }, PAY, { text: '{"cents": 3}' });
+    const run = await replayed(app, () => ask(agent));
+    calls = 0;
+    assert.deepEqual([await run.result(), payments, calls], [{ cents: 6 }, [10], 0]);
+
+    const next = make({ output: Output.object({ schema: z.object({ urgent: z.boolean() }) }) });
+    next.app.task("ask", async (ctx) => {
+      assert.deepEqual(await ask(next.agent), { cents: 6 });
+      await ctx.sleep("1h");
+    });
+    await replay(next.app, run.history());
+  });
+
+for (const [name, turns] of Object.entries(JSON.parse(readFileSync(new URL("endings.json", import.meta.url)))))
+  test(`finish reasons: ${name}`, async () => {
+    const text = "a b c d e f";
+    for (const turn of turns) {
+      const { app, agent } = make({ model: createOpenAI(local).chat(name) }, { requireFinishReason: turn.required });
+      await script("go", { ...turn, text });
+      const run = await replayed(app, async () => (await agent.stream({ prompt: "go" })).text);
+      assert.deepEqual([await run.result(), (await asked("go")).length], [text, turn.requests]);
+    }
+  });
 
 for (const [method, other] of [["generate", "stream"], ["stream", "generate"]]) {
   test(`a replay calls no callback again, and ${method} may become ${other}`, async () => {

@@ -99,7 +99,11 @@ class Memo:
         finally:
             call.leave()
             _calls.reset(token)
-        if not call.used_context and _snapshot(shared) == before and (record := dump(result)) is not None:
+        if call.used_context:
+            return result
+        if _snapshot(shared) != before:
+            log.warning("a replay will call %s again, because it has changed the agent's deps or context", self._key)
+        elif (record := dump(result)) is not None:
             self.save(record)
         return result
 

@@ -1,11 +1,12 @@
 // Runs agents of the Vercel AI SDK inside tasks. It needs the package "ai"; docs/guides/agents.md is the manual.
-import { createDownload } from "ai";
+import * as ai from "ai";
 import type { App } from "../app.js";
 import type { StepOptions } from "../context.js";
 import { scope } from "../scope.js";
-import { checkPure, unrecorded, withRecorded } from "./functions.js";
+import { checkPure, refuse, telemetry, unrecorded, withRecorded } from "./functions.js";
 import { durableModel, isDurableModel } from "./model.js";
 import { acceptingRecorded, removedTools, withStandIns } from "./removed.js";
+import { type Output, recordedOutput } from "./schemas.js";
 import { abort, currentTask, misuse, stableId, timeoutMisuse } from "./task.js";
 import { type AgentTool, type ContextConverter, durableTool, isDurable, type ToolSettings } from "./tools.js";
 
@@ -20,11 +21,14 @@ export interface DurableOptions<ToolName extends PropertyKey = string> extends S
   context?: ContextConverter;
   /** Names the functions that cannot be recorded and may be called again on replay, such as "prepareStep". */
   pure?: string[];
-  /** Turn it off for a provider whose streams never have one. */
+  /** Whether a stream without one is requested again. By default it is in a chat, and elsewhere if it appears to be cut short. */
   requireFinishReason?: boolean;
 }
 
 type Prepare = (options: never) => Settings | undefined | PromiseLike<Settings | undefined>;
+
+/** Makes the options of one call durable. A symbol survives `{ ...settings }`, and the AI SDK ignores it. */
+const COMPLETE = Symbol("holdfast");
 
 interface Settings {
   model?: unknown;
@@ -36,6 +40,8 @@ interface Settings {
   prepareStep?: Prepare;
   experimental_download?: (requests: unknown[]) => PromiseLike<unknown[]>;
   _internal?: object;
+  output?: Output;
+  [COMPLETE]?: (call: Settings) => Settings;
 }
 
 type Agent = Record<"generate" | "stream", (call: object) => Promise<unknown>>;
@@ -71,6 +77,17 @@ export function durable<T extends { model: unknown } | { settings: { model: unkn
   return copy as unknown as T;
 }
 
+function durableCall(call: Settings): Settings {
+  if (!call[COMPLETE]) throw misuse("pass the settings that durable() has returned, as in generateText({ ...settings, prompt })");
+  return call[COMPLETE](call);
+}
+
+/** The AI SDK's generateText() for durable settings. Unlike that one, it sees the functions that the call adds to them. */
+export const generateText: typeof ai.generateText = async (call) => await ai.generateText(durableCall(call));
+
+/** The same for streamText(). */
+export const streamText: typeof ai.streamText = (call) => ai.streamText(durableCall(call));
+
 /** The AI SDK downloads the files of a prompt before each request. A recorded request needs none, and links expire. */
 function unlessRecorded(agent: string, download: NonNullable<Settings["experimental_download"]>) {
   return async (requests: unknown[]) => {
@@ -95,8 +112,9 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
   const entries = Object.entries(given).map(([name, tool]): [string, AgentTool] => {
     const own = Object.hasOwn(settings, name) ? settings[name] : undefined;
     const copy = durableTool({ app, agent, name, tool, settings: own ?? {}, converter: options.context });
-    if (copy !== tool) copy.inputSchema = acceptingRecorded(app, agent, name, tool.inputSchema);
-    copies.set(tool, withRecorded(`${agent}:${name}`, copy));
+    const isValidated = copy !== tool || (!tool.execute && tool.type !== "provider");
+    const schema = isValidated && { inputSchema: acceptingRecorded(app, agent, name, tool.inputSchema) };
+    copies.set(tool, withRecorded(`${agent}:${name}`, { ...copy, ...schema }));
     known.add(name);
     return [name, copies.get(tool)!];
   });
@@ -120,13 +138,12 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
     return Object.keys(chosen).length ? chosen : undefined;
   };
 
-  const ownTools = entries.map(([, tool]) => tool).filter((tool) => !tool.metadata?.toolName);
+  const ownTools = entries.map(([, tool]) => tool).filter((tool) => !tool.metadata?.toolName && (tool.execute || tool.type !== "provider"));
   const repeated = [withRecorded(agent, original), ...ownTools].flatMap(unrecorded);
 
   /** Only this hook sees a model that replaces the durable one in `{ ...settings, model }`. */
   const beforeStep = (prepare?: Prepare) =>
     guarded(async (call) => {
-      checkPure(agent, repeated, options.pure);
       const chosen = await prepare?.(call);
       const used = (call as Settings).model;
       // Release 0.3.0 did not record such a request, so its journals have no step for it.
@@ -135,18 +152,43 @@ function durableSettings(app: App, agent: string, original: Settings, options: D
     });
   const completed = (chosen: Settings): Settings => ({
     ...withRecorded(agent, chosen),
+    ...(chosen.output && { output: recordedOutput(agent, chosen.output) }),
     prepareStep: beforeStep(chosen.prepareStep),
-    experimental_download: unlessRecorded(agent, chosen.experimental_download ?? createDownload()),
+    experimental_download: unlessRecorded(agent, chosen.experimental_download ?? ai.createDownload()),
     _internal: { generateId: stableId, ...chosen._internal }, // there is no public option for the IDs of approvals
   });
   // An agent copies its settings now, so only prepareCall can add the stand-ins of a run to activeTools.
   const beforeCall = guarded(async (call) => {
     checkPure(agent, repeated, options.pure);
-    return completed((await original.prepareCall?.(call)) ?? call);
+    const chosen = (await original.prepareCall?.(call)) ?? call;
+    checkPure(agent, [...unrecorded(withRecorded(agent, { ...chosen, prepareCall: undefined })), ...telemetry(chosen)], options.pure);
+    return completed(chosen);
   });
 
+  /** The AI SDK's own generateText() calls these. Both report it, because the call may replace either. */
+  const direct = completed(original);
+  const reporting = <Argument, Result>(hook: (argument: Argument) => Result) => (argument: Argument) => {
+    refuse(
+      `agent ${agent} cannot see the functions that a call adds to its settings, such as onFinish, so a replay calls them` +
+        ' again; import generateText and streamText from "holdfast-sdk/ai"',
+    );
+    checkPure(agent, [...repeated, ...telemetry(original)], options.pure);
+    return hook(argument);
+  };
+  const hooks = { prepareStep: reporting(direct.prepareStep!), experimental_download: reporting(direct.experimental_download!) };
+  const complete = (call: Settings): Settings => {
+    const chosen = { ...call };
+    if (call.prepareStep === hooks.prepareStep) chosen.prepareStep = original.prepareStep;
+    if (call.experimental_download === hooks.experimental_download) chosen.experimental_download = original.experimental_download;
+    const tools = Object.entries(call.tools ?? {}).filter(([, tool]) => ![...copies.values()].includes(tool));
+    const [plain] = tools.find(([, tool]) => !isDurable(tool)) ?? [];
+    if (plain) throw misuse(`tool ${plain} would not be durable; pass it to durable()`);
+    checkPure(agent, [...repeated, ...unrecorded(chosen), ...tools.flatMap(([, tool]) => unrecorded(tool)), ...telemetry(chosen)], options.pure);
+    return completed(chosen);
+  };
+
   const result = {
-    ...(isAgent ? withRecorded(agent, original) : completed(original)),
+    ...(isAgent ? withRecorded(agent, original) : { ...direct, ...hooks, [COMPLETE]: complete }),
     model: model(original.model),
     tools: withStandIns(app, agent, Object.fromEntries(entries), removed),
     ...((isAgent || original.prepareCall) && { prepareCall: beforeCall }),

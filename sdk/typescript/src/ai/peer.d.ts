@@ -6,6 +6,8 @@ declare module "ai" {
     validate?: (value: unknown) => Validation | PromiseLike<Validation>;
   };
   export function jsonSchema(schema: unknown, options?: { validate: (value: unknown) => PromiseLike<Validation> }): object;
+  export function generateText(options: object): Promise<unknown>;
+  export function streamText(options: object): unknown;
   export function createDownload(): (requests: unknown[]) => Promise<unknown[]>;
   export function wrapLanguageModel(options: { model: unknown; middleware: object }): object;
   export class APICallError extends Error {
@@ -17,5 +19,5 @@ declare module "ai" {
     responseHeaders?: Record<string, string>;
     isRetryable: boolean;
   }
-  type Validation = { success: true; value: unknown } | { success: false; error: Error };
+  export type Validation = { success: true; value: unknown } | { success: false; error: Error };
 }

@@ -5,6 +5,7 @@ import type { App } from "../app.js";
 import { scope } from "../scope.js";
 import { parsed } from "./arguments.js";
 import { findRecord, toolsInJournal } from "./records.js";
+import { validateOnce } from "./schemas.js";
 import { currentTask } from "./task.js";
 import { type AgentTool, standIn } from "./tools.js";
 
@@ -36,7 +37,7 @@ export function withStandIns(app: App, agent: string, tools: Tools, removed: () 
 export function acceptingRecorded(app: App, agent: string, name: string, original: unknown): object {
   const schema = asSchema(original);
   const validate = async (value: unknown) => {
-    const result = (await schema.validate?.(value)) ?? { success: true as const, value };
+    const result = await validateOnce(`${agent}:${name}:inputSchema`, schema, value);
     if (result.success || !scope.getStore()?.run) return result;
     const task = currentTask(app);
     const sent = (call: { agent: string; tool: string; input: string }) =>

@@ -59,6 +59,7 @@ interface CallOptions {
 }
 
 export interface AgentTool {
+  type?: string;
   inputSchema?: unknown;
   metadata?: { toolName?: string; annotations?: { readOnlyHint?: boolean } };
   execute?: Execute;

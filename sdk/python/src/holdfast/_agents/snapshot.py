@@ -1,10 +1,12 @@
 """Stores an agent's output so that a later build gets the same object, even if its validators would refuse it."""
 
+import base64
 import dataclasses
 import datetime
 import decimal
 import enum
 import functools
+import pathlib
 import sys
 import uuid
 from collections.abc import Iterator
@@ -15,7 +17,7 @@ import pydantic
 _SCALARS: dict[str, type] = {
     cls.__name__: cls
     for cls in (datetime.datetime, datetime.date, datetime.time, datetime.timedelta, decimal.Decimal, uuid.UUID)
-} | {cls.__name__: cls for cls in (pydantic.AnyUrl, pydantic.HttpUrl)}
+} | {cls.__name__: cls for cls in (pydantic.AnyUrl, pydantic.HttpUrl, pathlib.PosixPath)}
 _COLLECTIONS: dict[str, type] = {cls.__name__: cls for cls in (list, tuple, set, frozenset, dict)}
 
 
@@ -30,6 +32,8 @@ def dump(value: Any) -> Any:
         return value
     if cls in _COLLECTIONS.values():
         return [cls.__name__, [dump(item) for item in (value.items() if cls is dict else value)]]
+    if cls is bytes:
+        return ["bytes", base64.b64encode(value).decode()]
     if cls in _SCALARS.values():
         return [cls.__name__, pydantic.TypeAdapter(cls).dump_python(value, mode="json")]
     if isinstance(value, enum.Enum):
@@ -61,6 +65,8 @@ def load(stored: Any) -> Any:
     name, content, *rest = stored
     if name in _COLLECTIONS:
         return _COLLECTIONS[name](map(load, content))
+    if name == "bytes":
+        return base64.b64decode(content)
     if name in _SCALARS:
         return pydantic.TypeAdapter(_SCALARS[name]).validate_python(content)
     cls: Any = _find(name)
@@ -70,14 +76,24 @@ def load(stored: Any) -> Any:
         raise ValueError(f"the class {name} no longer exists")
     fields = {key: load(item) for key, item in content.items()}
     if issubclass(cls, pydantic.BaseModel):
-        required = {key: None for key, info in cls.model_fields.items() if info.is_required()}
-        return cls.model_construct(set(*rest), **required | fields)
+        return _model(cls, fields, set(*rest))
     if not dataclasses.is_dataclass(cls):
         raise ValueError(f"{name} is no longer a model or dataclass")
     value = object.__new__(cls)
     for key, item in ({field.name: _default(field) for field in dataclasses.fields(cls)} | fields).items():
         if hasattr(value, "__dict__") or hasattr(cls, key):
             object.__setattr__(value, key, item)
+    return value
+
+
+def _model(cls: type[pydantic.BaseModel], fields: dict[str, Any], given: set[str]) -> pydantic.BaseModel:
+    if cls.model_fields.keys() != fields.keys() or cls.__private_attributes__ or issubclass(cls, pydantic.RootModel):
+        required = {key: None for key, info in cls.model_fields.items() if info.is_required()}
+        return cls.model_construct(_fields_set=given, **required | fields)
+    value = cls.__new__(cls)  # model_construct() would call model_post_init()
+    extra: dict[str, Any] | None = {} if cls.model_config.get("extra") == "allow" else None
+    state = {"__pydantic_fields_set__": given, "__pydantic_extra__": extra, "__pydantic_private__": None}
+    value.__setstate__({"__dict__": fields, **state})
     return value
 
 

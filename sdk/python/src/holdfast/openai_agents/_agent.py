@@ -25,6 +25,7 @@ from ._tools import DurableTool, FunctionSettings
 
 # The provider executes these within the model's step, and repeating them has no outside effect.
 _HOSTED = (agents.WebSearchTool, agents.FileSearchTool, agents.CodeInterpreterTool, agents.ImageGenerationTool)
+_AGENT_FUNCTIONS = ("instructions", "prompt", "tool_use_behavior")
 _NO_RETRIES = agents.ModelSettings(retry=agents.ModelRetrySettings(max_retries=0))
 
 # The agent loop waits for its own tasks through futures, which would otherwise keep the run from parking.
@@ -62,8 +63,10 @@ class DurableAgent:
         if unknown := sorted(self._settings.keys() - known):
             raise ValueError(f'agent {agent.name} has no tool "{unknown[0]}"; it has {", ".join(sorted(known))}')
 
-    def _check_pure(self, owner: object, *options: str) -> None:
-        if names := {name for name in options if callable(getattr(owner, name, None))} - self._pure:
+    def _check_pure(self, owner: object, *recorded: str) -> None:
+        """Refuse every other function, including one that a later release of the framework adds."""
+        found = {name for name, value in vars(owner).items() if callable(value) and not name.startswith("_")}
+        if names := found - {*recorded, *self._pure}:
             raise ValueError(unrecorded(self._name, names))
 
     def _copy(self, agent: Agent[Any]) -> Agent[Any]:
@@ -72,17 +75,16 @@ class DurableAgent:
         name = agent.name
         if agent.mcp_servers:
             raise ValueError(f"the mcp_servers of agent {name} would not be durable; call them from function tools")
+        self._check_pure(agent, "output_type", *_AGENT_FUNCTIONS)
         own = self._copies[id(agent)] = agent.clone(
             model=DurableModel(name, agent.model, *self._requests),
             model_settings=agent.model_settings.resolve(_NO_RETRIES),
             tools=[self._tool(name, tool) for tool in agent.tools],
+            output_type=_functions.output_type(agent.output_type),
             hooks=_functions.hooks(name, agent.hooks),
             input_guardrails=guardrails(f"{name}:input", agent.input_guardrails),
             output_guardrails=guardrails(f"{name}:output", agent.output_guardrails),
-            **{
-                key: recording(f"{name}:{key}", getattr(agent, key))
-                for key in ("instructions", "prompt", "tool_use_behavior")
-            },
+            **{key: recording(f"{name}:{key}", getattr(agent, key)) for key in _AGENT_FUNCTIONS},
         )
         own.handoffs = [self._copy(one) if isinstance(one, Agent) else self._handoff(one) for one in agent.handoffs]
         return own
@@ -92,7 +94,7 @@ class DurableAgent:
             return tool
         if not isinstance(tool, FunctionTool):
             raise ValueError(f"the {type(tool).__name__} of agent {agent} would not be durable; use a function tool")
-        self._check_pure(tool, "custom_data_extractor")
+        self._check_pure(tool, "on_invoke_tool", "is_enabled", "needs_approval")
         own, name = copy.copy(tool), f"{agent}:{tool.name}"
         own.on_invoke_tool = DurableTool(self._app, agent, tool, self._settings.get(tool.name, {}), self._deps).invoke
         own.is_enabled = recording(f"{name}:is_enabled", tool.is_enabled)
@@ -101,7 +103,7 @@ class DurableAgent:
         return own
 
     def _handoff(self, handoff: Handoff[Any, Any]) -> Handoff[Any, Any]:
-        self._check_pure(handoff, "input_filter", "failure_error_function")
+        self._check_pure(handoff, "on_invoke_handoff", "is_enabled")
         original = handoff._agent_ref and handoff._agent_ref()
         if not isinstance(original, Agent):
             raise ValueError(f"the target of {handoff.tool_name} is not known; create it with agents.handoff()")
@@ -121,7 +123,7 @@ class DurableAgent:
         for option in ("model", "sandbox"):
             if getattr(given, option) is not None:
                 raise ValueError(f"RunConfig.{option} would not be durable; configure the agent instead")
-        self._check_pure(given, *vars(given))
+        self._check_pure(given)
         return dataclasses.replace(
             given,
             model_settings=given.model_settings and given.model_settings.resolve(_NO_RETRIES),

@@ -5,9 +5,9 @@ import functools
 import inspect
 from typing import Any
 
-from agents import AgentHooks, RunContextWrapper, RunHooks
+from agents import AgentHooks, AgentOutputSchema, AgentOutputSchemaBase, RunContextWrapper, RunHooks
 
-from .._agents.recorded import recorded
+from .._agents.recorded import Result, recorded
 from ._model import progress
 
 
@@ -45,4 +45,22 @@ def hooks(owner: str, given: Any, *, of_run: bool = False) -> Any:
     for name, default in vars(type(own)).items():
         if name.startswith("on_") and getattr(getattr(given, name), "__func__", None) is not default:
             setattr(own, name, recording(f"{owner}:{name}", getattr(given, name)))
+    return own
+
+
+def output_type(given: Any) -> Any:
+    """Return a schema whose accepted outputs stand when the type or its validators change."""
+    if given is None or given is str:
+        return given
+    schema = given if isinstance(given, AgentOutputSchemaBase) else AgentOutputSchema(given)
+
+    def validate(text: str) -> Any:
+        step = progress.get().last_step
+        if not (result := Result(f"{step}:output", step)).load():
+            result.value = schema.validate_json(text)
+            result.save(result.value)
+        return result.value
+
+    own = copy.copy(schema)
+    vars(own)["validate_json"] = validate
     return own

@@ -38,7 +38,7 @@ from .._values import Duration
 from ..app import App
 from ..context import Context
 from ..errors import Fail
-from . import _functions, _records, _removed
+from . import _functions, _records, _removed, _unrecorded
 from ._ledger import Ledger, model_call
 from ._models import Attempt
 from ._settings import AGENT_TOOLSET, Route, Routes, ToolSettings
@@ -264,6 +264,7 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         self._backend = _Backend(self.name, self._retry, self._timeout)
         super()._bind_to_agent(agent)
         self._app.hooks.late.append(functools.partial(self._declare, agent))
+        _unrecorded.check_runs(agent, self._before_run)
 
     def _declare(self, agent: AbstractAgent[AgentDepsT, Any]) -> None:
         """Runs once decorators such as @agent.tool and @agent.toolset have been applied."""
@@ -326,15 +327,17 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
             )
         if any(route.needs_context and route.mode(None) == "call" for route in self._backend.routes):
             self._backend.ledger.deps.dump(ctx.deps)  # fails now, not when the model first picks such a tool
-        self._check_functions(ctx)
+        self._check_functions(_unrecorded.find({"capabilities": ctx.root_capability}))  # for_run() may have added some
         with durable.replay_scope(is_replaying=run.is_repeating):
             return await super().wrap_run(ctx, handler=handler)
 
-    def _check_functions(self, ctx: RunContext[AgentDepsT]) -> None:
-        tools = [route.function for route in self._backend.routes if route.function]
-        others = [getattr(ctx.agent, "model_settings", None), *(tool.prepare for tool in tools)]
-        others += [tool.function for tool in tools if tool.durable is False]
-        names = _functions.unrecorded(ctx, others) - self._pure
+    def _before_run(self, functions: dict[str, Any]) -> None:
+        if _records.in_task():
+            self._app.hooks.finish_registration()  # which replaces the functions that can be recorded
+            self._check_functions(_unrecorded.find(functions))
+
+    def _check_functions(self, found: set[str]) -> None:
+        names = found - self._pure
         if names and transcript.current.get():
             raise Fail(unrecorded(self.name, names), reason="invalid_use")
         if names - self._warned:  # release 0.3.0 accepted them
@@ -357,7 +360,15 @@ class HoldfastDurability(durable.BaseDurabilityCapability[AgentDepsT]):
         if isinstance(node, CallToolsNode) and ctx.tool_manager:
             for call in node.model_response.tool_calls:
                 _removed.add_stand_in(self._backend.ledger, ctx.tool_manager, ctx, call)
+                _functions.record_validators(ctx.tool_manager, call.tool_name)
         return await super().before_node_run(ctx, node=node)
+
+    async def wrap_tool_validate(self, ctx: RunContext[AgentDepsT], **more: Any) -> Any:
+        token = _functions.validating.set(ctx)
+        try:
+            return await super().wrap_tool_validate(ctx, **more)
+        finally:
+            _functions.validating.reset(token)
 
     async def on_tool_validate_error(
         self, ctx: RunContext[AgentDepsT], *, call: ToolCallPart, tool_def: ToolDefinition, args: Any, error: Exception

@@ -44,11 +44,6 @@ async def respond(agent: AbstractAgent[Any, Output], turn: Turn, **options: Any)
     """
     if HoldfastDurability.from_agent(agent) is None:
         raise Fail(f"agent {agent.name} needs the capability HoldfastDurability", reason="invalid_use")
-    for name in ("event_stream_handler", "instructions", "model_settings", "metadata"):
-        if callable(options.get(name)):
-            raise Fail(
-                f"the function {name} would be called again on replay; give it to the agent", reason="invalid_use"
-            )
     history = [message for earlier in turn.history for message in _messages(earlier)]
     options["capabilities"] = [*options.get("capabilities", ()), ReinjectSystemPrompt()]
     result: AgentRunResult[Output] = await agent.run(_prompt(turn), message_history=history, **options)

@@ -1,26 +1,28 @@
-"""The application's functions that Pydantic AI calls in the task function. Each is recorded, or else named."""
+"""Records the application's functions that Pydantic AI calls in the task function."""
 
 import asyncio
+import contextvars
+import copy
 import dataclasses
 import functools
 import inspect
 import json
-import re
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+import zlib
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from pydantic import ValidationError
-from pydantic_ai import ModelRetry, RunContext
-from pydantic_ai.capabilities import AbstractCapability, Hooks
-from pydantic_core import PydanticCustomError
+from pydantic_ai import ModelRetry, RunContext, ToolsetTool
+from pydantic_ai.tool_manager import ToolManager
+from pydantic_core import PydanticCustomError, SchemaValidator
 
-from .._agents.recorded import recorded
+from .._agents.recorded import Result, recorded
 from .._agents.task import task_run
 from . import _records
+from ._unrecorded import is_own, name_of
 
-_HOOK = re.compile(r"(before|after|wrap|on|prepare|process|compact|handle)_\w+|for_run")
-# These run in steps.
-_IN_STEPS = frozenset({"toolset_func", "process_tool_call"})
+validating: contextvars.ContextVar[RunContext[Any] | None] = contextvars.ContextVar("holdfast_call", default=None)
+"""The tool call whose arguments are being validated."""
 
 
 @dataclasses.dataclass
@@ -29,6 +31,12 @@ class Rejection:
 
     message: str
     errors: str | None = None
+
+    @classmethod
+    def of(cls, error: ModelRetry | ValidationError) -> "Rejection":
+        if isinstance(error, ModelRetry):
+            return cls(error.message)
+        return cls(error.title, error.json(include_url=False, include_context=False))
 
     def exception(self) -> Exception:
         if self.errors is None:
@@ -51,12 +59,9 @@ async def output(stage: str, ctx: RunContext[Any], value: Any, handler: Callable
         nonlocal raised
         try:
             return await handler(value)
-        except ModelRetry as error:
+        except (ModelRetry, ValidationError) as error:
             raised = error
-            return Rejection(error.message)
-        except ValidationError as error:
-            raised = error
-            return Rejection(error.title, error.json(include_url=False, include_context=False))
+            return Rejection.of(error)
 
     name = f"{step}:{stage}:{ascii(ctx.tool_call_id or ''):.100}"
     result = await recorded(name, step, work, ctx.deps, value if isinstance(value, str) else None)
@@ -77,7 +82,7 @@ def _recorded_prompt(agent: str, function: Any) -> Any:
         work = functools.partial(call, *([ctx] if takes_ctx else []))
         if not _records.in_task():
             return await work()
-        name = f"{agent}:{_name(function)}:{ctx.run_id}:{ctx.run_step}"
+        name = f"{agent}:{name_of(function)}:{ctx.run_id}:{ctx.run_step}"
         return await recorded(name, task_run().next_name(f"{agent}:model"), work, ctx.deps)
 
     del prompt.__wrapped__  # Pydantic AI reads the signature
@@ -88,7 +93,7 @@ def record_prompts(name: str, agent: Any) -> None:
     """Pydantic AI has no hook around instruction and system prompt functions, so they are replaced in the agent."""
     agent._instructions[:] = [
         dataclasses.replace(one, instruction=_recorded_prompt(name, one.instruction))
-        if _is_own(one.instruction)
+        if is_own(one.instruction)
         else one
         for one in agent._instructions
     ]
@@ -96,35 +101,45 @@ def record_prompts(name: str, agent: Any) -> None:
         vars(runner).update(vars(dataclasses.replace(runner, function=_recorded_prompt(name, runner.function))))
 
 
-def _name(function: Any) -> str:
-    return str(getattr(getattr(function, "func", function), "__name__", type(function).__name__))
+def _has_own_code(schema: Any) -> bool:
+    if isinstance(schema, dict):
+        return bool(schema.get("post_init") or schema.get("custom_init")) or _has_own_code([*schema.values()])
+    return any(map(_has_own_code, schema)) if isinstance(schema, list | tuple) else is_own(schema)
 
 
-def _is_own(value: Any) -> bool:
-    value = value.func if isinstance(value, functools.partial) else value
-    package = str(getattr(value, "__module__", "")).partition(".")[0]
-    return (inspect.isfunction(value) or inspect.ismethod(value)) and package not in ("pydantic_ai", "holdfast")
+class _Validator:
+    """Validates the model's arguments for a tool once. A rejection stands, and so do values until the schema changes."""
+
+    def __init__(self, tool: ToolsetTool[Any]) -> None:
+        self._tool = tool
+        self.validate_json = functools.partial(self._validate, tool.args_validator.validate_json)
+        self.validate_python = functools.partial(self._validate, tool.args_validator.validate_python)
+
+    def _validate(self, validate: Callable[..., Any], *args: Any, **options: Any) -> Any:
+        ctx = validating.get()
+        if ctx is None or not _records.in_task() or not (step := _records.last_step(ctx)):
+            return validate(*args, **options)
+        name = f"{step}:{ctx.tool_name}:arguments:{ctx.tool_call_id!a:.100}"
+        version = zlib.crc32(repr(self._tool.tool_def.parameters_json_schema).encode())
+        rejection, values = Result(f"{name}:rejected", step), Result(f"{name}:{version}", step)
+        if rejection.load():
+            raise rejection.value.exception()
+        if values.load():
+            return values.value
+        try:
+            result = validate(*args, **options)
+        except (ModelRetry, ValidationError) as error:
+            rejection.save(Rejection.of(error))
+            raise
+        validator = getattr(self._tool.args_validator, "_schema_validator", self._tool.args_validator)  # with plugins
+        if not isinstance(validator, SchemaValidator) or _has_own_code(validator.__reduce__()[1]):
+            values.save(result)
+        return result
 
 
-def _of_object(owner: Any) -> Iterator[str]:
-    cls = type(owner)
-    if isinstance(owner, Hooks):
-        yield from (_name(entry.func) for entries in owner._registry.values() for entry in entries)
-    if cls.__module__.startswith("pydantic_ai."):
-        yield from (_name(value) for key, value in vars(owner).items() if key not in _IN_STEPS and _is_own(value))
-    for hook in filter(_HOOK.fullmatch, vars(AbstractCapability)):
-        method = getattr(cls, hook, None)
-        if _is_own(method) and not hasattr(method, "__pydantic_ai_durable_operation__"):
-            yield f"{cls.__name__}.{hook}"
-
-
-def unrecorded(ctx: RunContext[Any], others: Iterable[object]) -> set[str]:
-    """Return the names of the run's hooks, and of those `others` that are functions of the application."""
-    owners: list[Any] = []
-    if ctx.root_capability:
-        ctx.root_capability.apply(owners.append)
-    for toolset in ctx.agent.toolsets if ctx.agent else ():
-        while hasattr(toolset, "wrapped"):  # such as filtered() and prepared()
-            owners.append(toolset)
-            toolset = toolset.wrapped  # noqa: PLW2901
-    return {name for owner in owners for name in _of_object(owner)} | {_name(one) for one in others if _is_own(one)}
+def record_validators(manager: ToolManager[Any], name: str) -> None:
+    """Record the validators in the schema of a tool's arguments, for the calls of this response."""
+    if manager.tools and (tool := manager.tools.get(name)) and not isinstance(tool.args_validator, _Validator):
+        own: Any = copy.copy(tool)
+        own.args_validator = _Validator(tool)
+        manager.tools[name] = tool if tool.tool_def.kind == "output" else own

@@ -1,0 +1,288 @@
+"""The functions that Pydantic AI calls: each is recorded, or refused by name."""
+
+import asyncio
+import contextlib
+import json
+import random
+import socket
+from dataclasses import dataclass
+from datetime import date
+from decimal import Decimal
+from typing import Annotated
+
+import pytest
+from pydantic import AfterValidator, BaseModel, RootModel, create_model
+from pydantic_ai import (
+    CombinedToolset,
+    FunctionToolset,
+    ModelRetry,
+    RunContext,
+    Tool,
+    WrapperToolset,
+    capabilities,
+)
+from pydantic_ai.capabilities import AbstractCapability, Hooks, ProcessHistory
+from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.providers.openai import OpenAIProvider
+
+from holdfast._agents import snapshot
+from holdfast.chat import chat_task
+from holdfast.pydantic_ai import respond
+from holdfast.testing import Runner, replay
+from tests.agents.shop import Shop, say
+
+pytestmark = pytest.mark.timeout(600)
+PAY = {"calls": [["c1", "pay", {"cents": 5}]]}
+
+
+@pytest.fixture(scope="module")
+def llm(model):
+    return OpenAIChatModel("scripted", provider=OpenAIProvider(base_url=model.url, api_key="none"))
+
+
+class Audit(AbstractCapability):
+    async def before_run(self, ctx):
+        pass
+
+
+async def bill(ctx, *, result):
+    return result
+
+
+def shorten(messages):
+    return messages
+
+
+def note(ctx):
+    return None
+
+
+def settings(ctx):
+    return {}
+
+
+async def watch(ctx, events):
+    async for _ in events:
+        pass
+
+
+class Brief(AbstractCapability):
+    def get_instructions(self):
+        return note
+
+
+class Logged(WrapperToolset):
+    async def call_tool(self, *args):
+        return await super().call_tool(*args)
+
+
+class Filter:
+    def __call__(self, ctx, tool):
+        return tool
+
+
+UNRECORDED = [
+    ("Audit.before_run", {"capabilities": [Audit()]}),
+    ("Audit.before_run", {"capabilities": [Audit().prefix_tools("x")]}),
+    ("Brief.get_instructions note", {"capabilities": [Brief()]}),
+    ("bill", {"capabilities": [Hooks(after_run=bill)]}),
+    ("shorten", {"capabilities": [ProcessHistory(shorten)]}),
+    ("note", {"capabilities": [capabilities.Capability(instructions=note, id="c")]}),
+    ("note", {"validation_context": note}),
+    ("metadata", {"metadata": lambda ctx: {}}),
+    ("settings", {"model_settings": settings}),
+    ("note", {"toolsets": [FunctionToolset(id="t", instructions=note)]}),
+    ("Filter", {"toolsets": [CombinedToolset([FunctionToolset(id="t").filtered(Filter())])]}),
+    ("Logged.call_tool", {"toolsets": [Logged(FunctionToolset(id="t"))]}),
+    ("Filter", {"tools": [Tool(shorten, prepare=Filter())]}),
+    ("shorten", {"tools": [Tool(shorten, durable=False)]}),
+    ("shorten", {"toolsets": [FunctionToolset([shorten], id="t", durable=False)]}),
+    ("note", {"per_run": {"instructions": ["Be brief.", note]}}),
+    ("settings", {"per_run": {"metadata": settings}}),
+    ("watch", {"per_run": {"event_stream_handler": watch}}),
+    ("bill", {"per_run": {"capabilities": [Hooks(after_run=bill)]}}),
+]
+
+
+@pytest.mark.parametrize(("names", "options"), UNRECORDED)
+def test_a_chat_refuses_what_it_cannot_record_and_another_task_warns(llm, model, caplog, names, options):
+    for pure, expected in (([], ("failed", [])), (names.split(), ("done", [0]))):
+        asked = model.script("one", {"text": "ok"})
+        run = Runner(Shop(llm, {"pure": pure}, **options).app).start("chat")
+        say(run, "one")
+        assert (run.state["status"], asked) == expected
+    caplog.clear()
+    model.script("go", {"text": "ok"})
+    Runner(Shop(llm, **options).app).start("ask").result()
+    assert caplog.text.count(f"calls {', '.join(names.split())} again on every replay") == 1
+
+
+def test_overrides_listeners_and_validators_of_partial_outputs_are_named(llm, model, caplog):
+    shop = Shop(llm)
+    shop.agent.output_validator(shorten)
+
+    @shop.agent.on_event
+    async def listen(ctx, event):
+        pass
+
+    @shop.app.task
+    async def streamed(ctx):
+        with shop.agent.override(instructions=note):
+            async with shop.agent.run_stream("go") as result:
+                return await result.get_output()
+
+    model.script("go", {"text": "ok"})
+    assert Runner(shop.app).start(streamed).result() == "ok"
+    assert "calls shorten again" in caplog.text and "calls listen, note again" in caplog.text
+
+
+def test_a_chat_accepts_the_functions_that_are_recorded(llm, model):
+    def answer(text: str):
+        return text
+
+    tools = [Tool(shorten, args_validator=lambda ctx, messages: None)]
+    stock = [capabilities.Thinking(), capabilities.Instrumentation(), capabilities.ToolSearch()]
+    shop = Shop(llm, {"event_stream_handler": watch}, stock, instructions=note, tools=tools, output_type=[str, answer])
+    shop.agent.system_prompt(dynamic=True)(lambda: "Be brief.")
+    shop.agent.output_validator(shorten)
+    shop.agent.toolset(id="dynamic")(note)
+    model.script("one", {"text": "ok"})
+    run = Runner(shop.app).start("chat")
+    say(run, "one")
+    assert run.state["status"] == "done"
+
+
+def test_a_model_for_one_run_is_recorded(llm, model):
+    other = OpenAIChatModel("other", provider=OpenAIProvider(base_url=model.url, api_key="none"))
+    shop, asked = Shop(llm, {"models": {"other": other}}, per_run={"model": other}), model.script("go", {"text": "ok"})
+    Runner(shop.app).start("ask").result()
+    assert len(shop.outputs) > 1 and asked == [0]
+
+
+@pytest.mark.parametrize("read_only", [False, True])
+def test_a_replay_does_not_validate_arguments_again(llm, model, read_only):
+    calls = []
+
+    def doubled(number):
+        calls.append(number)
+        assert number > 0
+        return 2 * number
+
+    def build(number_type):
+        def order(number: number_type):
+            return number
+
+        return Shop(llm, {"tools": {"order": {"read_only": read_only}}}, tools=[order])
+
+    model.script("go", *({"calls": [["c", "order", {"number": number}]]} for number in (-1, 4)))
+    shop = build(Annotated[int, AfterValidator(doubled)])
+    run = Runner(shop.app).start("ask")
+    calls.clear()
+    for app in (shop.app, build(int).app):  # the second would accept the first call
+        replay(app, run.history())
+    assert calls == [] and json.loads(shop.outputs[-1])[1] == "8"
+
+
+def test_a_function_that_has_failed_in_a_turn_fails_on_replay_too(llm, model):
+    shop, divisors = Shop(llm), [0]
+    shop.agent.instructions(lambda: str(1 / (divisors.pop() if divisors else 1)))
+
+    @chat_task(shop.app)
+    async def patient(ctx, turn):
+        with contextlib.suppress(Exception):
+            await respond(shop.agent, turn)
+        await ctx.sleep("1h")
+
+    asked, runner = model.script("one", {"text": "ok"}), Runner(shop.app)
+    say(run := runner.start(patient), "one")
+    runner.advance("2h")
+    assert (run.state["status"], asked) == ("done", [])
+
+
+def test_a_replay_calls_no_prompt_function_or_validator_again(llm, model):
+    shop, calls = Shop(llm), []
+    shop.agent.instructions(lambda: calls.append("instructions") or "Be kind. " * 50)
+
+    @shop.agent.system_prompt
+    async def remember(ctx: RunContext):
+        ctx.deps.append("changed")  # the task depends on this call
+        return "Be brief."
+
+    @shop.agent.output_validator
+    def check(output: str):
+        calls.append(output)
+        if output == "bad":
+            raise ModelRetry("again")
+        return output.upper()
+
+    model.script("go", {"text": "bad"}, {"text": "good"})
+    run = Runner(shop.app).start("ask")
+    assert run.result() == ["changed"]
+    without = Shop(llm, {"stream": True})
+    for app in (shop.app, without.app):
+        replay(app, run.history())
+    assert calls == ["instructions", "bad", "instructions", "good"]
+    assert set(shop.outputs) == set(without.outputs) == {"GOOD"}
+    assert json.dumps(run.history()).count("Be kind.") == 50
+
+
+def test_slow_instructions_do_not_swap_the_answers_of_parallel_runs(llm, model):
+    shop, prompts = Shop(llm), ["slow", "fast"]
+
+    @shop.agent.instructions
+    async def look_up(ctx: RunContext):
+        await asyncio.sleep(0.5 if ctx.prompt == "slow" else 0)
+
+    @shop.app.task
+    async def both(ctx):
+        results = await asyncio.gather(*map(shop.agent.run, prompts))
+        await ctx.sleep("1h")
+        return [result.output for result in results]
+
+    for text in prompts:
+        model.script(text, {"text": text})
+    assert Runner(shop.app).start(both).result() == prompts
+
+
+def test_a_retry_gets_the_new_instructions(llm, model):
+    shop, texts = Shop(llm), ["new", "old"]
+    shop.agent.instructions(lambda: texts.pop(-1))
+    model.script("go", {"text": "ok", "faults": [400]})
+    run = Runner(shop.app).start("ask")
+    run.retry()
+    assert model.requests["go"][0]["content"] == "new"
+
+
+def test_an_accepted_output_stands_when_its_type_changes(llm, model):
+    model.script("go", *({"calls": [["c", "final_result", {"day": day}]]} for day in ("never", "2026-01-02")))
+    run = Runner(Shop(llm, {"stream": True}, output_type=create_model("Answer", day=date)).app).start("ask")
+    later = Shop(llm, output_type=create_model("Answer", day=date, urgent=bool))
+    replay(later.app, run.history())
+    assert dict(later.outputs[0]) == {"day": date(2026, 1, 2), "urgent": None}
+
+
+@dataclass(frozen=True, slots=True)
+class Pair:
+    left: object
+    right: object
+
+
+class Box(BaseModel):
+    content: object
+
+
+class Root(RootModel[object]):
+    pass
+
+
+def test_outputs_come_back_unchanged():
+    rng = random.Random(42)
+
+    def value(depth):
+        if not depth:
+            return rng.choice([None, True, 2**70, 1.5, "\0é", date.min, Decimal("1.10"), socket.AF_INET, {1}, b"\xff"])
+        a, b = value(depth - 1), value(rng.randrange(depth))
+        return rng.choice([[a, b], (a, b), {"z": a, 1: b}, Pair(a, b), Box(content=a), Root(a)])
+
+    for one in (value(4) for _ in range(100)):
+        assert repr(snapshot.load(json.loads(json.dumps(snapshot.dump(one))))) == repr(one)
