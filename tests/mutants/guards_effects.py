@@ -23,7 +23,7 @@ EFFECTS = (
     guard("anyway", "an ordinary approval repeats an effect", "a_call_is_sent_only_if_the_operator_asks_for_that",
           "decide_approval", "WHEN v_decision = 'approved' AND v_held", "WHEN false"),
     guard("rival", "a call adopts an effect that it is not held for", ADOPTED,
-          "decide_approval", " x WHERE x.operation_id = p_query ->> 'from'", " x WHERE true"),
+          "decide_approval", "WHERE x.operation_id = p_query ->> 'from'", "WHERE true"),
     guard("new_name", "an effect is compensated under both of its names", ADOPTED,
           "earlier_effects", "e.kind = 'renamed'", "false"),
     guard("order", "calls that arrive in another order are held",
