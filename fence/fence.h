@@ -203,7 +203,7 @@ struct fence_retry_item {
     struct fence_record of;
     struct uuid_opt run_id; /* the run to retry; absent: the task's last */
     struct uuid new_run_id;
-    bool fresh, resume, allow_unsettled;
+    bool fresh, resume, allow_unsettled, allow_superseded;
     struct span from; /* the step to rewind to, or null */
     struct span reason;
     struct span traceparent, tracestate;

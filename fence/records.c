@@ -39,6 +39,7 @@ struct fence_retry_item fence_retry_item_of(const struct message *m, struct uuid
         .new_run_id = new_run_id,
         .fresh = m->fresh,
         .resume = m->resume,
+        .allow_superseded = m->allow_superseded,
         .allow_unsettled = m->allow_unsettled,
         .reason = m->reason,
         .traceparent = m->traceparent,

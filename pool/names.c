@@ -25,6 +25,7 @@ struct names {
 
     struct arena *known; /* of the sets */
     struct name_set handlers, known_tools;
+    const char **order_keys; /* parallel to handlers; see names_order_key() */
     int64_t refreshed_us; /* when that was begun */
 };
 
@@ -189,6 +190,19 @@ static struct name_set join(const struct names *n, struct span kind, const struc
     return set;
 }
 
+static const char *order_key(struct span declaration, struct arena *arena)
+{
+    const struct json_value *value = NULL;
+    struct json_error error;
+    if (!json_parse(declaration, NULL, arena, &value, &error))
+        return NULL;
+    const struct json_value *flow = json_get(value, "flow");
+    if (!json_bool(json_get(flow, "ordered")) && json_get(flow, "debounce_ms") == NULL)
+        return NULL;
+    struct span key_by = json_text(json_get(flow, "key_by"));
+    return span_is_null(key_by) ? "" : arena_dup_text(arena, key_by);
+}
+
 enum outcome names_refresh(struct names *n, struct fence *f, int64_t since_us)
 {
     int64_t now_us = clock_mono_us();
@@ -206,6 +220,9 @@ enum outcome names_refresh(struct names *n, struct fence *f, int64_t since_us)
         return o;
     }
     n->handlers = join(n, handler, handlers, handler_n, arena);
+    n->order_keys = arena_array(arena, n->handlers.n + 1, sizeof(*n->order_keys));
+    for (size_t i = 0; i < n->handlers.n; i++)
+        n->order_keys[i] = i < handler_n ? order_key(handlers[i].declaration.text, arena) : NULL;
     n->known_tools = join(n, tool, tools, tool_n, arena);
     arena_free(n->known);
     n->known = arena;
@@ -219,6 +236,14 @@ bool names_has_handler(const struct names *n, struct span name)
         if (span_eq(n->handlers.names[i], name))
             return true;
     return false;
+}
+
+const char *names_order_key(const struct names *n, struct span name)
+{
+    for (size_t i = 0; i < n->handlers.n; i++)
+        if (span_eq(n->handlers.names[i], name))
+            return n->order_keys[i];
+    return NULL;
 }
 
 struct span names_nearest_handler(const struct names *n, struct span name)

@@ -49,6 +49,13 @@ static bool send_message(struct admin *a, const struct broker_message *message)
     return sent;
 }
 
+// An ordered handler refuses a record that is keyed by its task ID.
+static bool needs_order(const struct stored_letter *letter, const struct message *m)
+{
+    return m->type == MESSAGE_SUBMIT && (span_eq(letter->record.key, m->handler) ||
+                                         span_eq_text(letter->facts.detail, DEAD_DETAIL_UNORDERED));
+}
+
 // Sends JSON. Of the original headers, only the trace context and the record of an event still
 // apply.
 static bool produce(struct admin *a, const struct stored_letter *letter, struct span key,
@@ -161,7 +168,8 @@ static struct admin_reply replay_request(struct admin *a, const struct stored_le
             return found;
         const struct json_value *earlier = json_get(found.value, "request");
         if (!json_is(earlier, JSON_OBJECT))
-            return produce(a, letter, raw.key, message_record(&message, a->arena))
+            return produce(a, letter, needs_order(letter, &message) ? message.handler : raw.key,
+                           message_record(&message, a->arena))
                        ? admin_await_request(a, query, clock_deadline_us(CONFIRM_MS * CLOCK_MS))
                        : a->failure;
         if (outcome_class(admin_request_reply(a, earlier).outcome) == CLASS_DONE)

@@ -219,6 +219,11 @@ static struct span refusal_of(const struct json_value *facts, const struct json_
         return SPAN_LIT("a rollback is in progress; retry when it has ended");
     if (json_bool(json_get(request, "resume")) && json_bool(json_get(facts, "checkpoint_undone")))
         return SPAN_LIT("the checkpoint describes work that was undone; retry without resume");
+    bool repeats = json_bool(json_get(request, "fresh")) || json_get(request, "from") != NULL;
+    struct span superseded = value_text(facts, repeats ? "superseded_if_repeated" : "superseded");
+    if ((allowed || span_eq_text(outcome, "created")) && !span_is_null(superseded) &&
+        !json_bool(json_get(request, "allow_superseded")))
+        return superseded;
     enum outcome code;
     if (allowed || span_eq_text(outcome, "created") || !outcome_from_word(outcome, &code))
         return SPAN_NULL;

@@ -152,6 +152,8 @@ static struct admin_reply apply_to_run(struct admin *a, struct admin_actor who, 
     if (retry) {
         json_put_bool(b, record, "resume", json_bool(json_get(request, "resume")));
         json_put_bool(b, record, "fresh", json_bool(json_get(request, "fresh")));
+        json_put_bool(b, record, "allow_superseded",
+                      json_bool(json_get(request, "allow_superseded")));
     }
     return admin_control(a, json_build(b, record), who.via, who.by);
 }

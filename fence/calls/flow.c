@@ -14,7 +14,8 @@ struct flow_in {
 };
 
 struct payload {
-    struct span kind, handler, task_id, selector, place, record_place;
+    struct span kind, handler, task_id, place, record_place;
+    struct db_texts selectors;
     struct uuid run_id;
     struct json_span value, record;
     struct db_uuids members;
@@ -32,7 +33,7 @@ static const struct db_param due_params[] = {DB_SCALAR(struct flow_in, limit)};
 #define COLUMN(member) DB_COLUMN(struct payload, member)
 static const struct db_column due_columns[] = {
     COLUMN(kind),         COLUMN(run_id),  COLUMN(handler), COLUMN(task_id),
-    COLUMN(selector),     COLUMN(value),   COLUMN(place),   COLUMN(record),
+    COLUMN(selectors),    COLUMN(value),   COLUMN(place),   COLUMN(record),
     COLUMN(record_place), COLUMN(members), COLUMN(items),   COLUMN(batch_size),
 };
 static const struct db_call call_due = DB_CALL("flow_due", due_params, due_columns, DB_READ);
@@ -67,8 +68,6 @@ static enum seal_result decrypt(struct round *r, struct payload *p)
     if (result == SEAL_OPENED)
         result =
             seal_open(r->seal, p->record.text, p->record_place, r->arena, &p->record.text, &r->why);
-    if (result == SEAL_NO_KEY)
-        r->unreadable = r->why;
     return result;
 }
 
@@ -81,6 +80,17 @@ static struct span encrypt(const struct round *r, struct span value, struct uuid
 static void add(struct round *r, const char *kind, struct uuid run, struct span value)
 {
     r->items[r->n++] = (struct item){span_of(kind), run, {value}};
+}
+
+/* Reports the last decryption error to expire_unreadable(). */
+static void add_unreadable(struct round *r, const char *state, struct uuid run)
+{
+    struct json_builder *b = json_builder_new(r->arena);
+    struct json_node *report = json_new_object(b);
+    json_put_text(b, report, "state", span_of(state));
+    json_put_text(b, report, "detail", r->why);
+    add(r, "unreadable", run, json_build(b, report));
+    r->unreadable = r->why;
 }
 
 static const struct json_value *parse(struct span text, int max_depth, struct arena *arena)
@@ -131,11 +141,21 @@ static struct span select_key(const struct round *r, const struct payload *p,
     json_put_integer(
         b, selected, "bytes",
         (int64_t)(BATCH_ENTRY_BYTES + p->task_id.n + p->value.text.n + p->record.text.n));
-    if (span_is_null(p->selector))
-        return SPAN_NULL;
-    const char *selector = arena_dup_text(r->arena, p->selector);
-    struct span key = selector_text(selector, input, parse(p->record.text, 0, r->arena), r->arena);
-    if (span_is_null(key)) {
+    const struct json_value *record = parse(p->record.text, 0, r->arena);
+    struct json_node *digests = json_new_object(b);
+    bool found = false;
+    for (size_t i = 0; i < p->selectors.n; i++) {
+        const char *selector = arena_dup_text(r->arena, p->selectors.v[i]);
+        struct span key =
+            selector[0] == '\0' ? SPAN_LIT("") : selector_text(selector, input, record, r->arena);
+        json_put_text(b, digests, selector, span_is_null(key) ? key : digest_span(key, r->arena));
+        if (!found && key.n > 0 && may_label(r, p, key))
+            json_put_text(b, selected, "label", key);
+        found = found || !span_is_null(key);
+    }
+    json_put_node(b, selected, "digests", digests);
+    if (!found) {
+        const char *selector = arena_dup_text(r->arena, p->selectors.v[0]);
         const char *where = selector[0] == '/'             ? "the input"
                             : span_is_null(p->record.text) ? "a task that no source has started"
                                                            : "the record";
@@ -145,19 +165,21 @@ static struct span select_key(const struct round *r, const struct payload *p,
                                  selector, where)),
             r->arena);
     }
-    json_put_text(b, selected, "digest", digest_span(key, r->arena));
-    if (may_label(r, p, key))
-        json_put_text(b, selected, "label", key);
     return SPAN_NULL;
 }
 
 /* An input that needs another pod's encryption key may have any key, so no later run may pass. */
 static void select_keys(struct round *r, struct payload *rows, size_t n)
 {
+    bool blocked = false;
     for (size_t i = 0; i < n; i++) {
         enum seal_result opened = decrypt(r, &rows[i]);
-        if (opened == SEAL_NO_KEY)
-            return;
+        if (opened == SEAL_NO_KEY) {
+            add_unreadable(r, "new", rows[i].run_id);
+            blocked = true;
+        }
+        if (blocked)
+            continue;
         struct json_builder *b = json_builder_new(r->arena);
         struct json_node *selected = json_new_object(b);
         struct span failed = opened == SEAL_OPENED
@@ -172,27 +194,56 @@ static void select_keys(struct round *r, struct payload *rows, size_t n)
 static void assemble_batch(struct round *r, struct payload *rows, size_t n)
 {
     struct batch_entry *entries = arena_array(r->arena, n, sizeof(*entries));
+    bool complete = true;
     for (size_t i = 0; i < n; i++) {
         if (decrypt(r, &rows[i]) != SEAL_OPENED) {
-            r->unreadable = r->why;
-            return;
+            add_unreadable(r, "forming", rows[i].members.v[0]);
+            complete = false;
         }
         entries[i] = (struct batch_entry){rows[i].task_id, rows[i].value.text, rows[i].record.text};
     }
-    add(r, "batch", rows->run_id,
-        encrypt(r, batch_input(entries, n, r->arena), rows->run_id, "input"));
+    if (complete)
+        add(r, "batch", rows->run_id,
+            encrypt(r, batch_input(entries, n, r->arena), rows->run_id, "input"));
+}
+
+static bool rejects_input(const struct round *r, const struct payload *p)
+{
+    return span_eq_text(p->kind, "failed") &&
+           span_eq_text(json_text(json_get(parse(p->value.text, 0, r->arena), "reason")),
+                        "invalid_input");
+}
+
+/* Adds the reports that requeue_replaced() reads. */
+static void requeue_replaced(struct round *r, const struct payload *p)
+{
+    char from[UUID_TEXT_SIZE];
+    for (size_t i = 0; i < p->members.n; i++) {
+        struct json_builder *b = json_builder_new(r->arena);
+        struct json_node *report = json_new_object(b);
+        json_put_text(b, report, "from", span_of(uuid_format(p->run_id, from)));
+        json_put_raw(b, report, "failure", encrypt(r, p->value.text, p->members.v[i], "output"));
+        add(r, "invalid_input", p->members.v[i], json_build(b, report));
+    }
 }
 
 static void share_result(struct round *r, struct payload *p)
 {
     enum seal_result opened = decrypt(r, p);
-    if (opened == SEAL_NO_KEY)
+    if (opened == SEAL_NO_KEY) {
+        for (size_t i = 0; i < p->members.n; i++)
+            add_unreadable(r, "sharing", p->members.v[i]);
         return;
+    }
     if (opened == SEAL_REFUSED) {
         p->kind = SPAN_LIT("failed");
         p->value.text = failure("sealed_value_refused", r->why, r->arena);
     }
     bool is_batch = p->items.n > 0;
+    if (!is_batch && rejects_input(r, p)) {
+        requeue_replaced(r, p);
+        return;
+    }
     const struct batch_result *results = NULL;
     if (is_batch && span_eq_text(p->kind, "succeeded")) {
         struct span problem;

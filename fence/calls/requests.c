@@ -117,6 +117,7 @@ static const struct db_param retry_params[] = {
     RETRY(resume),
     DB_SCALAR(struct fence_session, task_wait_ms),
     RETRY(from),
+    RETRY(allow_superseded),
 };
 #define RETRIED(member) DB_COLUMN(struct fence_retry_result, member)
 static const struct db_column retry_columns[] = {

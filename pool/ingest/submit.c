@@ -17,6 +17,7 @@
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
 #include "pool/spans_int.h"
+#include "schemas/messages/selector.h"
 
 enum { BUG_TRIES = 7 }; /* of one record within some 1.3 s, before it is taken for the fault */
 
@@ -77,10 +78,10 @@ static void note_answer(struct submit *s)
 
 /* Reads what any pod declared until it is answered as of when the record was here: that a name is
  * nobody's is final. False: the pod ends and does not wait any longer. */
-static bool refresh_names(struct submit *s, const struct task_record *r)
+static bool refresh_names(struct submit *s, int64_t since_us)
 {
     enum outcome o;
-    while ((o = names_refresh(s->pool->names, s->fence, r->polled_us)) != OUTCOME_OK)
+    while ((o = names_refresh(s->pool->names, s->fence, since_us)) != OUTCOME_OK)
         if (!wait_for_database(s, o))
             return false;
     note_answer(s);
@@ -93,7 +94,7 @@ static bool check_handler(struct submit *s, struct task_record *r)
     struct span handler = r->message.handler;
     if (names_has_handler(names, handler))
         return true;
-    if (!refresh_names(s, r))
+    if (!refresh_names(s, r->polled_us))
         return false;
     if (names_has_handler(names, handler))
         return true;
@@ -122,7 +123,7 @@ static bool check_plan(struct submit *s, struct task_record *r)
     if (plan_check_value(input, &tools, r->arena, &fault))
         return true;
     /* perhaps a pod has just declared that tool */
-    if (!refresh_names(s, r))
+    if (!refresh_names(s, r->polled_us))
         return false;
     tools = names_tools(s->pool->names);
     if (plan_check_value(input, &tools, r->arena, &fault))
@@ -134,20 +135,42 @@ static bool check_plan(struct submit *s, struct task_record *r)
     return true;
 }
 
-/* Records without a key, or with their task ID as the key, are spread over all partitions. */
-static void check_record_key(struct submit *s, const struct task_record *r)
+/* A source's topic has other producers and consumers, so its records are not refused. */
+static void warn_of_spread(struct submit *s, const struct task_record *r)
 {
-    const struct message *m = &r->message;
-    if (!r->keeps_order || m->type != MESSAGE_SUBMIT || r->origin.partition == 0 ||
-        (r->origin.key.n > 0 && !span_eq(r->origin.key, m->task_id)) ||
-        config_handler(s->pool->cfg, m->handler.p) == NULL || clock_mono_us() < s->order_warning_us)
+    if (r->origin.partition == 0 || clock_mono_us() < s->order_warning_us)
         return;
     s->order_warning_us = clock_deadline_us(60 * CLOCK_SECOND);
-    log_event(LOG_WARN, "record.order_not_kept", LOG_SPAN("handler", m->handler),
-              LOG_SPAN("task_id", m->task_id),
-              LOG_TEXT("detail", "the handler is ordered or debounced, but its records are spread "
-                                 "over partitions; submit with the option ordered, or give related "
-                                 "records the same record key"));
+    log_event(LOG_WARN, "record.order_not_kept", LOG_SPAN("handler", r->message.handler),
+              LOG_SPAN("task_id", r->message.task_id),
+              LOG_TEXT("detail", "the handler is ordered or debounced, but its events are spread "
+                                 "over partitions; give related events the same record key"));
+}
+
+/* The default record keys of the clients spread the runs of one key over all partitions.
+ * False: the pod shuts down. */
+static bool check_record_key(struct submit *s, struct task_record *r)
+{
+    const struct message *m = &r->message;
+    struct span key = r->origin.key;
+    if (!r->keeps_order || m->type != MESSAGE_SUBMIT || !span_is_null(r->reject) ||
+        span_eq(key, m->handler) ||
+        (key.n > 0 && !span_eq(key, m->task_id) && !span_eq(key, m->concurrency_key)))
+        return true;
+    const struct config_handler *own = config_handler(s->pool->cfg, m->handler.p);
+    if (own == NULL && !refresh_names(s, r->polled_us - 5 * CLOCK_SECOND))
+        return false;
+    const char *key_by = own != NULL ? own->key_by : names_order_key(s->pool->names, m->handler);
+    if (key_by == NULL ||
+        (key.n > 0 && key_by[0] != '\0' &&
+         span_eq(key, selector_text(key_by, m->input_value, m->kafka_record_value, r->arena))))
+        return true;
+    if (!span_is_null(m->kafka_record))
+        warn_of_spread(s, r);
+    else
+        record_reject(r, REJECT_OUT_OF_RANGE, SPAN_LIT("/handler"),
+                      SPAN_LIT(DEAD_DETAIL_UNORDERED));
+    return true;
 }
 
 /* Rejects what cannot be. False: the pod ends, and nothing was decided. */
@@ -161,8 +184,7 @@ static bool check(struct submit *s, struct task_record *r)
         /* Applied after decoding, so that the digest does not depend on configuration. */
         if (span_is_null(r->message.dedup) && config_dedups_topic(s->pool->cfg, r->origin.topic))
             r->message.dedup = SPAN_LIT("task_id");
-        check_record_key(s, r);
-        if (!check_handler(s, r))
+        if (!check_handler(s, r) || !check_record_key(s, r))
             return false;
         return !span_is_null(r->reject) || !is_plan(s, r) || check_plan(s, r);
     case MESSAGE_SIGNAL:

@@ -64,4 +64,10 @@ struct dead_letter_facts {
 MUST_CHECK bool dead_letter_decode(const struct raw_header *headers, size_t n_headers,
                                    struct dead_letter_facts *ret);
 
+/* The detail of a submission that a replay must send under another record key. */
+#define DEAD_DETAIL_UNORDERED                                                                      \
+    "the handler is ordered or debounced, and this record key does not keep the order; submit "    \
+    "with the option \"ordered\", or use the handler's name or the value of key_by as the record " \
+    "key"
+
 #endif

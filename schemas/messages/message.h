@@ -113,7 +113,7 @@ struct message {
     int32_t concurrency_limit; /* 0: not given */
 
     /* submit and retry */
-    bool allow_unsettled;
+    bool allow_unsettled, allow_superseded;
 
     /* retry */
     bool fresh, resume;

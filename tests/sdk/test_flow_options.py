@@ -69,6 +69,9 @@ def test_the_client_keeps_the_order_of_an_ordered_task(site):
     started = site.db.one("SELECT array_agg(task_id ORDER BY started_at) FROM @schema@.agent_runs WHERE task_id ^@ 'q'")
     assert started == [f"q{n}" for n in range(12)]
     assert {record.key() for record in site.read("tasks", 12, settle=True) if b'"q"' in record.value()} == {b"update"}
+    with pytest.raises(holdfast.HoldfastError, match="submit with the option"):
+        site.client.submit("update", flow.Product("q", 12), task_id="unordered").result(PATIENCE)
+    assert site.client.submit("update", flow.Product("q", 12), task_id="unordered", ordered=True).result(PATIENCE) == 12
 
 
 def test_a_batch_has_the_records_of_its_valid_inputs(site):

@@ -45,6 +45,8 @@ static struct span record_of(const struct invocation *inv, const char *type, con
         json_put_bool(b, o, "rollback", true);
     if (invocation_flag(inv, "dry-run"))
         json_put_bool(b, o, "dry_run", true);
+    if (invocation_flag(inv, "allow-superseded"))
+        json_put_bool(b, o, "allow_superseded", true);
     if (invocation_flag(inv, "allow-unsettled"))
         json_put_bool(b, o, "allow_unsettled", true);
     return json_build(b, o);

@@ -30,6 +30,8 @@ def decide(context):
             return waits[do] | {"checkpoint": {"waited": True}}
     if do == "children":
         return {"decision": "succeed", "output": [operation["result"] for operation in context["operations"]]}
+    if do == "malformed":
+        return {"decision": "fail", "failure": {"reason": "invalid_input", "detail": "not a product"}}
     if do == "continue":
         return {"decision": "continue_as_new", "input": inputs[0] | {"do": "hold"}}
     if do in ("fail", "pay") and not retried:

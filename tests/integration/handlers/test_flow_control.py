@@ -4,6 +4,7 @@ import itertools
 import json
 import random
 import sys
+import uuid
 from pathlib import Path
 
 import pytest
@@ -113,6 +114,35 @@ def test_a_record_that_waits_for_its_task_is_not_overtaken(site):
     assert site.invocations("late", 3) == [[2], [0], [1]]
 
 
+def test_a_record_key_that_loses_the_order_is_refused(site):
+    for n, key in enumerate(["spread0", None, "slot", "spread", "ordered"]):
+        record = {"task_id": f"spread{n}", "handler": "ordered", "input": {"k": "spread", "n": n}}
+        site.produce("tasks", key, record | {"concurrency_key": "slot"})
+    letters = site.read("dead-letters", 3)
+    assert site.cli("dlq", "list", "--json").count("does not keep the order") == 3
+    assert sorted(site.invocations("spread", 2)) == [[3], [4]]
+    for letter in letters:
+        site.cli("dlq", "replay", f"{letter.partition()}:{letter.offset()}", "--reason", "test")
+    assert sorted(site.invocations("spread", 5)) == [[n] for n in range(5)]
+
+
+def test_an_undecryptable_input_fails_and_frees_its_handler(site):
+    run = uuid.uuid4()
+    sealed = {"$sealed": f"v1.lost.{'0' * 32}.{'A' * 48}", "place": f"run/{run}/input"}
+    site.db.submit(task="u0", handler="ordered", run_id=run, input=sealed)
+    site.enqueue("ordered", "u", {}, start=1)
+    site.until("count(unreadable_at) = 1 FROM @schema@.flow_runs")
+    assert site.invocations("u") == []
+    site.db.sql("UPDATE @schema@.flow_runs SET unreadable_at = '-infinity' WHERE unreadable_at IS NOT NULL")
+    assert (site.result("u0", "failed"), site.result("u1")["n"]) == ("undecryptable", 1)
+
+
+def test_malformed_inputs_of_a_debounce_fail_alone(site):
+    site.enqueue("debounced", "v", {}, {}, {"do": "malformed"}, {"do": "malformed"})
+    assert site.result("v0")["n"] == 1 and site.result("v2", "failed") == "invalid_input"
+    assert site.invocations("v") == [[3], [2], [1]]
+
+
 def test_a_waiting_run_holds_only_its_key(site):
     site.enqueue("ordered", "a", {"do": "hold"}, {}, {"do": "hold"}, {})
     site.enqueue("ordered", "b", {})
@@ -123,7 +153,10 @@ def test_a_waiting_run_holds_only_its_key(site):
     assert site.invocations("a", 1) == [[0]]
     site.cli("cancel", "a0")
     assert site.invocations("a", 2) == [[0], [2]]
-    site.cli("retry", "a1")
+    for dry_run in ([], ["--dry-run"]):
+        refused = site.holdfast("retry", "a1", *dry_run, config=site.config, dsn=site.db.dsn, code=None)
+        assert "superseded by a later run of its key (task a2)" in refused.stdout
+    site.cli("retry", "a1", "--allow-superseded")
     site.waits_for("a1", "ordered")
     site.cli("signal", "a2", "go")
     assert site.invocations("a", 4) == [[0], [2], [1], [3]]
@@ -204,7 +237,8 @@ def test_each_input_of_a_batch_has_its_own_outcome(site):
     assert site.invocations("j", 2) == [[0, 1, 2], [3]]
     assert [site.result("j0")["n"], site.result("j1", "failed"), site.result("j2")["n"]] == [0, "bad", 2]
     assert site.hooks("j0", "j1") == ["j1"]
-    site.cli("retry", "j1")
+    assert site.db.retry(task="j1")[0].outcome == "not_allowed"
+    site.cli("bulk", "retry", "--search", "j1", "--allow-superseded", "--reason", "test")
     assert site.invocations("j", 3)[2] == [1]
     batch = site.invocations("j", field="task")[0]
     assert site.result(batch)["$batch"][0]["output"]["pin"] == "[masked]"

@@ -1,41 +1,9 @@
 """The timing rules of flow control, with the stored times moved instead of waiting."""
 
 import retention_calls
-from psycopg.types.json import Jsonb
-from workflow_calls import commit, declare, drain, miss_three
+from flow_calls import HOUR, apply, claim, declare, elapse, submit, tasks
+from workflow_calls import commit, drain, miss_three
 
-
-def apply(db, rows):
-    """Does what a pod does, for handlers without batches."""
-    items = [("key", row.run_id, {"digest": row.value.get("k")}) for row in rows if row.kind == "key"]
-    items += [(row.kind, member, row.value) for row in rows for member in row.members or ()]
-    kinds, runs, values = ([item[n] for item in items] for n in range(3))
-    return db.one("SELECT applied FROM @iface@.flow_apply(500, %s, %s, %s)", kinds, runs, list(map(Jsonb, values)))
-
-
-def claim(db, limit=100):
-    while apply(db, db.sql("SELECT * FROM @iface@.flow_due(500)")):
-        pass
-    return db.claim("pod", limit) if limit else []
-
-
-def submit(db, *tasks, **fields):
-    db.submit(*({"task": task, "input": {"k": task[0]}} | fields for task in tasks))
-
-
-def elapse(db, hours):
-    ago = f"- interval '{hours} hours'"
-    db.sql(f"UPDATE @schema@.flow_runs SET at = at {ago}")
-    db.sql(f"UPDATE @schema@.flow_endings SET due_at = due_at {ago}")
-    db.sql(f"UPDATE @schema@.flow_keys SET due_at = due_at {ago}, full_at = full_at {ago}")
-    db.sql(f"UPDATE @schema@.agent_runs SET started_at = started_at {ago}")
-
-
-def tasks(runs):
-    return sorted(run.task_id for run in runs)
-
-
-HOUR = 3_600_000
 HOURLY = {"key_rate_limit": 1, "key_rate_period_ms": HOUR, "key_rate_burst": 2}
 
 
@@ -167,7 +135,7 @@ def test_a_paused_handler_keeps_collecting(db):
 
 def test_scheduled_runs_are_queued(db):
     miss_three(db, missed="all", overlap="allow")
-    declare(db, flow={"ordered": True})
+    declare(db, flow={"ordered": True, "key_by": None})
     drain(db)
     assert len(claim(db)) == 1 and db.one("SELECT count(*) FROM @schema@.flow_runs") == 3
 

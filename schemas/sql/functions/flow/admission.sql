@@ -48,6 +48,10 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     v_next @schema@.flow_runs := p_first;
 BEGIN
+    IF @schema@.former_blocker(p_first) IS NOT NULL THEN -- its end makes only its own key due
+        o_later := t + least(interval '50 milliseconds' + (t - p_first.at) / 4, interval '10 seconds');
+        RETURN;
+    END IF;
     IF p.batch_size IS NOT NULL AND p_first.batch_size IS NULL THEN
         o_later := @schema@.close_batch(t, p, p_first);
         RETURN;
@@ -56,6 +60,11 @@ BEGIN
         SELECT * INTO v_next FROM @schema@.flow_runs f WHERE f.key = p_first.key AND f.state = 'waiting' AND f.batch_size IS NULL
         ORDER BY f.position DESC LIMIT 1;
         o_later := nullif(greatest(t, least(v_next.at + p.debounce, p_first.at + p.debounce_max)), t);
+        IF o_later IS NULL AND @schema@.former_blocker(v_next) IS NOT NULL THEN -- the blocker may be waiting for p_first
+            SELECT * INTO v_next FROM @schema@.flow_runs f
+            WHERE f.key = p_first.key AND f.state = 'waiting' AND f.batch_size IS NULL AND @schema@.former_blocker(f) IS NULL
+            ORDER BY f.position DESC LIMIT 1;
+        END IF;
     END IF;
     IF o_later IS NOT NULL THEN
         RETURN;
@@ -67,7 +76,7 @@ BEGIN
     UPDATE @schema@.flow_runs f SET state = 'admitted', at = t WHERE f.run_id = o_run;
     IF o_run <> p_first.run_id THEN
         UPDATE @schema@.flow_runs f SET state = 'merged', merged_into = o_run, at = t
-        WHERE f.key = p_first.key AND f.state = 'waiting' AND f.batch_size IS NULL;
+        WHERE f.key = p_first.key AND f.state = 'waiting' AND f.batch_size IS NULL AND f.position <= v_next.position;
     END IF;
 END $$;
 
@@ -86,7 +95,9 @@ DECLARE
     v_runs        uuid[];
     x             record;
 BEGIN
-    PERFORM FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state IN ('forming', 'admitted', 'charged') LIMIT 1;
+    -- A debounced run without effects keeps the key while its merged runs may still return to the queue.
+    PERFORM FROM @schema@.flow_runs f WHERE f.key = p_key AND f.state IN ('forming', 'admitted', 'charged', 'sharing')
+        AND (f.state <> 'sharing' OR (f.batch_size IS NULL AND f.effects IS NULL)) LIMIT 1;
     v_active := FOUND;
     IF p.rate_interval IS NOT NULL THEN
         SELECT * INTO v_full_at, v_reserved, v_reserved_at FROM @schema@.charge_starts(p_key, p.rate_interval);

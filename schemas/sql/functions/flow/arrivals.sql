@@ -7,10 +7,10 @@ CREATE OR REPLACE FUNCTION @schema@.hold_for_flow(t timestamptz, p_items integer
     p_not_before timestamptz[], p_deadlines timestamptz[], p_prev uuid[], p_fresh boolean[], p_inputs jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN
-    INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, state, tenant_id, handler)
+    INSERT INTO @schema@.flow_runs (run_id, position, at, key, merged_into, item, batch_size, inherited, retry, state, tenant_id, handler)
     SELECT p_run_ids[n], coalesce(e.position, nextval('@schema@.flow_position_seq')), greatest(t, p_not_before[n]),
            CASE WHEN e.batch_size IS NOT NULL THEN e.key END, CASE WHEN e.rejoins THEN e.merged_into END, CASE WHEN e.rejoins THEN e.item END,
-           e.batch_size, (e.rejoins AND e.inherited) IS TRUE,
+           e.batch_size, (e.rejoins AND e.inherited) IS TRUE, e.run_id IS NOT NULL,
            CASE WHEN p_not_before[n] > t THEN 'delayed' WHEN e.rejoins THEN 'rejoining' ELSE 'new' END, p_tenants[n], p_handlers[n]
     FROM unnest(p_items) n
     LEFT JOIN LATERAL (SELECT x.*, x.merged_into IS NOT NULL AND (x.item IS NOT NULL OR NOT @schema@.is_batch(x.merged_into))
@@ -56,53 +56,70 @@ BEGIN
     RETURN cardinality(v_ids);
 END $$;
 
--- waits_for_own_key: whether a run that awaits this child task, directly or through others, holds the key.
-CREATE OR REPLACE FUNCTION @schema@.waits_for_own_key(p_run_id uuid, p_key uuid) RETURNS boolean
+-- flow_key: the key for a selector, given the digest that each selector has found; NULL if this one found none.
+CREATE OR REPLACE FUNCTION @schema@.flow_key(p_tenant text, p_handler text, p_key_by text, p_digests jsonb) RETURNS uuid
+LANGUAGE sql STABLE
+RETURN encode(substr(sha256(convert_to(p_tenant || '/' || p_handler || '/' || p_key_by || '/'
+                                       || CASE p_key_by WHEN '' THEN '' ELSE p_digests ->> p_key_by END, 'UTF8')), 1, 16), 'hex')::uuid;
+
+-- arrival_failure: why a retry, or a run without a key, cannot be queued; or NULL. p_former: only an earlier key_by found a key.
+CREATE OR REPLACE FUNCTION @schema@.arrival_failure(p_run_id uuid, p_key uuid, p_other_keys jsonb, p_former boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+    v_why text;
 BEGIN
-    RETURN EXISTS (
-        WITH RECURSIVE waiters(run_id) AS (
-            SELECT p_run_id
-            UNION
-            SELECT x.run_id FROM waiters w CROSS JOIN LATERAL (
-                SELECT c.parent_run_id FROM @schema@.child_runs c WHERE c.run_id = w.run_id
-                   AND (SELECT o.status = 'dispatching' AND NOT o.detached FROM @schema@.tool_operations o WHERE o.operation_id = c.operation_id)
-                UNION ALL
-                SELECT m.run_id FROM @schema@.flow_runs m WHERE m.merged_into = w.run_id AND m.state = 'merged' OFFSET 0) x(run_id))
-        SELECT FROM waiters w
-        WHERE (SELECT f.key = p_key AND f.state IN ('admitted', 'charged') FROM @schema@.flow_runs f WHERE f.run_id = w.run_id));
+    IF p_key IS NULL THEN
+        RETURN jsonb_build_object('reason', 'invalid_key', 'detail', 'key_by finds no string, number or boolean');
+    ELSIF NOT @schema@.allows_superseded(p_run_id) THEN
+        v_why := coalesce(@schema@.why_superseded(p_run_id, (SELECT r.fresh FROM @schema@.agent_runs r WHERE r.run_id = p_run_id),
+                                                  p_key || ARRAY(SELECT o.value::uuid FROM jsonb_each_text(p_other_keys) o)),
+                          CASE WHEN p_former THEN 'key_by has changed, so later runs may have superseded this one; '
+                                                  'to apply the older input anyway, retry with --allow-superseded' END);
+    END IF;
+    RETURN CASE WHEN v_why IS NOT NULL THEN jsonb_build_object('reason', 'superseded', 'detail', v_why) END;
 END $$;
 
 -- assign_keys: queues new runs under the keys that a pod has selected, or fails them. Returns how many it handled.
--- p_selected: {digest, label, bytes}, or {failure}.
+-- p_selected: {digests, label, bytes}, or {failure}. A run stays new if key_by has changed since the pod read it.
 CREATE OR REPLACE FUNCTION @schema@.assign_keys(t timestamptz, p_run_ids uuid[], p_selected jsonb[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     a record;
 BEGIN
     WITH arrived AS MATERIALIZED (
-        SELECT u.run_id, f.tenant_id, f.handler, k.key, u.selected ->> 'label' AS label, (u.selected ->> 'bytes')::integer AS bytes, CASE
+        SELECT u.run_id, f.tenant_id, f.handler, k.key, u.selected ->> 'label' AS label, (u.selected ->> 'bytes')::integer AS bytes,
+               s.key_by, k.others, CASE WHEN s.serial AND (f.retry OR (SELECT true FROM @schema@.child_runs c WHERE c.run_id = u.run_id LIMIT 1))
+                                        THEN t + interval '1 second' END AS check_at, CASE
                    WHEN u.selected ? 'failure' THEN u.selected -> 'failure'
                    WHEN p.batch_size IS NOT NULL AND (SELECT true FROM @schema@.keyed_runs c WHERE c.run_id = u.run_id)
                        THEN jsonb_build_object('reason', 'invalid_key', 'detail',
                            'a handler with batch_size takes no concurrency_key; declare key_by and ordered on the handler')
-                   WHEN (p.ordered OR p.debounce IS NOT NULL)
-                        AND (SELECT @schema@.waits_for_own_key(c.run_id, k.key) FROM @schema@.child_runs c WHERE c.run_id = u.run_id LIMIT 1)
-                       THEN jsonb_build_object('reason', 'key_deadlock', 'detail',
-                           'a run that waits for this child task holds its key; spawn the task without waiting, or give it another key')
+                   WHEN k.key IS NULL OR (s.serial AND f.retry)
+                       THEN @schema@.arrival_failure(u.run_id, k.key, k.others, s.key_by <> coalesce(p.key_by, ''))
                END AS failure
         FROM unnest(p_run_ids, p_selected) AS u(run_id, selected)
         CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
         LEFT JOIN @schema@.flow_policies p ON p.handler = f.handler
-        CROSS JOIN LATERAL (SELECT coalesce(f.key, encode(substr(sha256(convert_to(
-                                concat(f.tenant_id, '/', f.handler, '/', u.selected ->> 'digest'), 'UTF8')), 1, 16), 'hex')::uuid)) AS k(key)
-        WHERE f.state = 'new'
+        CROSS JOIN LATERAL (
+            SELECT p.ordered OR p.debounce IS NOT NULL,
+                   CASE WHEN p.key_by IS NULL OR f.key IS NOT NULL OR u.selected -> 'digests' ->> p.key_by IS NOT NULL THEN coalesce(p.key_by, '')
+                        ELSE (SELECT o FROM unnest(p.former_key_by) o WHERE o = '' OR u.selected -> 'digests' ->> o IS NOT NULL LIMIT 1) END
+            OFFSET 0) AS s(serial, key_by)
+        CROSS JOIN LATERAL (
+            SELECT coalesce(f.key, @schema@.flow_key(f.tenant_id, f.handler, s.key_by, u.selected -> 'digests')),
+                   CASE WHEN s.serial AND p.former_key_by <> '{}' THEN
+                       (SELECT jsonb_object_agg(o, @schema@.flow_key(f.tenant_id, f.handler, o, u.selected -> 'digests'))
+                        FROM unnest(coalesce(p.key_by, '') || p.former_key_by) o WHERE o <> s.key_by) END OFFSET 0) AS k(key, others)
+        WHERE f.state = 'new' AND (f.key IS NOT NULL OR NOT u.selected ? 'digests'
+                                   OR u.selected -> 'digests' ?& (coalesce(p.key_by, '') || p.former_key_by))
     ), announced AS (
-        INSERT INTO @schema@.flow_keys AS k (key, due_at, tenant_id, handler, label)
-        SELECT DISTINCT ON (x.key) x.key, t, x.tenant_id, x.handler, x.label FROM arrived x WHERE x.failure IS NULL
-        ON CONFLICT (key) DO UPDATE SET due_at = t WHERE (k.due_at <= t) IS NOT TRUE
+        INSERT INTO @schema@.flow_keys AS k (key, due_at, tenant_id, handler, label, key_by, check_at)
+        SELECT DISTINCT ON (x.key) x.key, t, x.tenant_id, x.handler, x.label, x.key_by, x.check_at FROM arrived x
+        WHERE x.failure IS NULL ORDER BY x.key, x.check_at
+        ON CONFLICT (key) DO UPDATE SET due_at = least(k.due_at, t), check_at = least(k.check_at, excluded.check_at)
+        WHERE (k.due_at <= t) IS NOT TRUE OR excluded.check_at IS NOT NULL
     ), queued AS (
-        UPDATE @schema@.flow_runs f SET state = 'waiting', key = x.key, bytes = x.bytes, at = t
+        UPDATE @schema@.flow_runs f SET state = 'waiting', key = x.key, other_keys = x.others, bytes = x.bytes, at = t, unreadable_at = NULL
         FROM arrived x WHERE f.run_id = x.run_id AND x.failure IS NULL)
     SELECT count(*) FILTER (WHERE x.failure IS NULL) AS queued, array_agg(x.run_id) FILTER (WHERE x.failure IS NOT NULL) AS failed,
            array_agg(x.failure) FILTER (WHERE x.failure IS NOT NULL) AS failures

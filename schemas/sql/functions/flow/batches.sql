@@ -29,7 +29,8 @@ DECLARE
 BEGIN
     SELECT array_agg(w.run_id ORDER BY w.position) FILTER (WHERE w.fits), count(*) = p.batch_size OR NOT bool_and(w.fits)
     INTO v_members, v_full
-    FROM (SELECT f.run_id, f.position, f.run_id = p_first.run_id OR (sum(f.bytes) OVER q <= v_max AND NOT bool_or(f.batch_size IS NOT NULL) OVER q) AS fits
+    FROM (SELECT f.run_id, f.position, f.run_id = p_first.run_id OR (sum(f.bytes) OVER q <= v_max AND NOT bool_or(
+                     f.batch_size IS NOT NULL OR (f.other_keys IS NOT NULL AND @schema@.former_blocker(f) IS NOT NULL)) OVER q) AS fits
           FROM @schema@.flow_runs f WHERE f.key = p_first.key AND f.state = 'waiting'
           WINDOW q AS (ORDER BY f.position ROWS UNBOUNDED PRECEDING) ORDER BY f.position LIMIT p.batch_size) w;
     IF NOT v_full AND p_first.at + p.batch_wait > t THEN
@@ -69,6 +70,7 @@ BEGIN
     PERFORM @schema@.create_runs(t, n.run_ids, n.tenants, n.tasks, n.handlers, n.priorities, n.attempts, NULL, NULL, NULL, NULL, NULL,
                                  n.inputs, NULL, n.traceparents, NULL, n.details, p_new_tasks => true);
     UPDATE @schema@.flow_runs f SET state = 'admitted', at = t WHERE f.run_id = ANY (n.run_ids);
+    UPDATE @schema@.flow_runs m SET unreadable_at = NULL WHERE m.merged_into = ANY (n.run_ids) AND m.unreadable_at IS NOT NULL;
     RETURN n.run_ids;
 END $$;
 
@@ -94,11 +96,13 @@ BEGIN
             RETURN true;
         END IF;
         v_batch := @schema@.new_run_id();
-        SELECT r.outcome INTO x FROM @iface@.retry(ARRAY[f.tenant_id], ARRAY[v_task], ARRAY['b:' || v_batch], '{false}', '{batch}', '{batch}',
-            ARRAY['run ' || f.run_id], '{NULL}', ARRAY[v_batch], '{false}', '{false}', '{NULL}', '{NULL}', '{NULL}') r;
+        SELECT r.outcome, r.warning INTO x FROM @iface@.retry(ARRAY[f.tenant_id], ARRAY[v_task], ARRAY['b:' || v_batch], '{false}', '{batch}', '{batch}',
+            ARRAY['run ' || f.run_id], '{NULL}', ARRAY[v_batch], '{false}', '{false}', '{NULL}', '{NULL}', '{NULL}',
+            p_allow_superseded => ARRAY[@schema@.allows_superseded(f.run_id)]) r;
         IF x.outcome <> 'created' THEN
             RETURN @schema@.finish_unexecuted(ARRAY[f.run_id], '{batch_failed}', ARRAY[jsonb_build_object('reason', 'batch_not_retried',
-                'detail', format('task %s has effects and cannot be retried (%s); see holdfast show %1$s', v_task, x.outcome))], 'rejoining') > 0;
+                'detail', format('task %s has effects and cannot be retried (%s); see holdfast show %1$s', v_task,
+                                 coalesce(x.warning, x.outcome)))], 'rejoining') > 0;
         END IF;
     END IF;
     UPDATE @schema@.flow_runs m SET state = 'merged', merged_into = v_batch, inherited = false WHERE m.run_id = f.run_id;

@@ -1,6 +1,7 @@
 -- The flow control options of handlers, and the reason why one of their runs waits. Internal.
 
 -- keep_flow_policies: stores the "flow" field of handler declarations. When it is removed, queued runs keep their order.
+-- During a rollout, old and new pods store their options in turn, every 30 s. A removed order or selector therefore stays for 90 s.
 CREATE OR REPLACE FUNCTION @schema@.keep_flow_policies(p_names text[], p_declarations jsonb[]) RETURNS void
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -18,8 +19,17 @@ BEGIN
     WHERE i.declaration ? 'flow' OR EXISTS (SELECT FROM @schema@.flow_policies x WHERE x.handler = i.name)
     ORDER BY i.name
     ON CONFLICT (handler) DO UPDATE
-    SET enabled = excluded.enabled, changed = true, key_by = CASE WHEN excluded.enabled THEN excluded.key_by ELSE p.key_by END,
-        ordered = CASE WHEN excluded.enabled THEN excluded.ordered ELSE p.ordered OR p.debounce IS NOT NULL END,
+    SET enabled = excluded.enabled OR (p.enabled AND (p.ordered OR p.debounce IS NOT NULL)),
+        retiring = (p.ordered OR p.debounce IS NOT NULL) AND NOT excluded.ordered AND excluded.debounce IS NULL,
+        declared = excluded.enabled,
+        former_key_by = array_remove(coalesce(CASE WHEN excluded.enabled THEN p.key_by END, '')
+                                     || array_remove(p.former_key_by, coalesce(CASE WHEN excluded.enabled THEN p.key_by END, '')),
+                                     coalesce(CASE WHEN excluded.enabled THEN excluded.key_by ELSE p.key_by END, '')),
+        rekeyed_position = CASE WHEN excluded.enabled AND excluded.key_by IS DISTINCT FROM p.key_by
+                                THEN nextval('@schema@.flow_position_seq') ELSE p.rekeyed_position END,
+        settles_at = clock_timestamp() + interval '90 seconds',
+        changed = true, key_by = CASE WHEN excluded.enabled THEN excluded.key_by ELSE p.key_by END,
+        ordered = excluded.ordered OR (excluded.debounce IS NULL AND (p.ordered OR p.debounce IS NOT NULL)),
         rate_interval = excluded.rate_interval, rate_burst = excluded.rate_burst, debounce = excluded.debounce,
         debounce_max = excluded.debounce_max, batch_size = excluded.batch_size, batch_wait = excluded.batch_wait;
 END $$;
@@ -30,12 +40,38 @@ LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
     p @schema@.flow_policies;
 BEGIN
-    FOR p IN SELECT * FROM @schema@.flow_policies x WHERE x.changed FOR NO KEY UPDATE SKIP LOCKED LOOP
+    FOR p IN SELECT * FROM @schema@.flow_policies x WHERE x.changed OR x.settles_at <= t FOR NO KEY UPDATE SKIP LOCKED LOOP
+        IF p.settles_at <= t THEN
+            p.former_key_by := ARRAY(SELECT s FROM unnest(p.former_key_by) s
+                                     WHERE EXISTS (SELECT FROM @schema@.flow_keys k WHERE k.handler = p.handler AND k.key_by = s OFFSET 0));
+            UPDATE @schema@.flow_policies x
+            SET former_key_by = p.former_key_by, enabled = x.declared, ordered = x.ordered AND NOT (x.retiring AND x.declared),
+                retiring = false, settles_at = CASE WHEN p.former_key_by <> '{}' THEN t + interval '10 seconds' END
+            WHERE x.handler = p.handler;
+        END IF;
+        CONTINUE WHEN NOT (p.changed OR p.retiring);
         UPDATE @schema@.flow_keys k
         SET due_at = t, full_at = least(coalesce(k.full_at, t), t + coalesce(p.rate_interval * p.rate_burst, '0'))
         WHERE k.handler = p.handler;
         UPDATE @schema@.flow_policies x SET changed = false WHERE x.handler = p.handler;
     END LOOP;
+END $$;
+
+-- former_blocker: an earlier run, queued under another key_by, that f must not overtake. If that selector finds nothing in f,
+-- any of its keys could be meant.
+CREATE OR REPLACE FUNCTION @schema@.former_blocker(f @schema@.flow_runs) RETURNS uuid
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+    IF f.other_keys IS NULL THEN
+        RETURN NULL;
+    END IF;
+    RETURN (SELECT e.run_id FROM jsonb_each_text(f.other_keys) AS o(key_by, key)
+            CROSS JOIN LATERAL (SELECT o.key::uuid UNION ALL
+                                SELECT k.key FROM @schema@.flow_keys k
+                                WHERE o.key IS NULL AND k.handler = f.handler AND k.key_by = o.key_by AND k.tenant_id = f.tenant_id OFFSET 0) k(key)
+            CROSS JOIN LATERAL (SELECT x.run_id FROM @schema@.flow_runs x
+                                WHERE x.key = k.key AND x.state IN ('waiting', 'forming', 'admitted', 'charged', 'sharing')
+                                  AND x.position < f.position LIMIT 1) e LIMIT 1);
 END $$;
 
 -- flow_limit: as run_limit(), for flow control.
@@ -68,6 +104,8 @@ BEGIN
             THEN ARRAY['paused', format('handler %s is paused', f.handler)]
         WHEN v_holder IS NOT NULL AND (p.ordered OR p.debounce IS NOT NULL)
             THEN ARRAY['ordered', format('task %s holds %s; waiting runs ahead: %s', v_holder, v_key, v_ahead)]
+        WHEN @schema@.former_blocker(f) IS NOT NULL THEN ARRAY['ordered', format('task %s was queued earlier, under another key_by',
+            (SELECT r.task_id FROM @schema@.agent_runs r WHERE r.run_id = @schema@.former_blocker(f)))]
         WHEN (SELECT k.full_at FROM @schema@.flow_keys k WHERE k.key = f.key) > clock_timestamp() + p.rate_interval * (p.rate_burst - 1)
             THEN ARRAY['key_rate', format('%s is at its key_rate_limit; waiting runs ahead: %s', v_key, v_ahead)]
         WHEN p.debounce IS NOT NULL THEN ARRAY['debounce', format('%s has not been quiet for debounce_ms yet', v_key)]

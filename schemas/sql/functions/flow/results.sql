@@ -2,7 +2,7 @@
 -- Internal; the caller holds the lock of flow_apply().
 
 -- take_endings: handles up to p_limit ended runs, and returns how many. A run keeps its key while its handler may still be
--- executing or its undos are being sent. Locks: leases (SKIP LOCKED).
+-- executing, or its calls or undos are being sent. Locks: leases (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.take_endings(t timestamptz, p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE AS $$
 DECLARE
@@ -15,7 +15,9 @@ BEGIN
     END IF;
     v_done := ARRAY(SELECT l.run_id FROM @schema@.worker_leases l
                     WHERE l.run_id = ANY (v_due) AND (l.owner IS NULL OR l.expires_at <= t)
-                      AND (SELECT CASE WHEN r.status = 'succeeded' THEN true ELSE NOT @schema@.sending_undos(r.run_id) END
+                      AND (SELECT CASE WHEN r.status = 'succeeded' THEN true ELSE NOT @schema@.sending_undos(r.run_id)
+                                       AND (SELECT bool_or(o.status = 'dispatching' AND o.tool_name <> 'holdfast.task')
+                                            FROM @schema@.tool_operations o WHERE o.run_id = r.run_id) IS NOT TRUE END
                            FROM @schema@.agent_runs r WHERE r.run_id = l.run_id)
                     FOR NO KEY UPDATE SKIP LOCKED);
     v_keys := ARRAY(SELECT DISTINCT f.key FROM @schema@.flow_runs f WHERE f.run_id = ANY (v_done));
@@ -23,7 +25,9 @@ BEGIN
     FROM (SELECT k.key, (SELECT p.rate_interval FROM @schema@.flow_policies p WHERE p.handler = k.handler)
           FROM @schema@.flow_keys k WHERE k.key = ANY (v_keys) OFFSET 0) x WHERE x.rate_interval IS NOT NULL;
     UPDATE @schema@.flow_runs f
-    SET state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended')
+    SET state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended'),
+        effects = (SELECT CASE WHEN r.status = 'succeeded' THEN '{*}' ELSE @schema@.chain_effects(r.run_id) END
+                   FROM @schema@.agent_runs r WHERE r.run_id = f.run_id)
     WHERE f.run_id = ANY (v_done);
     UPDATE @schema@.flow_keys k SET due_at = least(k.due_at, t) WHERE k.key = ANY (v_keys);
     DELETE FROM @schema@.flow_endings e WHERE e.run_id = ANY (v_done);
@@ -43,12 +47,48 @@ BEGIN
         UPDATE @schema@.flow_runs m SET merged_into = v_next WHERE m.merged_into = p_run_id AND m.state = 'merged';
         UPDATE @schema@.flow_runs f SET state = 'sharing' WHERE f.run_id = v_next AND f.state = 'ended';
     END IF;
-    UPDATE @schema@.flow_runs f SET state = 'ended'
-    WHERE f.run_id = p_run_id AND NOT EXISTS (SELECT FROM @schema@.flow_runs m WHERE m.merged_into = p_run_id AND m.state = 'merged');
+    WITH ended AS (
+        UPDATE @schema@.flow_runs f SET state = 'ended'
+        WHERE f.run_id = p_run_id AND NOT EXISTS (SELECT FROM @schema@.flow_runs m WHERE m.merged_into = p_run_id AND m.state = 'merged')
+        RETURNING f.key, f.effects)
+    UPDATE @schema@.flow_keys k SET due_at = least(k.due_at, now()) WHERE k.key = (SELECT e.key FROM ended e WHERE e.effects IS NULL);
+END $$;
+
+-- requeue_replaced: the run that replaced these has failed with invalid_input, so they return to the queue. They share its failure
+-- if it had effects, or after 20 returns: a stream of malformed inputs would otherwise grow the queue for ever. Returns how many.
+-- p_reports: {from, failure}, the failed run and its failure encrypted for this one.
+CREATE OR REPLACE FUNCTION @schema@.requeue_replaced(t timestamptz, p_run_ids uuid[], p_reports jsonb[]) RETURNS integer
+LANGUAGE plpgsql VOLATILE AS $$
+DECLARE
+    a record;
+BEGIN
+    WITH replaced AS MATERIALIZED (
+        SELECT u.run_id, u.report -> 'failure' AS failure,
+               f.requeues < 20 AND (SELECT x.effects IS NULL FROM @schema@.flow_runs x WHERE x.run_id = f.merged_into) AS returns
+        FROM unnest(p_run_ids, p_reports) AS u(run_id, report)
+        CROSS JOIN LATERAL (SELECT * FROM @schema@.flow_runs x WHERE x.run_id = u.run_id OFFSET 0) f
+        WHERE f.state = 'merged' AND f.merged_into = (u.report ->> 'from')::uuid
+    ), returned AS (
+        UPDATE @schema@.flow_runs f
+        SET state = CASE WHEN f.key IS NULL THEN 'new' ELSE 'waiting' END, merged_into = NULL, requeues = f.requeues + 1, unreadable_at = NULL,
+            at = t - (SELECT coalesce(p.debounce, '0') FROM @schema@.flow_policies p WHERE p.handler = f.handler)
+        FROM replaced x WHERE f.run_id = x.run_id AND x.returns RETURNING 1)
+    SELECT (SELECT count(*) FROM returned) AS returned, array_agg(x.run_id) AS run_ids, array_agg(text 'failed') AS outcomes,
+           array_agg(x.failure) AS failures INTO a FROM replaced x WHERE NOT x.returns;
+    RETURN a.returned + @schema@.finish_unexecuted(a.run_ids, a.outcomes, a.failures, 'merged');
+END $$;
+
+-- fail_unexecuted: fails runs for a reason that is not a result of their input; see finish_unexecuted().
+CREATE OR REPLACE FUNCTION @schema@.fail_unexecuted(p_run_ids uuid[], p_state text, p_reason text, p_detail text) RETURNS integer
+LANGUAGE plpgsql VOLATILE AS $$
+BEGIN
+    RETURN @schema@.finish_unexecuted(p_run_ids, array_fill(text 'refused', ARRAY[cardinality(p_run_ids)]),
+        array_fill(jsonb_build_object('reason', p_reason, 'detail', p_detail), ARRAY[cardinality(p_run_ids)]), p_state);
 END $$;
 
 -- finish_unexecuted: ends pending runs in the flow state p_state without invoking their handler. Returns how many.
---   p_outcomes  succeeded, failed, cancelled, or batch_failed if the failure is that of the whole batch
+--   p_outcomes  succeeded, failed, cancelled; batch_failed if the failure is that of the whole batch; refused if the run fails,
+--               but its retry can still collect its result from the batch
 --   p_results   the output or failure, encrypted for the run
 -- Locks: runs (SKIP LOCKED).
 CREATE OR REPLACE FUNCTION @schema@.finish_unexecuted(p_run_ids uuid[], p_outcomes text[], p_results jsonb[], p_state text) RETURNS integer
@@ -68,7 +108,8 @@ BEGIN
                             WHERE x.run_id = u.run_id AND f.state = p_state FOR NO KEY UPDATE SKIP LOCKED OFFSET 0) r
         WHERE r.status = 'pending'
     ), ended AS (
-        UPDATE @schema@.flow_runs f SET inherited = l.inherited, item = CASE WHEN l.inherited THEN f.item END,
+        UPDATE @schema@.flow_runs f SET inherited = l.inherited, item = CASE WHEN l.inherited OR l.outcome = 'refused' THEN f.item END,
+            effects = CASE WHEN l.outcome = 'succeeded' AND NOT l.debounced THEN '{*}'::text[] END,
             state = coalesce((SELECT 'sharing' FROM @schema@.flow_runs m WHERE m.merged_into = f.run_id AND m.state = 'merged' LIMIT 1), 'ended')
         FROM locked l WHERE f.run_id = l.run_id)
     SELECT a.*, c.* INTO h

@@ -14,20 +14,21 @@ SET enable_bitmapscan = off
 AS $$
 BEGIN
     RETURN least((SELECT t FROM @schema@.flow_runs f WHERE f.state IN ('new', 'rejoining', 'forming', 'sharing') ORDER BY f.handler LIMIT 1),
-                 (SELECT t FROM @schema@.flow_policies p WHERE p.changed LIMIT 1),
+                 (SELECT min(CASE WHEN p.changed THEN t ELSE p.settles_at END) FROM @schema@.flow_policies p),
                  (SELECT greatest(t, e.due_at) FROM @schema@.flow_endings e ORDER BY e.due_at LIMIT 1),
                  (SELECT k.due_at FROM @schema@.flow_keys k WHERE k.due_at IS NOT NULL ORDER BY k.due_at LIMIT 1),
+                 (SELECT k.check_at FROM @schema@.flow_keys k WHERE k.check_at IS NOT NULL ORDER BY k.check_at LIMIT 1),
                  (SELECT f.at FROM @schema@.flow_runs f WHERE f.state = 'delayed' ORDER BY f.at LIMIT 1));
 END $$;
 
 -- flow_due: about p_limit payloads and 4 MB of each kind.                                              interface; worker
 -- `value` is encrypted for `place`, and `record` for record_place. The kinds:
---   key, batch_key  the input of run_id, which needs the key `selector`. A handler's rows are in order, and none may be skipped.
---   member          an input of the batch run_id. A batch's rows are complete and in order.
+--   key, batch_key  the input of run_id, which needs a key for `selectors`. A handler's rows are in order, and none may be skipped.
+--   member          the input of members[1] for the batch run_id. A batch's rows are complete and in order.
 --   succeeded, failed, cancelled   the result of run_id for the runs `members`; `items` has their indexes if it is a batch
 -- Errors: 22023, 25001. Locks: none.
 CREATE OR REPLACE FUNCTION @iface@.flow_due(p_limit integer)
-RETURNS TABLE (kind text, run_id uuid, handler text, task_id text, selector text, value jsonb, place text, record jsonb,
+RETURNS TABLE (kind text, run_id uuid, handler text, task_id text, selectors text[], value jsonb, place text, record jsonb,
     record_place text, members uuid[], items bigint[], batch_size integer)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -52,12 +53,15 @@ BEGIN
         members := NULL;
         items := NULL;
         batch_size := 0;
-        FOR kind, run_id, task_id, selector, value, place, record, record_place IN
+        FOR kind, run_id, task_id, selectors, value, place, record, record_place IN
             SELECT CASE WHEN p.batch_size IS NULL OR f.batch_size IS NOT NULL THEN 'key' ELSE 'batch_key' END, f.run_id, r.task_id,
-                   CASE WHEN f.batch_size IS NULL THEN p.key_by END, CASE WHEN f.batch_size IS NOT NULL THEN '{}' ELSE d.input END,
+                   CASE WHEN f.batch_size IS NULL THEN coalesce(p.key_by, '') || p.former_key_by ELSE '{""}' END,
+                   CASE WHEN f.batch_size IS NOT NULL THEN '{}' ELSE d.input END,
                    'run/' || r.first_run_id || '/input', d.kafka_record, 'task/' || r.tenant_id || '/' || r.task_id || '/record'
             FROM @schema@.flow_work(p.handler, 'new', greatest(v_keys, 0)::integer) f
             LEFT JOIN @schema@.agent_runs r ON r.run_id = f.run_id LEFT JOIN @schema@.run_data d ON d.run_id = f.run_id
+            -- An earlier retry may yet become new.
+            WHERE (f.position > (SELECT x.position FROM @schema@.flow_work(p.handler, 'rejoining', 1) x)) IS NOT TRUE
             ORDER BY f.position
         LOOP
             RETURN NEXT;
@@ -68,9 +72,9 @@ BEGIN
         -- A retry that returns to its batch has no key, and is not a further input.
         FOR v_batch IN SELECT f.run_id FROM @schema@.flow_work(p.handler, 'forming', v_limit) f LOOP
             EXIT WHEN v_members <= 0;
-            FOR kind, run_id, task_id, value, place, record, record_place, v_weight IN
+            FOR kind, run_id, task_id, value, place, record, record_place, v_weight, members IN
                 SELECT 'member', v_batch, r.task_id, d.input, 'run/' || r.first_run_id || '/input', d.kafka_record,
-                       'task/' || r.tenant_id || '/' || r.task_id || '/record', 1 + m.bytes / v_unit
+                       'task/' || r.tenant_id || '/' || r.task_id || '/record', 1 + m.bytes / v_unit, ARRAY[m.run_id]
                 FROM @schema@.flow_runs m
                 LEFT JOIN @schema@.agent_runs r ON r.run_id = m.run_id LEFT JOIN @schema@.run_data d ON d.run_id = m.run_id
                 WHERE m.merged_into = v_batch AND m.key IS NOT NULL ORDER BY m.item
@@ -101,7 +105,8 @@ BEGIN
 END $$;
 
 -- flow_apply: applies each item at most once, however many pods pass it, and admits runs.             interface; worker
---   p_kinds, p_values  key: see assign_keys(); batch: the input of a batch; otherwise see finish_unexecuted()
+--   p_kinds, p_values  key: see assign_keys(); batch: the input of a batch; unreadable: see expire_unreadable();
+--                      invalid_input: see requeue_replaced(); otherwise see finish_unexecuted()
 -- applied: 0 if nothing changed. due: runs that became ready. wait_ms: until a round has work; NULL if none is expected.
 -- It does nothing while the gate is closed or another call is running.
 -- Errors: 22023, 25001. Locks: gate (shared), one advisory lock; tasks, leases and runs (SKIP LOCKED).
@@ -125,8 +130,9 @@ BEGIN
     END IF;
     t := clock_timestamp();
     PERFORM @schema@.apply_policy_changes(t);
-    applied := @schema@.take_endings(t, v_limit) + @schema@.release_delayed(t, v_limit);
-    FOR g IN SELECT CASE WHEN u.kind IN ('key', 'batch') THEN u.kind END AS kind, array_agg(u.kind ORDER BY u.n) AS kinds,
+    applied := @schema@.take_endings(t, v_limit) + @schema@.release_delayed(t, v_limit) + @schema@.break_deadlocks(t, v_limit);
+    FOR g IN SELECT CASE WHEN u.kind IN ('key', 'batch', 'unreadable', 'invalid_input') THEN u.kind END AS kind,
+                    array_agg(u.kind ORDER BY u.n) AS kinds,
                     array_agg(u.run_id ORDER BY u.n) AS run_ids, array_agg(u.value ORDER BY u.n) AS payloads
              FROM unnest(p_kinds, p_run_ids, p_values) WITH ORDINALITY AS u(kind, run_id, value, n) GROUP BY 1
     LOOP
@@ -134,6 +140,10 @@ BEGIN
             applied := applied + @schema@.assign_keys(t, g.run_ids, g.payloads);
         ELSIF g.kind = 'batch' THEN
             due := @schema@.start_batches(t, g.run_ids, g.payloads);
+        ELSIF g.kind = 'unreadable' THEN
+            applied := applied + @schema@.expire_unreadable(t, g.run_ids, g.payloads);
+        ELSIF g.kind = 'invalid_input' THEN
+            applied := applied + @schema@.requeue_replaced(t, g.run_ids, g.payloads);
         ELSE
             applied := applied + @schema@.finish_unexecuted(g.run_ids, g.kinds, g.payloads, 'merged');
         END IF;

@@ -42,7 +42,7 @@ BEGIN
     unindexed AS (DELETE FROM @schema@.remote_ids i WHERE i.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x)))
     DELETE FROM @schema@.operation_evidence e WHERE e.operation_id = ANY (ARRAY(SELECT x.operation_id FROM gone x));
     DELETE FROM @schema@.child_runs x WHERE x.parent_run_id = ANY (v_runs);
-    DELETE FROM @schema@.flow_runs x WHERE x.run_id = ANY (v_runs);
+    PERFORM @schema@.purge_flow_runs(v_runs);
     DELETE FROM @schema@.keyed_runs x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.sibling_effects x WHERE x.run_id = ANY (v_runs);
     DELETE FROM @schema@.run_links x WHERE x.run_id = ANY (v_runs);
