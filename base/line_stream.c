@@ -4,10 +4,13 @@
 #include <unistd.h>
 
 enum { READ_BYTES = 65536, FLOOD_READ_BYTES = 2048, FLOOD_LINES = 64, FLOOD_LINE_BYTES = 32 };
+enum { KEEP_BYTES = 1 << 20 }; /* an empty buffer above this size is freed */
 
 static bool fill(struct line_stream *s, int fd, size_t limit, size_t chunk, bool until_line)
 {
     s->lines = 0;
+    if (s->consumed > KEEP_BYTES && s->consumed == s->buffer.n)
+        line_stream_free(s);
     if (s->consumed > 0) {
         s->buffer.n -= s->consumed;
         memmove(s->buffer.p, s->buffer.p + s->consumed, s->buffer.n);
@@ -46,7 +49,8 @@ struct span line_stream_pending(const struct line_stream *s)
 bool line_stream_next(struct line_stream *s, struct span *ret_line)
 {
     struct span pending = line_stream_pending(s);
-    const char *end = memchr(pending.p, '\n', pending.n);
+    const char *end = memchr(pending.p + s->scanned, '\n', pending.n - s->scanned);
+    s->scanned = end == NULL ? pending.n : 0;
     if (end == NULL)
         return false;
     *ret_line = (struct span){pending.p, (size_t)(end - pending.p)};
@@ -58,12 +62,13 @@ bool line_stream_next(struct line_stream *s, struct span *ret_line)
 void line_stream_discard(struct line_stream *s)
 {
     s->consumed = s->buffer.n;
+    s->scanned = 0;
 }
 
 void line_stream_free(struct line_stream *s)
 {
     text_free(&s->buffer);
-    s->consumed = 0;
+    s->consumed = s->scanned = 0;
 }
 
 enum stream_status stream_write(int fd, struct span data, size_t *written)
@@ -80,7 +85,6 @@ enum stream_status stream_write(int fd, struct span data, size_t *written)
 
 enum stream_status stream_flush(int fd, struct text *data, size_t *written)
 {
-    enum { KEEP_BYTES = 1 << 20 };
     enum stream_status status = stream_write(fd, text_span(data), written);
     if (status == STREAM_DONE) {
         if (data->n > KEEP_BYTES)

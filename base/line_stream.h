@@ -9,6 +9,7 @@
 struct line_stream {
     struct text buffer;
     size_t consumed; /* bytes at the start of the buffer that were returned as lines */
+    size_t scanned;  /* pending bytes that are known to have no newline */
     size_t lines;    /* returned since the last read */
 };
 

@@ -1,5 +1,6 @@
 #include "base/memory.h"
 
+#include <malloc.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,4 +46,13 @@ void memory_drop(void *pointer_variable)
     void *p;
     memcpy(&p, pointer_variable, sizeof(p));
     free(p);
+}
+
+void memory_tune(void)
+{
+#ifdef M_MMAP_THRESHOLD
+    /* glibc would raise both after the first large value, and then keep 64 MiB for each thread. */
+    (void)mallopt(M_MMAP_THRESHOLD, 2 << 20);
+    (void)mallopt(M_TRIM_THRESHOLD, 4 << 20);
+#endif
 }

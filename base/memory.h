@@ -15,6 +15,9 @@ MUST_CHECK void *memory_resize(void *p, size_t count, size_t size);
 MUST_CHECK char *memory_copy_text(const char *s);            /* NULL stays NULL */
 MUST_CHECK char *memory_copy_bytes(const void *p, size_t n); /* with a terminating zero */
 
+/* Makes free() return large blocks to the system. Call it before starting threads. */
+void memory_tune(void);
+
 /* For CLEANUP on a pointer variable: frees what it points to. */
 void memory_drop(void *pointer_variable);
 

@@ -26,7 +26,7 @@ OUTCOME(NOT_READY, "not_ready", REFUSED, "the run is leased or parked")
 OUTCOME(TOKEN_USED, "token_used", REFUSED, "the lease for this token has expired or was released")
 OUTCOME(ATTEMPTS_EXHAUSTED, "attempts_exhausted", REFUSED, "run failed: it reached max_attempts without committing a step")
 OUTCOME(DEADLINE_EXCEEDED, "deadline_exceeded", REFUSED, "run failed: its deadline has passed")
-OUTCOME(CONTEXT_TOO_LARGE, "context_too_large", REFUSED, "run failed: step context exceeds 48 MB; store large results elsewhere")
+OUTCOME(CONTEXT_TOO_LARGE, "context_too_large", REFUSED, "run failed: step context exceeds 96 MiB; store large results elsewhere")
 
 /* renew, release */
 OUTCOME(RENEWED, "renewed", DONE, "the lease is extended")

@@ -225,7 +225,7 @@ const struct command command_table[] = {
     {"signal", "TASK|RUN NAME", 2, 2, command_signal, "send a signal to a run",
      "A signal is delivered once per --signal-id. If the task does not exist, the signal is kept\n"
      "for a minute in case it arrives.",
-     OPTIONS(OPTION_TENANT, OPTION_BY, {"payload", 'p', "JSON", "data for the handler"},
+     OPTIONS(OPTION_TENANT, OPTION_BY, {"payload", 'p', "JSON", "data for the handler (\"-\": read it from standard input)"},
              {"signal-id", 0, "ID", "idempotency key, unique in the tenant (default: a new one)"},
              {"start", 0, "HANDLER", "start a run with the signal if the task has no active one"},
              {"input", 0, "JSON", "the input of that run (default: {})"},
@@ -466,7 +466,8 @@ const struct command command_table[] = {
                         "let the run continue with this result"})},
     {"op correct", "OPERATION", 1, 1, command_op_correct, "correct a wrong resolution (operator)",
      "Replaces the result or the verdict that an operator gave with op resolve. Both decisions stay\n"
-     "in the evidence. The run must have ended; retry it afterwards.",
+     "in the evidence. It also supplies a result that was too large to store.\n"
+     "The run must have ended; retry it afterwards.",
      OPTIONS({"succeeded", 0, NULL, "the effect happened"},
              {"failed", 0, NULL, "the effect did not happen and never will"},
              {"evidence", 0, "TEXT", "what you checked, and where"},

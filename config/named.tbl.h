@@ -85,7 +85,7 @@ NAMED(tool, spec_is, TEXT, "", 0, 0, "", DECLARED,
 NAMED(tool, timeout_ms, INT, "10000", 10, 600000, "ms", DECLARED | SHOWN,
       "Request timeout, after which the outcome is unknown")
 NAMED(tool, connect_timeout_ms, INT, "3000", 10, 600000, "ms", 0, "Connection timeout, after which the request counts as not sent")
-NAMED(tool, max_response_bytes, INT, "262144", 1, 900000, "bytes", 0, "Maximum response size after decompression")
+NAMED(tool, max_response_bytes, INT, "16777216", 1, 16777216, "bytes", 0, "Maximum response size after decompression")
 NAMED(tool, final_statuses, STATUSES, "400,402-407,410-417,422", 100, 599, "", DECLARED,
       "Statuses that are a definite refusal: the operation failed")
 NAMED(tool, not_acted_statuses, STATUSES, "429", 100, 599, "", DECLARED,

@@ -8,6 +8,7 @@
 #include "base/lock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/transit.h"
 #include "console/console_int.h"
 #include "net/http_server.h"
 
@@ -140,6 +141,7 @@ static void answer_completion(struct console *console, const struct http_server_
         return;
     if (!http_server_is_whole(request)) {
         answer->wants_body = true;
+        answer->max_body_bytes = VALUE_MAX_BYTES + (1 << 20); // a result, and the other fields
         return;
     }
     void *opaque;

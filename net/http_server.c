@@ -26,6 +26,7 @@ enum {
     // Between requests. A load balancer must close first, and Google's waits 600 s.
     KEEP_ALIVE_SECONDS = 620,
     BODY_SECONDS = 10, // from a request's head to the end of its body, however busy it looks
+    US_PER_BODY_BYTE = 10, // added to that, so a large body may arrive at 100 kB/s
     BODY_BYTES_MAX = 1 << 20,
     // Bounds the request's head. Cookies are stored twice, and each argument takes 64 bytes more.
     CONNECTION_MEMORY = 192 * 1024,
@@ -57,6 +58,7 @@ struct http_server_request {
     const char *path;
     struct text body;
     int64_t until_us;
+    size_t max_body_bytes;
     bool too_large;
     bool is_whole;
     bool is_http10;
@@ -261,11 +263,13 @@ static enum MHD_Result answer_with(struct http_server *server, struct http_serve
         .status = 200, .content_type = "text/plain; charset=utf-8", .body = &body};
     if (request->too_large && !server->threaded) {
         answer.status = 413;
-        text_add_str(&body, "the request is too large: its body exceeds 1 MiB\n");
+        text_addf(&body, "the request is too large: its body exceeds %zu MiB\n",
+                  request->max_body_bytes >> 20);
     } else {
         server->handler(server->opaque, request, &answer);
     }
     if (answer.wants_body && !request->is_whole) {
+        request->max_body_bytes = answer.max_body_bytes > 0 ? answer.max_body_bytes : BODY_BYTES_MAX;
         text_free(&body);
         return MHD_YES;
     }
@@ -323,10 +327,12 @@ static enum MHD_Result on_request(void *opaque, struct MHD_Connection *connectio
         if (clock_mono_us() > request->until_us) {
             return MHD_NO; // closes the connection
         }
-        if (request->body.n + *upload_size > BODY_BYTES_MAX) {
+        if (request->too_large || request->body.n + *upload_size > request->max_body_bytes) {
             request->too_large = true;
+            text_free(&request->body);
         } else {
             text_add(&request->body, upload, *upload_size);
+            request->until_us += (int64_t)*upload_size * US_PER_BODY_BYTE;
         }
         *upload_size = 0;
         return MHD_YES;

@@ -41,7 +41,7 @@ bool http_server_is_whole(const struct http_server_request *request);
 // The IP address of the peer, in the arena.
 const char *http_server_client(const struct http_server_request *request, struct arena *arena);
 
-// The body exceeded 1 MiB and is incomplete. Only a threaded server passes such requests on.
+// The body exceeded its limit and is incomplete. Only a threaded server passes such requests on.
 bool http_server_is_too_large(const struct http_server_request *request);
 
 struct http_argument {
@@ -71,6 +71,7 @@ struct http_server_feed {
 // What a handler fills in. Starts as 200, text/plain, no body.
 struct http_server_answer {
     unsigned status;
+    size_t max_body_bytes;    // with wants_body; 0: 1 MiB
     const char *content_type; // static or living until the handler returned
     const char *allow;        // for 405: the methods that are served
     const char *authenticate; // for 401: WWW-Authenticate

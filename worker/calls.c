@@ -91,6 +91,8 @@ void calls_begin(struct worker_process *p)
             call->ops->lost(call, &(struct worker_loss){.detail = "the worker is stopping"});
             continue;
         }
+        if (congestion_holds(p))
+            return;
         room = room && (call->isolation == 0 || has_room(p, call));
         if (call->isolation > 0 && !room)
             continue;

@@ -55,5 +55,5 @@ bool heartbeat_extend(struct worker_process *p)
 
 bool worker_silent(const struct worker_call *call)
 {
-    return call->id != 0 && call->process->heartbeat.silent;
+    return call->id != 0 && (call->process->heartbeat.silent || congestion_holds(call->process));
 }

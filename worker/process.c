@@ -12,7 +12,7 @@
 #define EXTRA_RETRY_US (600 * CLOCK_SECOND)
 #define IDLE_US (60 * CLOCK_SECOND)
 #define KILL_WAIT_US (500 * CLOCK_MS)
-enum { MESSAGE_BYTES = 16 << 20, OUTPUT_BYTES = 1 << 20 };
+enum { MESSAGE_BYTES = 64 << 20, OUTPUT_BYTES = 1 << 20 };
 
 static void on_error_line(struct supervised *os, struct span line)
 {
@@ -26,6 +26,7 @@ void worker_process_reset(struct worker_process *p)
 {
     text_free(&p->os.input); /* lost calls may have added to it */
     p->input_total = 0;
+    p->throttled = false;
     p->kill_reason = NULL;
     p->trial_us = 0;
     p->heartbeat = (struct heartbeat){0};
@@ -143,7 +144,7 @@ static void route(struct supervised *os, struct span line)
 
 static void on_too_long(struct supervised *os)
 {
-    fail((struct worker_process *)os, "sent a message of more than 16 MiB");
+    fail((struct worker_process *)os, "sent a message of more than 64 MiB");
 }
 
 static void on_closed(struct supervised *os)

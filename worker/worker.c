@@ -7,6 +7,7 @@
 #include "worker/worker_int.h"
 
 #define TICK_US (100 * CLOCK_MS)
+#define THROTTLED_US (10 * CLOCK_MS)
 #define EXIT_GRACE_US CLOCK_SECOND
 #define ABSENT_US (5 * CLOCK_SECOND) /* a restart of the application keeps its build live */
 
@@ -155,7 +156,9 @@ static int64_t turn(void *argument)
     for (size_t i = 0; tick && i < all->process_n; i++)
         worker_process_tick(&all->processes[i], now_us);
     takeover_turn(all, now_us);
+    bool throttled = false;
     for (struct worker_process *p = all->processes; p < all->processes + all->process_n; p++) {
+        throttled |= congestion_turn(p);
         calls_begin(p);
         if (p->os.input.n > 0)
             supervised_flush(&p->os);
@@ -165,7 +168,7 @@ static int64_t turn(void *argument)
             listen_accept(w);
         publish_state(w, now_us);
     }
-    return all->tick_us;
+    return throttled ? now_us + THROTTLED_US : all->tick_us;
 }
 
 static void free_config(void *cfg)

@@ -100,6 +100,7 @@ struct worker_process {
     struct text start_output; /* the end of what it printed before that */
     uint64_t input_total;     /* bytes ever appended to os.input */
     uint64_t last_id;
+    bool throttled; /* the pod does not read from it */
     /* Monotonic times. */
     int64_t restart_us, used_us;
     int64_t trial_us;        /* if not 0, an extra process becomes ready by surviving until then */
@@ -110,6 +111,11 @@ struct worker_process {
 
 /* worker.c. Takes `cfg` and makes it the latest. */
 void workers_keep_config(struct workers *all, struct config *cfg);
+
+/* congestion.c. congestion_turn() returns whether the pod has stopped reading from the process. */
+bool congestion_turn(struct worker_process *p);
+/* Whether new messages, in either direction, would queue behind large ones. */
+bool congestion_holds(const struct worker_process *p);
 
 /* listen.c. listen_open() returns the problem, or NULL; call listen_close() in either case. */
 const char *listen_open(struct worker *w);

@@ -4,7 +4,7 @@
 
 #include "schemas/protect/seal_text.h"
 
-enum { PAGE_ROWS = 200, TRIES = 20 };
+enum { PAGE_ROWS = 200, PAGE_BYTES = 8 << 20, TRIES = 20 };
 
 struct rekey {
     const struct config *cfg;
@@ -18,6 +18,7 @@ struct rekey {
 
 // Values that become signals come before "signal", because their ciphertext is copied.
 static const char *const parts[] = {
+    "upload",
     "start_input", // before "input", likewise
     "start_record", "kafka_record", "input",    "output",          "failure",        "checkpoint",
     "request",      "result",       "evidence", "waiting_payload", "waiting_record", "keyed_event",
@@ -89,6 +90,7 @@ static bool page(struct rekey *r, const char *part, struct span after, size_t *r
     const struct sealed_page_in in = {.part = span_of(part),
                                       .after = after,
                                       .limit = PAGE_ROWS,
+                                      .bytes = PAGE_BYTES,
                                       .key = span_of(r->cfg->encryption.write_key),
                                       .plain = r->plain};
     struct sealed_page_row *rows;
@@ -117,7 +119,7 @@ static bool rekey_part(struct rekey *r, const char *part)
 {
     struct text after CLEANUP(text_free) = TEXT_EMPTY;
     int64_t before = r->replaced, left_before = r->left;
-    for (size_t n = PAGE_ROWS; n == PAGE_ROWS;) {
+    for (size_t n = PAGE_ROWS; n > 0;) {
         struct span last;
         bool again = false;
         arena_reset(r->arena);
@@ -132,7 +134,8 @@ static bool rekey_part(struct rekey *r, const char *part)
         }
         r->seen += (int64_t)n;
         text_reset(&after);
-        text_add_span(&after, last);
+        if (n > 0)
+            text_add_span(&after, last);
     }
     struct json_builder *b = json_builder_new(r->arena);
     struct json_node *o = json_new_object(b);

@@ -3,6 +3,7 @@
 #include "fence/calls/keyed_events.h"
 #include "schemas/codec/canon.h"
 #include "schemas/messages/message.h"
+#include "schemas/messages/upload.h"
 
 struct answer {
     enum outcome outcome;
@@ -141,7 +142,8 @@ static struct admin_reply apply_record(struct admin *a, const struct json_value 
     struct raw_record raw = {.cluster = span_of(via), .topic = span_of(position), .value = record};
     struct message m;
     struct reject reject;
-    if (!message_decode(&raw, NULL, a->arena, &m, &reject))
+    const struct message_limits limits = {.max_bytes = UPLOAD_MAX_BYTES};
+    if (!message_decode(&raw, &limits, a->arena, &m, &reject))
         return admin_fail(a, OUTCOME_INVALID, NULL, "%.*s", SPAN_ARG(reject.detail));
     if (m.type == MESSAGE_SUBMIT)
         return admin_fail(a, OUTCOME_INVALID, NULL, "type must be cancel, retry or signal");

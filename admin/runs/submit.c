@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "admin/upload.h"
 #include "pool/ingest/ingest.h"
 #include "schemas/messages/message.h"
 
@@ -38,12 +39,14 @@ static const char *decode(const struct config *cfg, const char *dedup, struct sp
 {
     struct raw_record raw = {.value = *record};
     struct message_limits limits = {
+        .max_bytes = UPLOAD_MAX_BYTES,
         .tenant = tenant_of(cfg, span_of(arena_printf(arena, "%stasks", cfg->topics.prefix))),
         .ignore_unknown_fields = cfg->ingest.ignore_unknown_fields};
     struct reject reject;
     if (!message_decode(&raw, &limits, arena, m, &reject))
         return reject.detail.p;
-    if (dedup == NULL || m->type != MESSAGE_SUBMIT || !span_is_null(m->dedup))
+    if (dedup == NULL || m->type != MESSAGE_SUBMIT || !span_is_null(m->dedup) ||
+        !uuid_is_nil(m->upload_id))
         return NULL;
     m->dedup = span_of(dedup);
     *record = message_record(m, arena);
@@ -68,6 +71,8 @@ bool admin_submit(struct submission *s, struct span record)
                    "record %zu: %s", s->sent + 1, problem);
         return false;
     }
+    if (record.n > MESSAGE_MAX_BYTES && !admin_upload_message(s->admin, &m, arena, &record))
+        return false;
     // Runs with a concurrency key start in the order in which they arrive.
     struct span key = span_is_null(m.concurrency_key) ? m.task_id : m.concurrency_key;
     if (m.type == MESSAGE_SUBMIT) {

@@ -4,6 +4,7 @@
 #include <poll.h>
 
 #include "base/clock.h"
+#include "schemas/messages/upload.h"
 
 enum { FIRST_POLL_MS = 10, LAST_POLL_MS = 500 };
 
@@ -66,7 +67,8 @@ struct admin_reply admin_submit_confirmed(struct admin *a, struct span record, c
     const struct raw_record raw = {.cluster = SPAN_LIT(""), .topic = SPAN_LIT(""), .value = record};
     struct message message;
     struct reject reject;
-    if (!message_decode(&raw, NULL, a->arena, &message, &reject))
+    const struct message_limits limits = {.max_bytes = UPLOAD_MAX_BYTES};
+    if (!message_decode(&raw, &limits, a->arena, &message, &reject))
         return admin_fail(a, OUTCOME_INVALID, NULL, "%s", reject.detail.p);
     // The time excludes an older record at the same offset of a recreated topic.
     struct admin_reply before = admin_query(a, &query_lookup, NULL);

@@ -5,6 +5,7 @@
 #include "base/service.h"
 #include "console/api/api_int.h"
 #include "console/assets_int.h"
+#include "schemas/messages/upload.h"
 
 static const char page_policy[] =
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src "
@@ -73,6 +74,8 @@ static void respond(struct api *api, struct api_call *call, const struct api_acc
         !span_starts_with(span_of(path), SPAN_LIT("/api/")) || find_asset(path) != NULL;
     if (!api_check_origin(call, access) || (!is_public && !api_authenticate(call, access)))
         return;
+    if (!is_public && api_highest_role(call) == ROLE_OPERATOR)
+        call->answer->max_body_bytes = UPLOAD_MAX_BYTES;
     if (!http_server_is_whole(call->request))
         call->answer->wants_body = true;
     else if (is_public)

@@ -120,7 +120,9 @@ static bool parse_body(struct api_call *call)
         strncasecmp(type, json, strlen(json)) != 0)
         return api_problem(call, 415, "unsupported_media_type", "Content-Type must be %s", json);
     if (http_server_is_too_large(call->request))
-        return api_problem(call, 413, "too_large", "the body exceeds 1 MiB");
+        return api_problem(call, 413, "too_large",
+                           "the body is too large: a value can have 16 MiB, so store a larger one "
+                           "elsewhere and pass a reference");
     struct json_error problem;
     if (!json_parse(http_server_body(call->request), NULL, call->arena, &call->body, &problem))
         return api_problem(call, 400, "invalid", "the body is not valid JSON: %s",

@@ -7,6 +7,7 @@
 #include "admin/repair.h"
 #include "admin/schedule.h"
 #include "admin/unknown.h"
+#include "admin/upload.h"
 #include "base/clock.h"
 #include "schemas/codec/canon.h"
 #include "schemas/protect/seal.h"
@@ -84,6 +85,11 @@ static struct admin_reply submit(struct api_call *c)
 {
     return admin_submit_confirmed(c->admin, signed_record(c, c->body), NULL,
                                   clock_deadline_us(CONFIRM_SECONDS * CLOCK_SECOND));
+}
+
+static struct admin_reply upload(struct api_call *c)
+{
+    return admin_upload(c->admin, signed_record(c, c->body));
 }
 
 static struct admin_reply control(struct api_call *c)
@@ -346,6 +352,7 @@ static const struct route {
     {"listSteps", .run = list_steps},
     {"rollbackTask", .run = control},
     {"submitTask", .run = submit},
+    {"uploadRecord", .run = upload},
     {"getTask", .run = get_task},
     {"cancelTask", .run = control},
     {"retryTask", .run = control},
@@ -416,7 +423,8 @@ bool api_dispatch(struct api_call *c)
         return api_refuse(c, 403, "viewers cannot read payloads");
     if (route->query != NULL)
         api_respond(c, route->query(c->admin, c->params));
-    else if (c->body == NULL || (flag(c, "dry_run") && route->run != submit))
+    else if (c->body == NULL ||
+             (flag(c, "dry_run") && route->run != submit && route->run != upload))
         api_respond(c, route->run(c));
     else if (admin_audit_begin(c->admin, c->who, route->id,
                                admin_audit_target(c->admin, c->params, c->body)))

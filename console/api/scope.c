@@ -35,6 +35,7 @@ static const struct {
     {"bulkRetry", SCOPE_FILTER},
     {"bulkResolve", SCOPE_FILTER},
     {"submitTask", SCOPE_RECORD},
+    {"uploadRecord", SCOPE_RECORD},
 };
 
 static enum scope scope_of(const struct api_call *c)

@@ -8,7 +8,7 @@ const struct db_call sealed_keys = DB_CALL_BARE("sealed_keys", key_columns, DB_R
 
 #define PAGE(member) DB_SCALAR(struct sealed_page_in, member)
 static const struct db_param page_params[] = {PAGE(part), PAGE(after), PAGE(limit), PAGE(key),
-                                              PAGE(plain)};
+                                              PAGE(plain), PAGE(bytes)};
 #define PAGED(member) DB_COLUMN(struct sealed_page_row, member)
 static const struct db_column page_columns[] = {PAGED(id), PAGED(place), PAGED(keys), PAGED(mark),
                                                 PAGED(value)};

@@ -13,6 +13,7 @@ extern const struct db_call sealed_keys;
 struct sealed_page_in {
     struct span part, after, key;
     int32_t limit;
+    int64_t bytes;
     bool plain;
 };
 struct sealed_page_row {

@@ -3,7 +3,7 @@
 #include "base/url.h"
 #include "schemas/codec/json.h"
 
-enum { MAX_URL_BYTES = 16 * 1024, MAX_FORM_BYTES = 4 * 1024 * 1024 };
+enum { MAX_URL_BYTES = 16 * 1024, MAX_FORM_BYTES = 20 * 1024 * 1024 };
 
 // Encoding "/" is not enough: some servers decode a path before they resolve "." and "..".
 static bool url_stays_in_path(struct span value)
@@ -149,7 +149,7 @@ const char *http_encode(const struct config_tool *tool, struct span request, str
     if (url.n > MAX_URL_BYTES)
         return "the URL is longer than 16 KiB; send large values in a body";
     if (ret->body.n > MAX_FORM_BYTES)
-        return "the encoded body is larger than 4 MiB";
+        return "the encoded body is larger than 20 MiB";
     ret->url = arena_dup_text(arena, text_span(&url));
     return problem;
 }

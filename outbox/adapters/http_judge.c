@@ -162,11 +162,31 @@ static bool has_final_error(const struct config_tool *tool, int status,
                            json_is(code, JSON_NUMBER) ? json_write(code, arena) : json_text(code));
 }
 
+// As with a complete body, a page that is not of the expected format may come from a gateway.
+static void judge_oversized_body(struct dispatch *d, const struct http_answer *answer)
+{
+    enum config_response format = d->declared->response;
+    char first = answer->body.p[0];
+    if (format == RESPONSE_IGNORE) {
+        judge_output(d, d->declared, SPAN_NULL, false);
+    } else if (format == RESPONSE_TEXT || format == RESPONSE_BASE64 || first == '{' ||
+               first == '[' || first == '"' || (format == RESPONSE_AUTO && is_plain_text(answer))) {
+        judge_oversized(d);
+    } else {
+        judge_unknown(d, 0);
+    }
+}
+
 void http_judge(struct dispatch *d, const struct http_answer *answer)
 {
     d->evidence = evidence_of_answer(answer, d->arena);
     if (!answer->may_have_been_sent) {
         judge_not_sent(d, 0);
+        return;
+    }
+    if (answer->fault == HTTP_FAULT_TOO_LARGE && answer->body.n > 0 && answer->status / 100 == 2 &&
+        !config_status_in(&d->declared->in_progress_statuses, answer->status)) {
+        judge_oversized_body(d, answer);
         return;
     }
     if (answer->fault != HTTP_FAULT_NONE) {

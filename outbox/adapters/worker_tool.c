@@ -6,8 +6,10 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/transit.h"
 #include "outbox/adapters/adapter.h"
 #include "outbox/adapters/worker_reply_int.h"
+#include "schemas/messages/omitted.h"
 #include "schemas/protect/mask.h"
 #include "worker/worker.h"
 
@@ -41,7 +43,8 @@ static void settle(const struct invocation *in)
                            (double)(clock_mono_us() - in->started_us) / (double)CLOCK_SECOND);
         }
     }
-    if (!d->is_copy || d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL)
+    if (!d->is_copy || d->verdict == VERDICT_SUCCEEDED || d->verdict == VERDICT_FAILED_FINAL ||
+        d->oversized)
         CHECK(queue_force_push(d->outbox->to_settle, d));
     else
         dispatch_free(d);
@@ -101,17 +104,24 @@ static void refuse_capability(struct invocation *in, const char *detail)
     finish(in);
 }
 
+static void expire(struct invocation *in)
+{
+    judge_fault(in, "deadline", "the claim expired before the call could start", false);
+    finish(in);
+}
+
 static void on_begin(struct worker_call *call)
 {
     struct invocation *in = (struct invocation *)call;
     struct dispatch *d = in->d;
     const struct ledger_claimed *c = &d->claim;
     int64_t wall_us = clock_wall_us(); /* first: a pause must not extend the time to start */
+    in->deadline_us =
+        clock_deadline_us(d->declared->timeout_ms * CLOCK_MS); /* it may have queued */
     int64_t before_us = dispatch_send_before_us(d);
     int64_t left_us = (before_us < in->deadline_us ? before_us : in->deadline_us) - clock_mono_us();
     if (left_us <= 0) {
-        judge_fault(in, "deadline", "the claim expired before the call could start", false);
-        finish(in);
+        expire(in);
         return;
     }
     const char *problem = unfit(in);
@@ -120,7 +130,8 @@ static void on_begin(struct worker_call *call)
         return;
     }
     char run_id[UUID_TEXT_SIZE];
-    struct json_builder *b = json_builder_new(d->arena);
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    struct json_builder *b = json_builder_new(scratch);
     struct json_node *o = json_new_object(b);
     json_put_text(b, o, "tool", c->tool_name);
     json_put_raw(b, o, "request", d->body);
@@ -183,7 +194,10 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct invocation *in = (struct invocation *)call;
     const struct json_value *value;
     struct json_error error;
-    if (body.n > (size_t)in->d->declared->max_response_bytes) {
+    transit_set(&in->d->transit, body.n);
+    if (body.n > (size_t)in->d->declared->max_response_bytes ||
+        span_eq_text(body, OMITTED_RESULT)) {
+        in->d->oversized = span_eq_text(verb, "succeeded");
         judge_fault(in, "too_large", "the result exceeds the tool's max_response_bytes", true);
     } else if (!json_parse(worker_reply_storable(body, in->d->arena), NULL, in->d->arena, &value,
                            &error)) {
@@ -197,8 +211,13 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
 static void on_tick(struct worker_call *call, int64_t now_us)
 {
     struct invocation *in = (struct invocation *)call;
+    if (!in->begun) {
+        if (now_us >= dispatch_send_before_us(in->d))
+            expire(in);
+        return;
+    }
     /* The ledger will trust "not found" and send the call again, so this attempt must be over. */
-    bool must_end = in->begun && in->d->declared->absent_is_final_after_ms > 0;
+    bool must_end = in->d->declared->absent_is_final_after_ms > 0;
     /* A silent process may not have read the call. Its not_sent counts after the claim has expired,
      * but not after a recorded timeout. */
     if (!must_end && worker_silent(call) && in->deadline_us < now_us + CATCH_UP_US)
@@ -235,7 +254,6 @@ static void submit(void *argument)
 {
     struct invocation *in = argument;
     in->started_us = clock_mono_us();
-    in->deadline_us = in->started_us + in->d->declared->timeout_ms * CLOCK_MS;
     worker_submit(in->d->outbox->workers, &in->call);
 }
 

@@ -155,14 +155,17 @@ static bool look(struct claimer *c, enum ledger_kind kind, struct tool *const *t
     struct ledger_claimed *rows = NULL;
     size_t rows_n = 0;
     int64_t claimed = 0;
+    size_t bytes = 0;
     if (limit > 0 && claim_ask(c, kind, &claim, &rows, &rows_n)) {
         for (size_t i = 0; i < rows_n; i++) {
             claimed += rows[i].outcome == OUTCOME_CLAIMED ? 1 : 0;
+            bytes += rows[i].request_body.text.n;
         }
     }
-    c->missed |= claimed >= limit || c->told != OUTCOME_OK;
+    bool more = claimed >= limit || bytes >= FENCE_STATEMENT_BYTES; // see fitting_requests()
+    c->missed |= more || c->told != OUTCOME_OK;
     claim_unreserve(c->outbox, tools, n, limit);
-    return claimed >= limit;
+    return more;
 }
 
 static int64_t least(int64_t a, int64_t b)

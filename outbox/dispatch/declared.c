@@ -44,18 +44,19 @@ bool declared_body(struct dispatch *d, const struct config_tool *tool, const cha
     *ret_refused = NULL;
     const struct json_value *request = NULL;
     struct json_error error;
-    if (!json_parse(d->claim.request_body.text, NULL, d->arena, &request, &error)) {
+    struct arena *scratch CLEANUP(arena_drop) = arena_new();
+    if (!json_parse(d->claim.request_body.text, NULL, scratch, &request, &error)) {
         return false;
     }
-    d->body = canon_write(request, d->arena);
-    struct digest digest = digest_bytes(canon_by_value(d->body, d->arena));
+    d->body = arena_dup(d->arena, canon_write(request, scratch));
+    struct digest digest = digest_bytes(canon_by_value(d->body, scratch));
     if (!span_eq_text(d->claim.request_digest, digest.text)) {
         return false;
     }
     if (tool->key_field[0] == '\0') {
         return true;
     }
-    struct json_builder *b = json_builder_new(d->arena);
+    struct json_builder *b = json_builder_new(scratch);
     struct json_node *root =
         with_text(b, request, span_of(tool->key_field + 1), d->claim.external_key);
     if (root == NULL) {

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/transit.h"
 #include "base/uuid.h"
 #include "outbox/spans_int.h"
 #include "outbox/adapters/oauth_int.h"
@@ -51,6 +52,9 @@ int64_t tool_room(const struct tool *tool)
 {
     if (tool->config->kind == TOOL_WORKER &&
         !workers_available(tool->workers, tool->config->worker)) {
+        return 0;
+    }
+    if (atomic_load(&tool->request_bytes) >= 4 * (size_t)VALUE_MAX_BYTES) {
         return 0;
     }
     // A claim counts as in flight before its reservation ends, so that is read first.
@@ -108,6 +112,7 @@ struct dispatch *dispatch_new(struct outbox *outbox, struct tool *tool, struct s
     atomic_fetch_add(&outbox->in_flight, 1);
     if (tool != NULL) {
         atomic_fetch_add(&tool->in_flight, 1);
+        atomic_fetch_add(&tool->request_bytes, d->claim.request_body.text.n);
         metric_add(METRIC_OPERATIONS_CLAIMED, LABELS(tool->config->name), 1);
         metric_move(METRIC_REQUESTS_IN_FLIGHT, LABELS(tool->config->name), 1);
     }
@@ -127,11 +132,13 @@ void dispatch_free(struct dispatch *d)
 {
     if (!d->is_copy && d->tool != NULL) {
         atomic_fetch_sub(&d->tool->in_flight, 1);
+        atomic_fetch_sub(&d->tool->request_bytes, d->claim.request_body.text.n);
         metric_move(METRIC_REQUESTS_IN_FLIGHT, LABELS(d->tool->config->name), -1);
     }
     if (!d->is_copy) {
         atomic_fetch_sub(&d->outbox->in_flight, 1);
     }
+    transit_set(&d->transit, 0);
     arena_free(d->arena);
 }
 

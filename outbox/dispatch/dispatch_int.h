@@ -18,6 +18,7 @@ struct tool {
     const struct workers *workers;
     atomic_int_fast64_t in_flight;
     atomic_int_fast64_t reserved; // see claim_reserve()
+    atomic_size_t request_bytes;  // of the calls in flight
     int64_t questions; // in flight. Thread: reconcile
     atomic_bool more[2]; // by enum ledger_kind: the ledger may have more than there was room for
     struct oauth *oauth;
@@ -65,6 +66,8 @@ struct dispatch {
     bool was_aside;        // see struct settler
     bool is_late;          // recorded after its claim: a fact that the ledger still has to judge
     bool is_copy;          // of one that has ended: it is not in flight
+    bool oversized; // see judge_oversized()
+    size_t transit; // see transit_set()
 };
 
 // Copies the row and the claim's owner into an arena of its own and counts it as in flight.
@@ -114,6 +117,8 @@ bool judge_is_turned_away(const struct config_tool *tool, int status, int64_t re
 // or is unknown with the reason in the evidence. plain_text: output that is not JSON is expected.
 void judge_output(struct dispatch *d, const struct config_tool *tool, struct span output,
                   bool plain_text);
+// The call succeeded, but its result is too large. policy_apply() decides what is recorded.
+void judge_oversized(struct dispatch *d);
 // Asks for a person's eyes: counted and logged under that word.
 void judge_alarm(struct dispatch *d, const char *what);
 // The remote's own name for it, at the declared place. One that is longer than the ledger takes is

@@ -1,9 +1,8 @@
 // Turns the output of a successful call into the operation's result.
 #include "outbox/dispatch/dispatch_int.h"
 
+#include "base/transit.h"
 #include "schemas/protect/seal.h"
-
-enum { MAX_STRING_BYTES = 900000 }; // the ceiling of max_response_bytes, which base64 can exceed
 
 static bool is_text(struct span s)
 {
@@ -17,8 +16,6 @@ static bool is_text(struct span s)
 
 static const char *string_result(struct dispatch *d, struct span s)
 {
-    if (s.n > MAX_STRING_BYTES)
-        return "the encoded response exceeds 900000 bytes; set response = ignore";
     if (!is_text(s))
         return "the response is not UTF-8 text; set response = base64 or ignore";
     struct json_builder *b = json_builder_new(d->arena);
@@ -63,5 +60,15 @@ void judge_output(struct dispatch *d, const struct config_tool *tool, struct spa
     if (problem != NULL) {
         d->evidence = evidence_with(d->evidence, "detail", span_of(problem), d->arena);
         judge_unknown(d, 0);
+    } else if (d->result.n > VALUE_MAX_BYTES) { // base64 and escapes add to a response
+        judge_oversized(d);
     }
+    transit_set(&d->transit, d->result.n);
+}
+
+void judge_oversized(struct dispatch *d)
+{
+    d->oversized = true;
+    d->result = SPAN_NULL;
+    judge_unknown(d, 0);
 }

@@ -317,6 +317,16 @@ static void record(struct settler *s, enum ledger_verb verb, struct dispatch **i
 
 // ---- the thread ----
 
+// How many of these go into one statement.
+static size_t fitting(struct dispatch *const *items, size_t n)
+{
+    size_t i = 0;
+    for (size_t bytes = 0; i < n && bytes < FENCE_STATEMENT_BYTES; i++) {
+        bytes += items[i]->result.n + items[i]->kept.n;
+    }
+    return i;
+}
+
 static void settle(struct settler *s, void *const *taken, size_t n)
 {
     struct dispatch *groups[LEDGER_VERBS][SETTLE_MAX]; // sorted first: recording frees
@@ -333,8 +343,9 @@ static void settle(struct settler *s, void *const *taken, size_t n)
         groups[verb][group_n[verb]++] = d;
     }
     for (int verb = 0; verb < LEDGER_VERBS; verb++) {
-        if (group_n[verb] > 0) {
-            record(s, (enum ledger_verb)verb, groups[verb], group_n[verb]);
+        for (size_t at = 0, part; at < group_n[verb]; at += part) {
+            part = fitting(groups[verb] + at, group_n[verb] - at);
+            record(s, (enum ledger_verb)verb, groups[verb] + at, part);
         }
     }
     if (s->handed_over < n) { // otherwise the relay's next poll is early enough

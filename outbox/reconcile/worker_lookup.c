@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "outbox/adapters/worker_reply_int.h"
 #include "outbox/reconcile/reconcile_int.h"
+#include "schemas/messages/omitted.h"
 #include "worker/worker.h"
 
 struct lookup {
@@ -56,7 +57,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
     struct question *q = l->q;
     const struct json_value *value;
     struct json_error error;
-    if (body.n > (size_t)q->declared->max_response_bytes) {
+    if (body.n > (size_t)q->declared->max_response_bytes || span_eq_text(body, OMITTED_RESULT)) {
         finish(l, "too_large", "the result exceeds the tool's max_response_bytes", SPAN_NULL);
         return;
     }

@@ -25,13 +25,19 @@ enum {
 
 // ---- reading ----
 
-// Grows while whole batches go out, shrinks when their bodies are large.
-static void fit_limit(struct shard *s, const struct ledger_event *rows, size_t n, int64_t batch)
+static size_t body_bytes(const struct ledger_event *rows, size_t n)
 {
     size_t bytes = 0;
     for (size_t i = 0; i < n; i++) {
         bytes += rows[i].body.text.n;
     }
+    return bytes;
+}
+
+// Grows while whole batches go out, shrinks when their bodies are large.
+static void fit_limit(struct shard *s, const struct ledger_event *rows, size_t n, int64_t batch)
+{
+    size_t bytes = body_bytes(rows, n);
     if (bytes > BATCH_BYTES_WANTED) {
         s->limit = (int32_t)(n * BATCH_BYTES_WANTED / bytes);
         s->limit = s->limit < 1 ? 1 : s->limit;
@@ -201,7 +207,8 @@ static void read_rows(struct relay_lane *lane, struct relay_batch *batches, size
     lane->behind = false;
     for (size_t i = 0; i < n; i++) {
         batches[i].shard->probe_until_us = 0;
-        batches[i].drained = batches[i].n < (size_t)reads[i].limit;
+        batches[i].drained = batches[i].n < (size_t)reads[i].limit && // see fitting_events()
+                             body_bytes(batches[i].rows, batches[i].n) < BATCH_BYTES_WANTED / 4;
         lane->behind |= !batches[i].drained;
         if (batches[i].n > 0 && !lane->notified && !atomic_load(&lane->look) &&
             batches[i].shard->deferred_until_us == 0) {

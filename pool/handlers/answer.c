@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/nearest.h"
 #include "base/text.h"
+#include "base/transit.h"
 #include "pool/handlers/event_names_int.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/open_waits_int.h"
@@ -690,6 +691,24 @@ static bool read_decision(struct reading *r)
                   SPAN_ARG(near));
 }
 
+static bool check_size(struct reading *r, const char *what, struct span value, size_t limit)
+{
+    /* The allowance is for a child's options, and for encoders that write numbers differently. */
+    return value.n <= limit + limit / 16 ||
+           refuse(r, "%s exceeds %zu MiB; store it elsewhere and pass a reference", what,
+                  limit >> 20);
+}
+
+static bool check_sizes(struct reading *r)
+{
+    for (size_t i = 0; i < r->d->intent_n; i++)
+        if (!check_size(r, "a request", r->d->intents[i].body.text, VALUE_MAX_BYTES))
+            return false;
+    return check_size(r, "the checkpoint", r->d->checkpoint.text, CHECKPOINT_MAX_BYTES) &&
+           check_size(r, "the output", r->d->output.text, VALUE_MAX_BYTES) &&
+           check_size(r, "the input", r->d->successor.input, VALUE_MAX_BYTES);
+}
+
 bool answer_read(const struct pool *p, const struct session *s, struct arena *arena,
                  struct decision *ret, struct span *ret_why)
 {
@@ -700,7 +719,7 @@ bool answer_read(const struct pool *p, const struct session *s, struct arena *ar
         *ret_why = error.detail;
         return false;
     }
-    bool fine = read_decision(&r);
+    bool fine = read_decision(&r) && check_sizes(&r);
     text_free(&r.listen);
     if (!fine)
         *ret_why = r.why;

@@ -52,13 +52,14 @@ void context_write(const struct session *s, struct text *t)
     json_put_integer(b, c, "failures", s->failures);
     json_put_integer(b, c, "max_attempts", s->max_attempts);
     json_put_bool(b, c, "takeover", s->takeover);
-    if (!s->live.changes_only || s->live.echo)
+    if ((!s->live.changes_only || s->live.echo) && !s->live.has_input)
         put_json(b, c, "input", s->input, "{}");
     if ((!s->live.changes_only || s->live.echo) && !span_is_null(s->kafka_record))
         json_put_raw(b, c, "record", s->kafka_record);
     put_json(b, c, "checkpoint", s->checkpoint, "{}");
     put_json(b, c, "operations", s->operations, "[]");
-    put_json(b, c, "signals", s->signals, "[]");
+    if (!s->live.has_signals)
+        put_json(b, c, "signals", s->signals, "[]");
     put_json(b, c, "earlier", s->live.changes_only ? SPAN_NULL : s->earlier, "[]");
     if (!span_is_null(s->journal))
         json_put_raw(b, c, "journal", s->journal);

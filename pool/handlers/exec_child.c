@@ -9,7 +9,7 @@
 #include "base/shell.h"
 #include "pool/handlers/runner_int.h"
 
-#define LINE_MAX_BYTES ((size_t)2 << 20)
+#define LINE_MAX_BYTES ((size_t)20 << 20)
 #define REPLIES_MAX_BYTES ((size_t)4 << 20)
 #define STOP_GRACE_US (5 * CLOCK_SECOND)
 #define DRAIN_GRACE_US CLOCK_SECOND
@@ -245,6 +245,10 @@ static void save(struct exec_child *c, const struct json_value *checkpoint)
     struct arena *arena = session_step(s);
     d.by_pool = true;
     d.checkpoint.text = json_write(checkpoint, arena);
+    if (d.checkpoint.text.n > CHECKPOINT_MAX_BYTES) {
+        fail(c, "output_refused", SPAN_LIT("the checkpoint exceeds 2 MiB; use the journal"));
+        return;
+    }
     s->saving = true;
     supervised_pause(&c->process, true); /* its next line waits for this answer */
     step_commit(c->pool, s, &d, saved);
@@ -393,7 +397,7 @@ static void take_line(struct supervised *process, struct span line)
 static void on_too_long(struct supervised *process)
 {
     kill_and_fail((struct exec_child *)process, "output_refused",
-                  SPAN_LIT("an output line exceeds 2 MiB"));
+                  SPAN_LIT("an output line exceeds 20 MiB"));
 }
 
 static void on_error_line(struct supervised *process, struct span line)

@@ -13,6 +13,8 @@
 
 #include "pool/pool_int.h"
 
+enum { CHECKPOINT_MAX_BYTES = 2 << 20 }; /* every step rewrites it */
+
 /* The commit lane has answered a session's intermediate checkpoint. Thread: commit. */
 void exec_saved(struct exec *e, struct session *s);
 

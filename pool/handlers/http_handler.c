@@ -63,7 +63,7 @@ static void read_response(struct session *s, const struct http_answer *answer, s
     struct json_error error;
     long wait_s = 0;
     if (answer->fault == HTTP_FAULT_TOO_LARGE) {
-        failure.detail = SPAN_LIT("the response exceeds 2 MiB, or its headers are too large");
+        failure.detail = SPAN_LIT("the response exceeds 20 MiB, or its headers are too large");
     } else if (answer->fault != HTTP_FAULT_NONE) {
         bool timeout = answer->fault == HTTP_FAULT_TIMEOUT;
         failure.reason = timeout ? "timeout" : "connection_lost";

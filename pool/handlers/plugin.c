@@ -48,7 +48,7 @@ static void decide(struct holdfast_step *step, const char *json)
     struct session *s = ((struct call *)step)->session;
     struct span decision = span_of(json);
     if (decision.n == 0 || decision.n > DECISION_MAX_BYTES)
-        fail_with(s, "output_refused", "the decision is empty or exceeds 2 MiB");
+        fail_with(s, "output_refused", "the decision is empty or exceeds 20 MiB");
     else
         runner_set_decision(s, decision);
 }

@@ -4,7 +4,7 @@
 
 #include "pool/pool_int.h"
 
-#define DECISION_MAX_BYTES ((size_t)2 << 20)
+#define DECISION_MAX_BYTES ((size_t)20 << 20)
 /* How often a running step is checked with runner_must_stop(). */
 #define STOP_POLL_US (100 * CLOCK_MS)
 

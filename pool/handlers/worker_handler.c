@@ -5,12 +5,14 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
+#include "base/transit.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/handler_int.h"
 #include "pool/handlers/signals_int.h"
 #include "pool/run/resume_int.h"
 #include "pool/run/stream_int.h"
 #include "schemas/codec/rfc3339.h"
+#include "schemas/messages/omitted.h"
 #include "worker/worker.h"
 
 /* At shutdown: when a stuck attempt's process is ended, and when its run is released regardless. */
@@ -31,6 +33,7 @@ struct step {
     bool lingering; /* the worker has said that code will outlast its decision */
     bool stopping;  /* finished, but the session stays here until that code has stopped */
     int64_t finished_us;
+    struct digest delivered;  /* see has_signals() */
     enum session_phase phase; /* once finished */
     atomic_int references;    /* the call, and each delivery that has been posted */
 };
@@ -73,6 +76,8 @@ static void finish(struct step *step, enum session_phase phase)
     step->phase = phase;
     if (!step->stopping)
         hand_back(step);
+    else if (step->save != SAVE_COMMITTING) /* "stopped" has yet to be read */
+        transit_set(&step->session->live.transit, 0);
 }
 
 static void report_stuck(struct step *step)
@@ -201,6 +206,33 @@ static void try_save(struct step *step)
     step_commit(step->pool, s, &d, committed);
 }
 
+/* Whether the worker already has the session's signals, if they are large. A delivery can cross a
+ * decision and be ignored, so only a context makes that certain. */
+static bool has_signals(struct step *step, bool in_context)
+{
+    struct session *s = step->session;
+    struct digest digest = {0};
+    if (s->signals.n >= VALUE_LARGE_BYTES && worker_protocol(&step->call) >= 3)
+        digest = digest_bytes(s->signals);
+    const struct digest *known = in_context ? &s->live.shown : &step->delivered;
+    bool same = digest.text[0] != '\0' && strcmp(digest.text, known->text) == 0;
+    if (!same)
+        s->live.shown = in_context ? digest : (struct digest){0};
+    step->delivered = digest;
+    return same;
+}
+
+/* A worker that has not kept the function answers such a context with "reload". */
+static void omit_kept_values(struct step *step)
+{
+    struct session *s = step->session;
+    bool kept = session_since_epoch(s) != 0 && worker_protocol(&step->call) >= 3;
+    if (kept && !s->live.changes_only)
+        s->live.shown = s->history->shown;
+    s->live.has_input = kept && s->input.n >= VALUE_LARGE_BYTES;
+    s->live.has_signals = has_signals(step, true) && kept;
+}
+
 struct delivery {
     struct step *step;
     struct arena *arena;
@@ -212,6 +244,8 @@ static void deliver(void *argument)
 {
     const struct delivery *d = argument;
     struct step *step = d->step;
+    if (!step->finished && !span_is_null(omitted_result_in(d->operations, d->arena)))
+        finish(step, SESSION_REPEAT); /* the next acquisition fails the run */
     if (!step->finished) {
         char as_of[RFC3339_SIZE];
         rfc3339_format(d->as_of_us, as_of);
@@ -221,11 +255,13 @@ static void deliver(void *argument)
         session_replace(step->session, &step->session->signals, d->signals);
         session_note_operations(step->session, d->operations);
         step->session->live.bytes += d->operations.n;
-        worker_send(
-            &step->call, "deliver",
-            span_of(arena_printf(d->arena, "{\"operations\":%s,\"signals\":%s,\"as_of\":\"%s\"}",
-                                 d->operations.n > 0 ? d->operations.p : "[]",
-                                 d->signals.n > 0 ? d->signals.p : "[]", as_of)));
+        struct json_builder *b = json_builder_new(d->arena);
+        struct json_node *news = json_new_object(b);
+        json_put_raw(b, news, "operations", d->operations.n > 0 ? d->operations : SPAN_LIT("[]"));
+        if (!has_signals(step, false))
+            json_put_raw(b, news, "signals", d->signals.n > 0 ? d->signals : SPAN_LIT("[]"));
+        json_put_text(b, news, "as_of", span_of(as_of));
+        worker_send(&step->call, "deliver", json_build(b, news));
     }
     unreference(step);
     arena_free(d->arena);
@@ -275,6 +311,7 @@ static void on_begin(struct worker_call *call)
     if (!step->session->live.echo)
         live_listen(step->pool->live, step->session, on_update, step);
     run_stream_begin(step->session);
+    omit_kept_values(step);
     context_write(step->session, &line);
     restart_timeout(step);
     step->started = true;
@@ -311,6 +348,7 @@ static void on_message(struct worker_call *call, struct span verb, struct span b
         return;
     }
     step->session->answer = arena_dup(session_step(step->session), body);
+    transit_set(&step->session->live.transit, body.n);
     if (decided) {
         isolation_clear(step->pool->isolation, step->session->run_id);
         finish(step, SESSION_ANSWERED);

@@ -14,6 +14,7 @@
 #include "fence/calls/keyed_events.h"
 #include "pool/ingest/lease_int.h"
 #include "pool/ingest/record_int.h"
+#include "pool/ingest/upload_int.h"
 #include "pool/pool_int.h"
 #include "pool/run/followups_int.h"
 #include "pool/spans_int.h"
@@ -222,11 +223,23 @@ static bool is_dead(enum outcome o, struct span first_outcome, enum dead_reason 
     return false;
 }
 
+/* An upload that cannot be released expires later. */
+static void release_upload(struct submit *s, const struct task_record *r, bool keep)
+{
+    enum outcome o;
+    while (!uuid_is_nil(r->message.upload_id) &&
+           outcome_class(o = upload_finish(s->fence, r, keep)) == CLASS_RETRY)
+        if (!wait_for_database(s, o))
+            return;
+}
+
 static void finish_record(struct submit *s, struct task_record *r, enum outcome o,
                           struct span first_outcome)
 {
     enum dead_reason reason;
-    if (!is_dead(o, first_outcome, &reason))
+    bool dead = is_dead(o, first_outcome, &reason);
+    release_upload(s, r, dead || o == OUTCOME_WAITING || span_eq_text(first_outcome, "waiting"));
+    if (!dead)
         record_done(r);
     else if (!span_is_null(r->reject))
         dead_send(s->pool->dead, r, r->dead_reason, r->dead_detail);
@@ -545,6 +558,19 @@ static size_t verb_of(const struct task_record *r)
     return 0;
 }
 
+/* True: the record was applied before. Sets given_up if the pod ends first. */
+static bool load_upload(struct submit *s, struct task_record *r)
+{
+    if (uuid_is_nil(r->message.upload_id) || !span_is_null(r->reject) || r->was_aside)
+        return false;
+    enum outcome o;
+    while ((o = upload_load(s->fence, r)) != OUTCOME_OK && o != OUTCOME_DUPLICATE)
+        if (!wait_for_database(s, o))
+            return false;
+    note_answer(s);
+    return o == OUTCOME_DUPLICATE;
+}
+
 /* The first n pending ones: those of one task have one verb, so the order of the verbs does not matter. */
 static void submit_round(struct submit *s, size_t n)
 {
@@ -556,6 +582,10 @@ static void submit_round(struct submit *s, size_t n)
     for (size_t v = 0; v < COUNT_OF(verbs); v++)
         records[v] = arena_array(s->round, n, sizeof(struct task_record *));
     for (size_t i = 0; i < n; i++) {
+        if (!s->given_up && load_upload(s, s->pending[i])) {
+            record_done(s->pending[i]);
+            continue;
+        }
         if (s->given_up || !check(s, s->pending[i])) {
             record_free(s->pending[i]); /* not done: it comes again */
             continue;

@@ -53,6 +53,11 @@ static uint64_t task_mark(char kind, const struct task_record *r)
     return mark_of(kind, r->message.tenant_id, r->message.task_id);
 }
 
+static uint64_t key_mark(const struct task_record *r)
+{
+    return mark_of('k', r->message.tenant_id, r->message.concurrency_key);
+}
+
 /* Whether all earlier records of its task are in the round, and are signals of its type. */
 static bool extends_signals(const struct marks *set, const struct task_record *r)
 {
@@ -156,6 +161,8 @@ static bool goes_with(const struct task_record *first, const struct task_record 
 static size_t size_of(const struct task_record *r)
 {
     const struct message *m = &r->message;
+    if (!uuid_is_nil(m->upload_id)) /* not loaded yet: one in a round, beside small records */
+        return FENCE_STATEMENT_BYTES / 4 * 3;
     return 512 + m->input.n + m->labels.n + m->payload.n + m->record.n + m->kafka_record.n +
            r->reject.n;
 }
@@ -178,6 +185,8 @@ size_t round_pick(struct task_record **records, size_t n, const struct aside *as
         size_t size = size_of(r);
         bool fits = picked == 0 || (picked < limits->items && bytes + size <= limits->bytes &&
                                     goes_with(records[0], r));
+        /* Runs with a concurrency key start in order, so a small one must not pass a large one. */
+        fits = fits && (span_is_null(r->message.concurrency_key) || *slot_of(&set, key_mark(r)) == 0);
         bool repeats = r->keeps_order && is_repeat(&set, r);
         if (first_of_all(&set, r) && may_pass(&set, r) && fits && stays_in_order(&set, r)) {
             bytes += size;
@@ -185,6 +194,8 @@ size_t round_pick(struct task_record **records, size_t n, const struct aside *as
             if (is_task_signal(r))
                 (void)add_mark(&set, task_mark(r->message.type == MESSAGE_SIGNAL ? 's' : 'S', r));
         } else {
+            if (!fits && !span_is_null(r->message.concurrency_key))
+                (void)add_mark(&set, key_mark(r));
             must_wait(&set, r, repeats);
             rest[rest_n++] = r;
         }

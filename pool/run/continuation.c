@@ -3,7 +3,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 
-enum { WARN_BYTES = 24 << 20 }; // half of max_context_bytes()
+enum { WARN_BYTES = 24 << 20 }; // leaves room for four of the largest values
 
 static struct span state_only(struct span checkpoint, struct arena *arena)
 {
@@ -47,6 +47,6 @@ void continuation_committed(struct session *s, const struct commit_request *r)
     metric_add(METRIC_LARGE_HISTORIES, LABELS(s->config != NULL ? s->config->name : "plan"), 1);
     log_event(LOG_WARN, "run.history_large", LOG_UUID("run_id", s->run_id),
               LOG_SPAN("task_id", s->task), LOG_SPAN("handler", s->handler),
-              LOG_TEXT("detail", "the run's history has passed half of its 48 MiB limit; use "
+              LOG_TEXT("detail", "the run's history has passed 24 MiB, of at most 96 MiB; use "
                                  "continue_as_new, or store large results elsewhere"));
 }

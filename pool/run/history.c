@@ -13,7 +13,7 @@
 enum {
     MAX_RUNS = 4096,
     MAX_CACHE_BYTES = 256 << 20,
-    MAX_HISTORY_BYTES = 48 << 20, /* step_history() */
+    MAX_HISTORY_BYTES = 96 << 20, /* step_history() */
     MIN_REVISION = 16,            /* defers_history() */
     FAILOVER_EPOCHS = 500000,     /* half of what gate_open() adds after writes were lost */
 };
@@ -26,7 +26,7 @@ struct entry {
 
 struct history_cache {
     struct lock lock;
-    size_t n, bytes;
+    size_t n, large_n, bytes;
     struct entry entries[MAX_RUNS]; /* least recently used first */
 };
 
@@ -59,13 +59,16 @@ static struct history *remove_at(struct history_cache *cache, size_t i)
     struct entry entry = cache->entries[i];
     cache->bytes -= entry.bytes;
     cache->n--;
+    cache->large_n -= entry.history->large ? 1 : 0;
     memmove(cache->entries + i, cache->entries + i + 1, (cache->n - i) * sizeof(entry));
     return entry.history;
 }
 
-static struct history *take(struct history_cache *cache, struct uuid run_id)
+static struct history *take(struct history_cache *cache, struct uuid run_id, bool only_large)
 {
     LOCK_SCOPE(&cache->lock);
+    if (only_large && cache->large_n == 0)
+        return NULL;
     for (size_t i = cache->n; i-- > 0;)
         if (uuid_eq(cache->entries[i].history->run_id, run_id))
             return remove_at(cache, i);
@@ -83,7 +86,7 @@ static void evict(struct history_cache *cache)
 void history_keep(struct history_cache *cache, struct history *h)
 {
     /* An oversized run must fail at its next step, not only once it moves to another pod. */
-    if (h == NULL || h->revision < MIN_REVISION || h->bytes > MAX_HISTORY_BYTES) {
+    if (h == NULL || (h->revision < MIN_REVISION && !h->large) || h->bytes > MAX_HISTORY_BYTES) {
         history_free(h);
         return;
     }
@@ -91,12 +94,13 @@ void history_keep(struct history_cache *cache, struct history *h)
     LOCK_SCOPE(&cache->lock);
     cache->entries[cache->n++] = (struct entry){h, bytes, clock_deadline_us(IDLE_US)};
     cache->bytes += bytes;
+    cache->large_n += h->large ? 1 : 0;
     evict(cache);
 }
 
 static struct history *history_of(struct history_cache *cache, const struct fence_acquired *row)
 {
-    struct history *h = row->revision >= MIN_REVISION ? take(cache, row->run_id) : NULL;
+    struct history *h = take(cache, row->run_id, row->revision < MIN_REVISION);
     if (h != NULL && h->revision <= row->revision && h->epoch < row->epoch &&
         row->epoch - h->epoch < FAILOVER_EPOCHS)
         return h;

@@ -5,6 +5,7 @@
 
 #include "fence/fence.h"
 #include "pool/handlers/plan.h"
+#include "schemas/codec/canon.h"
 
 /* Owned by a session during a step, and by the cache between steps. */
 struct history {
@@ -13,6 +14,8 @@ struct history {
     int64_t epoch, revision; /* of the last load */
     int64_t since_epoch;     /* the last load holds the changes since this epoch; 0: everything */
     int64_t bytes;           /* of all payloads loaded so far */
+    bool large;              /* worth keeping even after few revisions */
+    struct digest shown;     /* as in live_state */
     struct db_texts open;    /* unsettled operations, in `arena` */
     struct arena *arena;
     struct plan_memo plan;

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "fence/calls/live.h"
+#include "schemas/codec/canon.h"
 
 struct session;
 
@@ -40,6 +41,10 @@ struct live_state {
     struct text written; /* for echo: the journal rows since the last context, comma-separated */
     struct text earlier; /* arrays of operations from earlier contexts, comma-separated */
     size_t bytes;        /* written and received under this lease */
+    size_t transit;      /* see transit_set() */
+    bool has_input;      /* the worker has kept the input of an earlier lease */
+    bool has_signals;    /* it has the same signals already */
+    struct digest shown; /* of the large list of signals that it is known to have, or empty */
 };
 
 #endif

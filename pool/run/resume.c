@@ -4,6 +4,7 @@
 
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "base/transit.h"
 #include "pool/pool_int.h"
 
 /* Other handlers identify a kept history by its epoch alone, and may keep one in each of several
@@ -22,6 +23,10 @@ void resume_keep_history(struct pool *p, struct session *s)
 {
     if (!s->live.keep || (s->live.resumed && !keeps_one_copy(s)))
         return;
+    if (s->history != NULL && s->config->kind == HANDLER_WORKER) {
+        s->history->large |= s->bytes + s->live.bytes >= VALUE_LARGE_BYTES;
+        s->history->shown = s->live.shown;
+    }
     history_keep(p->histories, s->history);
     s->history = NULL;
 }
@@ -102,15 +107,18 @@ static void resume(struct pool *p, struct session *s, const struct fence_acquire
     step_start(p, s);
 }
 
-static bool must_park(const struct fence_update *update)
+static bool must_park(const struct pool *p, const struct fence_update *update)
 {
+    size_t bytes = update->row.operations.text.n + update->row.signals.text.n;
+    if (bytes >= VALUE_LARGE_BYTES && pool_free_bytes(p) <= 0)
+        return true;
     return update->row.outcome != OUTCOME_OK || !update->may_stay ||
            update->row.sealed != SEAL_OPENED;
 }
 
 bool resume_at_once(struct pool *p, struct session *s, const struct fence_update *update)
 {
-    if (must_park(update)) {
+    if (must_park(p, update)) {
         resume_park(p, s);
         return true;
     }

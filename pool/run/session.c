@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/metric.h"
+#include "base/transit.h"
 #include "net/trace/trace.h"
 #include "pool/run/stream_int.h"
 
@@ -135,6 +136,7 @@ void session_free(struct session *s)
 {
     if (s == NULL)
         return;
+    transit_set(&s->live.transit, 0);
     arena_free(s->step);
     history_free(s->history);
     run_stream_free(s->stream);

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/metric.h"
 #include "base/stop_point.h"
+#include "base/transit.h"
 #include "pool/handlers/exec_int.h"
 #include "pool/handlers/failure_int.h"
 #include "pool/handlers/handler_int.h"
@@ -18,6 +19,7 @@
 #include "pool/run/stream_int.h"
 #include "pool/spans_int.h"
 #include "schemas/messages/intent.h"
+#include "schemas/messages/omitted.h"
 
 void step_push(struct pool *p, struct session *s)
 {
@@ -182,6 +184,7 @@ void step_release(struct pool *p, struct session *s)
 static void written(struct commit_request *r)
 {
     struct session *s = r->opaque;
+    transit_set(&s->live.transit, 0);
     calls_send(s->pool, s, r);
     run_stream_committed(s, &r->decision);
     continuation_committed(s, r);
@@ -344,13 +347,33 @@ void step_decide(struct pool *p, struct session *s, const struct decision *d)
     step_commit(p, s, &write, answered);
 }
 
+/* A handler would take the marker for the result, and might repeat the effect after a failure. */
+static bool fail_for_omitted_result(struct pool *p, struct session *s)
+{
+    struct span call = omitted_result_may_be_in(s->operations)
+                           ? omitted_result_in(s->operations, session_step(s))
+                           : SPAN_NULL;
+    if (span_is_null(call))
+        return false;
+    const char *detail = arena_printf(
+        s->step,
+        "call %.*s succeeded, but its result exceeds the tool's max_response_bytes and was not "
+        "stored; supply a smaller one with holdfast op correct, then retry the task",
+        SPAN_ARG(call));
+    struct decision d =
+        decision_fail(decision_failure(s->step, "result_too_large", span_of(detail)));
+    d.by_pool = true;
+    step_commit(p, s, &d, answered);
+    return true;
+}
+
 static void start_handler(struct pool *p, struct session *s)
 {
     s->step_started_us = clock_mono_us();
     struct decision rewind;
     if (!s->prev_run_id.is_null && signals_rewind(s, session_step(s), &rewind))
         step_commit(p, s, &rewind, answered);
-    else
+    else if (!fail_for_omitted_result(p, s))
         handler_kind_of(s->config)->start(p, s);
 }
 
@@ -445,7 +468,8 @@ static void end_without_history(struct pool *p, struct session *s)
     }
     struct decision d = decision_fail(decision_failure(
         session_step(s), "context_too_large",
-        SPAN_LIT("the run's results and journal exceed 48 MiB; store large values elsewhere")));
+        SPAN_LIT("the run's results and journal exceed 96 MiB; use continue_as_new or child "
+                 "tasks, or store large values elsewhere")));
     d.by_pool = true;
     s->step_started_us = clock_mono_us();
     step_commit(p, s, &d, answered);

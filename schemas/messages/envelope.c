@@ -218,9 +218,11 @@ static bool open_all(const struct raw_record *record, size_t max_bytes, struct l
         return message_refuse(ret_reject, arena, REJECT_EMPTY, SPAN_LIT(""),
                               "the record has no value");
     if (record->value.n > max_bytes)
-        return message_refuse(ret_reject, arena, REJECT_TOO_LARGE, SPAN_LIT(""),
-                              "%zu bytes are more than the allowed %zu", record->value.n,
-                              max_bytes);
+        return message_refuse(
+            ret_reject, arena, REJECT_TOO_LARGE, SPAN_LIT(""),
+            "%zu bytes are more than the allowed %zu; send an input or payload of "
+            "up to 16 MiB through the HTTP API",
+            record->value.n, max_bytes);
     bool ok = parse_record(record, arena, &ret->value, ret_reject);
     for (int i = 0; ok && i < MAX_ENVELOPES; i++) {
         if (json_is(ret->value, JSON_STRING))

@@ -8,6 +8,7 @@
 #include "schemas/messages/envelope_int.h"
 #include "schemas/messages/kafka_record.h"
 #include "schemas/messages/message_int.h"
+#include "schemas/messages/upload.h"
 
 static const char *const type_words[] = {[MESSAGE_SUBMIT] = "submit",
                                          [MESSAGE_CANCEL] = "cancel",
@@ -327,8 +328,10 @@ static bool decode(const struct raw_record *record, const struct message_limits 
 {
     size_t max_bytes = limits->max_bytes > 0 ? limits->max_bytes : MESSAGE_MAX_BYTES;
     if (!envelope_open(record, max_bytes, arena, e, ret_reject) ||
-        !check_object(e, arena, ret_reject) || !read_type(e->value, arena, &m->type, ret_reject) ||
+        !check_object(e, arena, ret_reject) || !upload_unwrap(&e->value, arena, m, ret_reject) ||
+        !read_type(e->value, arena, &m->type, ret_reject) ||
         !read_fields(e->value, limits, arena, m, ret_reject) ||
+        !upload_check_sizes(m, arena, ret_reject) ||
         !check_dedup(m, arena, ret_reject) || !check_together(limits, arena, m, ret_reject))
         return false;
     message_complete(record, e->cloud_event, arena, m);

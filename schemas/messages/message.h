@@ -97,6 +97,7 @@ struct message {
     struct span
         traceparent; /* well formed, or the null span: a broken one is dropped, as W3C asks */
     struct span tracestate;
+    struct uuid upload_id; /* not nil: see upload.h; `record` is then the reference record */
 
     /* submit */
     struct span handler;

@@ -94,6 +94,12 @@ static void write_omitted(struct canon_out *out, const struct result_event *e, c
     bool like_option = !e->has_run && span_starts_with(e->task_id, SPAN_LIT("-"));
     const char *fetch = arena_printf(
         out->arena, like_option ? "holdfast show --json -- %s" : "holdfast show %s --json", id);
+    struct span call = readable && span_starts_with(e->type, SPAN_LIT("operation."))
+                           ? json_text(json_get(json_get(body, "operation"), "operation_id"))
+                           : SPAN_NULL;
+    if (call.n > 0)
+        fetch =
+            arena_printf(out->arena, "holdfast op show --json -- %s", shell_word(call, out->arena));
     member_text(out, ",\"fetch\":", span_of(fetch));
     literal(out, "}");
 }

@@ -31,6 +31,7 @@ DECLARE
         "admin_signals": "wov", "admin_signal_payloads": "wov", "admin_move_signals": "o", "mailbox_stats": "wov",
 
         "intake_report": "w",
+        "older_pods": "wo", "upload_store": "wo", "upload_read": "w", "upload_finish": "w",
 
         "retention_policy": "wov", "retention_set": "o", "retention_sweep": "w",
         "purge_plan": "o", "purge_export": "o", "purge_apply": "o", "erase_task": "o",

@@ -178,7 +178,7 @@ func (c *Context) record(invalid error, add func(*run, *branch)) error {
 
 // Emit publishes an event on the results topic, once. data is a struct, a map or nil.
 func (c *Context) Emit(eventType string, data any) error {
-	body, err := jsonvalue.EncodeObject(fmt.Sprintf("event %.80q", eventType), data)
+	body, err := jsonvalue.EncodeEvent(fmt.Sprintf("event %.80q", eventType), data)
 	if family, _, dotted := strings.Cut(strings.ToLower(eventType), "."); dotted &&
 		(family == "run" || family == "operation" || family == "submission") {
 		err = fmt.Errorf("event type %q is reserved", eventType)

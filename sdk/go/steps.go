@@ -50,10 +50,6 @@ func StartStep[T any](ctx *Context, name string, fn func(context.Context) (T, er
 			return "", err
 		}
 		text, err := jsonvalue.EncodeResult("the result", value)
-		// The journal holds the result as a string, which is longer.
-		if err == nil && len(text) > jsonvalue.MaxBytes/3 && len(jsonvalue.Must(string(text))) > jsonvalue.MaxBytes {
-			err = jsonvalue.TooLarge("the result")
-		}
 		if err != nil {
 			return "", &FailError{Reason: reasonInvalidResult, Err: err}
 		}

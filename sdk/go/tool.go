@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"time"
@@ -186,6 +187,9 @@ func bind[Req, Res any](name string, fn ToolFunc[Req, Res]) binder {
 				return nil, err
 			}
 			text, err := jsonvalue.EncodeResult("the result of "+name, result)
+			if errors.As(err, new(*jsonvalue.SizeError)) {
+				return json.RawMessage(jsonvalue.Omitted), nil
+			}
 			if text == nil {
 				text = jsonvalue.Salvage(result)
 			}

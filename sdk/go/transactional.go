@@ -21,7 +21,7 @@ const (
 	resultMarginMS       = 86_400_000 // a row outlives the time in which the ledger resends its key
 	maxClaimDelayMS      = 3_600_000  // less than the margin, so that a frozen process cannot outlive the row
 	minIdleMS            = 60_000
-	defaultResponseBytes = 262_144
+	defaultResponseBytes = jsonvalue.MaxBytes
 )
 
 // Database is a PostgreSQL database whose transactions have the type Tx. Get one from holdfastsql.DB or holdfastpgx.DB.

@@ -94,7 +94,8 @@ def test_a_failed_turn_withdraws_its_unapproved_calls(llm, model):
     assert (run.state["status"], call.approval) == ("failed", "withdrawn")
 
 
-def test_bad_messages_and_a_full_chat_are_refused_without_loss(model):
+def test_bad_messages_and_a_full_chat_are_refused_without_loss(model, monkeypatch):
+    monkeypatch.setattr("holdfast._json.MAX_PAYLOAD_BYTES", 800_000)
     app = holdfast.App()
 
     @chat_task(app)

@@ -320,7 +320,7 @@ def test_results_keep_aliases_and_only_steps_stream(app, make, model, read_only)
 
 
 def test_the_model_is_told_of_a_read_that_is_too_large(app, make, model):
-    make().tool_plain(lambda: "x" * 900_000, name="read", annotations=READ_ONLY)
+    make().tool_plain(lambda: "x" * 17_000_000, name="read", annotations=READ_ONLY)
     model.script("go", {"calls": [["c1", "read", {}]]})
     assert "Ask for less" in seen(Runner(app).start("ask"))[0]
 

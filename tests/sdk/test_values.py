@@ -135,8 +135,8 @@ def test_a_request_keeps_the_key_that_marks_unset_fields():
 
 def test_an_oversized_output_fails_at_once():
     app, executions = holdfast.App(), []
-    job = app.task("job")(lambda ctx: executions.append(1) or "x" * 900_000)
-    with pytest.raises(holdfast.TaskFailed, match="output exceeds 800000 bytes"):
+    job = app.task("job")(lambda ctx: executions.append(1) or "x" * 17_000_000)
+    with pytest.raises(holdfast.TaskFailed, match="output exceeds 16777216 bytes"):
         Runner(app).start(job).result()
     assert executions == [1]
 

@@ -3,6 +3,7 @@
 #include "admin/queries.h"
 #include "admin/value.h"
 #include "cli/commands.h"
+#include "cli/commands/runs/json_option.h"
 #include "cli/commands/runs/live.h"
 #include "cli/commands/runs/repair_text.h"
 #include "cli/session.h"
@@ -112,11 +113,9 @@ static int control(struct invocation *inv, const char *type)
     uuid_format(uuid_v7(), made);
     const char *request_id =
         invocation_value(inv, strcmp(type, "signal") == 0 ? "signal-id" : "request-id");
-    const char *text = invocation_value(inv, "payload");
-    const struct json_value *payload = NULL;
-    struct json_error problem;
-    if (text != NULL && !json_parse(span_of(text), NULL, a.arena, &payload, &problem))
-        return say_usage(inv, "--payload is not valid JSON: %.*s", SPAN_ARG(problem.detail));
+    const struct json_value *payload;
+    if (!json_option(inv, "payload", a.arena, &payload))
+        return EXIT_CANNOT_RUN;
     bool is_run;
     if (!admin_is_run(&a, span_of(invocation_value(inv, "tenant")), invocation_argument(inv, 0),
                       &is_run))

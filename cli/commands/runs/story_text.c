@@ -266,7 +266,7 @@ static void add_run(struct text *t, const struct json_value *run, struct arena *
     if (has(run, "continued_as"))
         text_addf(t, "  %-10s as run %s\n", "continued", text_of(run, "continued_as").p);
     else if (has(run, "history_warned_at"))
-        text_addf(t, "  %-10s the history has passed half of its 48 MiB limit; use continue_as_new, "
+        text_addf(t, "  %-10s the history has passed 24 MiB, of at most 96 MiB; use continue_as_new, "
                      "or store large results elsewhere\n", "warning");
     if (!span_eq_text(text_of(run, "condition"), "ended"))
         add_condition(t, run);

@@ -1,5 +1,6 @@
 // holdfast submit: records from flags, a file or a pipe onto the tasks topic.
 #include "cli/commands.h"
+#include "cli/commands/runs/json_option.h"
 #include "cli/commands/runs/submit_file.h"
 #include "cli/commands/runs/wait.h"
 #include "cli/session.h"
@@ -22,26 +23,10 @@ static bool put_number(const struct invocation *inv, struct json_builder *b, str
 static bool put_input(const struct invocation *inv, struct arena *arena, struct json_builder *b,
                       struct json_node *o)
 {
-    const char *input = invocation_value(inv, "input");
-    struct text piped CLEANUP(text_free) = TEXT_EMPTY;
-    if (input != NULL && strcmp(input, "-") == 0) {
-        char block[65536];
-        size_t n;
-        while (piped.n <= MESSAGE_MAX_BYTES && (n = fread(block, 1, sizeof block, stdin)) > 0)
-            text_add(&piped, block, n);
-        if (piped.n > MESSAGE_MAX_BYTES) {
-            say_usage(inv, "--input exceeds %d bytes", MESSAGE_MAX_BYTES);
-            return false;
-        }
-    }
-    struct span text = piped.n > 0 ? text_span(&piped) : span_of(input != NULL ? input : "{}");
     const struct json_value *value;
-    struct json_error problem;
-    if (!json_parse(text, NULL, arena, &value, &problem)) {
-        say_usage(inv, "--input is not valid JSON: %.*s", SPAN_ARG(problem.detail));
+    if (!json_option(inv, "input", arena, &value))
         return false;
-    }
-    json_put_copy(b, o, "input", value);
+    json_put_node(b, o, "input", value != NULL ? json_new_copy(b, value) : json_new_object(b));
     return true;
 }
 

@@ -4,7 +4,7 @@
 
 #include "cli/session.h"
 #include "schemas/codec/json_stream.h"
-#include "schemas/messages/message.h"
+#include "schemas/messages/upload.h"
 
 enum { PROGRESS_RECORDS = 50000, PROGRESS_BYTES = 32 << 20, BUFFER_BYTES = 8 << 20 };
 
@@ -63,7 +63,7 @@ bool submit_file_check(struct submit_file *f, const struct config *cfg, const ch
     f->start = ftello(f->input);
     struct arena *arena CLEANUP(arena_drop) = arena_new();
     struct json_stream in CLEANUP(json_stream_free) = {.file = f->input,
-                                                       .max_bytes = MESSAGE_MAX_BYTES};
+                                                       .max_bytes = UPLOAD_MAX_BYTES};
     for (struct progress p = {0}; json_stream_next(&in); f->count++) {
         arena_reset(arena);
         const char *problem = admin_submit_check(cfg, dedup, text_span(&in.record), arena);
@@ -87,7 +87,7 @@ bool submit_file_send(struct submit_file *f, struct submission *s)
     if (piped && f->spool == NULL)
         f->spool = fmemopen(f->buffer.p, f->buffer.n, "r");
     struct json_stream in CLEANUP(json_stream_free) = {.file = piped ? f->spool : f->input,
-                                                       .max_bytes = MESSAGE_MAX_BYTES};
+                                                       .max_bytes = UPLOAD_MAX_BYTES};
     if (in.file == NULL || fseeko(in.file, piped ? 0 : f->start, SEEK_SET) != 0)
         return io_error(f->name);
     struct progress p = {0};

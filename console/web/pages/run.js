@@ -55,7 +55,7 @@ function notices(task, run) {
       notice("info", run.continued_as ? "This run continued as new." : "This task has a newer run.", link(taskUrl(task), "Show the latest run")),
     run.history_warned_at &&
       !run.continued_as &&
-      notice("warn", "The run's history has passed half of its 48 MiB limit.", "Use continue_as_new, or store large results elsewhere."),
+      notice("warn", "The run's history has passed 24 MiB, of at most 96 MiB.", "Use continue_as_new, or store large results elsewhere."),
     unknown &&
       notice(
         "warn",

@@ -18,7 +18,7 @@ struct holdfast_step {
     /* The JSON text at a JSON pointer into the step context, such as "/input/limit"; "" is the
      * whole context. Strings keep their quotes. NULL if there is no such value. */
     const char *(*get)(struct holdfast_step *step, const char *pointer);
-    /* Sets the decision: JSON of at most 2 MiB. It is copied, and committed after step() returns.
+    /* Sets the decision: JSON of at most 20 MiB. It is copied, and committed after step() returns.
      */
     void (*decide)(struct holdfast_step *step, const char *json);
     /* Fails the attempt, which is retried with back-off. The message is copied. The last call of

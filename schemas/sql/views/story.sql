@@ -30,8 +30,9 @@ BEGIN
                'tenant_id', k.tenant_id, 'task_id', k.task_id, 'active_run_id', k.active_run_id,
                'created_at', k.created_at, 'now', t,
                'runs', coalesce((
-                   SELECT jsonb_agg(@schema@.story_of_run(r.run_id, t, v_values) ORDER BY r.created_at DESC, r.run_id DESC)
-                     FROM (SELECT a.run_id, a.created_at FROM @schema@.agent_runs a
+                   SELECT jsonb_agg(@schema@.story_of_run(r.run_id, t, v_values, r.nth <= 3) ORDER BY r.created_at DESC, r.run_id DESC)
+                     FROM (SELECT a.run_id, a.created_at, row_number() OVER (ORDER BY a.created_at DESC, a.run_id DESC) AS nth
+                             FROM @schema@.agent_runs a
                             WHERE a.tenant_id = k.tenant_id AND a.task_id = k.task_id
                               AND (p_run IS NULL OR a.run_id = p_run)
                             ORDER BY a.created_at DESC, a.run_id DESC LIMIT 50) r), '[]'),
@@ -51,8 +52,9 @@ END
 $$;
 
 -- story_of_run(p_run, p_now, p_values) → jsonb: one run's part of a story; p_values: with what it was given and gave. Internal.
-DROP FUNCTION IF EXISTS @schema@.story_of_run(uuid, timestamptz);
-CREATE OR REPLACE FUNCTION @schema@.story_of_run(p_run uuid, p_now timestamptz, p_values boolean) RETURNS jsonb
+-- Large tool results are abridged, and so is a large output unless p_recent.
+DROP FUNCTION IF EXISTS @schema@.story_of_run;
+CREATE OR REPLACE FUNCTION @schema@.story_of_run(p_run uuid, p_now timestamptz, p_values boolean, p_recent boolean) RETURNS jsonb
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, @schema@, pg_temp
 AS $$
@@ -75,7 +77,8 @@ AS $$
                -- An inherited encrypted checkpoint is shown with the run that wrote it.
                'checkpoint', CASE WHEN p_values AND @schema@.checkpoint_origin(r.run_id, r.first_run_id, r.checkpoint) = r.run_id
                                   THEN r.checkpoint END,
-               'output', CASE WHEN p_values THEN d.output END,
+               'output', CASE WHEN p_values AND p_recent THEN d.output
+                              WHEN p_values THEN @schema@.abridged(d.output, 'holdfast show ' || r.run_id) END,
                'last_failure', CASE WHEN p_values AND r.status = 'running' AND r.failures > 0 THEN d.failure END,
                'failure', CASE WHEN p_values AND r.status <> 'running' THEN d.failure END, 'labels', d.labels,
                'traceparent', d.traceparent, 'history_warned_at', d.history_warned_at,
@@ -116,7 +119,8 @@ AS $$
                               'revision', o.revision, 'request_digest', o.request_digest,
                               'external_key', o.external_key, 'dispatch_owner', @schema@.pod_of(o.dispatch_owner),
                               'dispatch_until', o.dispatch_until, 'not_before', o.not_before,
-                              'remote_id', o.remote_id, 'result', CASE WHEN p_values THEN o.result END, 'detached', o.detached,
+                              'remote_id', o.remote_id, 'detached', o.detached,
+                              'result', CASE WHEN p_values THEN @schema@.abridged(o.result, 'holdfast op show') END,
                               'adopted_from', o.adopted_from, 'compensates', o.compensates,
                               'approval', @schema@.approval_state(o.approval, o.status),
                               'created_at', o.created_at, 'updated_at', o.updated_at, 'settled_at', o.settled_at,
@@ -124,7 +128,9 @@ AS $$
                                   SELECT jsonb_agg(jsonb_build_object(
                                              'at', e.at, 'kind', e.kind, 'attempt', e.attempt,
                                              'dispatch_owner', @schema@.pod_of(e.dispatch_owner), 'epoch', e.epoch,
-                                             'detail', CASE WHEN p_values THEN e.detail END)
+                                             'detail', CASE WHEN p_values AND e.detail ? 'result' THEN jsonb_set(e.detail, '{result}',
+                                                           @schema@.abridged(e.detail -> 'result', 'holdfast op show'))
+                                                       WHEN p_values THEN e.detail END)
                                              ORDER BY e.evidence_id)
                                     FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id), '[]'))
                               ORDER BY o.created_at, o.operation_id)

@@ -19,6 +19,9 @@ import (
 const (
 	apiTimeout     = 15 * time.Second
 	maxAPIRequests = 16 // at a time, so that many waits do not open a connection each
+
+	maxRecordBytes       = 900_000
+	uploadBytesPerSecond = 100_000
 )
 
 // APIError means that the HTTP API refused a request.
@@ -70,7 +73,7 @@ func path(parts ...string) (joined string) {
 func (a *api) open(ctx context.Context, target string, body any) (*http.Response, error) {
 	method, content := http.MethodGet, []byte(nil)
 	if body != nil {
-		text, err := jsonvalue.Encode("the request", body)
+		text, err := jsonvalue.EncodeRequest("the request", body)
 		if err != nil {
 			return nil, err
 		}
@@ -94,6 +97,9 @@ func (a *api) open(ctx context.Context, target string, body any) (*http.Response
 		defer response.Body.Close()
 		refusal := &APIError{Status: response.StatusCode}
 		_ = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(refusal) // a proxy may answer with anything
+		if refusal.Status == http.StatusRequestEntityTooLarge {
+			refusal.Detail = "the request is too large for the API or a proxy in front of it; in nginx, raise client_max_body_size"
+		}
 		refusal.Detail = cmp.Or(refusal.Detail, http.StatusText(response.StatusCode))
 		return nil, refusal
 	}
@@ -119,13 +125,27 @@ func (a *api) exchange(ctx context.Context, timeout time.Duration, target string
 }
 
 func (a *api) request(ctx context.Context, target string, body, answer any) error {
+	return a.inTurn(ctx, apiTimeout, target, body, answer)
+}
+
+// upload stores the values of a record that is too large for Kafka, and returns the record to send instead.
+func (a *api) upload(ctx context.Context, record json.RawMessage) (reference json.RawMessage, err error) {
+	if a == nil {
+		return nil, fmt.Errorf("the record has %d bytes, which is too large for Kafka, so %w", len(record), ErrNoAPI)
+	}
+	timeout := apiTimeout + time.Duration(len(record)/uploadBytesPerSecond)*time.Second
+	err = a.inTurn(ctx, timeout, path("uploads"), record, &reference)
+	return reference, err
+}
+
+func (a *api) inTurn(ctx context.Context, timeout time.Duration, target string, body, answer any) error {
 	select {
 	case a.slots <- struct{}{}:
 		defer func() { <-a.slots }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	return a.exchange(ctx, apiTimeout, target, body, answer)
+	return a.exchange(ctx, timeout, target, body, answer)
 }
 
 // list follows the cursor until it has limit items.

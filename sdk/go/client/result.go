@@ -73,7 +73,8 @@ func result[Out any](ctx context.Context, c *Client, w *wait) (output Out, err e
 	case event.Type != RunSucceeded:
 		return output, &holdfast.TaskError{TaskID: w.taskID, Status: status, Failure: event.Failure}
 	case event.Omitted != nil:
-		return output, fmt.Errorf("%w: the output of task %q was too large for Kafka; holdfast show has it", ErrResultGone, w.taskID)
+		return output, fmt.Errorf("%w: the output of task %q is too large for Kafka, and the API did not supply it: "+
+			"that needs a reachable API, an operator's token and an output without masked fields; holdfast show has it", ErrResultGone, w.taskID)
 	}
 	if output, err = jsonvalue.Decode[Out](event.Output); err != nil {
 		return output, fmt.Errorf("task %q succeeded, but its output does not fit %T: %w", w.taskID, output, err)

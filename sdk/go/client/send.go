@@ -43,9 +43,14 @@ type record struct {
 
 func (c *Client) send(ctx context.Context, r record) error {
 	r.TenantID = c.config.TenantID
-	value, err := jsonvalue.Encode("the record", r)
+	value, err := jsonvalue.EncodeRequest("the record", r)
 	if err = cmp.Or(names.ID("task ID", r.TaskID), err); err != nil {
 		return err
+	}
+	if len(value) > maxRecordBytes {
+		if value, err = c.api.upload(ctx, value); err != nil {
+			return err
+		}
 	}
 	message := &kgo.Record{Topic: c.config.ControlTopic, Key: []byte(r.TaskID), Value: value}
 	if r.Type == "" { // submissions that share a concurrency key keep their order only within one partition

@@ -15,8 +15,8 @@ const (
 	undoTool, rollbackTool = "holdfast.undo", "holdfast.rollback" // built in
 
 	maxSends      = 10
-	maxLookups    = 100     // before a run counts as blocked
-	responseBytes = 262_144 // the default of tool.NAME.max_response_bytes
+	maxLookups    = 100                // before a run counts as blocked
+	responseBytes = jsonvalue.MaxBytes // the default of tool.NAME.max_response_bytes
 )
 
 // Call is a tool call or child task in the simulated ledger. Do not modify it.
@@ -152,6 +152,10 @@ func (t *task) advance(call *Call) {
 	case call.child != nil && call.open() && call.child.status != running:
 		call.Status, call.Result = "failed_final", call.child.outcome
 	}
+	if string(call.Result) == jsonvalue.Omitted {
+		detail := "call " + call.Name + " succeeded, but its result exceeds the tool's max_response_bytes"
+		t.end("failed", jsonvalue.Must(map[string]string{"reason": "result_too_large", "detail": detail}))
+	}
 }
 
 func (t *task) invocation(call *Call, attempt int) *wire.Call {
@@ -216,9 +220,11 @@ sending:
 			reply, body = cmp.Or(r.tools[call.Tool], r.app).Answer("invoke", t.invocation(call, attempt))
 		}
 		switch {
-		case int64(len(body)) > number(options, "max_response_bytes", responseBytes):
+		case string(body) == jsonvalue.Omitted || int64(len(body)) > number(options, "max_response_bytes", responseBytes):
 			if safe {
 				call.Status, call.Result = "failed_final", fmt.Appendf(nil, `{"error":"response_too_large","attempts":%d}`, attempt)
+			} else if reply == "succeeded" {
+				call.Status, call.Result = reply, json.RawMessage(jsonvalue.Omitted)
 			}
 			break sending
 		case reply == "accepted" && !lost:

@@ -9,6 +9,11 @@ import { parse, stringify } from "./json.js";
 import { encode } from "./values.js";
 
 const TIMEOUT_MS = 15_000;
+const UPLOAD_BYTES_PER_SECOND = 100_000;
+const TOO_LARGE = {
+  code: "too_large",
+  detail: "the request is too large for the API or a proxy in front of it; in nginx, raise client_max_body_size",
+};
 const MAX_SOCKETS = 4; // the server has few database sessions
 const WITHHELD = ['"[masked]"', '"sealed with ', '"not shown: ']; // what the API puts in place of a value
 
@@ -133,7 +138,7 @@ export class Api {
 
   /** A request that `waits` has its own connection, so that it delays no other. */
   private create(path: string[], query: Query | undefined, data: string | undefined, waits: boolean) {
-    const takesTenant = path[0] !== "session" && !(path[0] === "runs" && path.length > 1);
+    const takesTenant = !["session", "uploads"].includes(path[0]!) && !(path[0] === "runs" && path.length > 1);
     const pairs = Object.entries({ tenant: takesTenant ? this.tenantId : undefined, ...query });
     const search = pairs.flatMap(([name, value]) =>
       [value ?? []].flat().map((item) => `${name}=${encodeURIComponent(item)}`),
@@ -185,15 +190,16 @@ export class Api {
     path: string[],
     { body, query, waits = false }: { body?: object; query?: Query; waits?: boolean } = {},
   ): Promise<ReturnType<typeof parse>> {
-    const data = body && encode("the request", body);
+    const data = body && encode("the request", body, false, Infinity);
+    const timeoutMs = TIMEOUT_MS + Math.floor((data?.length ?? 0) / UPLOAD_BYTES_PER_SECOND) * 1000;
     const request = this.create(path, query, data, waits);
     let timer, status, answer;
     try {
       [status, answer] = await new Promise<[number, ReturnType<typeof parse>]>((resolve, reject) => {
-        timer = setTimeout(() => reject(new Error(`it took more than ${TIMEOUT_MS} ms`)), TIMEOUT_MS);
+        timer = setTimeout(() => reject(new Error(`it took more than ${timeoutMs} ms`)), timeoutMs);
         request.on("error", reject).on("response", (response) => {
           text(response)
-            .then((content) => resolve([response.statusCode!, parse(content)]))
+            .then((content) => resolve([response.statusCode!, response.statusCode === 413 ? TOO_LARGE : parse(content)]))
             .catch((error) => reject(new Error(`status ${response.statusCode}: ${error.message}`)));
         });
         request.end(data);

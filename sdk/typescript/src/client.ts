@@ -17,7 +17,7 @@ import {
 import type { Task } from "./app.js";
 import { HoldfastError, TaskFailed } from "./errors.js";
 import { parseEvent, type ResultEvent } from "./events.js";
-import type { Json, Known } from "./json.js";
+import { type Json, type Known, parse } from "./json.js";
 import { Connection, type OutgoingRecord } from "./kafka/connection.js";
 import { GroupMember } from "./kafka/group.js";
 import { type KafkaOptions, warn } from "./kafka/options.js";
@@ -29,6 +29,7 @@ import { revive } from "./type-changes.js";
 import { type Duration, encode, identifier, optionalMs, plainInput, snakeCase } from "./values.js";
 import { type SentRequest, Wait } from "./wait.js";
 
+const MAX_RECORD_BYTES = 900_000;
 const STATUS_GRACE_MS = 2000;
 const STACK_FILE = ".holdfast/stack.json";
 const REASON = "SDK client"; // for the audit log
@@ -222,7 +223,7 @@ export class Client {
       run_id: options.runId,
       signal_id: options.signalId ?? randomUUID(),
     });
-    await this.track(() => this.connection.send(record));
+    await this.track(() => this.produce(record));
   }
 
   /**
@@ -274,7 +275,7 @@ export class Client {
       input: plainInput(task, input),
       ...snakeCase(fields),
     });
-    await this.track(() => this.connection.send(record));
+    await this.track(() => this.produce(record));
   }
 
   /** Returns the tenant's calls that wait for approval, oldest first. Throws ApiError. */
@@ -297,7 +298,7 @@ export class Client {
   /** Ends the task's active run at once. */
   async cancel(taskId: string, reason?: string): Promise<void> {
     const record = this.record(taskId, { type: "cancel", reason, request_id: randomUUID() });
-    await this.track(() => this.connection.send(record));
+    await this.track(() => this.produce(record));
   }
 
   /** Continues an ended task from its recorded steps. With `fresh`, repeats every step and effect. */
@@ -358,9 +359,22 @@ export class Client {
       topic: fields.type ? this.controlTopic : this.tasksTopic,
       // Submissions that share a concurrency key keep their order only within one partition.
       key: fields.type ? taskId : String(ordered ? fields.handler : (fields.concurrency_key ?? taskId)),
-      value: encode("the record", { tenant_id: this.tenantId, task_id: taskId, ...fields }),
+      value: encode("the record", { tenant_id: this.tenantId, task_id: taskId, ...fields }, false, Infinity),
       traceparent: traceparent ? String(traceparent) : undefined,
     };
+  }
+
+  /** If the record is too large for Kafka, sends a reference to its upload. */
+  private async produce(record: OutgoingRecord): Promise<void> {
+    const bytes = Buffer.byteLength(record.value);
+    if (bytes <= MAX_RECORD_BYTES) return this.connection.send(record);
+    if (!this.api)
+      throw new RangeError(
+        `the record has ${bytes} bytes, which is too large for Kafka; ` +
+          'give the client the HTTP API ("api"), through which it uploads values of up to 16 MiB',
+      );
+    const reference = await this.api.request(["uploads"], { body: parse(record.value) });
+    return this.connection.send({ ...record, value: encode("the record", reference) });
   }
 
   private async send<Out>(taskId: string, fields: Record<string, unknown>): Promise<Submission<Out>> {
@@ -369,8 +383,8 @@ export class Client {
     const request = await this.track(async () => {
       const handler = typeof fields.handler === "string" ? fields.handler : undefined;
       const sent = { id, start: await this.reader.endOffsets(), replaces: fields.dedup === "none", handler };
-      await this.connection.send(record);
-      if (sent.replaces) await this.connection.send(record);
+      await this.produce(record);
+      if (sent.replaces) await this.produce(record);
       return sent;
     });
     return { taskId, result: (options) => this.result(taskId, options?.timeout, request) };
@@ -398,6 +412,9 @@ export class Client {
     if (status !== "succeeded")
       throw new TaskFailed(taskId, status, "failure" in event ? event.failure : event.omitted);
     if (!event.omitted) return revive((event as { output: unknown }).output) as Out;
-    throw new ResultGone(`the output was too large for Kafka; read it with: ${event.omitted.fetch}`);
+    throw new ResultGone(
+      "the output is too large for Kafka, and the API did not supply it: " +
+        `that needs a reachable API, an operator's token and an output without masked fields; read it with: ${event.omitted.fetch}`,
+    );
   }
 }

@@ -16,7 +16,7 @@ import { insideStep } from "./scope.js";
 import type { Retry } from "./steps.js";
 import { receiverOf } from "./type-changes.js";
 import { checkUndo, rollBack, type Undo } from "./undo.js";
-import { type Duration, identifier, milliseconds, optionalMs, plain, plainObject, snakeCase } from "./values.js";
+import { type Duration, identifier, milliseconds, optionalMs, plain, plainEvent, plainObject, snakeCase } from "./values.js";
 
 const MAX_EFFECT_VERSION = 1_000_000;
 
@@ -225,7 +225,7 @@ export class Context<Preserve extends boolean = boolean> {
   emit(type: string, data?: object): void {
     if (/^(run|operation|submission)\./i.test(identifier("event type", type)))
       throw new RangeError(`event type "${type}" is reserved`);
-    const events = [{ type, body: plainObject(`event "${type}"`, data) }];
+    const events = [{ type, body: plainEvent(type, data) }];
     this.run.start(this.run.create("event", `$event:${type}`), null, { events });
   }
 

@@ -55,7 +55,6 @@ export function isTaskTimeout(failure: unknown): boolean {
 function stored(result: unknown, receiver: Receiver): Result {
   try {
     const value = encode("the result", result, true, undefined, receiver);
-    encode("the result", value); // the journal holds it as a string, which is longer
     return result === undefined ? {} : { value };
   } catch (error) {
     throw new Fail((error as Error).message, { reason: "invalid_result" });

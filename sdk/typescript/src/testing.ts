@@ -19,7 +19,7 @@ import { NoReply } from "./streams.js";
 import { compensationRequest, type Kind, NotModelled, unaccepted } from "./testing-options.js";
 import { beforeKeptRollback, recordedNames, rewind } from "./testing-rewind.js";
 import { clearTimeout, setTimeout } from "./timers.js";
-import { runLookup, runTool } from "./tools.js";
+import { OMITTED, runLookup, runTool } from "./tools.js";
 import { revive } from "./type-changes.js";
 import { type Duration, MAX_TIMER_MS, milliseconds, plain, plainInput } from "./values.js";
 import { runTask } from "./worker.js";
@@ -31,7 +31,7 @@ const MAX_SENDS = 10;
 /** The default of tool.NAME.max_attempts. */
 const SAFE_ATTEMPTS = 5;
 /** The default of tool.NAME.max_response_bytes. */
-const RESPONSE_BYTES = 262_144;
+const RESPONSE_BYTES = 16 * 1024 * 1024;
 /** The defaults of handler.NAME. */
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 60_000;
@@ -745,6 +745,10 @@ export class TestRun<Out = unknown> {
       if (call.approval === "pending" && this.runner.approvalEnds.get(call)! <= this.runner.nowMs)
         refuse(call, "expired", "approval_timeout", "the call was not approved in time");
       if (call.status === "prepared" && call.approval !== "pending" && !call.child) await this.runner.dispatch(this, call);
+      if (isDeepStrictEqual(call.result, OMITTED)) {
+        const detail = `call ${call.name} succeeded, but its result exceeds the tool's max_response_bytes`;
+        this.end("failed", { reason: "result_too_large", detail });
+      }
       if (call.status === "unknown" && (await this.runner.lookUp(this, call)) && this.status === "cancelled")
         this.compensate(call);
       if (call.child && call.status === "dispatching" && call.child.status !== "running") {
@@ -970,9 +974,10 @@ export class Runner {
       const invocation = { ...this.invocation(owner, call), attempt };
       const [verb, body] =
         executed === false ? ["unknown"] : await runTool({ ...declared, name: call.tool, options, run }, invocation);
-      if (Buffer.byteLength(stringify(body ?? null)) > Number(options.max_response_bytes ?? RESPONSE_BYTES)) {
+      if (body === OMITTED || Buffer.byteLength(stringify(body ?? null)) > Number(options.max_response_bytes ?? RESPONSE_BYTES)) {
         if (options.capability === "safe_to_repeat")
           Object.assign(call, { status: "failed_final", result: { error: "response_too_large", attempts: attempt } });
+        else if (verb === "succeeded") Object.assign(call, { status: verb, result: OMITTED });
         break;
       }
       if (verb === "accepted" && !executed) return this.scheduleLookup(call, body);

@@ -96,6 +96,18 @@ export function plainResult(result: unknown, tool?: Tool): unknown {
   }
 }
 
+/** Reports a success without its result. */
+export const OMITTED = { $result_too_large: true };
+
+function reported(result: unknown, tool: Tool): unknown {
+  try {
+    return plainResult(result, tool);
+  } catch (error) {
+    if (error instanceof RangeError) return OMITTED;
+    throw error;
+  }
+}
+
 function accepted(error: Accepted): Reply {
   return ["accepted", { remote_id: error.remoteId, retry_after_ms: error.retryAfterMs }];
 }
@@ -117,7 +129,7 @@ export async function runTool(tool: Tool, call: Call): Promise<Reply> {
   };
   try {
     const result = await execute(tool, "tool", op, enter);
-    return attempt?.reply ?? ["succeeded", plainResult(result, tool)];
+    return attempt?.reply ?? ["succeeded", reported(result, tool)];
   } catch (error) {
     if (attempt) return attempt.reply;
     if (error instanceof InvalidArguments) return refuse(error);
@@ -136,7 +148,7 @@ export async function runLookup(tool: Tool, call: Call): Promise<Reply> {
   const op = operation(call);
   try {
     const result = await execute(tool, "lookup", op, () => tool.lookup?.(op, requestOf(tool, call)));
-    return result == null ? ["absent", {}] : ["found", plainResult(result, tool)];
+    return result == null ? ["absent", {}] : ["found", reported(result, tool)];
   } catch (error) {
     if (error instanceof Accepted) return accepted(error);
     if (error instanceof Rejected) return ["rejected", describe(error)];

@@ -5,7 +5,9 @@ import { type Receiver, receiverOf, TypeChanges } from "./type-changes.js";
 /** Milliseconds, or text such as "250ms", "1h30m" or "14d". */
 export type Duration = string | number;
 
-export const MAX_PAYLOAD_BYTES = 800_000;
+export const MAX_PAYLOAD_BYTES = 16 * 1024 * 1024;
+/** Kafka carries an event. */
+const MAX_EVENT_BYTES = 800_000;
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 export const MAX_RETRY_MS = 366 * UNIT_MS.d;
@@ -86,6 +88,12 @@ export function plainObject(what: string, value: unknown, receiver?: Receiver): 
   const copy = plain(what, value ?? {}, false, receiver);
   if (isObject(copy)) return copy;
   throw new TypeError(`${what} must be an object`);
+}
+
+export function plainEvent(type: string, data: unknown): Record<string, unknown> {
+  const body = plainObject(`event "${type}"`, data);
+  encode(`event "${type}"`, body, false, MAX_EVENT_BYTES);
+  return body;
 }
 
 export function plainInput(task: { name: string } | string, input: unknown): Record<string, unknown> {

@@ -92,12 +92,12 @@ test("a failed turn keeps its effects and does not end the chat", async () => {
 });
 
 test("bad messages and a full chat are refused without loss", async () => {
-  const run = await make({}, {}, (_, turn) => turn.say("x".repeat(250_000))).start();
+  const run = await make({}, {}, (_, turn) => turn.say("x".repeat(5_250_000))).start();
   for (const payload of [null, 7, " ", { message: { id: "a", role: "system", parts: [] } }])
     assert.equal((await run.request("message", payload)).code, "invalid");
   assert.match((await say(run, "link", { type: "file", mediaType: "image/png", url: MODEL_URL })).error, /data: URL/);
   await say(run, "one");
-  assert.equal((await say(run, "long", { type: "text", text: "x".repeat(300_000) })).code, "too_large");
+  assert.equal((await say(run, "long", { type: "text", text: "x".repeat(6_300_000) })).code, "too_large");
   await say(run, "two");
   assert.match((await say(run, "three")).error, /reached its size limit/);
   assert.deepEqual([run.status, run.state.turn, run.state.status, run.history().input.turns.length], ["running", "two", "done", 1]);

@@ -26,6 +26,7 @@ OBJECTS = ("{run_id}", "{operation_id}", "{task_id}", "/schedules/{name}")
 LISTS = {"listRuns", "listFailures", "listOperations", "listFailedCompensations", "exportOperations", "listSchedules"}
 LISTS |= {"listSignals", "listUnclaimedEvents", "listApprovals", "listQueues"}
 BULK = {"bulkCancel", "bulkRetry", "bulkResolve"}
+RECORDS = {"submitTask", "uploadRecord"}
 
 
 @pytest.fixture(scope="module")
@@ -60,7 +61,7 @@ def request_for(name, other):
     body = (
         example(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else {}
     )
-    body |= {"filter": {"tenant": "other"}} if name in BULK else {"tenant_id": "other"} if name == "submitTask" else {}
+    body |= {"filter": {"tenant": "other"}} if name in BULK else {"tenant_id": "other"} if name in RECORDS else {}
     return key, body, {"tenant": "other"} if "tenant" in parameters else {}
 
 

@@ -325,7 +325,7 @@ def test_bad_requests_name_the_problem(stack):
     ):
         assert stack.send("POST", path, body).status == 400, body
     assert stack.send("POST", path, "{}", **{"Content-Type": "text/plain"}).status == 415
-    assert json.loads(stack.send("POST", path, " " * 2**21).text)["status"] == 413
+    assert json.loads(stack.send("POST", path, " " * (49 << 20)).text)["status"] == 413
     assert stack.send("GET", path).getheader("Allow") == "POST"
 
 

@@ -345,7 +345,7 @@ def test_http_request_is_signed_and_ends_on_cancellation(site):
         ({"status": 307, "header": "Location: /\r\n"}, {"reason": "http_status", "status": 307}),
         ({"body": "<html>"}, {"reason": "output_refused", "response": "<html>"}),
         ({"body": ""}, {"reason": "output_refused"}),
-        ({"body": " ", "times": 3 << 20}, {"reason": "output_refused"}),
+        ({"body": " ", "times": 21 << 20}, {"reason": "output_refused"}),
         ({"body": '{"decision": "done"}'}, {"reason": "decision_refused"}),
         ({"close": True}, {"reason": "connection_lost"}),
         ({"hang": True}, {"reason": "timeout"}),

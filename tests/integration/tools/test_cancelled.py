@@ -225,6 +225,7 @@ def test_a_request_that_cannot_be_made_is_told_and_not_tried_again(house):
 
 @pytest.mark.full
 def test_one_whose_request_is_too_large_holds_up_no_other(house):
+    house.db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     remote = house.remote()
     twice = DECLARED["compensate"] | {"compensate_request": '{"a": {"$ref": "/result"}, "b": {"$ref": "/result"}}'}
     ids, pods = in_doubt(house, 3, twice, section("refund", remote.url + "/refund"), remote)

@@ -198,7 +198,13 @@ def test_an_oversized_response_is_requested_once(site):
     operation = site.call("keyed", "unknown")
     assert (operation.not_before - operation.updated_at).days == 1
     assert "max_response_bytes" in site.explanation(operation.operation_id)
-    assert site.evidence(operation.operation_id)[-1].detail["evidence"]["body_bytes"] == 262144
+    assert site.evidence(operation.operation_id)[-1].detail["evidence"]["body_bytes"] == 16 << 20
+
+
+def test_an_oversized_json_response_is_a_success_without_a_result(site):
+    site.api.seen["keyed"].clear()
+    site.api.scripts["keyed"] = [reply(gzip.compress(b"[" + b" " * 17_000_000 + b"]"), Content_Encoding="gzip")]
+    assert site.call("keyed", "succeeded").result == {"$result_too_large": True}
 
 
 @pytest.mark.parametrize(

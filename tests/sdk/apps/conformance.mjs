@@ -66,7 +66,7 @@ app.task("broken", async (ctx, { how }) => {
   if (how === "final") throw new Fail("no stock", { reason: "sold_out", data: [1] });
   if (how === "nested") await ctx.step("outer", () => ctx.sleep("1s"));
   if (how === "twice") await ctx.all([1, 2].map(() => ctx.call("pay", effect, { what: "pay" })));
-  if (how === "large") await ctx.step("big", () => "x".repeat(900_000));
+  if (how === "large") await ctx.step("big", () => "x".repeat(17_000_000));
   if (how === "timeout") await ctx.step("slow", () => delay(60_000), { timeout: "50ms", retry: { attempts: 1 } });
   if (how === "tool") await ctx.call("typo", "efect");
   throw new RetryAfter("10ms", "kaput");

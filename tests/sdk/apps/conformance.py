@@ -102,7 +102,7 @@ async def broken(ctx, input):
         case "twice":
             await ctx.all(ctx.call("pay", effect, "pay"), ctx.call("pay", effect, "pay"))
         case "large":
-            await ctx.step("big", lambda: "x" * 900_000)
+            await ctx.step("big", lambda: "x" * 17_000_000)
         case "timeout":
             await ctx.step("slow", asyncio.sleep, 60, timeout="50ms", retry=Retry(1))
         case "tool":

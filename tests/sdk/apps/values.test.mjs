@@ -49,8 +49,8 @@ test("runner: what would be lost is refused by name", () => {
 test("runner: an oversized output fails at once", async () => {
   const jobs = new App();
   let executions = 0;
-  const run = await new Runner(jobs).start(jobs.task("job", () => (executions++, "x".repeat(900_000))));
-  await assert.rejects(run.result(), /output exceeds 800000 bytes/);
+  const run = await new Runner(jobs).start(jobs.task("job", () => (executions++, "x".repeat(17_000_000))));
+  await assert.rejects(run.result(), /output exceeds 16777216 bytes/);
   assert.equal(executions, 1);
 });
 
@@ -58,7 +58,6 @@ test("pod: values round-trip", async (t) => {
   const client = new Client();
   t.after(() => client.close());
   const values = fc.sample(value, { seed: 3, numRuns: 300 });
-  // As jsonb, the last is larger than max_body_bytes.
   const inputs = [0, 100, 200].map((start) => values.slice(start, start + 100)).concat([Array(78_000).fill(1)]);
   for (const it of inputs) {
     const task = await client.submit(paths, { it });

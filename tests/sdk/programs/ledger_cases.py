@@ -42,9 +42,9 @@ CASES = {
     "an accepted call is looked up": [
         Turn("start plain", "succeeded", "order", [call("order")], {"order": "accepted"})
     ],
-    "a large result is unknown": [
-        Turn("start plain", "running", "small", [call("small")], {"small": "large"}),
-        Turn("resolve small", "succeeded"),
+    "a large result fails the run, and is not repeated": [
+        Turn("start plain", "failed result_too_large", "small", [call("small")], {"small": "large"}),
+        Turn("retry", "failed result_too_large"),
     ],
     "a large result fails a safe call": [
         Turn("start plain", "failed call_failed", "read", [call("read")], {"read": "large"})

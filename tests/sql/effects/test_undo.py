@@ -459,6 +459,7 @@ def test_what_stays_due_does_not_hide_the_others(db):
         [last] = rows
         seen.append((last.tool_name, last.operation_id))
     assert seen == sorted(ids)
+    db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     with pytest.raises(psycopg.errors.ProgramLimitExceeded):
         compensate(db, undo(ids[0][1], body={"all": "x" * 900001}))
 

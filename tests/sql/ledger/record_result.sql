@@ -172,6 +172,7 @@ BEGIN
         $a$array_fill('x'::text, '{1001}'), array_fill('x'::text, '{1001}'), array_fill(1::bigint, '{1001}'),
            array_fill(1, '{1001}'), array_fill('x'::text, '{1001}'), array_fill('succeeded'::text, '{1001}'),
            array_fill('x'::text, '{1001}'), array_fill(NULL::jsonb, '{1001}'), array_fill(NULL::jsonb, '{1001}')$a$]) a;
+    UPDATE holdfast.control SET max_body_bytes = 900000;
     -- What a remote can bring about is an item's fault: its neighbours, and its verdict, are recorded without it.
     PERFORM probe.fails('54000', format(v_call, a)) FROM unnest(ARRAY[
         $a$'{x}', '{d}', '{1}', '{1}', '{y}', '{succeeded}', ARRAY[repeat('x', 1001)], '{NULL}', '{NULL}'$a$,

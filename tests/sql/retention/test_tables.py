@@ -11,7 +11,7 @@ PURGED = {
 EXPIRED = {"requests", "claims", "signals", "purged_runs", "operator_actions"}
 BOUNDED = {
     "until the event expires or the run ends": "keyed_events event_claims event_waits",
-    "the deduplication window": "unclaimed_events",
+    "the deduplication window": "unclaimed_events uploads",
     "an index of tool_operations, purged with it": "remote_ids sibling_effects",
     "one row per set of tools that was deployed": "tool_sets",
     "one row per run under flow control, purged with it": "flow_runs",

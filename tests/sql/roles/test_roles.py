@@ -68,7 +68,9 @@ TABLES += ["approval_rules", "pending_approvals"]
 WORKER |= {"admin_signals", "admin_signal_payloads", "mailbox_stats"}
 OPERATOR |= {"admin_signals", "admin_signal_payloads", "mailbox_stats", "admin_move_signals"}
 VIEWER |= {"admin_signals", "admin_signal_payloads", "mailbox_stats"}
-TABLES += ["stalled_tasks"]
+TABLES += ["stalled_tasks", "uploads"]
+WORKER |= {"older_pods", "upload_store", "upload_read", "upload_finish"}
+OPERATOR |= {"older_pods", "upload_store"}
 ALLOWED = {"worker": WORKER, "operator": OPERATOR, "viewer": VIEWER}
 
 for functions in ALLOWED.values():

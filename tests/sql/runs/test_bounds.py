@@ -169,24 +169,17 @@ def large(megabytes):
 def results(db, got):
     operations = [intent(got, f"s{n}") for n in range(60)]
     assert db.commit(item(got, "a", intents=operations, release=True))[0].outcome == "ok"
-    db.sql(f"UPDATE @schema@.tool_operations SET result = {large(0.89)} WHERE run_id = %s", got.run_id)
-
-
-def signals(db, got):
-    assert db.commit(item(got, "a", release=True))[0].outcome == "ok"
-    db.sql("INSERT INTO @schema@.signals (tenant_id, task_id, signal_id, name, payload) "
-           f"SELECT tenant_id, task_id, n::text, 'go', {large(0.89)} FROM @schema@.agent_runs, generate_series(1, 60) n WHERE run_id = %s",
-           got.run_id)
+    db.sql(f"UPDATE @schema@.tool_operations SET result = {large(1.7)} WHERE run_id = %s", got.run_id)
 
 
 def earlier(db, got):
     assert db.commit(item(got, "a", finish="failed"))[0].outcome == "ok"
-    db.sql(f"UPDATE @schema@.run_data SET output = {large(51)} WHERE run_id = %s", got.run_id)
+    db.sql(f"UPDATE @schema@.run_data SET output = {large(101)} WHERE run_id = %s", got.run_id)
     assert db.retry(task="t")[0].outcome == "created"
 
 
 @pytest.mark.full_except("results")
-@pytest.mark.parametrize("grow", [results, signals, earlier])
+@pytest.mark.parametrize("grow", [results, earlier])
 def test_a_run_whose_context_is_too_large_fails_alone(db, grow):
     """PostgreSQL cannot make that answer: the run would be in the way of all others, for ever."""
     grow(db, held(db))

@@ -44,6 +44,7 @@ def test_a_delta_has_only_new_and_formerly_unsettled_operations(db):
 def test_repeated_and_refused_commits_append_nothing(db):
     db.submit(task="t")
     [run] = claim(db)
+    db.sql("UPDATE @schema@.control SET max_body_bytes = 900000")
     write = item(run, "pod", journal=[1], commit_id=uuid.uuid4())
     writes = [item(run, "stale", journal=[2]), item(run, "pod", journal=["x" * 900001]), write, write]
     assert [db.commit(one)[0].outcome for one in writes] == ["lease_lost", "invalid", "ok", "ok"]

@@ -1,5 +1,5 @@
 -- Correction of an operator's resolution. A final status never changes, so each mistake has its own remedy:
---   a wrong result               the result is replaced, also in the operations that adopted it
+--   a wrong or omitted result    the result is replaced, also in the operations that adopted it
 --   resolved as succeeded        the effect is recorded as gone, and a retry sends the call
 --   resolved as failed           a new operation with the next effect_version records the effect, and a retry adopts it
 
@@ -20,6 +20,10 @@ DECLARE
     v_later  text := (SELECT min(x.operation_id) FROM @schema@.operations_of_chain(p_chain, o.step_id) x
                       WHERE x.created_at > o.created_at AND x.adopted_from IS NULL AND x.status NOT IN ('cancelled', 'failed_final'));
 BEGIN
+    IF o.status = 'succeeded' AND p_verdict = 'succeeded' AND EXISTS (
+        SELECT FROM @schema@.operation_evidence e WHERE e.operation_id = o.operation_id AND e.detail -> 'evidence' ? 'result_omitted') THEN
+        v_before := coalesce(v_before, 'succeeded');
+    END IF;
     RETURN CASE
         WHEN o.adopted_from IS NOT NULL THEN 'its result was adopted; correct ' || o.adopted_from
         WHEN v_before IS NULL THEN 'no operator has resolved it, and the response of a service cannot be changed'

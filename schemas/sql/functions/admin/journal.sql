@@ -14,7 +14,7 @@ SET timezone = 'UTC'
 AS $$
 DECLARE
     v_run       uuid := p_query ->> 'run';
-    v_left      bigint := least((p_query ->> 'bytes')::bigint, 2 * @schema@.max_context_bytes()); -- encryption adds a third
+    v_left      bigint := least((p_query ->> 'bytes')::bigint, @schema@.max_history_bytes() * 4 / 3); -- encryption adds a third
     v_rows      jsonb[] := '{}';
     v_truncated boolean := false;
     j           record;

@@ -100,6 +100,11 @@ BEGIN
             UPDATE @schema@.keyed_events e SET payload = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
             WHERE e.seq = u.id::bigint AND @schema@.digest_of(e.payload::text) = u.mark RETURNING u.id)
         SELECT array_agg(done.id) INTO v_done FROM done;
+    WHEN 'upload' THEN
+        WITH done AS (
+            UPDATE @schema@.uploads x SET content = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)
+            WHERE x.upload_id = u.id::uuid AND @schema@.digest_of(x.content::text) = u.mark RETURNING u.id)
+        SELECT array_agg(done.id) INTO v_done FROM done;
     WHEN 'journal' THEN
         WITH done AS (
             UPDATE @schema@.run_journal j SET entries = u.value FROM unnest(p_ids, p_marks, p_values) AS u(id, mark, value)

@@ -6,10 +6,13 @@
 --   p_after   id of the last row of the page before (NULL: from the start). Ids are opaque texts
 --   p_key     the key in force: a value that is wholly sealed with it has value NULL, and is left alone
 --   p_plain   also values that are not sealed
+--   p_bytes   the page ends early once its values have this size
 -- place: of the value, or (evidence, event) the identity that its values belong to. mark: what sealed_replace() compares.
 -- It only informs. Errors: 22023, 25001. Locks: none.
 -- Tables: agent_runs, run_data, tool_operations, operation_evidence, signals, outbox_events.
-CREATE OR REPLACE FUNCTION @iface@.sealed_values(p_part text, p_after text, p_limit integer, p_key text, p_plain boolean)
+DROP FUNCTION IF EXISTS @iface@.sealed_values(text, text, integer, text, boolean);
+CREATE OR REPLACE FUNCTION @iface@.sealed_values(p_part text, p_after text, p_limit integer, p_key text, p_plain boolean,
+    p_bytes bigint DEFAULT NULL)
 RETURNS TABLE (id text, place text, keys text[], mark text, value jsonb)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pg_catalog, @schema@, pg_temp
@@ -19,19 +22,24 @@ AS $$
 #variable_conflict use_column
 DECLARE
     v_run uuid := CASE WHEN p_part IN ('input', 'output', 'failure', 'checkpoint', 'kafka_record') THEN p_after::uuid END;
+    v     record;
 BEGIN
     PERFORM @schema@.read_committed('sealed_values');
     IF p_limit IS NULL OR p_limit NOT BETWEEN 1 AND 1000 THEN
         RAISE EXCEPTION 'sealed_values: the page size must be between 1 and 1000, not %', coalesce(p_limit::text, 'NULL')
             USING ERRCODE = '22023';
     END IF;
-    RETURN QUERY
-    SELECT v.id, v.place, k.keys, @schema@.digest_of(v.value::text),
-           CASE WHEN k.keys <> ARRAY[p_key] OR (k.keys IS NULL AND p_plain AND p_part NOT IN ('evidence', 'event'))
-                     OR (p_plain AND @schema@.has_plain(p_part, v.value)) THEN v.value END
-    FROM @schema@.sealed_page(p_part, v_run, p_after, p_limit) v
-    CROSS JOIN LATERAL (SELECT @schema@.keys_of(v.value)) AS k(keys)
-    WHERE v.id IS NOT NULL;
+    FOR v IN SELECT * FROM @schema@.sealed_page(p_part, v_run, p_after, p_limit) x WHERE x.id IS NOT NULL LOOP
+        id := v.id;
+        place := v.place;
+        keys := @schema@.keys_of(v.value);
+        mark := @schema@.digest_of(v.value::text);
+        value := CASE WHEN keys <> ARRAY[p_key] OR (keys IS NULL AND p_plain AND p_part NOT IN ('evidence', 'event'))
+                           OR (p_plain AND @schema@.has_plain(p_part, v.value)) THEN v.value END;
+        RETURN NEXT;
+        p_bytes := p_bytes - coalesce(@schema@.body_bytes(v.value), 0);
+        EXIT WHEN p_bytes <= 0;
+    END LOOP;
 END $$;
 
 -- keys_of(value) → names of the keys that seal something in it, in order; NULL: nothing is sealed.
@@ -116,6 +124,9 @@ BEGIN
     WHEN 'keyed_event' THEN
         RETURN QUERY SELECT e.seq::text, 'signal/' || e.tenant_id || '/' || e.signal_id, e.payload FROM @schema@.keyed_events e
             WHERE p_after IS NULL OR e.seq > p_after::bigint ORDER BY e.seq LIMIT p_limit;
+    WHEN 'upload' THEN
+        RETURN QUERY SELECT u.upload_id::text, concat_ws('/', 'upload', u.tenant_id, u.upload_id), u.content FROM @schema@.uploads u
+            WHERE p_after IS NULL OR u.upload_id > p_after::uuid ORDER BY u.upload_id LIMIT p_limit;
     WHEN 'journal' THEN
         RETURN QUERY SELECT j.run_id || '/' || j.revision, 'run/' || j.run_id || '/journal', j.entries FROM @schema@.run_journal j
             WHERE p_after IS NULL OR (j.run_id, j.revision) > (split_part(p_after, '/', 1)::uuid, split_part(p_after, '/', 2)::bigint)
@@ -161,6 +172,7 @@ BEGIN
           UNION ALL SELECT 'waiting', q.payload FROM @schema@.requests q WHERE q.payload IS NOT NULL
           UNION ALL SELECT 'waiting', q.record FROM @schema@.requests q WHERE q.record IS NOT NULL
           UNION ALL SELECT 'keyed_event', e.payload FROM @schema@.keyed_events e WHERE e.payload IS NOT NULL
+          UNION ALL SELECT 'upload', u.content FROM @schema@.uploads u WHERE u.content IS NOT NULL
           UNION ALL SELECT 'journal', j.entries FROM @schema@.run_journal j
           UNION ALL SELECT 'schedule', s.input FROM @schema@.schedules s
           UNION ALL SELECT 'reason', x.value FROM @schema@.all_reasons() x(value)

@@ -31,7 +31,7 @@ BEGIN
             USING ERRCODE = '22023';
     END IF;
     PERFORM @schema@.check_texts('register', 'name', p_names || p_digests || p_pod);
-    SELECT c.max_body_bytes INTO v_max FROM @schema@.control c;
+    SELECT least(c.max_body_bytes, 900000) INTO v_max FROM @schema@.control c;
     IF EXISTS (SELECT FROM unnest(p_declarations) i (declaration) WHERE pg_column_size(i.declaration) > v_max) THEN
         RAISE EXCEPTION 'register: a declaration is larger than % bytes', v_max USING ERRCODE = '22023';
     END IF;

@@ -69,7 +69,7 @@ BEGIN
     END LOOP;
 END $$;
 
--- note_large_history: records that a locked run's history has passed half of its limit. True only the first time.
+-- note_large_history: records that a locked run's history has passed 24 MiB. True only the first time.
 CREATE OR REPLACE FUNCTION @schema@.note_large_history(t timestamptz, p_run_id uuid) RETURNS boolean
 LANGUAGE plpgsql VOLATILE AS $$
 BEGIN

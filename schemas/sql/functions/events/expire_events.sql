@@ -1,7 +1,7 @@
 -- expire_events(p_limit) → expired, unclaimed                                                          interface; worker
 --
 -- Deletes up to p_limit events whose time is over and that no earlier wait still needs. Those that reached no run or operation
--- are listed in unclaimed_events, without their payload, for as long as request keys are kept.
+-- are listed in unclaimed_events, without their payload, for as long as request keys are kept. Also deletes expired uploads.
 --   expired    how many rows were deleted from either table
 --   unclaimed  the name, without the key, of each event that was unclaimed
 -- Errors: 22023, 25001. Locks: event names (exclusive), keyed_events, unclaimed_events; never waits.
@@ -19,6 +19,7 @@ DECLARE
     v_seqs   bigint[];
     v_pruned integer;
 BEGIN
+    PERFORM @schema@.expire_uploads(t);
     DELETE FROM @schema@.unclaimed_events u WHERE u.ctid = ANY (ARRAY(
         SELECT x.ctid FROM @schema@.unclaimed_events x WHERE x.expired_at < v_before LIMIT v_limit FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS v_pruned = ROW_COUNT;

@@ -20,6 +20,7 @@ DECLARE
     v_ids      text[];
     v_outcomes text[];
     v_free     text[];
+    v_found    integer;
     t          timestamptz;
     v_until    timestamptz;
 BEGIN
@@ -102,6 +103,10 @@ BEGIN
               LEFT JOIN @schema@.tool_operations p ON p.operation_id = o.after_operation) e) d
      WHERE p_operation_ids IS NOT NULL OR d.outcome = 'claimed';
 
+    v_found := cardinality(v_free);
+    IF v_found > 1 THEN
+        v_free := @schema@.fitting_requests(v_free);
+    END IF;
     IF v_allowed <> '{}' AND p_operation_ids IS NOT NULL THEN
         v_free := @schema@.admit_keyed_calls(v_free, t);
     END IF;
@@ -114,7 +119,7 @@ BEGIN
         v_free := @schema@.possible(format('SELECT @schema@.claim_take(%L, %L, $1, %L, %L)', p_owner, p_token, t, v_until), v_free,
                                      CASE WHEN p_operation_ids IS NULL THEN p_limit END);
     END IF;
-    IF p_careful OR v_allowed <> '{}' THEN
+    IF p_careful OR v_allowed <> '{}' OR cardinality(v_free) < v_found THEN
         v_outcomes := ARRAY(SELECT CASE WHEN i.outcome = 'claimed' AND i.id <> ALL (v_free) THEN 'not_ready' ELSE i.outcome END
                               FROM unnest(v_ids, v_outcomes) WITH ORDINALITY i (id, outcome, ord) ORDER BY i.ord);
         v_free := nullif(v_free, '{}');

@@ -7,6 +7,7 @@
 -- may only name what no open transaction can come before. p_max_age_ms (NULL: none): rows older than that are left
 -- out. Kafka no longer remembers whether they were published, so a person looks at them (relay_position counts them).
 -- p_names_only: without bodies, for who only wants to know which events there are: of them there may be gigabytes.
+-- Otherwise a shard's rows end once their bodies reach 16 MiB.
 --
 -- Answer per shard, in the order asked: rows with outcome ok; none: nothing to publish; or a single row gate_closed or
 -- not_holder. item is the shard's ordinal in the call. Who is not the holder hears that, also while the gate is closed: it
@@ -73,7 +74,8 @@ BEGIN
       FROM unnest(p_shards, p_afters, p_limits) WITH ORDINALITY i (shard, after, most, n),
            LATERAL (SELECT * FROM @schema@.outbox_events e
                      WHERE e.shard = i.shard AND e.seq > coalesce(i.after, 0) AND e.at >= v_oldest
-                     ORDER BY e.seq LIMIT i.most) q
+                     ORDER BY e.seq
+                     LIMIT CASE WHEN p_names_only THEN i.most ELSE @schema@.fitting_events(i.shard, i.after, v_oldest, i.most) END) q
      WHERE v_open AND i.n = ANY (v_held);
 END
 $$;

@@ -6,7 +6,7 @@ DECLARE
     v_longest integer;
     v_total   bigint;
 BEGIN
-    SELECT max(d.n), sum(d.n) INTO v_longest, v_total
+    SELECT max(d.n), sum(d.n) FILTER (WHERE d.n > 32) INTO v_longest, v_total
     FROM jsonb_path_query(p_input, 'strict $.**{0 to 63} ? (@.type() == "number")') AS x(value),
          length(replace(ltrim(x.value::text, '-0'), '.', '')) AS d(n);
     RETURN CASE
@@ -14,6 +14,8 @@ BEGIN
         WHEN NOT EXISTS (SELECT FROM @schema@.registry g WHERE g.kind = 'handler' AND g.name = p_handler)
             THEN format('no pod has declared the handler "%s"; check the name, or start a pod with it first', p_handler)
         WHEN jsonb_typeof(p_input) IS DISTINCT FROM 'object' THEN 'input must be a JSON object'
+        WHEN @schema@.payload_bytes(p_input, @schema@.max_value_bytes()) > @schema@.max_value_bytes()
+            THEN 'input exceeds 16 MiB; store it elsewhere and pass a reference'
         WHEN jsonb_path_exists(p_input, 'strict $.**{63}') THEN 'input is nested too deeply'
         WHEN v_longest > 400 THEN 'input has a number of more than 400 digits'
         WHEN v_total > 1048576 THEN 'input has more than 1 MiB of numbers when they are written without exponents'

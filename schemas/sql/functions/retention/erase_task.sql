@@ -117,6 +117,7 @@ BEGIN
            consumed_by = coalesce(s.consumed_by, (SELECT k.active_run_id FROM @schema@.agent_tasks k
                                                    WHERE k.tenant_id = v_tenant AND k.task_id = s.task_id))
      WHERE s.tenant_id = v_tenant AND s.task_id = ANY (v_tasks);
+    DELETE FROM @schema@.uploads u WHERE u.tenant_id = v_tenant AND u.task_id = ANY (v_tasks) AND u.content IS NOT NULL;
     DELETE FROM @schema@.stalled_tasks k WHERE k.tenant_id = v_tenant AND k.task_id = ANY (v_tasks);
     UPDATE @schema@.requests q SET payload = NULL WHERE q.task_id = ANY (v_tasks) AND q.outcome <> 'created' AND q.tenant_id = v_tenant
        AND q.outcome = 'missing' AND q.payload IS NOT NULL;

@@ -1,8 +1,8 @@
 -- context_limits(p_run_ids[]) → one a run, in their order: NULL (its step context may be given out by this call), busy (the
 -- call gives out enough without it), context_too_large (no call can give it out).                     internal, @schema@
 --
--- One answer holds 48 MB of bodies, as text; so does the context of one run. PostgreSQL makes no jsonb array larger than
--- 256 MB, which may be four times as large as its text; and one run's context must not keep others from being acquired.
+-- One answer holds 48 MB of bodies, as text, or one run's context of up to 96 MB. PostgreSQL makes no jsonb array larger
+-- than 256 MB; and one run's context must not keep others from being acquired.
 CREATE OR REPLACE FUNCTION @schema@.context_limits(p_run_ids uuid[], p_defer boolean DEFAULT false, p_owner text DEFAULT NULL) RETURNS text[]
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -33,7 +33,7 @@ BEGIN
                               WHERE s.tenant_id = r.tenant_id AND s.task_id = r.task_id AND s.consumed_by IS NULL OFFSET 0)) AS signals
         FROM unnest(p_run_ids) AS u(run_id)
     LOOP
-        IF x.bytes > v_max THEN
+        IF x.bytes > @schema@.max_history_bytes() THEN
             v_limits := v_limits || 'context_too_large'::text;
             CONTINUE;
         END IF;
@@ -49,7 +49,13 @@ CREATE OR REPLACE FUNCTION @schema@.max_context_bytes() RETURNS bigint
 LANGUAGE sql IMMUTABLE
 RETURN 48 * 1024 * 1024;
 
--- body_bytes(p_body) → bytes of a stored body as it is read; what is stored may be compressed.
+CREATE OR REPLACE FUNCTION @schema@.max_history_bytes() RETURNS bigint
+LANGUAGE sql IMMUTABLE
+RETURN 96 * 1024 * 1024;
+
+-- body_bytes(p_body) → bytes of a stored body as it is read; what is stored may be compressed. It is at least half
+-- of the size as jsonb, so that a history fits into one jsonb array.
 CREATE OR REPLACE FUNCTION @schema@.body_bytes(p_body jsonb) RETURNS bigint
 LANGUAGE sql STABLE
-RETURN CASE WHEN pg_column_compression(p_body) IS NULL THEN pg_column_size(p_body) ELSE octet_length(p_body::text) END;
+RETURN CASE WHEN pg_column_compression(p_body) IS NULL THEN pg_column_size(p_body)
+            ELSE greatest(octet_length(p_body::text), pg_column_size(p_body #> '{}') / 2) END;

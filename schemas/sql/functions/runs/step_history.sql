@@ -32,7 +32,7 @@ $$;
 
 -- step_history: the history of runs that acquire or claim returned with history_deferred.             interface; worker
 --   p_revisions  the revision at acquisition; later writes are left out
---   p_since      NULL for everything. Otherwise an earlier revision (16 or more) whose history the pod still has: only newer
+--   p_since      NULL for everything. Otherwise an earlier revision whose history the pod still has: only newer
 --                rows are returned, and the operations p_open_ids, which were unsettled then. p_open_items names their items.
 -- Outcomes: ok; busy (the response is full: ask again); context_too_large.
 -- open: the returned operations that are unsettled. bytes: the size of the returned payloads.
@@ -66,6 +66,9 @@ BEGIN
         ELSE
             v_ids := ARRAY(SELECT o.operation_id FROM @schema@.tool_operations o
                            WHERE o.run_id = r.run_id AND o.run_revision > 16 AND o.run_revision > p_since[n]
+                           UNION ALL -- only revisions above 16 are indexed
+                           SELECT o.operation_id FROM @schema@.tool_operations o
+                           WHERE p_since[n] < 16 AND o.run_id = r.run_id AND o.run_revision BETWEEN p_since[n] + 1 AND 16
                            UNION ALL
                            SELECT u.id FROM unnest(p_open_items, p_open_ids) AS u(item, id) WHERE u.item = n);
         END IF;
@@ -76,7 +79,7 @@ BEGIN
               UNION ALL
               SELECT o.result FROM @schema@.operations_of_chain(r.first_run_id) o
               WHERE r.with_earlier AND o.run_id <> r.run_id) AS b(body);
-        IF bytes > v_max THEN
+        IF bytes > @schema@.max_history_bytes() THEN
             RETURN QUERY SELECT n, 'context_too_large', NULL::jsonb, NULL::jsonb, NULL::jsonb, NULL::text[], bytes;
             CONTINUE;
         END IF;

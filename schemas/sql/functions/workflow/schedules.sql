@@ -80,7 +80,8 @@ BEGIN
         WHEN (p_name ~ '^[A-Za-z0-9_.:-]{1,128}$') IS NOT TRUE THEN 'name must be 1 to 128 characters of A-Z a-z 0-9 _ . : -'
         WHEN p_missed NOT IN ('latest', 'all', 'skip') THEN 'missed must be latest, all or skip'
         WHEN p_overlap NOT IN ('allow', 'skip', 'queue') THEN 'overlap must be allow, skip or queue'
-        WHEN (SELECT @schema@.payload_bytes(p_input, c.max_body_bytes) > c.max_body_bytes FROM @schema@.control c) THEN 'input is too large'
+        WHEN (SELECT @schema@.payload_bytes(p_input, m.n) > m.n FROM @schema@.control c, least(c.max_body_bytes, 2097152) AS m(n))
+            THEN 'input is too large for a schedule; store it elsewhere and pass a reference'
         -- PostgreSQL reads a name such as CET as a fixed offset.
         WHEN v_zone <> 'UTC' AND NOT EXISTS (SELECT FROM pg_timezone_names z WHERE z.name = v_zone AND z.name LIKE '%/%')
             THEN format('unknown time zone "%s"; use UTC or a name such as Europe/Berlin', v_zone)

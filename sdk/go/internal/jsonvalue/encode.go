@@ -10,7 +10,10 @@ import (
 )
 
 // MaxBytes limits the JSON of one value.
-const MaxBytes = 800_000
+const MaxBytes = 16 << 20
+
+// Omitted reports the success of a tool without its result.
+const Omitted = `{"$result_too_large":true}`
 
 // Marshal is json.Marshal without the escaping of HTML.
 func Marshal(value any) (json.RawMessage, error) {
@@ -32,11 +35,16 @@ func Must(value any) json.RawMessage {
 
 // Encode returns JSON that PostgreSQL can store and that decodes to an equal T. The error names what and the field.
 func Encode[T any](what string, value T) (json.RawMessage, error) {
-	text, err := encode(what, &value, false)
+	text, err := encode(what, &value, false, MaxBytes)
 	if err != nil {
 		return nil, err
 	}
 	return text, nil
+}
+
+// EncodeRequest is Encode for a record or API request, which can hold an input and a payload.
+func EncodeRequest[T any](what string, value T) (json.RawMessage, error) {
+	return encode(what, &value, false, 3*MaxBytes)
 }
 
 // EncodeObject is Encode for a value that must be a JSON object. nil becomes an empty one.
@@ -53,13 +61,23 @@ func EncodeObject[T any](what string, value T) (json.RawMessage, error) {
 	return text, nil
 }
 
+// EncodeEvent is EncodeObject for the body of an event, which Kafka carries.
+func EncodeEvent(what string, value any) (json.RawMessage, error) {
+	const limit = 800_000
+	text, err := EncodeObject(what, value)
+	if len(text) > limit {
+		return nil, &SizeError{what, limit}
+	}
+	return text, err
+}
+
 // EncodeResult is Encode for the result of a step or tool, which may contain U+0000.
 // If the value has a JSON form but would arrive changed, it returns both that form and an error.
 func EncodeResult[T any](what string, value T) (json.RawMessage, error) {
-	return encode(what, &value, true)
+	return encode(what, &value, true, MaxBytes)
 }
 
-func encode[T any](what string, value *T, anyText bool) (json.RawMessage, error) {
+func encode[T any](what string, value *T, anyText bool, limit int) (json.RawMessage, error) {
 	refuse := func(err error) error { return fmt.Errorf("%s cannot be stored as JSON: %w", what, err) }
 	check, original := comparison{anyText}, reflect.ValueOf(value).Elem()
 	text, err := marshalValue(value)
@@ -69,8 +87,8 @@ func encode[T any](what string, value *T, anyText bool) (json.RawMessage, error)
 		}
 		return nil, refuse(err)
 	}
-	if len(text) > MaxBytes {
-		return nil, TooLarge(what)
+	if len(text) > limit {
+		return nil, &SizeError{what, limit}
 	}
 	var decoded T
 	var changed error
@@ -86,11 +104,6 @@ func encode[T any](what string, value *T, anyText bool) (json.RawMessage, error)
 		return nil, changed
 	}
 	return text, changed
-}
-
-// TooLarge returns the error for a value that exceeds MaxBytes.
-func TooLarge(what string) error {
-	return &SizeError{what, MaxBytes}
 }
 
 // SizeError names a value and the limit that it exceeds, in bytes.

@@ -56,9 +56,9 @@ func TestValuesThatWouldChangeAreRefusedByName(t *testing.T) {
 		"cannot unmarshal \"{}\"":       failure(map[string]big.Int{"n": *big.NewInt(1)}),
 		"chan int, which JSON lacks":    failure(make(chan int)),
 		"it cannot be stored as JSON: " + strings.Repeat("Next.", 8) + "... is cyclic": failure(cycle),
-		"nested more than 60":   failure(deep),
-		"half a surrogate pair": failure(json.RawMessage(`"\ud800"`)),
-		"exceeds 800000 bytes":  failure(strings.Repeat("x", MaxBytes)),
+		"nested more than 60":    failure(deep),
+		"half a surrogate pair":  failure(json.RawMessage(`"\ud800"`)),
+		"exceeds 16777216 bytes": failure(strings.Repeat("x", MaxBytes)),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

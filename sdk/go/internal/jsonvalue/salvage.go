@@ -8,10 +8,12 @@ import (
 	"reflect"
 )
 
+const maxSalvaged = 400_000 // values
+
 // Salvage writes null for functions, channels and back references, and a string for NaN and the infinities, which
 // therefore never arrive as another number. It returns nil if even that cannot be stored.
 func Salvage(value any) json.RawMessage {
-	s := salvager{outer: map[reference]bool{}, budget: MaxBytes / 2}
+	s := salvager{outer: map[reference]bool{}, budget: maxSalvaged}
 	text, err := Marshal(s.convert(reflect.ValueOf(value), 0))
 	if err != nil || s.budget < 0 || len(text) > MaxBytes || scan(text).storable(true) != nil {
 		return nil

@@ -6,7 +6,8 @@ from collections.abc import Callable
 from decimal import Decimal
 from typing import Any
 
-MAX_PAYLOAD_BYTES = 800_000
+MAX_PAYLOAD_BYTES = 16 * 1024 * 1024
+MAX_EVENT_BYTES = 800_000  # Kafka carries an event
 MAX_DEPTH = 60  # the pod accepts 64 levels, and its messages use some
 MAX_INTEGER = 10**400
 ESCAPED = "\ufdd0"  # starts a string that the pod has escaped; see "Tool calls" in docs/internals/worker-protocol.md

@@ -9,12 +9,13 @@ from typing import Any, Literal
 
 from . import _annotations, _dropped, _forms, _jobs, _key_order, _live, _sentry, errors
 from ._database.tool import Attempt
-from ._values import Duration, Object, decode, plain_reply, problems, tool_delay_ms
+from ._values import Duration, Object, TooLarge, decode, plain_reply, problems, tool_delay_ms
 from .app import Operation, Tool
 from .hooks import Invocation
 
 log = logging.getLogger("holdfast")
 VERBS = ("invoke", "lookup")
+OMITTED = {"$result_too_large": True}  # reports a success without its result
 _MAX_REMOTE_ID = 1000
 _MAX_QUEUED_SECONDS = 30
 
@@ -120,7 +121,10 @@ async def _execute(
 
 
 def _result(tool: Tool[..., Any], value: object) -> Any:
-    return plain_reply(f"the result of {tool.name}", value, tool.function, preserve=tool.hooks.preserve_types)
+    try:
+        return plain_reply(f"the result of {tool.name}", value, tool.function, preserve=tool.hooks.preserve_types)
+    except TooLarge:
+        return OMITTED
 
 
 def _accepted(error: Accepted) -> tuple[str, Any]:

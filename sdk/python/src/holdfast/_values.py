@@ -177,14 +177,14 @@ def choose_for(
 
 
 class TooLarge(ValueError):
-    """A value exceeds MAX_PAYLOAD_BYTES."""
+    """A value exceeds its size limit."""
 
 
-def limited(what: str, value: object) -> str:
+def limited(what: str, value: object, limit: int | None = None) -> str:
     """Return the text of a JSON value, or raise ValueError if it is too large."""
-    text = dumps(value)
-    if _json.size(text) > MAX_PAYLOAD_BYTES:
-        raise TooLarge(f"{what} exceeds {MAX_PAYLOAD_BYTES} bytes; store it elsewhere and pass a reference")
+    text, limit = dumps(value), limit or MAX_PAYLOAD_BYTES
+    if _json.size(text) > limit:
+        raise TooLarge(f"{what} exceeds {limit} bytes; store it elsewhere and pass a reference")
     return text
 
 
@@ -194,6 +194,8 @@ def encode(
     declared: Declared | None = None,
     forms: tuple[Form, ...] = _PUBLISHED,
     receiver: Receiver | None = None,
+    *,
+    limit: bool = True,
 ) -> str:
     """Return JSON text that PostgreSQL can store, or raise a ValueError that names `what` and the field."""
     if not is_plain_for(receiver, value):
@@ -202,7 +204,7 @@ def encode(
             _json.check_storable(value)
         except Unstorable as error:
             raise ValueError(f"{what} cannot be stored as JSON: {error}") from None
-    return limited(what, value)
+    return limited(what, value) if limit else dumps(value)
 
 
 def plain(what: str, value: object, declared: Declared | None = None, forms: tuple[Form, ...] = _PUBLISHED) -> Any:
@@ -221,6 +223,12 @@ def plain_object(
     if not isinstance(copy, dict):
         raise TypeError(f"{what} must be a dict, dataclass or model, not {type(value).__name__}")
     return copy
+
+
+def plain_event(type: str, data: object) -> Object:
+    body = plain_object(f'event "{type}"', data)
+    limited(f'event "{type}"', body, _json.MAX_EVENT_BYTES)
+    return body
 
 
 def input_type(task: Any) -> Declared | None:

@@ -15,6 +15,8 @@ from .errors import HoldfastError
 
 Status = Literal["pending", "running", "succeeded", "failed", "cancelled"]
 _TIMEOUT_SECONDS = 15
+_UPLOAD_BYTES_PER_SECOND = 100_000
+_TOO_LARGE = "the request is too large for the API or a proxy in front of it; in nginx, raise client_max_body_size"
 _WITHHELD = ('"[masked]"', '"sealed with ', '"not shown: ')  # what the API puts in place of a value
 
 
@@ -101,18 +103,20 @@ class Api:
     ) -> Iterator[http.client.HTTPResponse]:
         """Yield a successful response. Raises ApiError, also if reading it fails."""
         target = "/".join([self._url.path.rstrip("/"), "api/v1", *(quote(part, safe="") for part in path)])
-        takes_tenant = path != ("session",) and not (path[0] == "runs" and path[1:])
+        takes_tenant = path[0] not in ("session", "uploads") and not (path[0] == "runs" and path[1:])
         if parameters := ({"tenant": self._tenant_id} if takes_tenant else {}) | (query or {}):
             target += "?" + urlencode(parameters, doseq=True)
         headers = {"Authorization": f"Bearer {self._token}"} if self._token else {}
-        data = None if body is None else encode("the request", body).encode()
+        data = None if body is None else encode("the request", body, limit=False).encode()
         if data:
             headers["Content-Type"] = "application/json"
         kind = http.client.HTTPSConnection if self._url.scheme == "https" else http.client.HTTPConnection
-        connection = kind(self._url.netloc, timeout=_TIMEOUT_SECONDS)
+        connection = kind(self._url.netloc, timeout=_TIMEOUT_SECONDS + len(data or b"") / _UPLOAD_BYTES_PER_SECOND)
         try:
             connection.request("POST" if data else "GET", target, data, headers)
             response = connection.getresponse()
+            if response.status == http.HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
+                raise ApiError(_TOO_LARGE, response.status, "too_large")
             if response.status >= http.HTTPStatus.MULTIPLE_CHOICES:
                 problem = json.loads(response.read())
                 raise ApiError(str(problem.get("detail", response.reason)), response.status, problem.get("code"))

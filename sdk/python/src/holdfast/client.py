@@ -25,6 +25,7 @@ from ._topics import Partition, ResultTopics
 from ._values import (
     Duration,
     Object,
+    TooLarge,
     convert_result,
     encode,
     identifier,
@@ -45,6 +46,7 @@ _POLL_SECONDS = 0.01
 _POSITION_SECONDS = 10
 _STATUS_GRACE_SECONDS = 2
 _ASYNC_THREADS = 8
+_MAX_RECORD_BYTES = 900_000
 T = TypeVar("T")
 
 
@@ -142,7 +144,11 @@ class Submission(Generic[Out]):
         if not isinstance(event, events.RunSucceeded):
             raise TaskFailed(self.task_id, event.type.partition(".")[2], event.raw.get("failure", event.omitted))
         if event.omitted:
-            raise ResultGone(f"the output was too large for Kafka; read it with: {event.omitted['fetch']}")
+            raise ResultGone(
+                "the output is too large for Kafka, and the API did not supply it: "
+                "that needs a reachable API, an operator's token and an output without masked fields; "
+                f"read it with: {event.omitted['fetch']}"
+            )
         return cast(Out, convert_result(self._function, event.output))
 
 
@@ -200,6 +206,18 @@ class Client:
             raise HoldfastError('this method needs the HTTP API: pass api=URL, or run "holdfast up APP" here')
         return self._api
 
+    def _value(self, record: Object) -> bytes:
+        """Return what Kafka carries: the record or, if that is too large, a reference to its upload."""
+        value = encode("the record", record, limit=False).encode()
+        if len(value) <= _MAX_RECORD_BYTES:
+            return value
+        if self._api is None:
+            raise TooLarge(
+                f"the record has {len(value)} bytes, which is too large for Kafka; "
+                "give the client the HTTP API (api=URL), through which it uploads values of up to 16 MiB"
+            )
+        return encode("the record", self._api.request("uploads", body=record)).encode()
+
     def _send(self, record: Object) -> None:
         headers = without_none(traceparent=record.pop("traceparent", None))
         # Submissions that share a concurrency key keep their order only within one partition.
@@ -207,10 +225,10 @@ class Client:
         if record.pop("ordered", False):
             key = record["handler"]
         reports: builtins.list[KafkaError | None] = []
-        value = encode("the record", {"tenant_id": self.tenant_id, **record})
+        value = self._value({"tenant_id": self.tenant_id, **record})
         producer = self._connection().producer()
         topic = self._control if "type" in record else self._tasks
-        producer.produce(topic, value.encode(), key, headers=headers, on_delivery=lambda e, _: reports.append(e))
+        producer.produce(topic, value, key, headers=headers, on_delivery=lambda e, _: reports.append(e))
         while not reports:
             producer.poll(_POLL_SECONDS)
         if reports[0]:

@@ -22,7 +22,7 @@ from ._live import Request
 from ._replay import Handle, Run
 from ._requests import operation_name
 from ._undo import Undo
-from ._values import Duration, epoch_ms, identifier, milliseconds, plain_object
+from ._values import Duration, epoch_ms, identifier, milliseconds, plain_event
 from .errors import Fail
 from .hooks import around_step
 from .records import KafkaRecord, from_json
@@ -296,7 +296,7 @@ class Context(_Common):
         """Publish an event on the results topic, once."""
         if identifier("event type", type).lower().startswith(("run.", "operation.", "submission.")):
             raise ValueError(f'event type "{type}" is reserved')
-        event = {"type": type, "body": plain_object(f'event "{type}"', data)}
+        event = {"type": type, "body": plain_event(type, data)}
         self._run.start(self._run.create("event", "$event:" + type), events=event)
 
     def publish(

@@ -38,7 +38,7 @@ _OPEN = ("prepared", "dispatching", "unknown")
 _UNDO, _ROLLBACK = "holdfast.undo", "holdfast.rollback"  # built-in tools
 _MAX_SENDS = 10
 _SAFE_ATTEMPTS = 5  # the default of tool.NAME.max_attempts
-_RESPONSE_BYTES = 262_144  # the default of tool.NAME.max_response_bytes
+_RESPONSE_BYTES = 16 * 1024 * 1024  # the default of tool.NAME.max_response_bytes
 _RETRY_MS, _RETRY_MAX_MS = 1000, 60_000  # the defaults of handler.NAME
 _MAX_IDLE_WAKES = 100  # a periodic asyncio timer would wake a blocked run for ever
 _LOOKUP_MS, _LOOKUP_MAX_MS = 1000, 3_600_000  # between lookups of one call; the delay doubles
@@ -701,6 +701,9 @@ class Run(Generic[Out]):
                 self._rejoin(call, call.child)
             elif call.status == "prepared" and call.tool != _ROLLBACK:
                 await self._runner._dispatch(self, call)
+            if call.result == _tools.OMITTED:
+                detail = f"call {call.name} succeeded, but its result exceeds the tool's max_response_bytes"
+                self._end("failed", {"reason": "result_too_large", "detail": detail})
             elif call.status == "unknown" and call._lookup_ms <= self._runner._now_ms:
                 if await self._runner._look_up(self, call) and self.status == "cancelled":
                     self._compensate(call)
@@ -915,9 +918,12 @@ class Runner:
             if executed is not False:
                 call.executions += 1
                 verb, body = await _tools.run_tool(tool, self._invocation(run, call) | {"attempt": attempt})
-            if len(dumps(body).encode(errors="replace")) > tool.options.get("max_response_bytes", _RESPONSE_BYTES):
+            limit = tool.options.get("max_response_bytes", _RESPONSE_BYTES)
+            if body == _tools.OMITTED or len(dumps(body).encode(errors="replace")) > limit:
                 if capability == "safe_to_repeat":
                     call.status, call.result = "failed_final", {"error": "response_too_large", "attempts": attempt}
+                elif verb == "succeeded":
+                    call.status, call.result = "succeeded", _tools.OMITTED
                 break
             if verb == "accepted" and not executed:
                 self._schedule_lookup(call, cast(Object, body))

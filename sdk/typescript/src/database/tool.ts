@@ -33,7 +33,7 @@ const RESERVED = /^(capability|lookup|query|replays|absent|key)/;
 const MARGIN_MS = 86_400_000; // a row outlives the time in which the ledger resends its key
 const MAX_DELAY_MS = 3_600_000; // less than the margin, so that a frozen process cannot outlive the row
 const MIN_IDLE_MS = 60_000;
-const RESPONSE_BYTES = 262_144; // the default of max_response_bytes
+const RESPONSE_BYTES = 16 * 1024 * 1024; // the default of max_response_bytes
 const CONFLICTS: unknown[] = ["40001", "40P01"]; // serialization failure and deadlock
 
 interface Transactional {

@@ -170,7 +170,7 @@ func broken(ctx *hf.Context, in input) (any, error) {
 		hf.StartCall(ctx, "pay", effect, pay)
 		return hf.Call(ctx, "pay", effect, pay)
 	case "large":
-		return hf.Step(ctx, "big", returns(strings.Repeat("x", 900_000)))
+		return hf.Step(ctx, "big", returns(strings.Repeat("x", 17_000_000)))
 	case "timeout":
 		return hf.Step(ctx, "slow", func(ctx context.Context) (any, error) {
 			<-ctx.Done()

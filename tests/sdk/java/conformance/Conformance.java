@@ -239,7 +239,7 @@ public final class Conformance {
                 case "final" -> throw new FailException("no stock", "sold_out", List.of(1));
                 case "nested" -> ctx.step("outer", () -> ctx.sleep(MINUTE));
                 case "twice" -> ctx.all(effect(ctx, "pay", "pay"), effect(ctx, "pay", "pay"));
-                case "large" -> ctx.step("big", String.class, () -> "x".repeat(900_000));
+                case "large" -> ctx.step("big", String.class, () -> "x".repeat(17_000_000));
                 case "timeout" ->
                     ctx.step(
                             "slow",

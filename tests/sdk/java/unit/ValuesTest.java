@@ -170,7 +170,7 @@ class ValuesTest {
         assertRefused(new TypeReference<Hidden>() {}, hidden, "secret would arrive changed");
         assertRefused(new TypeReference<Coarse>() {}, new Coarse(precise), "value would arrive changed");
         assertRefused(new TypeReference<Object>() {}, cycle, "cannot be stored");
-        assertRefused(new TypeReference<String>() {}, "\"".repeat(300_000), "exceeds 800000 bytes");
+        assertRefused(new TypeReference<String>() {}, "\"".repeat(9_000_000), "exceeds 16777216 bytes");
     }
 
     private static <T> void assertInvalid(TypeReference<Box<T>> type, String json) {

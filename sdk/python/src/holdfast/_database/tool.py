@@ -18,7 +18,7 @@ log = logging.getLogger("holdfast")
 _MARGIN_MS = 86_400_000  # a row outlives the time in which the ledger resends its key
 _MAX_DELAY_MS = 3_600_000  # less than the margin, so that a frozen process cannot outlive the row
 _MIN_IDLE_MS = 60_000
-_RESPONSE_BYTES = 262_144  # the default of max_response_bytes
+_RESPONSE_BYTES = _json.MAX_PAYLOAD_BYTES  # the default of max_response_bytes
 _CONFLICTS = ("40001", "40P01")  # serialization failure and deadlock
 
 

@@ -26,6 +26,7 @@ import java.util.concurrent.TimeoutException;
 /** Requests to the HTTP API. Thread-safe. Redirects are not followed, so the token goes nowhere else. */
 final class Api {
     static final Duration TIMEOUT = Duration.ofSeconds(15);
+    private static final int UPLOAD_BYTES_PER_SECOND = 100_000;
     /** What the API puts in place of a value. */
     private static final List<String> WITHHELD = List.of("\"[masked]\"", "\"sealed with ", "\"not shown: ");
 
@@ -56,13 +57,13 @@ final class Api {
                         .header("Content-Type", "application/json")
                         .POST(content)
                         .build(),
-                TIMEOUT);
+                TIMEOUT.plusSeconds(content.contentLength() / UPLOAD_BYTES_PER_SECOND));
     }
 
     HttpRequest.Builder request(Map<String, ?> query, String... path) {
         var target = new StringBuilder(url + "/api/v1");
         Arrays.stream(path).forEach(part -> target.append('/').append(encode(part)));
-        if (!path[0].equals("session")) {
+        if (!List.of("session", "uploads").contains(path[0])) {
             target.append("?tenant=").append(encode(tenantId));
         }
         query.forEach((name, values) -> (values instanceof List<?> list ? list : List.of(values))
@@ -106,6 +107,14 @@ final class Api {
 
     /** Returns the answer, or throws the refusal. */
     JsonNode parse(int status, String body) {
+        if (status == 413) {
+            throw new ApiException(
+                    "the request is too large for the API or a proxy in front of it; in nginx, raise"
+                            + " client_max_body_size",
+                    status,
+                    "too_large",
+                    null);
+        }
         JsonNode answer;
         try {
             answer = Json.parse(body);

@@ -40,6 +40,7 @@ import org.apache.kafka.common.TopicPartition;
  */
 public final class Client implements AutoCloseable {
     private static final Duration POSITION_AGE = Duration.ofSeconds(10);
+    private static final int MAX_RECORD_BYTES = 900_000;
     private static final Duration STATUS_GRACE = Duration.ofSeconds(2);
     private static final String REASON = "SDK client";
 
@@ -351,7 +352,13 @@ public final class Client implements AutoCloseable {
             key = record.path("handler").asText();
         }
         byte[] value = Json.bytes(record.put("tenant_id", tenantId));
-        Names.inRange("the size of the record", value.length, 0, 900_000);
+        if (value.length > MAX_RECORD_BYTES && api == null) {
+            throw new IllegalArgumentException(
+                    "the record has " + value.length + " bytes, which is too large for Kafka; "
+                            + "give the client the HTTP API, through which it uploads values of up to 16 MiB");
+        } else if (value.length > MAX_RECORD_BYTES) {
+            value = Json.bytes(api.post(record, "uploads"));
+        }
         var message = new ProducerRecord<>(control ? controlTopic : tasksTopic, key.getBytes(UTF_8), value);
         if (traceparent != null) {
             message.headers().add("traceparent", traceparent.asText().getBytes(UTF_8));

@@ -184,11 +184,7 @@ final class Steps {
 
     private static String encode(Object value, JavaType type) {
         try {
-            String json = Values.text("the result", value, type);
-            if (json.length() > 100_000) {
-                Values.plain("the result", json); // the journal holds it as a string, which is longer
-            }
-            return json;
+            return Values.text("the result", value, type);
         } catch (IllegalArgumentException e) {
             throw Failures.refused("invalid_result", e);
         }

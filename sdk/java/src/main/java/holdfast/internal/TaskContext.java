@@ -212,8 +212,7 @@ final class TaskContext implements Context {
         if (RESERVED_EVENT.matcher(Names.identifier("event type", type)).matches()) {
             throw new IllegalArgumentException("event type \"" + type + "\" is reserved");
         }
-        JsonNode event = Json.object(
-                "type", type, "body", Values.object("event \"" + type + '"', data, Values.type(Object.class)));
+        JsonNode event = Json.object("type", type, "body", Values.event("event \"" + type + '"', data));
         run.asBranch(branch ->
                 run.replay.start(run.replay.create(branch, "event", "$event:" + type), null, "events", event));
     }

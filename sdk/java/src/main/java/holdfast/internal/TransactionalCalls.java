@@ -86,7 +86,7 @@ public final class TransactionalCalls<I, O> {
         Attempt(Operation op, JsonNode call) {
             this.op = op;
             this.call = call;
-            this.maxBytes = call.path("max_response_bytes").asLong(option("max_response_bytes", 262_144));
+            this.maxBytes = call.path("max_response_bytes").asLong(option("max_response_bytes", Values.MAX_BYTES));
         }
 
         O run(I request) {

@@ -27,7 +27,11 @@ import java.util.stream.Collectors;
 
 /** Converts the application's values to JSON and back. A refusal is an IllegalArgumentException. Thread-safe. */
 public final class Values {
-    private static final int MAX_BYTES = 800_000;
+    public static final int MAX_BYTES = 16 << 20;
+    /** Reports the success of a tool without its result. */
+    public static final JsonNode OMITTED = Json.object("$result_too_large", true);
+
+    private static final int MAX_EVENT_BYTES = 800_000; // Kafka carries an event
     private static final int MAX_LIVE_BYTES = 250_000;
     private static final int MAX_DEPTH = 60; // the pod accepts 64 levels, and its messages use some
     private static final int MAX_DIGITS = 400;
@@ -98,6 +102,14 @@ public final class Values {
         throw new IllegalArgumentException(tooLarge(what, MAX_LIVE_BYTES));
     }
 
+    static JsonNode event(String what, Object data) {
+        JsonNode body = object(what, data, ANY);
+        if (Json.bytes(body).length > MAX_EVENT_BYTES) {
+            throw new IllegalArgumentException(tooLarge(what, MAX_EVENT_BYTES));
+        }
+        return body;
+    }
+
     private static String tooLarge(String what, int limit) {
         return what + " exceeds " + limit + " bytes; store it elsewhere and pass a reference";
     }
@@ -112,7 +124,7 @@ public final class Values {
         return tree;
     }
 
-    /** Encodes a tool's result. The effect has happened, so only a value that is too large is refused. */
+    /** Encodes a tool's result. The effect has happened, so only a value that is too large is omitted. */
     static JsonNode reply(String what, Object value, JavaType type) {
         String text;
         String problem;
@@ -120,6 +132,9 @@ public final class Values {
             text = new String(write(what, value, type, false), UTF_8);
             problem = change(value, text, type);
         } catch (IllegalArgumentException e) {
+            if (tooLarge(what, MAX_BYTES).equals(e.getMessage())) {
+                return OMITTED;
+            }
             JsonNode rest = Salvage.of(mapper, value);
             if (rest == null) {
                 throw e;

@@ -6,6 +6,7 @@ import holdfast.internal.Json;
 import holdfast.internal.Message;
 import holdfast.internal.Registry;
 import holdfast.internal.ToolCalls;
+import holdfast.internal.Values;
 import java.util.HashMap;
 import java.util.Map;
 
@@ -13,7 +14,7 @@ import java.util.Map;
 final class Dispatcher {
     private static final int MAX_SENDS = 10;
     private static final long SAFE_ATTEMPTS = 5; // the default of tool.NAME.max_attempts
-    private static final long RESPONSE_BYTES = 262_144; // the default of tool.NAME.max_response_bytes
+    private static final long RESPONSE_BYTES = Values.MAX_BYTES; // the default of tool.NAME.max_response_bytes
     private static final long LOOKUP_MS = 1000; // the delay doubles
     private static final long MAX_LOOKUP_MS = 3_600_000;
 
@@ -61,9 +62,11 @@ final class Dispatcher {
                 reply = functions.answer(tool, "invoke", message(identity, call).put("attempt", attempt));
             }
             String verb = loss == null ? reply.verb() : "unknown";
-            if (reply != null && Json.bytes(reply.body()).length > maxBytes) {
+            if (reply != null && (Values.OMITTED.equals(reply.body()) || Json.bytes(reply.body()).length > maxBytes)) {
                 if (safe) {
                     call.settle(false, Json.object("error", "response_too_large", "attempts", attempt));
+                } else if (verb.equals("succeeded")) {
+                    call.settle(true, Values.OMITTED);
                 }
                 break;
             } else if (verb.equals("accepted")) {

@@ -644,6 +644,11 @@ public final class TestRun<O> {
             } else if (call.child != null && call.isOpen() && !call.child.isRunning()) {
                 call.settle(call.child.status.equals("succeeded"), call.child.outcome);
             }
+            if (Values.OMITTED.equals(call.result)) {
+                String detail =
+                        "call " + call.name + " succeeded, but its result exceeds the tool's max_response_bytes";
+                end("failed", Json.object("reason", "result_too_large", "detail", detail));
+            }
             changed |= !call.status.equals(before);
         }
         stamp();

@@ -1,0 +1,209 @@
+"""Values that are too large for Kafka, from a client through an encrypting pod and back."""
+
+import base64
+import contextlib
+import json
+import os
+import shlex
+import subprocess
+import uuid
+from pathlib import Path
+
+import psycopg
+import pytest
+
+import holdfast
+from tests.lib.stack import free_port, wait_until
+from tests.sdk.cluster import PATIENCE, Cluster, replace_worker, run
+from tests.sdk.languages import LANGUAGES, command, worker
+
+pytestmark = pytest.mark.timeout(900)
+LIMIT = 16 << 20
+PHOTO = "PHOTO" + base64.b64encode(os.urandom(900_000)).decode()
+
+
+class Site(Cluster):
+    def operate(self, *words, settings=None, **options):
+        return run(*self.command(*words, settings={"postgres.dsn": self.boss_dsn} | (settings or {})), **options)
+
+    def upload(self, task, **fields):
+        return self.web._api.request("uploads", body={"task_id": task, "input": {"text": PHOTO}} | fields)
+
+    def uploads(self, task):
+        return self.db.one("SELECT count(content) FROM @schema@.uploads WHERE task_id = %s", task)
+
+
+@contextlib.contextmanager
+def started(request, start_worker, settings=None):
+    folder = request.getfixturevalue("tmp_path_factory").mktemp("large")
+    site = Site(*map(request.getfixturevalue, ("build", "postgres", "kafka")), folder, start_worker)
+    for key in ("k1", "k2"):
+        (folder / key).write_bytes(base64.b64encode(os.urandom(32)))
+        site.settings[f"key.{key}.file"] = folder / key
+    site.settings |= {"encryption.write_key": "k1", "privacy.mask": "/secret"}
+    address = f"127.0.0.1:{free_port()}"
+    site.url = f"http://{address}"
+    serve = site.command("serve", settings={"postgres.dsn": site.boss_dsn, "api.listen": address})
+    with (
+        subprocess.Popen(serve, stdout=subprocess.PIPE) as server,
+        holdfast.Client(site.kafka.bootstrap, topic_prefix=site.prefix, api=site.url) as site.web,
+    ):
+        try:
+            assert b"listening" in server.stdout.readline()
+            site.start(settings)
+            site.until("EXISTS (SELECT FROM @schema@.registry WHERE name = 'echo')")
+            yield site
+        finally:
+            server.terminate()
+            site.finish()
+    assert server.returncode == 0
+
+
+@pytest.fixture(scope="module")
+def site(request):
+    """Every wait parks, and the file "sent" has all that the pod sends to its worker."""
+    copying = f'exec 3< <(exec tee -a "$D/sent" <&3 4>&-); {worker(request, "python", "large")}'
+    with started(request, f"exec bash -c {shlex.quote(copying)}", {"pool.live_ms": 0}) as site:
+        yield site
+
+
+@pytest.mark.parametrize("size", [1_000_000, pytest.param(LIMIT - 100, marks=pytest.mark.full)])
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_every_kind_of_value(request, language, size):
+    with started(request, worker(request, language, "large")) as site:
+        script = [word for word in command(request, language, "large") if word not in ("-m", "holdfast")]
+        settings = {
+            "KAFKA_BOOTSTRAP_SERVERS": site.kafka.bootstrap,
+            "TOPICS_PREFIX": site.prefix,
+            "CLIENT_API": site.url,
+        }
+        run(*script, str(size), env=os.environ | {f"HOLDFAST_{name}": value for name, value in settings.items()})
+        records = site.read("tasks", 2) + site.read("results", 1, settle=True)
+        assert max(len(record.value()) for record in records) < 2000
+        site.until("count(*) = 2 AND count(content) = 0 FROM @schema@.uploads")
+        with pytest.raises(holdfast.TaskFailed, match="succeeded, but its result exceeds"):
+            site.web.submit("fetch", {"size": LIMIT}).result(PATIENCE)
+
+
+def test_a_success_with_an_oversized_result_is_never_repeated(site):
+    for attempt in (lambda: site.web.submit("fetch", {"size": LIMIT}, task_id="over"), lambda: site.web.retry("over")):
+        with pytest.raises(holdfast.TaskFailed) as failed:
+            attempt().result(PATIENCE)
+        assert failed.value.failure["reason"] == "result_too_large"
+    operation = site.db.operation(failed.value.failure["detail"].split()[1])
+    assert operation.status == "succeeded"
+    correction = ["--succeeded", "--result", '"abc"', "--evidence", "stored elsewhere", "--reason", "too large"]
+    site.operate("op", "correct", operation.operation_id, "--revision", str(operation.revision), *correction)
+    assert site.web.retry("over").result(PATIENCE) == 3
+    assert Path(site.folder, "over").read_text() == "x"
+
+
+def test_large_and_small_signals_keep_their_order_and_ids_through_a_replay(site):
+    site.web.signal_or_start("order", "item", PHOTO, task="collect", input={"count": 5}, signal_id="a")
+    for payload, signal_id in (("s", "b"), (PHOTO + "x", "c"), (PHOTO + "x", "c"), ("ss", "d")):
+        site.web.signal("order", "item", payload, signal_id=signal_id)
+    site.until("count(consumed_by) = 4 FROM @schema@.signals WHERE task_id = 'order'")
+    replace_worker(site.pods[0])
+    site.operate("signal", "order", "item", "--payload", "-", input=json.dumps(PHOTO))
+    assert site.web.task("order").result(PATIENCE) == [len(PHOTO), 1, len(PHOTO) + 1, 2, len(PHOTO)]
+    assert site.uploads("order") == 0
+
+
+def test_values_are_not_sent_again_with_every_step(site):
+    task = site.web.submit("linger", {"text": "INPUT" + PHOTO})
+    site.web.signal(task.task_id, "photo", "SIGNAL" + PHOTO)
+    site.web.signal(task.task_id, "go")
+    assert task.result(PATIENCE) == [len(PHOTO) + 5, 1_000_004, len(PHOTO) + 6]
+    sent = Path(site.folder, "sent").read_text()
+    assert sum(task.task_id in line and " start " in line[:20] for line in sent.splitlines()) > 12
+    counts = [sent.count(mark) for mark in ("INPUTPHOTO", "STEPxxxxx", "SIGNALPHOTO")]
+    assert counts[:2] == [2, 1]
+    assert counts[2] <= 4  # whenever the other signal changes the list
+
+
+def test_the_command_and_the_api_submit_and_mask(site):
+    value, masked = {"text": PHOTO, "secret": "s"}, {"text": PHOTO, "secret": "[masked]"}
+    words = ["submit", "--task", "cli", "--handler", "echo", "--input", "-", "--wait", "--json"]
+    assert json.loads(site.operate(*words, input=json.dumps(value)))["output"] == masked
+    assert site.web._api.request("tasks", "cli")["runs"][0]["input"] == masked
+    with pytest.raises(holdfast.ResultGone, match="masked fields"):
+        site.web.task("cli").result(PATIENCE)
+
+
+def test_refusals_are_immediate(site):
+    with pytest.raises(ValueError, match="give the client the HTTP API"):
+        site.client.submit("echo", {"text": PHOTO})
+    over = {"text": "x" * LIMIT}
+    with pytest.raises(ValueError, match="exceeds 16777216 bytes; store it elsewhere"):
+        site.web.submit("echo", over)
+    with pytest.raises(holdfast.ApiError, match="the limit is 16777216; store it elsewhere"):
+        site.upload("refused", handler="echo", input=over)
+    with pytest.raises(psycopg.Error, match="exceeds 16 MiB; store it elsewhere"):
+        site.db.sql("SELECT @iface@.enqueue('echo', %s)", json.dumps(over))
+
+
+def test_older_pods_get_neither_uploads_nor_omitted_results(site):
+    site.db.sql("INSERT INTO @schema@.pod_reports VALUES ('old', '0.3.0', '{}', now(), now(), 'infinity')")
+    try:
+        with pytest.raises(holdfast.ApiError, match="upgrade or stop old"):
+            site.web.submit("echo", {"text": PHOTO})
+        site.web.submit("fetch", {"size": LIMIT})
+        site.until(
+            "EXISTS (SELECT FROM @schema@.tool_operations WHERE status = 'unknown' AND attempts_not_sent < attempts)"
+        )
+    finally:
+        site.db.sql("DELETE FROM @schema@.pod_reports WHERE pod = 'old'")
+
+
+def test_an_upload_is_encrypted_rekeyed_applied_once_and_erased(site):
+    reference = site.upload("once", handler="echo")
+    stored = "SELECT left(content::text, 150) FROM @schema@.uploads WHERE task_id = 'once'"
+    assert '"v1.k1.' in site.db.one(stored)
+    site.operate("rekey", settings={"encryption.write_key": "k2"})
+    assert '"v1.k2.' in site.db.one(stored)
+    assert (
+        site.db.one("SELECT count(*) FROM @iface@.sealed_keys() WHERE key = 'k1' AND part IN ('input', 'journal')") == 0
+    )
+    site.produce("tasks", "once", reference)
+    site.await_run("once", "succeeded", PATIENCE)
+    site.produce("tasks", "once", reference)
+    unsent = site.upload("once", handler="echo")
+    for other in ({"task_id": "other"}, {"tenant_id": "other"}, {"task_id": "gone", "upload_id": str(uuid.uuid4())}):
+        site.produce("tasks", "once", unsent | other)
+    site.until("count(*) = 3 FROM @schema@.requests WHERE strpos(detail::text, 'no such upload') > 0")
+    assert site.db.one("SELECT count(*) FROM @schema@.agent_runs WHERE task_id IN ('once', 'other', 'gone')") == 1
+    site.until("count(*) = 0 FROM @schema@.outbox_events")
+    assert site.uploads("once") == 1
+    site.operate("erase", "once", "--reason", "test")
+    assert site.uploads("once") == 0
+
+
+def test_a_dead_letter_keeps_its_upload_until_it_expires(site):
+    references = {task: site.upload(task, handler="ehco") for task in ("replayed", "expired")}
+    for task, reference in references.items():
+        site.produce("tasks", task, reference)
+    [letter] = wait_until(
+        lambda: [r for r in site.read("dead-letters", 1, settle=True) if r.key() == b"replayed"], PATIENCE, "the letter"
+    )
+    corrected = json.dumps(references["replayed"] | {"handler": "echo"})
+    site.operate(
+        "dlq",
+        "replay",
+        f"{letter.partition()}:{letter.offset()}",
+        "--record",
+        "-",
+        "-r",
+        "typo",
+        input=corrected,
+        code=None,
+    )
+    site.await_run("replayed", "succeeded", PATIENCE)
+    assert site.web.task("replayed").result(PATIENCE) == {"text": PHOTO}
+    site.db.sql("UPDATE @schema@.uploads SET expires_at = now() WHERE task_id = 'expired'")
+    wait_until(lambda: site.uploads("expired") == 0, PATIENCE, "the upload is deleted")
+
+
+@pytest.mark.full
+def test_a_history_above_its_limit_fails_by_name(site):
+    with pytest.raises(holdfast.TaskFailed, match="exceed 96 MiB; use continue_as_new"):
+        site.web.submit("hoard").result(5 * PATIENCE)
