@@ -219,6 +219,15 @@ class Chat:
         return chat.measure(HOLDFAST, repetitions)
 
 
+class LargeValues:
+    """A pod's peak memory with 100 concurrent runs of 10 MiB values, against the documented bound."""
+
+    @staticmethod
+    def measure(repetitions):
+        import large_values
+        return large_values.measure(HOLDFAST, repetitions)
+
+
 class SdkSteps:
     """Runs of three recorded steps in the Python and TypeScript SDKs, against DBOS in the same language."""
 
@@ -293,7 +302,8 @@ class Cost:
 
 BENCHES = {"cost": Cost, "protected-write": ProtectedWrite, "peers": Peers, "tool-calls": ToolCalls, "takeover": Takeover,
            "long-run": LongRun, "sdk-steps": SdkSteps, "scale-out": ScaleOut, "console": Console, "soak": Soak,
-           "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation}
+           "chat": Chat, "scale": Scale, "capacity": Capacity, "effects": Effects, "streams": Streams, "conversation": Conversation,
+           "large-values": LargeValues}
 
 
 def table(rows):
